@@ -3,7 +3,6 @@
 //! Architecture Invariant: this folder names no rule, no fault and no host.
 
 pub(crate) mod changes;
-pub(crate) mod drill;
 pub(crate) mod node;
 pub(crate) mod phase;
 pub(crate) mod physics;

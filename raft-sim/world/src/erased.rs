@@ -6,7 +6,6 @@
 mod remembered;
 mod replica;
 pub(crate) mod tools;
-mod way_back;
 
 use std::cell::{Cell, RefCell};
 use std::fmt::{self, Debug};
@@ -21,7 +20,6 @@ use crate::workload::{self, Answer, Ask, At, OperationHandle, Witnessed, Workloa
 
 pub(crate) use remembered::Remembered;
 pub(crate) use replica::{Action, AnyReplica, Frozen, Home, Program};
-pub(crate) use way_back::WayBack;
 
 /// A command, a query, a response or an answer of some state machine.
 #[derive(Clone)]

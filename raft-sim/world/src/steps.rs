@@ -15,6 +15,9 @@ const FLOODS: u64 = 12;
 /// One walk of a cluster in so many ends with a checkup.
 const CHECKUPS: u64 = 2;
 
+/// One walk of a cluster in this many loses the cluster in its last round.
+const LOSSES: u64 = 3;
+
 /// One walk in so many is that of two links.
 const PAIRS: u64 = 10;
 
@@ -122,6 +125,8 @@ pub(crate) enum Move {
     Flood,
     /// A calm, after which one feature must have its effect.
     Checkup,
+    /// The cluster is lost, and a new one begins from this node.
+    Refound,
 }
 
 use Move::*;
@@ -224,6 +229,14 @@ fn draw(is_of_pair: bool, d: &mut Dice) -> Vec<Step> {
         if round == ROUNDS {
             let flood = Step { what: Flood, at: d.pick(&[Focus, Leader]), inputs: None, dice: d.split() };
             steps.insert(first.midpoint(steps.len()), flood);
+        }
+        if round == ROUNDS - 1 && !is_of_pair && d.one_in(LOSSES) {
+            let loss = [(Refound, Focus), (Weather, Any), (Join, Leader)];
+            let middle = first.midpoint(steps.len());
+            steps.splice(
+                middle..middle,
+                loss.map(|(what, at)| Step { what, at, inputs: None, dice: d.split() }),
+            );
         }
         steps.push(Step { what: Calm, at: Focus, inputs: None, dice: d.split() });
     }

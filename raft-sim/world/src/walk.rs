@@ -13,11 +13,13 @@ mod calm;
 mod checkups;
 mod commands;
 mod damage;
+mod drills;
 mod false_starts;
 mod floods;
 mod host;
 mod inputs;
 mod ledger;
+mod links;
 mod log;
 mod moves;
 mod oracles;
@@ -25,6 +27,7 @@ mod pair;
 mod read_back;
 mod recordings;
 mod reflexes;
+mod refounding;
 mod rules;
 mod settings;
 mod ticks;
@@ -38,6 +41,7 @@ use self::log::Log;
 use self::pair::Pair;
 use self::rules::End;
 use self::settings::Settings;
+use crate::counts::Tally;
 use crate::steps::Walk;
 
 impl Walk {
@@ -51,11 +55,14 @@ impl Walk {
             let mut cluster = Cluster::new(self.settings, &mut log);
             let end = self.steps.iter().try_for_each(|step| cluster.take(step));
             let end = end.and_then(|()| cluster.replay_recordings(cluster.settings.recorded));
-            (log.figures.elections, log.figures.served) =
-                (cluster.rules.elections(), cluster.rules.requests.served());
+            let (elections, served) = (cluster.rules.elections(), cluster.rules.requests.served());
+            log.counts.tally_many(Tally::WalkElections, elections);
+            log.counts.tally_many(Tally::WalkRequests, served);
             end
         }));
-        log.figures.has_lost_quorum = matches!(end, Ok(Err(End::QuorumLost)));
+        log.counts.tally(Tally::Walks);
+        log.counts.tally_many(Tally::WalkInputs, log.inputs);
+        log.counts.tally_many(Tally::WalksWithoutQuorum, matches!(end, Ok(Err(End::QuorumLost))).into());
         let breach = match end {
             Ok(Ok(()) | Err(End::QuorumLost)) => None,
             Ok(Err(End::Broken(breach))) => Some(*breach),

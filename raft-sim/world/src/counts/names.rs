@@ -285,6 +285,7 @@ counts! {
         WalkLosses "losses of data in walks",
         WalkCalms "calms in which the cluster of a walk settled",
         WalkLinkCalms "calms in which a pair of links delivered all",
+        WalkLinks "reports of a link's room to a replica in walks",
         WalkRequests "requests carried out in walks",
         WalkReplays "recordings replayed in walks",
         WalkFalseStarts "false starts in walks",

@@ -3,20 +3,18 @@
 use std::convert::Infallible;
 use std::fmt::{self, Debug};
 use std::rc::Rc;
-use std::time::Duration;
 
 use raft_core::journal::{
-    Batch, DamagedFile, Directory, DiskOp, Journal, JournalConfig, ReceiveJob, ScrubJob, Scrubbed,
-    WrittenSnapshot,
+    Batch, DamagedFile, Directory, DiskOp, Journal, ReceiveJob, ScrubJob, Scrubbed, WrittenSnapshot,
 };
 use raft_core::message::{Envelope, StateDigest};
 use raft_core::replica::recording::{FormatError, Head, Recorder};
 use raft_core::replica::sessions::Sessions;
 use raft_core::replica::store::Misfit;
 use raft_core::replica::{
-    Applier, BootstrapError, DetachError, DiskUse, LoadJob, LoadOutcome, Outcome, Replica, ReplicaAction,
-    ReplicaConfig, RestoreJob, Scrubber, SessionId, SessionRequest, SnapshotJob, StateMachine, StopReason,
-    Ticket, Time, Work, Worked,
+    Applier, DetachError, DiskUse, LoadJob, LoadOutcome, Outcome, Replica, ReplicaAction, ReplicaConfig,
+    RestoreJob, Scrubber, SessionId, SessionRequest, SnapshotJob, StateMachine, StopReason, Ticket, Time,
+    Work, Worked,
 };
 use raft_core::{
     Advice, ChangeId, ChangeOutcome, Config, ConfigError, FeatureLevel, Index, Instant, LogId, Member,
@@ -25,12 +23,10 @@ use raft_core::{
 use raft_sim_oracles::recording::Replay;
 
 use super::tools::Recordings;
-use super::way_back::{self, Operate, WayBack};
 use super::{Typed, Value};
-use crate::disk::VirtualDisk;
 use crate::machine::model::Model;
 use crate::machine::timer::Timer;
-use crate::machine::{Machine, Observations, Observed, Padded, Written, snapshot_of};
+use crate::machine::{Machine, Observations, Observed, Padded};
 use crate::store::Disk;
 
 /// Starts replicas with the empty state machine.
@@ -50,22 +46,6 @@ pub(crate) trait Program {
     fn has_store(&self) -> bool;
     /// Replays a file of [`AnyReplica::take_recordings`].
     fn replay(&self, file: &[u8]) -> Result<Replay, FormatError>;
-    /// The digest of the state to which the snapshot and the whole log of a disk lead. None for a user's state machine.
-    fn replay_directory(
-        &self,
-        disk: &VirtualDisk,
-        timer: Option<Timer>,
-        config: &ReplicaConfig,
-    ) -> Result<Option<u64>, String>;
-    /// Makes a disk that of a new cluster. The state is in memory, or in the simulator's store.
-    fn go_back(
-        &self,
-        way: WayBack<'_>,
-        disk: (&JournalConfig, &mut VirtualDisk),
-        state: (Option<Model>, Option<Timer>, &ReplicaConfig),
-        operate: &mut Operate<'_>,
-        kept: &mut Option<LogId>,
-    ) -> Result<(), BootstrapError>;
 }
 
 /// Where the state of a process is. All but the first are detached.
@@ -225,11 +205,6 @@ pub(crate) trait AnyReplica: Untyped + Debug {
     fn true_digest(&self) -> Option<u64>;
     /// The state is the empty one from now on, unless it is in a store of the user's.
     fn lose_data(&mut self);
-    /// The bytes of a backup at this time since 1970, unless the state is damaged.
-    fn backup(&mut self, now: Duration) -> Option<Vec<u8>>;
-    /// The state alone, as in a snapshot.
-    fn state_bytes(&self) -> Vec<u8>;
-    fn state_time(&self) -> Option<Time>;
     /// Exchanges the state with the one that the desk has for this node.
     fn swap_with_desk(&mut self, node: usize);
 }
@@ -282,32 +257,6 @@ impl<S: Machine> Program for Typed<S, ()> {
 
     fn replay(&self, file: &[u8]) -> Result<Replay, FormatError> {
         (self.desk.tools.as_ref().expect("its tape has written the file").replay)(file)
-    }
-
-    fn replay_directory(
-        &self,
-        disk: &VirtualDisk,
-        timer: Option<Timer>,
-        config: &ReplicaConfig,
-    ) -> Result<Option<u64>, String> {
-        let Some(tools) = &self.desk.tools else { return Ok(None) };
-        let state = Observed { inner: self.desk.prototype.clone(), observations: Observations::new(timer) };
-        let replayed = (tools.replay_directory)(disk, state, config).map_err(|error| error.to_string())?;
-        Ok(replayed.state.inner.digest())
-    }
-
-    fn go_back(
-        &self,
-        way: WayBack<'_>,
-        disk: (&JournalConfig, &mut VirtualDisk),
-        (model, timer, config): (Option<Model>, Option<Timer>, &ReplicaConfig),
-        operate: &mut Operate<'_>,
-        kept: &mut Option<LogId>,
-    ) -> Result<(), BootstrapError> {
-        let mut state =
-            Observed { inner: self.desk.prototype.clone(), observations: Observations::new(timer) };
-        state.observations.model = model.map(Box::new);
-        way_back::go(way, disk, (state, config), operate, kept)
     }
 }
 
@@ -460,24 +409,6 @@ impl<S: Machine> AnyReplica for Typed<S, Hosted<S>> {
         if !self.inner.has_store {
             self.inner.state_mut().inner = self.desk.prototype.clone();
         }
-    }
-
-    fn backup(&mut self, now: Duration) -> Option<Vec<u8>> {
-        let Hosted { replica, applier, .. } = &mut self.inner;
-        let backup = match applier {
-            Some(applier) if !replica.is_damaged() => applier.backup().ok(),
-            _ => Replica::clone(replica).backup(),
-        };
-        let mut bytes = Written(Vec::new());
-        backup?.write(now, &mut bytes).ok().map(|()| bytes.0)
-    }
-
-    fn state_bytes(&self) -> Vec<u8> {
-        snapshot_of(self.inner.state())
-    }
-
-    fn state_time(&self) -> Option<Time> {
-        self.inner.state().time()
     }
 
     fn swap_with_desk(&mut self, node: usize) {

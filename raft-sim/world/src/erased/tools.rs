@@ -11,16 +11,12 @@ use crate::disk::VirtualDisk;
 use crate::kv::Kv;
 use crate::machine::{ImageOf, Machine, Observed, Written};
 
-type ReplayDirectory<S> = fn(&VirtualDisk, S, &ReplicaConfig) -> Result<Replayed<S>, ReplayError>;
-
 pub(super) struct Tools<S: Machine> {
     pub(super) tape: fn(Recordings) -> Tape<ImageOf<S>>,
     pub(super) replay: fn(&[u8]) -> Result<Replay, FormatError>,
-    pub(super) replay_directory: ReplayDirectory<Observed<S>>,
 }
 
-pub(super) const OF_KV: Tools<Kv> =
-    Tools { tape, replay: |file| replay::<Observed<Kv>>(file, None), replay_directory };
+pub(super) const OF_KV: Tools<Kv> = Tools { tape, replay: |file| replay::<Observed<Kv>>(file, None) };
 
 /// The files that a tape has written, the oldest first. No other thread has them, but a tape must be `Send`.
 #[derive(Clone, Default)]

@@ -1,9 +1,6 @@
 //! The simulator's own store. It keeps the two promises of a `DiskMachine`, and no more: a crash leaves the last batch that was
 //! synced, or some later one. Each [`Call`] can fail, and the store notes one that its contract rules out.
 
-use std::cell::RefCell;
-use std::rc::Rc;
-
 use bytes::Bytes;
 use raft_core::replica::store::{Mark, StoreError, Stored};
 
@@ -62,8 +59,6 @@ pub(crate) struct Model {
     is_in_batch: bool,
     /// The first call that came after an error, or in a batch in which it has no part.
     pub(crate) misuse: Option<Call>,
-    /// For an owner that does not get the store back: what a crash would leave, and whether an operation has failed.
-    report: Option<Rc<RefCell<(Kept, bool)>>>,
 }
 
 impl Model {
@@ -76,12 +71,7 @@ impl Model {
             is_in_batch: false,
             misuse: None,
             has_failed: false,
-            report: None,
         }
-    }
-
-    pub(crate) fn reporting_to(self, report: &Rc<RefCell<(Kept, bool)>>) -> Model {
-        Model { report: Some(Rc::clone(report)), ..self }
     }
 
     pub(crate) fn commit(&mut self, mark: &Mark, state: impl FnOnce() -> Bytes) -> Result<(), StoreError> {
@@ -100,7 +90,6 @@ impl Model {
         self.unsynced = Some(Kept { stored: self.stored.clone(), state: Some(state) });
         self.call(call)?;
         self.synced = self.unsynced.take().unwrap_or_default();
-        self.report.iter().for_each(|report| _ = report.replace((self.synced.clone(), false)));
         Ok(())
     }
 
@@ -123,9 +112,6 @@ impl Model {
         };
         let fails = self.failing.take_if(is_due).is_some();
         self.has_failed |= fails;
-        if let Some(report) = self.report.as_ref().filter(|_| fails) {
-            report.replace((self.unsynced.as_ref().unwrap_or(&self.synced).clone(), true));
-        }
         if fails { Err(StoreError::new("the disk has failed")) } else { Ok(()) }
     }
 }

@@ -9,7 +9,6 @@ mod aims;
 pub(super) mod capacity;
 pub(super) mod clock_back;
 mod crashes;
-mod damage_drills;
 pub(super) mod divergence;
 pub(super) mod flaky;
 pub(super) mod foreign;
@@ -29,7 +28,6 @@ mod overwrites;
 pub(super) mod racing;
 pub(super) mod read_errors;
 mod recordings;
-mod restore_drills;
 pub(super) mod rot;
 pub(super) mod set_back;
 mod slow;
@@ -114,7 +112,6 @@ impl<'s> Hooks<'s> for Faults<'s> {
     fn cue(host: &mut Host<'_, 's>, cue: Cue<'_>) -> Result<(), Breach> {
         aims::handle(host, cue);
         storms::handle(host, cue)?;
-        damage_drills::handle(host, cue)?;
         further::handle(host, cue)?;
         load::handle(host, cue)?;
         capacity::handle(host, cue)?;

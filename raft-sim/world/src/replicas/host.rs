@@ -50,7 +50,7 @@ use crate::rules::Rules;
 use crate::schedule::{Target, nodes_of};
 use crate::swarm::{Further, Spec};
 
-pub(super) use crate::rules::fact::{Fact, Founded, Input, Inspected, OldDisk, Order, Reread, Tape, Until};
+pub(super) use crate::rules::fact::{Fact, Input, OldDisk, Order, Tape, Until};
 pub(super) use hooks::{Cue, Hooks, Window};
 pub(super) use settings::filler;
 
@@ -158,11 +158,6 @@ impl<'s> State<'s> {
 }
 
 impl<'a, 's, F: Hooks<'s>> Host<'a, 's, F> {
-    /// Starts replicas, also beside the cluster.
-    pub(super) fn program(&self) -> &'a (dyn Program + 's) {
-        self.program
-    }
-
     pub(super) fn cluster(&self) -> &Cluster<'s> {
         self.cluster
     }

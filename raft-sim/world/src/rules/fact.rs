@@ -17,7 +17,6 @@ use raft_sim_oracles::recording::Replay;
 use super::reads::Reads;
 use crate::acts;
 use crate::clients::{Asker, OutcomeOf};
-use crate::cluster::drill::Finding;
 use crate::counts::Tally;
 use crate::exemptions::Exemption;
 use crate::machine::Applied;
@@ -69,10 +68,6 @@ facts! {
         Unreadable { node },
         /// A recovery has read a disk on which each sector of these files is damaged.
         ReadRuin { node, files: &'a [&'a str], starts: bool },
-        /// Recoveries have read a damaged copy of the disk.
-        Reread { node, drill: &'a Reread },
-        /// A recovery has read a directory of an early layout, whose log ends at `last` and whose snapshot at `covered`.
-        ReadEarly { node, last: LogId, covered: Index, command_bytes: usize, found: &'a Result<Restored, RestoreError> },
         /// A recovery has read the disk, and begins to repair it.
         Repairs { node, report: &'a RecoveryReport },
         /// The recovery of a disk is done. The oracles have not seen it yet. `is_resumed`: it has kept a part of a snapshot.
@@ -292,17 +287,6 @@ facts! {
         /// Its new snapshot has replaced the previous one.
         SnapshotReplaced { node, before: LogId },
 
-        // The operator and the stages.
-        /// A drill has applied the log of a copy of the disk, which ends at `last`, without a cluster.
-        LogReplayed { node, last: LogId, digest: &'a Result<Option<u64>, String> },
-        /// A drill has offered something that must be refused.
-        Misled { node, by: &'a str, refusal: Option<&'a str> },
-        /// A drill has found this on its way back.
-        WentBack { node, finding: &'a Finding },
-        /// A drill has ended attempts with so many crashes.
-        Attempted { node, crashes: u64 },
-        /// A drill has made a new cluster of a backup or of a copy of the disk. `is_salvaged`: it has more than a start would find.
-        Drilled { node, is_backup: bool, is_salvaged: bool },
         /// The cluster is founded anew in the chaos, and this is what its first process will start from.
         Founds { node, restored: &'a Restored },
         /// The cluster was founded anew after the healing.
@@ -334,67 +318,6 @@ facts! {
         /// The last stage is over.
         Finished,
     }
-}
-
-/// The course of a damage drill.
-pub(crate) struct Reread {
-    /// How many batches a sector of zeros near the end of the log takes, if it is not reported as damage.
-    pub(crate) hole: Option<u64>,
-    pub(crate) inspected: Option<Inspected>,
-    /// A forced bootstrap has kept the damaged log through this entry, and its first start has found that.
-    pub(crate) founded: Option<Founded>,
-    /// What the disk had before the damage.
-    pub(crate) before: Restored,
-    /// What the last start has found, and how many copies it had to repair; or the first refusal.
-    pub(crate) after: Result<(Restored, u64), RestoreError>,
-    /// The damage may have taken all copies of something that no peer has, or a file is not for this member or version.
-    pub(crate) may_refuse: bool,
-    /// There was damage. Without any, a start that may refuse must do so.
-    pub(crate) may_abstain: bool,
-    /// All its entries are from the cluster of the run.
-    pub(crate) is_of_cluster: bool,
-    pub(crate) steps: String,
-}
-
-impl Reread {
-    /// Two starts, with no damage between them.
-    pub(crate) fn new(
-        before: Restored,
-        after: Result<(Restored, u64), RestoreError>,
-        steps: &[String],
-    ) -> Reread {
-        let (hole, inspected, founded, may_refuse, may_abstain) = Default::default();
-        Reread {
-            hole,
-            inspected,
-            founded,
-            before,
-            after,
-            may_refuse,
-            may_abstain,
-            is_of_cluster: true,
-            steps: steps.join(", "),
-        }
-    }
-}
-
-/// A copy of a disk after a forced bootstrap.
-#[derive(Debug)]
-pub(crate) struct Founded {
-    /// The end of the log before it.
-    pub(crate) kept: LogId,
-    /// What the operator was told.
-    pub(crate) report: String,
-    /// What the first start finds.
-    pub(crate) found: Result<Restored, RestoreError>,
-}
-
-/// What the tools say of a damaged directory, and what a start does.
-pub(crate) struct Inspected {
-    pub(crate) dump: String,
-    /// The last entry, unless the snapshot covers all.
-    pub(crate) log: Result<Option<LogId>, RestoreError>,
-    pub(crate) start: Result<LogId, RestoreError>,
 }
 
 /// What has happened to the file of a recording.

@@ -1,7 +1,6 @@
 //! The promises of this core: what it does beyond the paper, and what it tells its host.
 
 pub(crate) mod damage;
-mod damaged_start;
 pub(crate) mod diagnosis;
 pub(crate) mod divergence;
 pub(crate) mod epoch;
@@ -13,7 +12,6 @@ pub(crate) mod one_history;
 pub(crate) mod outcomes;
 pub(crate) mod promises;
 pub(super) mod replays;
-pub(crate) mod restore;
 pub(crate) mod sessions;
 pub(crate) mod set_back;
 pub(super) mod stops;

@@ -19,28 +19,7 @@ pub(super) fn run_all(report: &mut RunReport) {
     for number in 0..count(report.setup.events) {
         let walk = Walk::of(report.setup.seed, number);
         let (log, None) = walk.run(false) else { return run_one(&walk, report) };
-        let figures = log.figures;
-        let counts = [
-            (Tally::Walks, 1),
-            (Tally::WalkInputs, figures.inputs),
-            (Tally::WalkElections, figures.elections),
-            (Tally::WalkRestores, figures.restores),
-            (Tally::WalkLosses, figures.losses),
-            (Tally::WalkCalms, figures.calms),
-            (Tally::WalkLinkCalms, figures.link_calms),
-            (Tally::WalkRequests, figures.served),
-            (Tally::WalkReplays, figures.replays),
-            (Tally::WalkFalseStarts, figures.false_starts),
-            (Tally::WalkFloods, figures.floods),
-            (Tally::WalkAudits, figures.audits),
-            (Tally::WalkDrills, figures.drills),
-            (Tally::WalkEarlyTicks, figures.early_ticks),
-            (Tally::WalkFlawedCommands, figures.flawed),
-            (Tally::WalkCheckups, figures.checkups),
-            (Tally::WalkResumptions, figures.resumptions),
-            (Tally::WalksWithoutQuorum, figures.has_lost_quorum.into()),
-        ];
-        counts.into_iter().for_each(|(tally, count)| report.counts.tally_many(tally, count));
+        report.counts.add_all(&log.counts);
     }
 }
 
@@ -57,12 +36,14 @@ pub(super) fn run_one(walk: &Walk, report: &mut RunReport) {
             oracle: failure.oracle.clone(),
             found: failure.what.clone(),
         });
-        report.failure = Some(FailureReport::of(failure, log.figures.inputs, log.now));
+        report.failure = Some(FailureReport::of(failure, log.inputs, log.now));
     }
     let mut fingerprint = Fingerprint(report.fingerprint);
-    [log.figures.inputs, log.figures.served, log.now].into_iter().for_each(|word| fingerprint.add(word));
+    [log.inputs, log.counts.tallied(Tally::WalkRequests), log.now]
+        .into_iter()
+        .for_each(|word| fingerprint.add(word));
     report.fingerprint = fingerprint.0;
-    (report.events, report.virtual_time) = (log.figures.inputs, log.now);
+    (report.events, report.virtual_time) = (log.inputs, log.now);
     (report.trace, report.history) = (log.trace, None);
     report.trace.walk = Some(walk.clone());
 }

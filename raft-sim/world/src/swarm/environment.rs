@@ -128,8 +128,6 @@ pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, origin: Origin, wish
     if !wishes.is_users {
         let stream = d.stream("rollbacks", 0, 0);
         rollbacks::draw(setup, &mut d.of(stream));
-        let stream = d.stream("drills", 0, 0);
-        draw_drills(setup, &mut d.of(stream));
         let stream = d.stream("recording", 0, 0);
         setup.recorded = draw_recording(setup, &mut d.of(stream));
         let stream = d.stream("releases", 0, 0);
@@ -413,17 +411,6 @@ fn draw_scrubbing(setup: &Spec, d: &mut Draw<'_>) -> Option<u64> {
     let decays = setup.faults.iter().any(|fault| matches!(fault.what, FaultKind::RotUnnoticed(..)));
     let timeout = setup.settings.election_timeout;
     one_in(d, if decays { 2 } else { 8 }).then(|| d.log_uniform(1 + timeout / 4, 8 * timeout))
-}
-
-/// States on disk and only voters have more cases, and so more drills.
-fn draw_drills(setup: &mut Spec, d: &mut Draw<'_>) {
-    for _ in 0..if setup.is_on_disk || setup.voters == 1 || one_in(d, 4) { d.between(2, 6) } else { 0 } {
-        let at = setup.settings.election_timeout * d.log_uniform(4, 100);
-        // A spare often has nothing yet.
-        let node = if one_in(d, 4) { setup.nodes() } else { setup.voters };
-        let node = d.below(node.into()) as u8;
-        setup.further.push(FurtherFault { at, what: Further::Drill(node) });
-    }
 }
 
 /// The cluster is founded anew, once or twice. The disk that is left is cut off for a while before, and decays afterwards.

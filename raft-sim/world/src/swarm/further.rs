@@ -22,7 +22,7 @@ pub(crate) enum Further {
     SkipRecall,
     /// The state of the leader becomes wrong, and half of the members ask for it in place of their own.
     SpreadWrongState,
-    /// The operator tries the way back from a backup or a copy of this node, on other machines.
+    /// Files of release 0.1.2 have this. It never changed a run, and the walks make these restores now.
     Drill(u8),
     /// All processes end, and start with a release whose responses have dropped a field.
     NextRelease,

@@ -6,6 +6,7 @@ use raft_core::{Entry, RestoreError, Restored};
 
 use super::host::Cluster;
 use super::rules::{Verdict, broken};
+use crate::counts::Tally;
 use crate::dice::Dice;
 use crate::disk::{SECTOR, VirtualDisk};
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS, Unreadable, perform};
@@ -49,7 +50,7 @@ impl Audit {
 
 impl Cluster<'_> {
     pub(super) fn after_power_loss(&mut self, mut disk: VirtualDisk) -> Result<Restored, RestoreError> {
-        self.log.figures.audits += 1;
+        self.log.counts.tally(Tally::WalkAudits);
         disk.power_loss(&mut || false);
         Recovery::start(self.settings.journal.clone(), &disk, OnDamage::Refuse).map(|it| it.finish().1)
     }
@@ -110,7 +111,7 @@ impl Cluster<'_> {
         };
         let mut disk = self.nodes[node].disk.clone();
         disk.power_loss(&mut || false);
-        self.log.figures.resumptions += 1;
+        self.log.counts.tally(Tally::WalkResumptions);
         let directory = Unreadable::after(&disk, u64::MAX).with_room(u64::MAX);
         match Recovery::start(self.settings.journal.clone(), &directory, OnDamage::Refuse) {
             Ok(recovery) => {

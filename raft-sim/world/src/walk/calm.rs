@@ -7,6 +7,7 @@ use super::host::{Cluster, Node};
 use super::ledger::{Ledger, Store};
 use super::rules::{Verdict, broken};
 use super::settings::MACHINES_MAX;
+use crate::counts::Tally;
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
 use crate::steps::Move;
 
@@ -40,7 +41,7 @@ impl Cluster<'_> {
         self.settle(entry)?;
         self.rules.settled();
         self.read_back(entry)?;
-        self.log.figures.calms += 1;
+        self.log.counts.tally(Tally::WalkCalms);
         [Move::Query, Move::Commands].into_iter().try_for_each(|what| self.serve(what, entry))
     }
 
@@ -49,9 +50,7 @@ impl Cluster<'_> {
         match self.dice.below(24) {
             0 => self.idle(entry),
             1 | 2 => self.compact(entry),
-            3 => self.insist(Move::Join, "does not make all servers voters", &|it| {
-                it.rules.members().voters.len() == it.nodes.len()
-            }),
+            3 => self.join_all(),
             4 if self.rules.members().voters.len() > 1 => {
                 let elections = self.rules.elections();
                 self.insist(Move::Transfer, "does not hand over", &|it| it.rules.elections() > elections)
@@ -61,6 +60,12 @@ impl Cluster<'_> {
             }
             _ => Ok(()),
         }
+    }
+
+    pub(super) fn join_all(&mut self) -> Verdict {
+        self.insist(Move::Join, "does not make all servers voters", &|it| {
+            it.rules.members().voters.len() == it.nodes.len()
+        })
     }
 
     /// Members that have nothing to do say nothing but heartbeats, and fall quiet if they may.

@@ -13,6 +13,7 @@ use super::damage::rot;
 use super::host::Cluster;
 use super::rules::{Goal, Verdict, broken};
 use super::settings::{ELECTION_TIMEOUT, HEARTBEAT, MACHINES_MAX};
+use crate::counts::Tally;
 use crate::steps::Move;
 
 /// After so many heartbeat intervals, no fault counts against a member any more.
@@ -31,14 +32,18 @@ impl Cluster<'_> {
         self.wait(FORGIVEN)?;
         self.come_to_rest(entry)?;
         self.settle(entry)?;
-        // Priorities move the leadership at times of their own.
-        let is_steady = self.rules.is_whole() && self.settings.priorities == [0; MACHINES_MAX];
+        // Priorities move the leadership at times of their own, and links pace their datagrams.
+        let is_steady = self.rules.is_whole()
+            && !self.settings.has_wires
+            && self.settings.priorities == [0; MACHINES_MAX];
         let Some(leader) = self.leader().filter(|_| is_steady) else { return Ok(()) };
         let node = self.member_from(entry);
-        self.log.figures.checkups += 1;
+        self.log.counts.tally(Tally::WalkCheckups);
         self.check_scrub(node)?;
         self.check_requests(leader, node)?;
-        match self.dice.below(5) {
+        match self.dice.below(7) {
+            5 if node != leader => self.check_restart(leader, node),
+            6 if node != leader => self.check_forged_snapshot(leader, node),
             4 if node != leader => {
                 self.check_contradiction(leader, node).and_then(|()| self.check_reserve(leader, node))
             }
@@ -111,6 +116,37 @@ impl Cluster<'_> {
         _ = copy
             .handle_message(now, Envelope { cluster, epoch, from, from_boot, to, to_boot: Boot(0), message });
         demand(copy.stopped().is_some(), "fail-stop", node, "goes on beside another history")
+    }
+
+    /// A follower drops the leader's probe while it runs its rollback check, and must get another one as soon as that check is over.
+    fn check_restart(&mut self, leader: usize, node: usize) -> Verdict {
+        let others = (0..self.nodes.len()).filter(|other| ![node, leader].contains(other));
+        others.for_each(|other| self.inputs.cuts[other] = 1 << node);
+        self.crash(node)?;
+        self.flow(u64::MAX)?;
+        self.ask(Move::Commands, leader)?;
+        self.flow(u64::MAX)?;
+        self.wait(1 + self.settings.replica.raft.recall_timeout.0.div_ceil(HEARTBEAT))?;
+        let has_all = self.at(node).raft().standing().last == self.at(leader).raft().standing().last;
+        demand(has_all, "slow-start", node, "waits for a retransmission after its restart")
+    }
+
+    /// A faulty leader names too low a last entry for its snapshot, which the snapshot's digest does not cover. The follower may stop, and
+    /// must not break its own invariants. No other rule holds after such a lie, which is why a checkup is the last step of a walk.
+    fn check_forged_snapshot(&mut self, leader: usize, node: usize) -> Verdict {
+        self.inputs.cuts[leader] = 1 << node;
+        for what in [Move::Commands, Move::Open, Move::Open, Move::Snapshot] {
+            self.make(what, leader)?;
+            self.flow(u64::MAX)?;
+        }
+        self.inputs.cuts[leader] = 0;
+        self.inputs.forged_last = Some(self.at(node).raft().standing().last.index.next());
+        self.nodes.iter_mut().flat_map(|it| &mut it.process).for_each(|it| it.recordings = None);
+        _ = self.wait(2);
+        let invariants = self.replica(node).map_or(Ok(()), |replica| replica.check_invariants());
+        invariants.or_else(|what| {
+            broken("core", node, format_args!("breaks an invariant after a forged snapshot: {what}"))
+        })
     }
 
     /// A leader with nothing left but the reserve of its disk takes no forwarded command. Only a store has commands that free room.

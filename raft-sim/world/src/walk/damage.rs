@@ -10,6 +10,7 @@ use raft_core::{Configuration, Incarnation, Member};
 use super::host::{Cluster, Node};
 use super::ledger::{Ledger, Store};
 use super::rules::{Loss, Verdict};
+use crate::counts::Tally;
 use crate::dice::Dice;
 use crate::disk::{SECTOR, VirtualDisk};
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
@@ -54,7 +55,7 @@ impl Cluster<'_> {
             if let Some(harm) = rot(&mut disk, &mut self.dice)
                 && let Ok(recovery) = Recovery::start(self.settings.journal.clone(), &disk, OnDamage::Abstain)
             {
-                self.log.figures.drills += 1;
+                self.log.counts.tally(Tally::WalkDrills);
                 self.rules.check_damaged(node, &recovery.finish().1, &harm)?;
             }
         }
@@ -85,7 +86,8 @@ impl Cluster<'_> {
 
     pub(super) fn copy_disk(&mut self, node: usize) {
         let Node { process: Some(process), disk, copy, .. } = &mut self.nodes[node] else { return };
-        if self.rules.is_whole() && (copy.is_none() || self.dice.one_in(2)) {
+        // The answers to a rollback check come in time only if no link needs a timer to notice the restart.
+        if self.rules.is_whole() && !self.settings.has_wires && (copy.is_none() || self.dice.one_in(2)) {
             *copy = Some(Box::new((
                 disk.clone(),
                 Store::of(&mut process.applier).map(|it| it.after_crash(false)),
@@ -119,7 +121,7 @@ impl Cluster<'_> {
     fn lose(&mut self, node: usize, loss: Loss) {
         self.rules.lost(node, loss);
         self.oracles.0 = None;
-        self.log.figures.losses += 1;
+        self.log.counts.tally(Tally::WalkLosses);
     }
 }
 

@@ -12,6 +12,7 @@ use raft_core::replica::{Bootstrap, Plain, ReplicaConfig, replay_directory};
 use super::commands::Earlier;
 use super::host::Cluster;
 use super::rules::{Verdict, broken};
+use crate::counts::Tally;
 use crate::disk::VirtualDisk;
 use crate::disk_ops::{Unreadable, perform};
 use crate::machine::notes::spoiled;
@@ -25,7 +26,7 @@ impl Cluster<'_> {
         if self.inputs.is_calm() || !self.dice.one_in(ODDS) {
             return Ok(());
         }
-        self.log.figures.false_starts += 1;
+        self.log.counts.tally(Tally::WalkFalseStarts);
         if self.dice.one_in(ODDS) {
             return self.try_earlier_program(node).and_then(|()| self.try_earlier_bootstrap(node, recovery));
         }

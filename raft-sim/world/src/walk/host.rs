@@ -7,8 +7,9 @@ use raft_core::replica::erased::{AnyApplier, AnyImage, AnyMachine, Erased};
 use raft_core::replica::recording::Recorder;
 use raft_core::replica::store::OnDisk;
 use raft_core::replica::{ActionOf, DetachError, Plain, ReplicaAction, Scrubber, SnapshotJob, Work};
+use raft_core::wire::{Links, WireConfig};
 use raft_core::{
-    ClusterId, Configuration, Epoch, FeatureLevel, Identity, Incarnation, Instant, Member, NodeId, Raft,
+    ClusterId, Configuration, FeatureLevel, Identity, Incarnation, Instant, LogId, Member, NodeId, Raft,
     Standing,
 };
 use raft_sim_oracles::oracle::Oracles;
@@ -22,6 +23,7 @@ use super::reflexes::Reflexes;
 use super::rules::{Rules, Verdict, broken};
 use super::settings::{Settings, draw_level};
 use crate::cluster::versions::level_of;
+use crate::counts::Tally;
 use crate::dice::Dice;
 use crate::disk::{Loss, VirtualDisk};
 use crate::disk_ops::{Unreadable, perform};
@@ -63,6 +65,7 @@ pub(super) struct Process {
     pub(super) replica: Recorder<Erased>,
     pub(super) applier: AnyApplier,
     pub(super) scrubber: Scrubber,
+    pub(super) links: Option<Box<Links>>,
     /// The latest feature level that its program knows.
     pub(super) version: FeatureLevel,
     /// Such an input is on its way.
@@ -82,7 +85,9 @@ impl Node {
     /// A member that joins has an empty founding configuration.
     pub(super) fn new(member: Member, founding: &Configuration, settings: &Settings) -> Node {
         let mut disk = VirtualDisk::default();
-        for op in journal::initialise(Identity { cluster: ClusterId(1), epoch: Epoch(0), member }, founding) {
+        for op in
+            journal::initialise(Identity { cluster: ClusterId(1), epoch: settings.epoch, member }, founding)
+        {
             perform(&mut disk, &op).expect("a fresh disk takes what initialising asks for");
         }
         Node { member, disk, store: settings.store.clone(), copy: None, clock: 1 << 48, process: None }
@@ -114,7 +119,7 @@ impl Cluster<'_> {
         let members: Vec<Member> = nodes.iter().map(|node| node.member).collect();
         Cluster {
             oracles: Watch(settings.has_oracles.then(|| Box::new(Oracles::new(&founding, &members)))),
-            rules: Rules::new(founding, &settings),
+            rules: Rules::new((LogId::default(), founding), &settings.ledger, &settings),
             settings,
             nodes,
             inputs,
@@ -151,7 +156,7 @@ impl Cluster<'_> {
                     format_args!("gets inputs without end, while no time passes"),
                 );
             }
-            self.log.figures.inputs += 1;
+            self.log.inputs += 1;
             self.watch(node, input)?;
         }
         Ok(())
@@ -190,6 +195,7 @@ impl Cluster<'_> {
                     return broken("void-message", node, format_args!("counts an answer of an earlier term"));
                 }
             }
+            Input::Datagram(from, bytes) => return self.receive(node, from, &bytes),
             Input::Tick => {
                 process.awaits_tick = false;
                 let before = replica.raft().standing().role;
@@ -199,6 +205,7 @@ impl Cluster<'_> {
             Input::Start | Input::Poll => return self.poll(node),
             Input::Batch(ops) => {
                 self.audit_double_crash(node, &ops)?;
+                self.drill_within(node, &ops)?;
                 self.perform(node, &ops)?;
                 self.audit_compaction(node, &ops)?;
                 return self.report(node, Input::BatchDone);
@@ -210,6 +217,7 @@ impl Cluster<'_> {
                 }
             }
             Input::Receive(ops) => {
+                self.drill_within(node, &ops)?;
                 let room = self.room_for(node, &ops);
                 self.perform(node, &ops[..room.unwrap_or(ops.len())])?;
                 if room.is_none() {
@@ -220,6 +228,7 @@ impl Cluster<'_> {
             Input::Received(None) => replica.handle_receive_done(now),
             Input::Received(Some(performed)) => replica.handle_no_room(now, performed),
             Input::Write(ops, written) => {
+                self.drill_within(node, &ops)?;
                 let has_room = self.room_for(node, &ops[..1]).is_none();
                 self.perform(node, if has_room { &ops } else { &[] })?;
                 return self.report(node, Input::Written(has_room.then_some(written)));
@@ -308,8 +317,7 @@ impl Cluster<'_> {
                     let found = self.after_power_loss(self.nodes[node].disk.clone());
                     self.rules.check_disk(node, &found, ends_repair)?;
                 }
-                self.inputs.send(node, place_of(envelope.to), envelope, &mut self.dice);
-                return Ok(());
+                return self.send(node, envelope);
             }
             ReplicaAction::Disk(batch) => {
                 process.audit.note(&batch.ops);
@@ -334,7 +342,6 @@ impl Cluster<'_> {
             }
             ReplicaAction::RoleChanged(change) => {
                 self.rules.announced(node, &change);
-
                 return Ok(());
             }
         };
@@ -358,7 +365,7 @@ impl Cluster<'_> {
     fn work(&mut self, node: usize, work: Work<Erased>) -> Verdict {
         let Node { process: Some(process), disk, .. } = &mut self.nodes[node] else { return Ok(()) };
         process.has_restored = work.is_restore();
-        self.log.figures.restores += u64::from(work.is_restore());
+        self.log.counts.tally_many(Tally::WalkRestores, work.is_restore().into());
         let mut read = |file: &str, offset, bytes| Directory::read(disk, file, offset, bytes);
         let unsynced = |applier: &mut AnyApplier| Store::of(applier).map_or(0, |store| store.unsynced_bytes);
         let (before, from) = (unsynced(&mut process.applier), process.applier.applied());
@@ -458,6 +465,10 @@ impl Cluster<'_> {
         let (scrubber, (awaits_tick, awaits_poll, has_restored, has_put_off)) =
             (Scrubber::new(Instant(0)), Default::default());
         let process = Process {
+            links: self
+                .settings
+                .has_wires
+                .then(|| Box::new(Links::new(WireConfig::default(), replica.raft()))),
             replica,
             applier,
             scrubber,
@@ -484,7 +495,7 @@ impl Cluster<'_> {
             {
                 performed.extend_from_slice(&ops[..d.place(ops.len())]);
             }
-            of == node && !matches!(input, Input::Message(_))
+            of == node && !matches!(input, Input::Message(_) | Input::Datagram(..))
         });
         self.perform(node, &performed)?;
         self.replay_recordings(node)?;

@@ -9,7 +9,7 @@ use raft_core::journal::{DiskOp, Scrubbed, WrittenSnapshot};
 use raft_core::message::{Envelope, Message};
 use raft_core::replica::erased::Erased;
 use raft_core::replica::{LoadJob, LoadOutcome, Work, Worked};
-use raft_core::{Member, Wanted};
+use raft_core::{Index, Member, Wanted};
 
 use super::settings::MACHINES_MAX;
 use crate::dice::Dice;
@@ -21,11 +21,13 @@ const STEP_TURNS: u64 = 4;
 const ELSEWHERE: u64 = 8;
 /// One message in so many may come again at any later time.
 const KEPT: u64 = 4;
-pub(super) const KINDS: usize = MESSAGE_KINDS as usize + 15;
+pub(super) const KINDS: usize = MESSAGE_KINDS as usize + 16;
 
 /// A job is two inputs, since much can happen between its effect and its report.
 pub(super) enum Input {
     Message(Envelope),
+    /// With its sender.
+    Datagram(Member, Box<[u8]>),
     Start,
     Tick,
     Poll,
@@ -66,6 +68,7 @@ impl Input {
             || !matches!(
                 self,
                 Input::Tick
+                    | Input::Datagram(..)
                     | Input::Poll
                     | Input::Batch(_)
                     | Input::BatchDone
@@ -76,7 +79,8 @@ impl Input {
 
     pub(super) fn kind(&self) -> usize {
         match self {
-            Input::Message(envelope) => 15 + usize::from(message_kind(&envelope.message)),
+            Input::Message(envelope) => 16 + usize::from(message_kind(&envelope.message)),
+            Input::Datagram(..) => 15,
             Input::Start => 0,
             Input::Tick => 1,
             Input::Poll => 2,
@@ -105,6 +109,7 @@ impl Input {
         };
         match self {
             Input::Message(envelope) => format!("gets {}", envelope.message.name()),
+            Input::Datagram(from, bytes) => format!("gets a datagram of {} bytes from {from}", bytes.len()),
             Input::Start => "starts".to_owned(),
             Input::Tick => "ticks".to_owned(),
             Input::Poll => "is polled late".to_owned(),
@@ -156,6 +161,8 @@ pub(super) struct Inputs {
     pub(super) focus: usize,
     /// By sender: the receivers that it does not reach, as bits.
     pub(super) cuts: [u8; MACHINES_MAX],
+    /// Each piece of a snapshot that is sent names this index as the snapshot's last one.
+    pub(super) forged_last: Option<Index>,
     /// By node: it handles nothing before this turn.
     pauses: [u64; MACHINES_MAX],
 }
@@ -170,6 +177,7 @@ impl Inputs {
             weather: [Fates::default(); KINDS],
             is_calm: true,
             kept: Vec::new(),
+            forged_last: None,
             is_shuffled,
             is_cramped,
             focus,
@@ -232,11 +240,15 @@ impl Inputs {
         self.take(&mut |_, input| matches!(input, Input::Message(envelope) if is_its(envelope)));
     }
 
-    pub(super) fn send(&mut self, from: usize, to: usize, envelope: Envelope, d: &mut Dice) {
-        if d.one_in(KEPT) {
+    pub(super) fn send(&mut self, from: usize, to: usize, mut input: Input, d: &mut Dice) {
+        if let (Some(last), Input::Message(Envelope { message: Message::SnapshotChunk(chunk), .. })) =
+            (self.forged_last, &mut input)
+        {
+            chunk.snapshot.last.index = last;
+        }
+        if let (true, Input::Message(envelope)) = (d.one_in(KEPT), &input) {
             self.kept.push((to, envelope.clone()));
         }
-        let input = Input::Message(envelope);
         let (fates, luck) = self.fates(&input, from == self.focus || to == self.focus, d);
         if self.cuts[from] >> to & 1 == 1 || luck[0] < fates.lost {
             return;

@@ -1,6 +1,7 @@
 //! The state machine of a walk: a hash over all its commands. It runs as a user's would, in [`Plain`] or in [`OnDisk`].
 
 use std::cell::Cell;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -114,7 +115,7 @@ impl PlainMachine for Ledger {
 /// A ledger on disk.
 #[derive(Clone, Debug)]
 pub(super) struct Store {
-    ledger: Ledger,
+    pub(super) ledger: Ledger,
     pub(super) stored: Stored,
     synced: (Ledger, Stored),
     estimate: Option<u64>,
@@ -122,12 +123,22 @@ pub(super) struct Store {
     pub(super) unsynced_bytes: u64,
     /// So many more calls succeed.
     pub(super) calls_left: Cell<u64>,
+    /// Gets a copy at each sync, because a forced bootstrap takes a store and does not give it back.
+    pub(super) mirror: Option<Arc<Mutex<Option<Store>>>>,
 }
 
 impl Store {
     pub(super) fn new(ledger: Ledger, estimate: Option<u64>) -> Store {
         let (stored, synced) = (Stored::default(), (ledger.clone(), Stored::default()));
-        Store { ledger, stored, synced, estimate, unsynced_bytes: 0, calls_left: u64::MAX.into() }
+        Store {
+            ledger,
+            stored,
+            synced,
+            estimate,
+            unsynced_bytes: 0,
+            calls_left: u64::MAX.into(),
+            mirror: None,
+        }
     }
 
     pub(super) fn of(applier: &mut AnyApplier) -> Option<&mut Store> {
@@ -140,11 +151,12 @@ impl Store {
 
     /// What the next process finds. Damage was in memory only.
     pub(super) fn after_crash(&self, keeps_unsynced: bool) -> Store {
-        let mut next = Store { calls_left: u64::MAX.into(), unsynced_bytes: 0, ..self.clone() };
+        let mut next = Store { calls_left: u64::MAX.into(), unsynced_bytes: 0, mirror: None, ..self.clone() };
         if !keeps_unsynced || self.is_failing() {
             (next.ledger, next.stored) = self.synced.clone();
         }
         next.ledger.is_damaged = false;
+        next.ledger.applied.clear();
         next
     }
 
@@ -186,7 +198,12 @@ impl DiskMachine for Store {
 
     fn sync(&mut self) -> Result<(), StoreError> {
         self.unsynced_bytes = 0;
-        self.call().map(|()| self.synced = (self.ledger.clone(), self.stored.clone()))
+        self.call()?;
+        self.synced = (self.ledger.clone(), self.stored.clone());
+        if let Some(mirror) = &self.mirror {
+            *mirror.lock().expect("no other thread has it") = Some(self.after_crash(true));
+        }
+        Ok(())
     }
 
     fn query(&self, (): ()) -> Result<Balance, StoreError> {

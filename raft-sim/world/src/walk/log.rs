@@ -3,35 +3,16 @@
 use raft_core::Raft;
 use raft_core::message::Envelope;
 
+use crate::counts::Counts;
 use crate::steps::Move;
 use crate::trace::{Arrival, Facts, Record, Trace, What};
-
-/// What a walk has done.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Figures {
-    pub(crate) inputs: u64,
-    pub(crate) elections: u64,
-    pub(crate) restores: u64,
-    pub(crate) losses: u64,
-    pub(crate) calms: u64,
-    pub(crate) link_calms: u64,
-    pub(crate) served: u64,
-    pub(crate) replays: u64,
-    pub(crate) false_starts: u64,
-    pub(crate) floods: u64,
-    pub(crate) checkups: u64,
-    pub(crate) resumptions: u64,
-    pub(crate) audits: u64,
-    pub(crate) drills: u64,
-    pub(crate) early_ticks: u64,
-    pub(crate) flawed: u64,
-    pub(crate) has_lost_quorum: bool,
-}
 
 pub(crate) struct Log {
     /// In microseconds.
     pub(crate) now: u64,
-    pub(crate) figures: Figures,
+    /// The inputs that were handled.
+    pub(crate) inputs: u64,
+    pub(crate) counts: Counts,
     pub(crate) trace: Trace,
     /// If there is a trace: each message, by its number there.
     sent: Vec<Envelope>,
@@ -39,14 +20,14 @@ pub(crate) struct Log {
 
 impl Log {
     pub(super) fn new(is_traced: bool) -> Log {
-        Log { now: 0, figures: Figures::default(), trace: Trace::new(is_traced), sent: Vec::new() }
+        Log { now: 0, inputs: 0, counts: Counts::default(), trace: Trace::new(is_traced), sent: Vec::new() }
     }
 
     #[inline(never)]
     pub(crate) fn record(&mut self, node: Option<usize>, what: &dyn Fn() -> What) {
         if self.trace.is_on() {
             let node = node.map(|node| node as u8 + 1);
-            self.trace.add(Record { event: self.figures.inputs, time: self.now, node, what: what() }, 0);
+            self.trace.add(Record { event: self.inputs, time: self.now, node, what: what() }, 0);
         }
     }
 

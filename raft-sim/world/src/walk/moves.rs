@@ -19,6 +19,7 @@ use super::inputs::Input;
 use super::ledger::Ledger;
 use super::rules::{Asked, Goal, Verdict};
 use super::settings::{ELECTION_TIMEOUT, HEARTBEAT, SET_BACK, draw_level, filler, with_limits};
+use crate::counts::Tally;
 use crate::dice::Dice;
 use crate::machine::Written;
 use crate::steps::{Move, Place, Step};
@@ -89,6 +90,7 @@ impl Cluster<'_> {
                 self.wait(1)?;
                 return self.roll_back(node);
             }
+            Move::Refound => return self.refound(node),
             Move::Flood => return self.flood(node, d),
             Move::RollBack => return self.roll_back(node),
             _ => return self.order(what, node),
@@ -129,7 +131,7 @@ impl Cluster<'_> {
                 let alarm = d.one_in(8).then(|| d.below(2 * ELECTION_TIMEOUT));
                 let padding = filler(if d.one_in(4) { self.settings.padding + d.octaves(10) } else { 0 });
                 let flaw = d.one_in(64).then(|| d.pick(&[Flaw::Unwritable, Flaw::Unreadable]));
-                self.log.figures.flawed += u64::from(flaw.is_some());
+                self.log.counts.tally_many(Tally::WalkFlawedCommands, flaw.is_some().into());
                 let command =
                     AnyCommand::new::<Plain<Ledger>>(Command { attempt, frees_room, alarm, padding, flaw });
                 let ticket = if d.one_in(8) {
@@ -153,6 +155,9 @@ impl Cluster<'_> {
         let other = if d.one_in(2) { members[self.inputs.focus] } else { d.pick(&members) };
         let mut result = Ok(());
         match what {
+            Move::Link if self.settings.has_wires => {
+                process.links.iter_mut().for_each(|links| links.retain_peers(&|_| false))
+            }
             Move::Link if other != members[node] => {
                 replica.handle_link(now, other, d.pick(&[None, Some(1 << 20)]))
             }

@@ -15,6 +15,7 @@ use raft_core::{
 use super::log::Log;
 use super::rules::{Verdict, broken};
 use super::settings::{HEARTBEAT, filler};
+use crate::counts::Tally;
 use crate::dice::Dice;
 use crate::steps::{Move, Step};
 
@@ -153,7 +154,7 @@ impl Pair<'_> {
     /// Many messages of one kind, or a few of the longest.
     fn flood(&mut self, node: usize, d: &mut Dice) -> Verdict {
         let (kind, is_long) = (d.place(URGENT + 1), d.one_in(2));
-        self.log.figures.floods += 1;
+        self.log.counts.tally(Tally::WalkFloods);
         for _ in 0..if is_long { d.octaves(3) } else { super::floods::count(6, d) } {
             self.send(node, kind, if is_long { (39 << 10) - d.octaves(15) } else { d.octaves(10) })?;
         }
@@ -198,7 +199,7 @@ impl Pair<'_> {
         if may_link && !(0..LANES).all(is_in_order) {
             return broken("link", 1 - node, format_args!("gets a message of a lane twice, or too early"));
         }
-        self.log.figures.link_calms += 1;
+        self.log.counts.tally(Tally::WalkLinkCalms);
         Ok(())
     }
 
@@ -295,7 +296,7 @@ impl Pair<'_> {
     }
 
     fn receive(&mut self, node: usize, datagram: &[u8]) -> Verdict {
-        self.log.figures.inputs += 1;
+        self.log.inputs += 1;
         let (now, host) = (Instant(self.log.now), &mut self.hosts[node]);
         let result = match &mut host.links {
             Some(links) => links.handle_datagram(now, member(1 - node), datagram).map(|()| None),

@@ -10,6 +10,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::host::Cluster;
 use super::ledger::Ledger;
 use super::rules::{Verdict, broken};
+use crate::counts::Tally;
 use crate::dice::Dice;
 use crate::erased::tools::{Recordings, tape};
 
@@ -35,7 +36,7 @@ impl Cluster<'_> {
         process.replica.end();
         let mut before: Option<Replay> = None;
         for file in recordings.files().iter() {
-            self.log.figures.replays += 1;
+            self.log.counts.tally(Tally::WalkReplays);
             let mut played = match replay::<Plain<Ledger>>(file, None) {
                 Ok(played) => played,
                 Err(error) => {

@@ -25,7 +25,7 @@ use self::requests::Requests;
 pub(super) use self::requests::{Asked, opened};
 
 use super::host::place_of;
-use super::ledger::Balance;
+use super::ledger::{Balance, Ledger};
 use super::settings::{ELECTION_TIMEOUT, MACHINES_MAX, Settings};
 
 /// The invariants of a replica are checked after one poll in so many. A check costs as much as an input.
@@ -156,8 +156,10 @@ struct OfProcess {
 pub(super) struct Rules {
     pub(super) requests: Requests,
     records: [Record; MACHINES_MAX],
-    /// By index: the term of each committed entry.
+    /// The term of each committed entry, from the entry at `base` on.
     committed: Vec<Term>,
+    /// The index after which the log of this cluster has begun.
+    base: Index,
     /// The highest term in which an entry was first seen committed.
     committed_in: Term,
     leaders: Vec<(Term, usize)>,
@@ -176,29 +178,31 @@ pub(super) struct Rules {
 }
 
 impl Rules {
-    pub(super) fn new(founding: Configuration, settings: &Settings) -> Rules {
+    /// The cluster begins after an entry, with this configuration and this state.
+    pub(super) fn new(founding: (LogId, Configuration), state: &Ledger, settings: &Settings) -> Rules {
         let (records, committed_in, leaders, proposed, polls) = Default::default();
+        let (base, level) = (founding.0, founding.1.feature_level);
         let (requests, configurations) =
-            (Requests::new(&settings.replica), vec![(LogId::default(), founding)]);
+            (Requests::new(&settings.replica, base.index, state), vec![founding]);
         Rules {
             requests,
             records,
-            committed: vec![Term(0)],
+            committed: vec![base.term],
+            base: base.index,
             committed_in,
             leaders,
             configurations,
             proposed,
             polls,
-            level: settings.level,
+            level,
             chatter: 0,
             recalls: 0,
-
             has_leases: settings.replica.raft.lease_drift_ppm.is_some(),
         }
     }
 
     pub(super) fn committed(&self) -> Index {
-        Index(self.committed.len() as u64 - 1)
+        Index(self.base.0 + self.committed.len() as u64 - 1)
     }
 
     /// The last committed configuration.
@@ -232,7 +236,7 @@ impl Rules {
                 format_args!("lowers its commit index from {known} to {commit}"),
             );
         }
-        for id in (known.0 + 1..=commit.0).filter_map(|index| raft.id_at(Index(index))) {
+        for id in (self.base.0.max(known.0 + 1)..=commit.0).filter_map(|index| raft.id_at(Index(index))) {
             if id.index == self.committed().next() && self.leaders.contains(&(raft.term(), node)) {
                 self.committed.push(id.term);
                 self.committed_in = self.committed_in.max(raft.term());
@@ -289,8 +293,9 @@ impl Rules {
         }
     }
 
-    fn is_committed(&self, id: LogId) -> bool {
-        self.committed.get(id.index.0 as usize) == Some(&id.term)
+    pub(super) fn is_committed(&self, id: LogId) -> bool {
+        let term = id.index.0.checked_sub(self.base.0).and_then(|place| self.committed.get(place as usize));
+        term == Some(&id.term) || id == LogId::default()
     }
 
     /// A replica has no action left.
@@ -336,7 +341,8 @@ impl Rules {
 
     /// A backup and a stale read may be old, and are of a state that the cluster had.
     pub(super) fn backed_up(&self, node: usize, last: LogId, balance: Balance) -> Verdict {
-        if self.is_committed(last) && self.requests.balance_at(last.index).is_none_or(|due| due == balance) {
+        if self.is_committed(last) && self.requests.state_at(last.index).is_none_or(|(due, _)| due == balance)
+        {
             return Ok(());
         }
         broken("restore", node, format_args!("takes a backup of {last}, and has another state"))

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use raft_core::journal::JournalConfig;
 use raft_core::replica::ReplicaConfig;
-use raft_core::{Config, FeatureLevel, Span};
+use raft_core::{Config, Epoch, FeatureLevel, Span};
 
 use super::ledger::{Ledger, Store};
 use crate::dice::Dice;
@@ -23,6 +23,8 @@ pub(super) struct Settings {
     pub(super) learners: usize,
     pub(super) machines: usize,
     pub(super) level: FeatureLevel,
+    /// A forced bootstrap begins another one.
+    pub(super) epoch: Epoch,
     /// Each start draws its own `sessions_max` and `session_bytes_max`. That needs the latest level all the time.
     pub(super) varies_sessions: bool,
     pub(super) replica: ReplicaConfig,
@@ -30,6 +32,8 @@ pub(super) struct Settings {
     pub(super) priorities: [u8; MACHINES_MAX],
     /// Hosts say that they have links. Messages are lost and reordered all the same, as the contract allows.
     pub(super) has_links: bool,
+    /// Hosts have real [`Links`](raft_core::wire::Links) instead, and the faults strike their datagrams.
+    pub(super) has_wires: bool,
     /// If there is such a machine, it keeps flight recordings.
     pub(super) recorded: usize,
     /// Some commands have at least so many bytes. In few walks that is enough to be held by a replica with links.
@@ -49,6 +53,7 @@ impl Settings {
         let ballast = if d.one_in(16) { d.below(100 << 10) } else { d.octaves(8) };
         let varies_sessions = d.one_in(12);
         let padding = if d.one_in(64) { 130 << (10 + d.below(2)) } else { 0 };
+        let has_wires = padding == 0 && d.one_in(8);
         let ledger = Ledger::new(d.one_in(3), filler(ballast));
         let estimate = d.pick(&[None, Some(1), Some(ballast), Some(1 << 30)]);
         let (usual, journal, priorities) =
@@ -58,6 +63,7 @@ impl Settings {
             learners: d.place(machines - voters + 1),
             machines,
             varies_sessions,
+            epoch: Epoch(0),
             level: if d.one_in(4) && !varies_sessions { draw_level(d) } else { FeatureLevel::LATEST },
             replica: ReplicaConfig {
                 raft: with_limits(draw_options(d, ballast), d),
@@ -76,7 +82,8 @@ impl Settings {
                 recovered_bytes_max: limit(d, 2, 9, journal.recovered_bytes_max),
             },
             priorities: [(); MACHINES_MAX].map(|()| d.below(priorities) as u8),
-            has_links: padding > 0 || d.one_in(2),
+            has_links: padding > 0 || (!has_wires && d.one_in(2)),
+            has_wires,
             padding,
             ballast,
             store: d.one_in(2).then(|| Store::new(ledger.clone(), estimate)),

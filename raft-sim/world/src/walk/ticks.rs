@@ -6,6 +6,7 @@ use super::host::Cluster;
 use super::inputs::Input;
 use super::rules::{Verdict, broken};
 use super::settings::{HEARTBEAT, SET_BACK};
+use crate::counts::Tally;
 
 /// One move of a clock in so many has a tick that is just too early.
 const EARLY_ODDS: u64 = 3;
@@ -29,6 +30,7 @@ impl Cluster<'_> {
         self.log.now += span;
         for node in 0..self.nodes.len() {
             let now = self.reading(node);
+            self.poll_links(node)?;
             let Some(process) = self.nodes[node].process.as_mut().filter(|it| !it.awaits_tick) else {
                 continue;
             };
@@ -40,7 +42,7 @@ impl Cluster<'_> {
                 && early.0 > now.0 - span
                 && self.dice.one_in(EARLY_ODDS)
             {
-                self.log.figures.early_ticks += 1;
+                self.log.counts.tally(Tally::WalkEarlyTicks);
                 process.replica.tick(early);
                 if process.replica.poll_action().is_some() {
                     return broken(

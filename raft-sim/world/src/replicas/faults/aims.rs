@@ -65,10 +65,6 @@ pub(super) fn see(host: &mut Host<'_, '_>, fact: Fact<'_>) {
         Fact::Polled { .. }
             | Fact::Unusual { .. }
             | Fact::Defers { .. }
-            | Fact::Misled { .. }
-            | Fact::WentBack { .. }
-            | Fact::Reread { .. }
-            | Fact::ReadEarly { .. }
             | Fact::RestoreFailed { .. }
             | Fact::DiskRefused { .. }
             | Fact::Replayed { .. }

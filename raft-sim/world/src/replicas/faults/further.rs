@@ -62,9 +62,7 @@ fn further_fault(host: &mut Host<'_, '_>, number: u32) -> Result<(), Breach> {
         Further::FoundAnew(node) => {
             founding::found_in_chaos(host, usize::from(node) % host.cluster().nodes.len())?
         }
-        Further::Drill(node) => {
-            super::restore_drills::drill(host, usize::from(node) % host.cluster().nodes.len())?
-        }
+        Further::Drill(_) => {}
         Further::NextRelease => host.begin_release()?,
         Further::ResetLinks(node) => host.reset_links(usize::from(node) % host.cluster().nodes.len())?,
         Further::SkipRecall => host.skip_recall(),

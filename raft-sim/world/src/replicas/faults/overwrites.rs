@@ -5,7 +5,7 @@ use raft_core::journal::DiskOp;
 
 use raft_sim_oracles::failure::Breach;
 
-use super::{Fact, Host, damage_drills, rot, set_back};
+use super::{Fact, Host, rot, set_back};
 use crate::cluster::ByNode;
 use crate::counts::Tally;
 use crate::disk::{SECTOR, VirtualDisk};
@@ -61,7 +61,7 @@ pub(super) fn undo(host: &mut Host<'_, '_>, first: usize, number: u64) -> Result
             let place = host.faults.overwrites.place(node, &host.env.machines[node].disk);
             place.map_or(Ok(()), |(file, sector)| rot::rot_at(host, node, &file, sector))
         }
-        _ => damage_drills::drill(host, node),
+        _ => Ok(()),
     }?;
     host.env
         .counts

@@ -109,11 +109,7 @@ impl<'s> Audit<'_, 's> {
                 counts.tally(Tally::Recordings);
                 counts.tally_many(Tally::RecordingsSpoiled, (tape != Tape::Whole).into());
             }
-            Fact::Misled { .. } => counts.tally(Tally::WrongSources),
-            Fact::LogReplayed { .. } => counts.tally(Tally::LogsReplayed),
-            Fact::ReadEarly { .. } => counts.tally(Tally::Migrations),
             Fact::AskedForRoom { .. } => counts.tally(Tally::AskedForRoom),
-            Fact::Reread { .. } => counts.tally(Tally::DamageDrills),
             Fact::Performed { op: DiskOp::Sync { .. }, has_failed: false, .. } => counts.tally(Tally::Syncs),
             Fact::Performed { node, op: DiskOp::Remove { file }, has_failed: false, .. } => {
                 self.count_if(Tally::SegmentsRemoved, file.starts_with(SEGMENTS) && self.is(node, |_| true))
@@ -136,11 +132,6 @@ impl<'s> Audit<'_, 's> {
             Fact::SnapshotTooLong { .. } => counts.tally(Tally::SnapshotsTooLong),
             Fact::SnapshotRefused { .. } => counts.tally(Tally::SnapshotsRefused),
             Fact::SnapshotReplaced { .. } => counts.tally(Tally::SnapshotsTaken),
-            Fact::Attempted { crashes, .. } => counts.tally_many(Tally::RestoresRepeated, crashes),
-            Fact::Drilled { is_backup, is_salvaged, .. } => {
-                counts.tally(if is_backup { Tally::BackupsRestored } else { Tally::CopiesRestored });
-                counts.tally_many(Tally::CopiesSalvaged, is_salvaged.into());
-            }
             Fact::Released => counts.tally(Tally::Releases),
             _ => {}
         }

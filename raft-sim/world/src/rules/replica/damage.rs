@@ -70,15 +70,6 @@ impl Damage {
                 self.is_repaired[node] = true;
                 return Ok(());
             }
-            Fact::Reread { node, drill } => return super::damaged_start::check(scene, node, drill),
-            Fact::ReadEarly { node, last, covered, command_bytes, found } => {
-                return super::damaged_start::check_early(node, (last, covered), command_bytes, found);
-            }
-            Fact::WentBack { node, finding } => return super::restore::check(node, finding),
-            Fact::Misled { node, by, refusal: None } => ("restore", node, format!("begins from {by}")),
-            Fact::Misled { node, by, refusal: Some("") } => {
-                ("restore", node, format!("refuses {by} without a reason"))
-            }
             Fact::ScrubberIdles { node } => ("scrub", node, "will never scrub again".to_owned()),
             Fact::MetDamage { node } if self.is_repaired[node] => (
                 "repair-lasts",

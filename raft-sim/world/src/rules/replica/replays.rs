@@ -1,7 +1,6 @@
 //! A replay does what the node did. A recording gives the same actions and states, and ends where the next one begins; a stored log leads to the
 //! state that the cluster had.
 
-use raft_core::LogId;
 use raft_core::replica::recording::{Ending, FormatError};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_oracles::recording::Replay;
@@ -15,8 +14,6 @@ use crate::rules::notes::Notes;
 pub(crate) struct Replays {
     /// The last recording of each node, if its file was whole.
     last: ByNode<Option<Box<Replay>>>,
-    /// Each stored log with its node, its end and its digest. Mostly the cluster reaches that end only later.
-    logs: Vec<(usize, LogId, u64)>,
 }
 
 impl Replays {
@@ -24,26 +21,11 @@ impl Replays {
     pub(in crate::rules) fn see(
         &mut self,
         fact: Fact<'_>,
-        scene: Scene<'_>,
+        _scene: Scene<'_>,
         _: &mut Notes<'_>,
     ) -> Result<(), Breach> {
         match fact {
             Fact::Replayed { node, tape, replay } => self.check_recording(node, tape, replay),
-            Fact::LogReplayed { node, digest: Err(error), .. } => {
-                broken(format!("the log of n{} can't be applied: {error}", node + 1))
-            }
-            Fact::LogReplayed { node, last, digest: Ok(Some(digest)) } if !scene.cluster.has_diverged => {
-                self.logs.push((node, last, *digest));
-                Ok(())
-            }
-            // The new epoch may have other entries with these names.
-            Fact::Founded => {
-                self.logs.clear();
-                Ok(())
-            }
-            Fact::LookedInChaos if !scene.cluster.has_diverged => {
-                self.logs.iter().try_for_each(|log| check_log(scene, *log))
-            }
             _ => Ok(()),
         }
     }
@@ -88,15 +70,4 @@ impl Replays {
         }
         Ok(())
     }
-}
-
-fn check_log(scene: Scene<'_>, (node, last, digest): (usize, LogId, u64)) -> Result<(), Breach> {
-    if scene.cluster.oracles.state_after(last).is_none_or(|due| due == digest) {
-        return Ok(());
-    }
-    broken(format!("the log of n{} has led to another state than the cluster had at {last}", node + 1))
-}
-
-fn broken(what: String) -> Result<(), Breach> {
-    Err(Breach::new(FailureKind::Invariant, "stored-log", what))
 }

@@ -3,6 +3,7 @@
 use raft_core::replica::erased::{AnyAnswer, AnyResponse};
 use raft_core::replica::{Outcome, ReplicaConfig, SessionId, SessionRequest, Ticket, Time};
 use raft_core::{Index, Limit, Refused};
+use raft_sim_oracles::sorted::Map;
 
 use super::{Verdict, broken};
 use crate::dice::Dice;
@@ -48,8 +49,8 @@ pub(in crate::walk) struct Requests {
     has_room_for_sessions: bool,
     /// The state after each command.
     history: Vec<Balance>,
-    /// By index, where some work has ended.
-    states: Vec<Option<(Balance, Option<Time>)>>,
+    /// The states at the indexes where some work has ended.
+    states: Map<Index, (Balance, Option<Time>)>,
     /// Each with the end of its timeout.
     open: [Vec<(Ticket, Asked, u64)>; MACHINES_MAX],
     read_timeout: u64,
@@ -63,14 +64,16 @@ pub(in crate::walk) struct Requests {
 }
 
 impl Requests {
-    pub(super) fn new(config: &ReplicaConfig) -> Requests {
+    pub(super) fn new(config: &ReplicaConfig, base: Index, state: &Ledger) -> Requests {
         let has_room_for_sessions = config.sessions_max.min(config.session_bytes_max as usize) >= 1 << 16;
         Requests {
             read_timeout: config.raft.read_timeout.0,
             proposal_timeout: config.raft.proposal_timeout.0,
             has_room_for_sessions,
             tickets_max: config.tickets_max,
-            history: vec![Balance::default()],
+            // Only the last of these can be seen.
+            history: vec![state.balance(); state.balance().commands + 1],
+            states: [(base, (state.balance(), state.time))].into_iter().collect(),
             ..Requests::default()
         }
     }
@@ -220,9 +223,8 @@ impl Requests {
             return broken("replicated-time", node, format_args!("has a state that is ahead of all clocks"));
         }
         let Some(index) = index.filter(|_| !ledger.is_damaged) else { return Ok(()) };
-        self.states.resize(self.states.len().max(index.0 as usize + 1), None);
         let state = (ledger.balance(), ledger.time);
-        if *self.states[index.0 as usize].get_or_insert(state) != state {
+        if *self.states.entry(index).or_insert(state) != state {
             return broken(
                 "state-digest",
                 node,
@@ -259,8 +261,8 @@ impl Requests {
         self.served
     }
 
-    pub(super) fn balance_at(&self, index: Index) -> Option<Balance> {
-        self.states.get(index.0 as usize)?.map(|(balance, _)| balance)
+    pub(in crate::walk) fn state_at(&self, index: Index) -> Option<(Balance, Option<Time>)> {
+        self.states.get(&index).copied()
     }
 
     fn effect_of(&self, attempt: usize) -> Option<(usize, Receipt)> {

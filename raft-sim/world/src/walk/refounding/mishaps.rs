@@ -1,12 +1,13 @@
-//! What happens to the copies of a drill.
+//! What happens to a backup, or to the last disk of a cluster, before the operator needs it.
 
-use crate::choices::Draw;
+use crate::dice::Dice;
 use crate::disk::{SECTOR, VirtualDisk};
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
 
 /// A backup with a flipped bit, without its end, or with more after it.
-pub(super) fn spoiled(backup: &[u8], d: &mut Draw<'_>) -> Vec<u8> {
-    let (mut bytes, far) = (backup.to_vec(), d.log_uniform(1, backup.len() as u64) as usize);
+pub(super) fn spoiled(backup: &[u8], d: &mut Dice) -> Vec<u8> {
+    let (mut bytes, far) =
+        (backup.to_vec(), backup.len().min(d.octaves(u64::from(backup.len().ilog2()) + 1) as usize));
     let place = if d.below(2) == 0 { far - 1 } else { backup.len() - far };
     match d.below(5) {
         0 | 1 => bytes[place] ^= 1 << d.below(8),
@@ -16,7 +17,7 @@ pub(super) fn spoiled(backup: &[u8], d: &mut Draw<'_>) -> Vec<u8> {
     bytes
 }
 
-pub(super) fn lose_power(disk: &mut VirtualDisk, d: &mut Draw<'_>) {
+pub(super) fn lose_power(disk: &mut VirtualDisk, d: &mut Dice) {
     let mut luck = [0, u64::MAX, d.below(1 << 62)][d.below(3) as usize];
     disk.power_loss(&mut || {
         luck = luck.rotate_left(1);
@@ -25,9 +26,9 @@ pub(super) fn lose_power(disk: &mut VirtualDisk, d: &mut Draw<'_>) {
 }
 
 /// Both copies of the header of a segment read as zeros, and all its batches are whole. Returns its file.
-pub(super) fn lose_header(disk: &mut VirtualDisk, d: &mut Draw<'_>) -> Vec<String> {
+pub(super) fn lose_header(disk: &mut VirtualDisk, d: &mut Dice) -> Vec<String> {
     let files: Vec<&str> = disk.names().filter(|name| name.starts_with(SEGMENTS)).collect();
-    let Some(file) = files.get(d.below(files.len().max(1) as u64) as usize).map(|it| it.to_string()) else {
+    let Some(file) = files.get(d.place(files.len())).map(|it| it.to_string()) else {
         return Vec::new();
     };
     (0..2).for_each(|sector| _ = disk.rot(&file, sector, &mut |bytes| bytes.fill(0)));
@@ -35,7 +36,7 @@ pub(super) fn lose_header(disk: &mut VirtualDisk, d: &mut Draw<'_>) -> Vec<Strin
 }
 
 /// Damages up to two places of the log, its snapshots and the hard state. Returns their files.
-pub(super) fn decay(disk: &mut VirtualDisk, d: &mut Draw<'_>) -> Vec<String> {
+pub(super) fn decay(disk: &mut VirtualDisk, d: &mut Dice) -> Vec<String> {
     let mut damaged = Vec::new();
     for _ in 0..d.below(3) {
         let prefix = [SEGMENTS, SEGMENTS, SEGMENTS, SNAPSHOTS, "hard-state-"][d.below(5) as usize];
@@ -43,7 +44,7 @@ pub(super) fn decay(disk: &mut VirtualDisk, d: &mut Draw<'_>) -> Vec<String> {
             disk.names().filter(|name| name.starts_with(prefix)).map(str::to_owned).collect();
         // One hard-state file is as good as both.
         if prefix != "hard-state-" && !files.is_empty() {
-            files = vec![files.swap_remove(d.below(files.len() as u64) as usize)];
+            files = vec![files.swap_remove(d.place(files.len()))];
         }
         for file in files {
             let written = disk

@@ -1,21 +1,26 @@
-//! A forced bootstrap or a restore, for any state machine.
+//! The operator's four ways to begin a new cluster, on a machine that may crash in the middle.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::journal::{Directory, DiskOp, Journal, JournalConfig, OnDamage, Recovery};
+use raft_core::replica::store::OnDisk;
 use raft_core::replica::{
-    Bootstrap, BootstrapError, ReplicaConfig, StateMachine, begin_with, found_anew_ahead, restore,
+    Bootstrap, BootstrapError, Plain, ReplicaConfig, StateMachine, begin_with, found_anew_ahead, restore,
 };
 use raft_core::{Index, LogId, RestoreError, Restored};
 
 use crate::disk::VirtualDisk;
+use crate::disk_ops::perform;
 use crate::machine::Unread;
+use crate::walk::ledger::Store;
+use crate::walk::settings::Settings;
 
 /// What a new cluster begins from.
 #[derive(Clone, Copy)]
-pub(crate) enum WayBack<'a> {
+pub(super) enum WayBack<'a> {
     /// All that its disk and its store have.
-    Disk { ahead: Index, random: u64 },
+    Disk { ahead: Index, lost_time: Duration, random: u64 },
     /// What an ordinary start finds on its disk.
     Log { ahead: Index, random: u64 },
     /// A state that the operator has, as in a snapshot. The disk is marked for it.
@@ -24,11 +29,53 @@ pub(crate) enum WayBack<'a> {
     Backup { bytes: &'a [u8], now: Duration },
 }
 
+/// The machine on which the new cluster begins.
+#[derive(Clone)]
+pub(super) struct Survivor {
+    pub(super) disk: VirtualDisk,
+    /// None if the state is in memory.
+    pub(super) store: Option<Store>,
+    /// The last entry that the first attempt has planned to keep.
+    pub(super) kept: Option<LogId>,
+}
+
+impl Survivor {
+    /// One attempt, which fails after this many operations of the disk, or this many calls of the store. The store keeps what it has synced.
+    pub(super) fn attempt(
+        &mut self,
+        way: WayBack<'_>,
+        settings: &Settings,
+        [mut operations, calls]: [u64; 2],
+    ) -> Result<(), BootstrapError> {
+        let mut operate = |disk: &mut VirtualDisk, op: DiskOp| {
+            operations = operations.checked_sub(1).ok_or("the power fails")?;
+            perform(disk, &op).map_err(|error| format!("{error:?}"))
+        };
+        let disk = (&settings.journal, &mut self.disk);
+        let Some(store) = &mut self.store else {
+            return go(
+                way,
+                disk,
+                (Plain(settings.ledger.clone()), &settings.replica),
+                &mut operate,
+                &mut self.kept,
+            );
+        };
+        let (mut lent, synced) = (store.clone(), Arc::default());
+        (lent.calls_left, lent.mirror) = (calls.into(), Some(Arc::clone(&synced)));
+        let result = go(way, disk, (OnDisk(lent), &settings.replica), &mut operate, &mut self.kept);
+        if let Some(synced) = synced.lock().expect("no other thread has it").take() {
+            *store = synced.after_crash(false);
+        }
+        result
+    }
+}
+
 /// Does an operation, unless the process ends.
-pub(crate) type Operate<'a> = dyn FnMut(&mut VirtualDisk, DiskOp) -> Result<(), String> + 'a;
+type Operate<'a> = dyn FnMut(&mut VirtualDisk, DiskOp) -> Result<(), String> + 'a;
 
 /// `kept` gets the last entry that the first plan keeps.
-pub(super) fn go<S: StateMachine>(
+fn go<S: StateMachine>(
     way: WayBack<'_>,
     (journal, disk): (&JournalConfig, &mut VirtualDisk),
     (state, config): (S, &ReplicaConfig),
@@ -36,10 +83,10 @@ pub(super) fn go<S: StateMachine>(
     kept: &mut Option<LogId>,
 ) -> Result<(), BootstrapError> {
     match way {
-        WayBack::Disk { ahead, random } => {
+        WayBack::Disk { ahead, lost_time, random } => {
             let bootstrap = Bootstrap::plan((journal, disk), (state, config), random)?;
             kept.get_or_insert(bootstrap.report().last);
-            bootstrap.perform((ahead, Duration::ZERO), disk, operate)
+            bootstrap.perform((ahead, lost_time), disk, operate)
         }
         WayBack::Log { ahead, random } => {
             let (journal, restored) =

@@ -14,20 +14,22 @@ const VERSION_AT: usize = 11;
 const CHECKSUM_AT: usize = SECTOR - 8;
 
 /// What a start may make of a disk.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub(super) struct Harm {
+    /// The damage may have taken all copies of something that no peer has, or a file is not for this member or version.
     pub(super) may_refuse: bool,
+    /// There was damage. Without any, a start that may refuse must do so.
     pub(super) may_abstain: bool,
 }
 
 impl Spare<'_> {
     /// Does any harm, or none. `other` is the disk of another member.
-    pub(super) fn harm(&mut self, other: Option<&VirtualDisk>) -> Harm {
-        let (may_refuse, may_abstain) = match (self.d.below(24), other) {
-            (16..18, _) => (false, false),
-            (18, _) => (self.raise_version(), false),
-            (19..22, _) => (self.ruin_hard_state(), true),
-            (22.., Some(other)) => (self.mix_with(other), true),
+    pub(super) fn harm(&mut self, other: &VirtualDisk) -> Harm {
+        let (may_refuse, may_abstain) = match self.d.below(24) {
+            16..18 => (false, false),
+            18 => (self.raise_version(), false),
+            19..22 => (self.ruin_hard_state(), true),
+            22.. => (self.mix_with(other), true),
             _ => (self.damage(|_| true), true),
         };
         Harm { may_refuse, may_abstain }
@@ -44,7 +46,7 @@ impl Spare<'_> {
 
     /// A later release has written a file. Returns whether that file has a header of one sector.
     fn raise_version(&mut self) -> bool {
-        let place = self.d.below(self.disk.names().count() as u64) as usize;
+        let place = self.d.place(self.disk.names().count());
         let (file, mut is_raised) = (self.disk.names().nth(place).unwrap_or_default().to_owned(), false);
         for copy in 0..2 {
             self.disk.rot(&file, copy, &mut |bytes| {
@@ -78,7 +80,7 @@ impl Spare<'_> {
 
     /// The operator copies a file of another member into the directory. A start may refuse that.
     fn mix_with(&mut self, other: &VirtualDisk) -> bool {
-        let file = other.names().nth(self.d.below(other.names().count() as u64) as usize).unwrap_or_default();
+        let file = other.names().nth(self.d.place(other.names().count())).unwrap_or_default();
         let bytes = other.read(file).filter(|bytes| (1..=BYTES_MAX).contains(&(bytes.len() as u64)));
         let Some(bytes) = bytes else { return false };
         self.counts.tally(Tally::ForeignFiles);
@@ -94,27 +96,22 @@ impl Spare<'_> {
 
     /// Damages one or two places. Returns whether that may have taken all copies of something that no peer has.
     pub(super) fn damage(&mut self, is_target: fn(&str) -> bool) -> bool {
-        let spared = HARD_STATE_FILES[self.d.below(2) as usize];
+        let spared = self.d.pick(&HARD_STATE_FILES);
         let (mut is_ruin, mut last) = (false, String::new());
-        for _ in 0..self.d.between(1, 2) {
+        for _ in 0..1 + self.d.below(2) {
             let (disk, d) = (&mut self.disk, &mut self.d);
             let has_bytes = |name: &&str| disk.read(name).is_some_and(|bytes| !bytes.is_empty());
             let names: Vec<&str> =
                 disk.names().filter(has_bytes).filter(|name| *name != spared && is_target(name)).collect();
-            let Some(file) = names.get(d.below(names.len().max(1) as u64) as usize).map(|it| it.to_string())
-            else {
+            let Some(file) = names.get(d.place(names.len())).map(|it| it.to_string()) else {
                 break;
             };
-            let aim =
-                self.overwritten.take_if(|_| d.below(3) == 2).filter(|(file, _)| names.contains(&&**file));
-            let (file, aim) = aim.map_or((file, None), |(file, sector)| (file, Some(sector)));
             let bytes = disk.read(&file).unwrap_or_default();
             let used = used_sectors(bytes);
             // Headers and ends have code of their own.
             let sector = [d.below(used), d.below(used.min(3)), used - 1][d.below(3) as usize];
-            let sector = aim.map_or(sector, |aim| aim.min(used - 1));
             let other = bytes[d.below(used) as usize * SECTOR..][..SECTOR].to_vec();
-            let (kind, bit) = (d.below(6), d.log_uniform(1, 8 * SECTOR as u64) as usize - 1);
+            let (kind, bit) = (d.below(6), d.octaves((8 * SECTOR).ilog2().into()) as usize - 1);
             let (what, _) = match kind {
                 0 => {
                     ("a flipped bit", disk.rot(&file, sector, &mut |bytes| bytes[bit / 8] ^= 1 << (bit % 8)))

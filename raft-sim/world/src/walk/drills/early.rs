@@ -6,7 +6,6 @@ use raft_core::journal::{JournalConfig, OnDamage, Recovery};
 use raft_core::{Index, LogId, RestoreError, Restored, Term};
 use serde::Deserialize;
 
-use crate::choices::Draw;
 use crate::dice::Dice;
 use crate::disk::VirtualDisk;
 use crate::disk_ops::perform;
@@ -33,9 +32,9 @@ enum Change {
 }
 
 /// The directory after any step, the end of its log, and that of its snapshot.
-pub(super) fn directory(d: &mut Draw<'_>) -> (VirtualDisk, LogId, Index) {
+pub(super) fn directory(d: &mut Dice) -> (VirtualDisk, LogId, Index) {
     let steps: Vec<Step<'_>> = postcard::from_bytes(include_bytes!("early.bin")).expect("it is such a list");
-    let (mut disk, through) = (VirtualDisk::default(), d.below(steps.len() as u64) as usize);
+    let (mut disk, through) = (VirtualDisk::default(), d.place(steps.len()));
     for &(change, file, number, bytes) in steps[..=through].iter().flat_map(|step| &step.changes) {
         let done = match change {
             Change::Create => {
@@ -53,9 +52,12 @@ pub(super) fn directory(d: &mut Draw<'_>) -> (VirtualDisk, LogId, Index) {
 }
 
 /// A migration that cuts each command to one byte loses its power, and a second one ends. Returns what a plain start finds then.
-pub(super) fn translate(mut disk: VirtualDisk, config: &JournalConfig) -> Result<Restored, RestoreError> {
+pub(super) fn translate(
+    mut disk: VirtualDisk,
+    config: &JournalConfig,
+    d: &mut Dice,
+) -> Result<Restored, RestoreError> {
     let cut: Translate = |command| (command.len() > 1).then(|| command[..1].to_vec());
-    let mut d = Dice(config.batch_bytes_max);
     for ends in [false, true] {
         let recovery = recover_translating(config.clone(), &disk, OnDamage::Refuse, Some(cut))?;
         let ops = recovery.ops();

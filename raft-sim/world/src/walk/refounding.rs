@@ -1,0 +1,293 @@
+//! The cluster is lost in the middle of a walk, and the operator begins a new one from a backup or from the disk of one node.
+//!
+//! That disk may lag, have entries that were never committed, or be damaged, and attempts may end in a crash. The new cluster must keep
+//! all that was intact, use no index again, and have no session of the old one. Then the walk goes on in it, with empty disks at the other nodes.
+
+mod mishaps;
+mod ways;
+
+use std::time::Duration;
+
+use raft_core::journal::{OnDamage, Recovery, Unfinished};
+use raft_core::replica::store::Misfit;
+use raft_core::replica::{BootstrapError, Plain, StateMachine, Time, replay_directory};
+use raft_core::{Configuration, Incarnation, Index, LogId, Member, RestoreError, Restored};
+
+use self::mishaps::{decay, lose_header, lose_power, spoiled};
+use self::ways::{Survivor, WayBack};
+use super::host::{Cluster, Node};
+use super::inputs::{Input, Inputs};
+use super::ledger::{Balance, Ledger};
+use super::rules::{End, Rules, Verdict, broken};
+use crate::counts::Tally;
+use crate::disk::VirtualDisk;
+use crate::disk_ops::{SNAPSHOTS, perform};
+use crate::machine::{Written, notes};
+
+/// At most this many attempts end in a crash.
+const CRASHES_MAX: u64 = 3;
+/// A crash comes within this many operations of the disk, or this many calls of the store.
+const FUSES: [u64; 2] = [80, 16];
+const NO_FUSES: [u64; 2] = [u64::MAX; 2];
+/// What the operator's clock shows, since 1970.
+const TIME_OF_DAY: Duration = Duration::from_secs(1_800_000_000);
+/// Each new log begins here or later, and no old one reaches this far.
+const AHEAD_LEAST: Index = Index(1 << 32);
+
+impl Cluster<'_> {
+    /// A walk loses its cluster once at most.
+    pub(super) fn refound(&mut self, node: usize) -> Verdict {
+        if self.rules.committed() >= AHEAD_LEAST {
+            return Ok(());
+        }
+        if self.dice.one_in(4) { self.restore_backup(node) } else { self.force_bootstrap(node) }
+    }
+
+    fn restore_backup(&mut self, node: usize) -> Verdict {
+        let now = self.reading(node);
+        let Some(process) = self.nodes[node].process.as_mut().filter(|it| !it.replica.is_damaged()) else {
+            return Ok(());
+        };
+        // A clock that shows 1970, or a time in 500 years, is plainly wrong.
+        let [taken_at, restored_at] =
+            [(); 2].map(|()| TIME_OF_DAY * self.dice.pick(&[1, 1, 1, 1, 1, 1, 0, 10]));
+        let (mut backup, mut state) = (Written(Vec::new()), Written(Vec::new()));
+        if let Err(error) = process.applier.backup().and_then(|it| it.write(taken_at, &mut backup)) {
+            process.replica.handle_applier_failed(now, error);
+            return self.poll_soon(node);
+        }
+        let (ledger, term) = (Ledger::of(&mut process.applier).clone(), process.replica.raft().term());
+        let member = self.nodes[node].member;
+        let founding =
+            Configuration { feature_level: self.rules.level, ..Configuration::of_voters([member]) };
+        let Node { mut disk, store, .. } = Node::new(member, &founding, &self.settings);
+        Unfinished::Restore
+            .begin()
+            .iter()
+            .try_for_each(|op| perform(&mut disk, op))
+            .expect("a new disk takes it");
+        let mut survivor = Survivor { disk, store, kept: None };
+        for _ in 0..self.dice.below(4) {
+            let way = WayBack::Backup { bytes: &spoiled(&backup.0, &mut self.dice), now: TIME_OF_DAY };
+            self.mislead(node, &mut survivor, way, "a damaged backup")?;
+        }
+        let mut lost_time = Duration::from_secs(self.dice.below(3));
+        let mut way = WayBack::Backup { bytes: &backup.0, now: restored_at + lost_time };
+        lost_time *= u32::from([taken_at, restored_at] == [TIME_OF_DAY; 2]);
+        if self.dice.one_in(4) {
+            Plain::<Ledger>::write(&ledger, &mut state);
+            (survivor.store, lost_time) = (self.settings.store.clone(), Duration::ZERO);
+            way = WayBack::State { bytes: &state.0, last: LogId { term, index: Index(1 << 40) } };
+        }
+        if let Err(error) = self.insist_on(node, &mut survivor, way)? {
+            return broken("restore", node, format_args!("can't restore its backup: {error}"));
+        }
+        self.log.counts.tally(Tally::BackupsRestored);
+        self.begin_cluster(node, survivor, Some((ledger.balance(), ledger.time)), lost_time, AHEAD_LEAST)
+    }
+
+    fn force_bootstrap(&mut self, node: usize) -> Verdict {
+        self.crash(node)?;
+        let Node { disk, store, .. } = &self.nodes[node];
+        let mut survivor = Survivor { disk: disk.clone(), store: store.clone(), kept: None };
+        lose_power(&mut survivor.disk, &mut self.dice);
+        let before = self.read(&survivor.disk).ok();
+        let has_all_batches = self.dice.one_in(6);
+        let damaged = if has_all_batches { lose_header } else { decay }(&mut survivor.disk, &mut self.dice);
+        let after = self.read(&survivor.disk).ok();
+        let stored = survivor.store.as_ref().map_or(Index(0), |store| store.stored.index());
+        let snapshot = before.as_ref().and_then(Restored::snapshot).filter(|snapshot| snapshot.length > 0);
+        let covered = snapshot.filter(|_| !damaged.iter().any(|file| file.starts_with(SNAPSHOTS)));
+        // A log that a store contradicts is of no use.
+        let may_misfit = survivor.store.is_some() && !self.rules.is_whole();
+        let logged = if has_all_batches { &before } else { &after }.as_ref().filter(|_| !may_misfit);
+        let logged = logged.map(|log| (log.last().term, not_replaced(log, before.as_ref())));
+        let is_member =
+            after.as_ref().is_some_and(|after| after.configuration().names(after.identity().member));
+        let is_plain = damaged.is_empty()
+            && is_member
+            && survivor.store.is_none()
+            && before.as_ref().is_some_and(|it| !it.hard_state().abstaining);
+
+        self.try_wrong_store(node, &survivor)?;
+        let mut ahead = Index(self.dice.pick(&[AHEAD_LEAST.0, 1 << 52, 1 << 61, u64::MAX / 2, u64::MAX]));
+        let (random, takes_log) = (self.dice.below(1 << 32), is_plain && ahead <= Index(1 << 52));
+        let lost_time = Duration::from_secs(if takes_log { 0 } else { self.dice.below(3) });
+        let way = if takes_log {
+            WayBack::Log { ahead, random }
+        } else {
+            WayBack::Disk { ahead, lost_time, random }
+        };
+        let mut result = self.insist_on(node, &mut survivor, way)?;
+        // The operator follows the advice in the error.
+        if let Err(BootstrapError::Index { most, .. }) = result {
+            if is_plain {
+                self.mislead(
+                    node,
+                    &mut survivor.clone(),
+                    WayBack::Log { ahead, random },
+                    "too high an index",
+                )?;
+            }
+            ahead = most;
+            result = self.insist_on(node, &mut survivor, WayBack::Disk { ahead, lost_time, random })?;
+        }
+        match result {
+            Ok(()) => {}
+            Err(BootstrapError::Member(_)) if !is_member => return Ok(()),
+            Err(BootstrapError::Misfit(Misfit::Behind { .. })) if may_misfit => return Ok(()),
+            Err(error) => return broken("restore", node, format_args!("can't force a bootstrap: {error}")),
+        }
+        let last = survivor.kept.unwrap_or_default();
+        // A snapshot of a later term may have arrived, and replaces a longer log.
+        let is_committed = self.rules.is_committed(last);
+        let logged = logged.filter(|(term, _)| !is_committed || last.term <= *term).map(|(_, end)| end);
+        let intact = covered.map(|snapshot| snapshot.last.index).max(logged).unwrap_or_default().max(stored);
+        if last.index < intact {
+            return broken(
+                "restore",
+                node,
+                format_args!("keeps its log through {last}, although index {intact} is intact"),
+            );
+        }
+        self.log.counts.tally(Tally::CopiesRestored);
+        self.log.counts.tally_many(
+            Tally::CopiesSalvaged,
+            (last.index > after.map_or(Index(0), |it| it.last().index)).into(),
+        );
+        let due = self.rules.requests.state_at(last.index).filter(|_| is_committed);
+        self.begin_cluster(node, survivor, due, lost_time, ahead)
+    }
+
+    /// The operator takes the store of the next node for that of this one, or a store whose notes are damaged, or none.
+    fn try_wrong_store(&mut self, node: usize, survivor: &Survivor) -> Verdict {
+        let other = self.nodes[(node + 1) % self.nodes.len()].store.clone();
+        let is_checkpoint =
+            |it: Restored| !it.hard_state().abstaining && it.snapshot().is_some_and(|it| it.length == 0);
+        let (store, what) = match (self.dice.below(3), survivor.store.clone()) {
+            (0, Some(mut own)) => {
+                own.stored = notes::spoiled(&own.stored, self.dice.roll());
+                (Some(own), "a store whose notes are damaged")
+            }
+            (1, _) if self.read(&survivor.disk).is_ok_and(is_checkpoint) => {
+                (None, "a checkpoint without its store")
+            }
+            _ if other.as_ref().is_some_and(|it| it.stored.index() > Index(0)) => {
+                (other, "the store of another member")
+            }
+            _ => return Ok(()),
+        };
+        let way = WayBack::Disk { ahead: AHEAD_LEAST, lost_time: Duration::ZERO, random: 0 };
+        self.mislead(node, &mut Survivor { store, ..survivor.clone() }, way, what)
+    }
+
+    /// The attempt must be refused with a reason, and must not leave a directory that looks like a new cluster.
+    fn mislead(&mut self, node: usize, survivor: &mut Survivor, way: WayBack<'_>, with: &str) -> Verdict {
+        self.log.counts.tally(Tally::WrongSources);
+        let could_start = self.read(&survivor.disk).is_ok();
+        let is_refused =
+            survivor.attempt(way, &self.settings, NO_FUSES).is_err_and(|error| !error.to_string().is_empty());
+        if is_refused && !self.read(&survivor.disk).is_ok_and(|it| !could_start || is_done(&it)) {
+            return Ok(());
+        }
+        broken("restore", node, format_args!("does not refuse to begin a cluster with {with}"))
+    }
+
+    /// Repeats an attempt until no crash ends it. No process may start from a disk on which it is half done.
+    fn insist_on(
+        &mut self,
+        node: usize,
+        survivor: &mut Survivor,
+        way: WayBack<'_>,
+    ) -> Result<Result<(), BootstrapError>, End> {
+        let stored = |survivor: &Survivor| survivor.store.as_ref().map(|store| store.stored.clone());
+        let (before, is_new) =
+            (stored(survivor), matches!(way, WayBack::Backup { .. } | WayBack::State { .. }));
+        for _ in 0..self.dice.below(CRASHES_MAX + 1) {
+            if survivor.attempt(way, &self.settings, FUSES.map(|most| self.dice.below(most))).is_ok() {
+                return Ok(Ok(()));
+            }
+            self.log.counts.tally(Tally::RestoresRepeated);
+            lose_power(&mut survivor.disk, &mut self.dice);
+            match self.read(&survivor.disk) {
+                Ok(found) if is_done(&found) => return Ok(Ok(())),
+                Ok(_) if is_new || stored(survivor) != before => {
+                    broken("restore", node, format_args!("could start from a restore that is half done"))?
+                }
+                Ok(_) | Err(_) => {}
+            }
+        }
+        Ok(survivor.attempt(way, &self.settings, NO_FUSES))
+    }
+
+    /// The survivor replaces the cluster. If the state that it must have is known, `due` is that state before the lost time.
+    fn begin_cluster(
+        &mut self,
+        node: usize,
+        Survivor { mut disk, store, .. }: Survivor,
+        due: Option<(Balance, Option<Time>)>,
+        lost_time: Duration,
+        ahead: Index,
+    ) -> Verdict {
+        disk.power_loss(&mut || false);
+        let in_memory =
+            || replay_directory(&disk, Plain(self.settings.ledger.clone()), &self.settings.replica).ok();
+        let ledger = store.as_ref().map(|store| store.ledger.clone()).or_else(|| Some(in_memory()?.state.0));
+        let found = self.read(&disk).ok().filter(|found| found.base().index >= ahead);
+        let Some((found, ledger)) = found.zip(ledger) else {
+            return broken("restore", node, format_args!("has no new log after index {ahead}"));
+        };
+        // An attempt that is repeated may add the lost time again.
+        let is_due = |(balance, time): (Balance, Option<Time>)| {
+            let times = time.map(|time| time + lost_time)
+                ..=time.map(|time| time + lost_time * (CRASHES_MAX as u32 + 1));
+            balance == ledger.balance() && times.contains(&ledger.time)
+        };
+        if !due.is_none_or(is_due) {
+            return broken(
+                "restore",
+                node,
+                format_args!("begins a cluster with another state or time than it had"),
+            );
+        }
+        self.log.note(node, &|| format!("begins a new cluster after {}", found.base()));
+        self.log.now = self.log.now.max(ledger.time.unwrap_or_default().as_micros());
+        (self.settings.epoch, self.oracles.0, self.inputs) = (found.identity().epoch, None, Inputs::new());
+        self.rules = Rules::new((found.base(), found.configuration().clone()), &ledger, &self.settings);
+        for (place, one) in self.nodes.iter_mut().enumerate() {
+            let member = Member {
+                incarnation: Incarnation(one.member.incarnation.0 + u64::from(place != node)),
+                ..one.member
+            };
+            *one = Node::new(member, &Configuration::default(), &self.settings);
+            self.inputs.add(place, Input::Start, &mut self.dice);
+            self.log.trace.forget(place);
+        }
+        (self.nodes[node].disk, self.nodes[node].store) = (disk, store);
+        self.come_to_rest(node)?;
+        if self.nodes[node].process.as_ref().is_some_and(|it| it.applier.session_count() > 0) {
+            return broken("restore", node, format_args!("keeps sessions of the lost cluster"));
+        }
+        if self.dice.one_in(2) { self.join_all() } else { Ok(()) }
+    }
+
+    /// What an ordinary start would find.
+    fn read(&self, disk: &VirtualDisk) -> Result<Restored, RestoreError> {
+        Recovery::start(self.settings.journal.clone(), disk, OnDamage::Abstain)
+            .map(|recovery| recovery.finish().1)
+    }
+}
+
+fn is_done(found: &Restored) -> bool {
+    found.base().index >= AHEAD_LEAST
+}
+
+/// How far a log that may be cut is worth keeping. A cut brings entries back that later batches had replaced.
+fn not_replaced(cut: &Restored, uncut: Option<&Restored>) -> Index {
+    let last = cut.last();
+    let holds = |uncut: &Restored| {
+        let start = uncut.term_starts().iter().rfind(|start| start.index <= last.index);
+        !uncut.hard_state().abstaining && start.is_some_and(|start| start.term == last.term)
+    };
+    if uncut.is_some_and(holds) { last.index } else { cut.knowledge().commit.min(last.index) }
+}
