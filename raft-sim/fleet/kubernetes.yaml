@@ -4,7 +4,7 @@
 #     kubectl apply -f raft-sim/fleet/kubernetes.yaml
 #
 # The log of a pod is the file of its shard, so no storage is needed.
-# See docs/simulator.md for the report.
+# See raft-sim/fleet/README.md for the report.
 
 apiVersion: batch/v1
 kind: Job

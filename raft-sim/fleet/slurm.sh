@@ -5,7 +5,7 @@
 #     sbatch raft-sim/fleet/slurm.sh                                  # seeds 0..8000 in 8 shards
 #     sbatch --array=0-99 raft-sim/fleet/slurm.sh 0..100000 100       # as many shards as --array has
 #
-# See docs/simulator.md for the report.
+# See raft-sim/fleet/README.md for the report.
 
 #SBATCH --job-name=raft-sim
 #SBATCH --array=0-7

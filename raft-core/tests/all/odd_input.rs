@@ -187,6 +187,23 @@ fn a_store_with_a_session_of_a_later_entry_or_with_the_highest_term_is_refused()
     }
 }
 
+/// An earlier release could found such a cluster. The store is ahead of the log, as after an interrupted attempt.
+#[test]
+fn a_forced_bootstrap_needs_no_room_for_the_members_that_it_drops() {
+    let mut founding = voters();
+    founding.learners = (4..40).map(member).collect();
+    founding.addresses = (4..40).map(|id| (member(id), "a".repeat(200))).collect();
+    let (identity, mut files) =
+        (Identity { cluster: ClusterId(1), epoch: Epoch(0), member: member(1) }, Files::new());
+    journal::perform(&mut files, &journal::initialise(identity, &founding));
+    let head = postcard::to_allocvec(&(1_u8, ClusterId(1), member(1), Term(1), Index(5))).unwrap();
+    let state = Empty(Some(Stored::new(Index(5), [(vec![b'h'], head)])));
+    let plan = Bootstrap::plan((&JOURNAL, &files), (state, &ReplicaConfig::default()), 1).unwrap();
+    assert_eq!(plan.report().last.index, Index(5));
+    plan.perform((Index(1 << 40), Duration::ZERO), &mut files, &mut perform).unwrap();
+    assert!(recover(&mut files).unwrap().1.configuration().members().eq([member(1)]));
+}
+
 #[test]
 fn entries_that_are_read_back_unasked_are_not_applied() {
     let mut files = short_log();

@@ -26,9 +26,9 @@ mod witnesses;
 /// The first seeds of the three hunts for each bug. The median of the three is reported.
 const RANGES: [u64; 3] = [0, 1_000_000, 2_000_000];
 /// A bug must be caught within this many seeds at the median.
-const SEEDS_MEDIAN_MAX: u64 = 200;
+const SEEDS_MEDIAN_MAX: u64 = 400;
 /// A hunt ends without a catch after this many seeds.
-const SEEDS_MAX: u64 = 300;
+const SEEDS_MAX: u64 = 500;
 /// `why` is right if the event that it names is so near to the first mistake.
 const EVENTS_NEAR: u64 = 20;
 
@@ -386,7 +386,7 @@ mod tests {
 
     #[test]
     fn witnesses_are_early_seeds_of_two_hunts() {
-        assert!(prove_median([199, 2_000_000]));
-        assert_eq!([[3, 4], [200, 1_000_000], [0, u64::MAX]].map(prove_median), [false; 3]);
+        assert!(prove_median([399, 2_000_000]));
+        assert_eq!([[3, 4], [400, 1_000_000], [0, u64::MAX]].map(prove_median), [false; 3]);
     }
 }

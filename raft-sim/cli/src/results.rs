@@ -1,5 +1,5 @@
 //! The results of a shard as JSON lines: what `run --results` writes, and `merge` reads.
-//! `docs/simulator.md` describes them.
+//! `raft-sim/fleet/README.md` describes them.
 
 use std::fs::{self, File};
 use std::io::{BufWriter, Write as _};

@@ -25,7 +25,7 @@ pub(crate) use report::Occasion;
 
 /// With fewer seeds than this, chance decides the distributions, and their gates stay open. The floors allow for chance themselves.
 const GATED_SEEDS_MIN: u64 = 500;
-/// The fewest answered operations in the median seed: two thirds of the measured number. Storms have few of them.
+/// The fewest answered operations in the median seed: two thirds of the measured number.
 const OPERATIONS_MEDIAN_MIN: u64 = 60;
 /// Figures that chance decides in each run, and that have a bound over many runs: in the given part of the runs, a figure is at
 /// most the last number.

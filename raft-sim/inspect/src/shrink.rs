@@ -12,6 +12,10 @@
 //!
 //! The two stages take turns, each time with more seeds for a candidate. So there is a good result early, and a better one later. The result
 //! does not depend on the number of cores, unless the time ends the search.
+//!
+//! A run is smaller if its events, multiplied by the weight of its setup, are fewer, so a node or a fault may stay if the run would be much
+//! longer without it. If more than 48 decisions are left, the file keeps a seed in place of the list. For a lack of progress, the limits,
+//! the timeouts and the pace of the clients stay as they are, because a correct cluster might fail with others.
 
 pub(crate) mod candidates;
 mod decisions;

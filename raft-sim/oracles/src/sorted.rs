@@ -1,7 +1,7 @@
-//! An ordered map and an ordered set, each in one sorted vector.
+//! An ordered map in one sorted vector.
 //!
-//! The standard B-tree is compiled again for each pair of key and value types, and a run has dozens of such pairs. These types
-//! need a fraction of that code. An insertion or a removal moves all later items, so use them for what is small, or grows at its end.
+//! The standard B-tree is compiled again for each pair of key and value types, and a run has dozens of such pairs. This type
+//! needs a fraction of that code. An insertion or a removal moves all later items, so use it for what is small, or grows at its end.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
@@ -240,112 +240,22 @@ impl<'a, K, V> IntoIterator for &'a Map<K, V> {
     }
 }
 
-/// The methods are those of `BTreeSet`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Set<T>(Vec<T>);
-
-impl<T> Default for Set<T> {
-    fn default() -> Self {
-        Set(Vec::new())
-    }
-}
-
-impl<T: Ord> Set<T> {
-    pub fn new() -> Self {
-        Set(Vec::new())
-    }
-
-    pub fn contains(&self, item: &T) -> bool {
-        self.0.binary_search(item).is_ok()
-    }
-
-    pub fn insert(&mut self, item: T) -> bool {
-        self.0.binary_search(&item).map_err(|place| self.0.insert(place, item)).is_err()
-    }
-
-    pub fn remove(&mut self, item: &T) -> bool {
-        self.0.binary_search(item).map(|place| self.0.remove(place)).is_ok()
-    }
-
-    pub fn retain(&mut self, keeps: impl FnMut(&T) -> bool) {
-        self.0.retain(keeps);
-    }
-
-    pub fn clear(&mut self) {
-        self.0.clear();
-    }
-}
-
-impl<T> std::ops::Deref for Set<T> {
-    type Target = [T];
-
-    fn deref(&self) -> &[T] {
-        &self.0
-    }
-}
-
-impl<T: Ord> Extend<T> for Set<T> {
-    fn extend<I: IntoIterator<Item = T>>(&mut self, items: I) {
-        for item in items {
-            self.insert(item);
-        }
-    }
-}
-
-impl<T: Ord> FromIterator<T> for Set<T> {
-    fn from_iter<I: IntoIterator<Item = T>>(items: I) -> Self {
-        let mut set = Set::new();
-        set.extend(items);
-        set
-    }
-}
-
-impl<T: Ord, const N: usize> From<[T; N]> for Set<T> {
-    fn from(items: [T; N]) -> Self {
-        items.into_iter().collect()
-    }
-}
-
-impl<T> IntoIterator for Set<T> {
-    type Item = T;
-    type IntoIter = std::vec::IntoIter<T>;
-
-    fn into_iter(self) -> Self::IntoIter {
-        self.0.into_iter()
-    }
-}
-
-impl<'a, T> IntoIterator for &'a Set<T> {
-    type Item = &'a T;
-    type IntoIter = std::slice::Iter<'a, T>;
-
-    fn into_iter(self) -> Self::IntoIter {
-        self.0.iter()
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use std::collections::{BTreeMap, BTreeSet};
+    use std::collections::BTreeMap;
 
     use xxhash_rust::xxh3::xxh3_64;
 
-    use super::{Map, Set};
+    use super::Map;
 
     #[test]
-    fn a_map_and_a_set_do_what_those_of_the_standard_library_do() {
+    fn a_map_does_what_that_of_the_standard_library_does() {
         let (mut map, mut tree) = (Map::new(), BTreeMap::new());
-        let (mut set, mut keys) = (Set::new(), BTreeSet::new());
         for step in 0..20_000_u64 {
             let [call, key, other, ..] = xxh3_64(&step.to_le_bytes()).to_le_bytes().map(|byte| byte % 32);
             match call {
-                0..=11 => assert_eq!(
-                    (map.insert(key, step), set.insert(key)),
-                    (tree.insert(key, step), keys.insert(key))
-                ),
-                12..=19 => {
-                    assert_eq!((map.remove(&key), set.remove(&key)), (tree.remove(&key), keys.remove(&key)))
-                }
+                0..=11 => assert_eq!(map.insert(key, step), tree.insert(key, step)),
+                12..=19 => assert_eq!(map.remove(&key), tree.remove(&key)),
                 20..=28 => assert_eq!(
                     map.entry(key).and_modify(|it| *it += 1).or_insert(step),
                     tree.entry(key).and_modify(|it| *it += 1).or_insert(step)
@@ -358,10 +268,10 @@ mod tests {
                 }
             }
             let (low, high) = (key.min(other), key.max(other));
-            assert!(map.iter().eq(&tree) && set.iter().eq(&keys), "step {step}");
+            assert!(map.iter().eq(&tree), "step {step}");
             assert!(map.range(low..high).eq(tree.range(low..high)), "step {step}");
             assert!(map.range(..=high).rev().eq(tree.range(..=high).rev()), "step {step}");
-            assert_eq!((map.get(&other), set.contains(&other)), (tree.get(&other), keys.contains(&other)));
+            assert_eq!(map.get(&other), tree.get(&other));
         }
     }
 }

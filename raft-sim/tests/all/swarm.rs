@@ -21,13 +21,6 @@ fn with_mode(mode: Mode) -> impl Iterator<Item = &'static Setup> {
     setups().iter().filter(move |setup| setup.mode == mode)
 }
 
-/// As many setups without aimed faults. With those, a schedule is thin, and storms bring the faults.
-fn scheduled(mode: Mode) -> Vec<Setup> {
-    let plans = (0..).map(Plan::of_seed).filter(|plan| plan.setup().mode == mode);
-    let plain = plans.filter(|plan| plan.additions().iter().all(|it| it != "aimed faults"));
-    plain.take(with_mode(mode).count()).map(Setup::from).collect()
-}
-
 /// The kinds of a schedule, as a person would name them.
 fn name(what: &FaultKind) -> &'static str {
     match what {
@@ -152,7 +145,7 @@ fn a_kind_with_a_schedule_is_planned_in_a_little_less_than_half_of_the_runs() {
         let settings = &setup.settings;
         setup.voters >= 4 && settings.recall_timeout > 0 && settings.lease_drift_ppm.is_none()
     };
-    let swarm: Vec<Setup> = scheduled(Mode::Swarm).into_iter().filter(can_be_all).collect();
+    let swarm: Vec<Setup> = with_mode(Mode::Swarm).cloned().filter(can_be_all).collect();
     let mut on = BTreeMap::new();
     for setup in &swarm {
         for name in kinds_of(setup) {
@@ -199,7 +192,7 @@ fn nearly_every_other_run_has_an_operator_and_only_those_have_spares() {
 fn everything_is_everything() {
     let mut lacking = BTreeMap::new();
     let mut runs = 0;
-    for setup in &scheduled(Mode::Everything) {
+    for setup in with_mode(Mode::Everything) {
         for (name, ppm) in intensities(setup) {
             assert!(ppm > 0, "seed {} has no {name}", setup.seed);
         }
@@ -329,13 +322,8 @@ fn every_size_of_cluster_and_of_run_is_drawn() {
     for setup in setups() {
         *sizes.entry(setup.voters).or_default() += 1;
     }
-    // Only runs without storms have six or seven.
-    assert!(
-        (1..=7).all(|voters| sizes.get(&voters) > Some(if voters > 5 { &30 } else { &100 })),
-        "{sizes:?}"
-    );
-    // A short run with a steady load has up to 45,000 events.
-    let is_long = |setup: &&Setup| setup.events >= 50_000;
+    assert!((1..=7).all(|voters| sizes.get(&voters) > Some(&100)), "{sizes:?}");
+    let is_long = |setup: &&Setup| setup.events >= 40_000;
     let long = setups().iter().filter(is_long).count();
     assert!((12..=30).contains(&per_mille(long, setups().len())), "{long} long runs");
     assert!(

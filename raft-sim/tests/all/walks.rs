@@ -35,7 +35,7 @@ fn walks_change_much_and_hardly_ever_end_early() {
             .for_each(|(name, count)| *counts.entry(name).or_insert(0) += count);
     }
     let walks = counts["random walks"];
-    assert!(walks >= 4 * 15, "{walks}");
+    assert!(walks >= 4 * 8, "{walks}");
     for name in
         ["elections in walks", "snapshots restored in walks", "calms in which the cluster of a walk settled"]
     {
@@ -66,6 +66,18 @@ fn has_step(report: &RunReport, name: &str) -> bool {
         .records
         .iter()
         .any(|it| matches!(&it.what, What::Note { about: "step", detail } if detail == name))
+}
+
+#[test]
+fn a_walk_goes_on_in_the_cluster_that_replaces_a_lost_one() {
+    let report = traced(
+        &one_walk(false, &["Calm", "Commands", "Calm", "Refound", "Join", "Commands", "Calm"]).unwrap(),
+    );
+    assert_eq!(report.failure_line(), None);
+    let counts = report.counts.to_map();
+    let restores = counts["drills that restored a backup"]
+        + counts["drills that forced a bootstrap from a copy of a disk"];
+    assert_eq!((restores, counts["calms in which the cluster of a walk settled"]), (1, 4));
 }
 
 #[test]

@@ -22,6 +22,22 @@ pub struct Stream(u32);
 /// The decisions that do not have their default answer: by the name of their stream, as in `net 0 1`, and by their number in it.
 ///
 /// An answer is what the run acts on: 1 for yes, the microseconds of a delay, the number of a candidate.
+///
+/// For example, `{"crash 0 0": {"14": 1}, "net 1 2": {"5": 1}}` says that the first node crashes at its 15th chance, and that the third
+/// datagram from the second node to the third is lost. Nodes and decisions are counted from 0.
+///
+/// | stream | decides | default answer | other answers |
+/// |---|---|---|---|
+/// | `net FROM TO` | number 0: how slow the link is; then for each datagram its fate and its jitter | it arrives, without jitter | fates: 1 lost, 2 doubled, 3 overtaken, 4 very late, 5 again much later, 6 corrupted, 7 misdirected; all but 1 take one more decision |
+/// | `crash NODE 0` | whether the node crashes before an action or disk operation; then whether it loses power, and how long it is down | no; the mean time | 1 for yes; microseconds |
+/// | `disk NODE 0` | number 0: the offset of its clock; then the time of each operation, and what a power loss keeps | a write at once, a sync in the mean time | microseconds; the number of a case |
+/// | `client CLIENT 0` | its operations, the nodes that it asks, its pauses | the first kind of operation, the same node, the mean pause | the number of a case; microseconds |
+/// | `client-network 0 0` | the delays of answers | none | microseconds |
+/// | `fault 0 0`, `operator 1 0`, others | what a fault, the operator or the healing picks | the first candidate | its number |
+///
+/// A case whose probability in the setup is 0 can't happen: for a crash, `crash.action_ppm` or `crash.disk_ppm` must be above 0. `replay` names
+/// the listed decisions that the run did not ask for. One kind of loss is not drawn: while `network.loss_ppm` is above 0, a removed leader's
+/// requests to its successor are lost in even terms, until the faults end.
 pub type Decisions = BTreeMap<String, BTreeMap<u64, u64>>;
 
 /// After so many decisions of one [`Draw`], default answers vary. A user's loop that draws until two numbers differ must end.

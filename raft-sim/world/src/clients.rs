@@ -17,7 +17,6 @@ use crate::counts::Tally;
 use crate::env::{Env, Event};
 use crate::erased::{AnyWorkload, AskOf, Value};
 use crate::trace::counted;
-use crate::workload::OperationHandle;
 
 /// A node's answer to a client.
 pub(crate) type OutcomeOf<'s> = Outcome<Value<'s>, Value<'s>>;
@@ -58,7 +57,7 @@ pub(crate) trait Servers {
     }
 
     /// A client sends a command. Returns the number of the attempt.
-    fn note_attempt(&mut self, _: Asker, _: OperationHandle, _: Option<SessionRequest>) -> u64 {
+    fn note_attempt(&mut self, _: Asker, _: Option<SessionRequest>) -> u64 {
         0
     }
 }
@@ -172,7 +171,7 @@ impl<'s> Clients<'s> {
     ) {
         let id = self.replies.insert(Reply { client, token, node, outcome, from_leader });
         let latency = 1 + env.choices.below(self.stream, env.setup.load.latency + 1);
-        env.plan(env.now + env.quickened(latency), Event::Reply { id });
+        env.plan(env.now + latency, Event::Reply { id });
     }
 
     fn think(&mut self, env: &mut Env, client: usize) {
@@ -182,9 +181,7 @@ impl<'s> Clients<'s> {
         let stream = one.stream;
         let load = &env.setup.load;
         let mut span = 1;
-        if env.is_silent() {
-            span = env.setup.horizon; // Until it is hurried or woken.
-        } else if one.burst > 0 {
+        if one.burst > 0 {
             one.burst -= 1;
         } else {
             span += env.choices.exponential(stream, load.think);
@@ -201,16 +198,6 @@ impl<'s> Clients<'s> {
             self.all[client].burst = u32::MAX;
             if matches!(self.all[client].doing, Doing::Thinking) {
                 self.think(env, client);
-            }
-        }
-    }
-
-    /// Clients that pause go on at once, and turn to this node if there is one. Each bit of `spared` leaves every 32nd client alone.
-    pub(crate) fn hurry(&mut self, env: &mut Env, node: Option<usize>, spared: u64) {
-        for (client, one) in (0..).zip(&mut self.all) {
-            if matches!(one.doing, Doing::Thinking) && spared >> (client % 32) & 1 == 0 {
-                one.node = node.filter(|_| !one.sticks).unwrap_or(one.node);
-                env.plan(env.now, Event::Client { client, token: one.next_token() });
             }
         }
     }

@@ -13,10 +13,11 @@
 
 mod content;
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
-use raft_sim_oracles::sorted::{Map, Set};
+use raft_sim_oracles::sorted::Map;
 
 use self::content::Content;
 
@@ -31,7 +32,7 @@ pub struct VirtualDisk {
     /// The directory as it is on the medium.
     durable_names: Map<Arc<str>, u32>,
     /// The names in which the two may differ.
-    unsynced_names: Set<Arc<str>>,
+    unsynced_names: BTreeSet<Arc<str>>,
     files: Map<u32, File>,
     next: u32,
 }
@@ -226,7 +227,7 @@ impl VirtualDisk {
             }
         }
         // A file has one name, also if only a half of its renaming has reached the medium.
-        let mut named = Set::new();
+        let mut named = BTreeSet::new();
         let twice = |file: &u32| self.durable_names.values().filter(|other| *other == file).count() > 1;
         named.extend(self.durable_names.values().copied().filter(twice));
         self.durable_names.retain(|name, file| !named.contains(file) || self.names.get(name) == Some(file));

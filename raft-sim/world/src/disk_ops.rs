@@ -147,9 +147,7 @@ fn room_for(env: &Env, node: usize, op: &DiskOp) -> u64 {
 /// The fault that makes an operation fail, if there is one. The operation may then have had a part of its effect.
 pub(crate) fn fault_of(env: &mut Env, node: usize, op: &DiskOp) -> Option<Tally> {
     match op {
-        _ if shortfall(env, node, op) > 0 || (room_for(env, node, op) > 0 && env.is_cramped()) => {
-            Some(Tally::DiskFull)
-        }
+        _ if shortfall(env, node, op) > 0 => Some(Tally::DiskFull),
         DiskOp::Write { file, offset, bytes } => {
             env.fails_write(node, file, *offset, bytes).then_some(Tally::WriteErrors)
         }

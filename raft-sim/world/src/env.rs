@@ -10,7 +10,6 @@ mod futures;
 mod machine;
 pub(crate) mod network;
 mod records;
-mod storm;
 
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
@@ -25,7 +24,6 @@ pub use machine::{Clock, Crash};
 pub(crate) use machine::{Condition, Machine};
 use network::{Network, Outgoing};
 pub(crate) use records::number;
-pub(crate) use storm::{ELSEWHERE, FLAP, Storm};
 
 /// Events that waited for a paused process reach it within this many microseconds.
 const WAKE_SPREAD: u64 = 4;
@@ -46,14 +44,11 @@ pub struct Env {
     pub(crate) present: Event,
     pub(crate) queue: Queue,
     pub(crate) period: Period,
-    pub(crate) storm: Option<Storm>,
     /// When a fault last struck a node. For a fault with a duration, when it ends.
     pub(crate) struck: u64,
     pub choices: Choices,
     /// For faults that pick something when they strike.
     pub(crate) fault_stream: Stream,
-    /// For what is tried beside the run.
-    pub(crate) drill_stream: Stream,
     /// For the room that a host gives the copy of a state.
     pub(crate) room_stream: Stream,
     /// For the order in which a resumed process handles the events that waited for it.
@@ -100,11 +95,9 @@ impl Env {
             present: Event::Reads,
             queue: Queue::default(),
             period: Period::Chaos,
-            storm: None,
             struck: 0,
             fault_stream: choices.stream("fault", 0, 0),
             room_stream: choices.stream("room for copies", 0, 0),
-            drill_stream: choices.stream("drill", 0, 0),
             wake_stream: choices.stream("wake", 0, 0),
             wake_spread: WAKE_SPREAD,
             choices,

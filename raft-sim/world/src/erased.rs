@@ -5,7 +5,6 @@
 
 mod remembered;
 mod replica;
-pub(crate) mod tools;
 
 use std::cell::{Cell, RefCell};
 use std::fmt::{self, Debug};
@@ -14,7 +13,6 @@ use std::rc::Rc;
 use raft_sim_oracles::failure::Failure;
 
 use crate::choices::Draw;
-use crate::kv::Kv;
 use crate::machine::Machine;
 use crate::workload::{self, Answer, Ask, At, OperationHandle, Witnessed, Workload};
 
@@ -65,24 +63,12 @@ pub(crate) struct Desk<S: Machine> {
     /// The empty state machine, with which each process begins.
     prototype: S,
     has_store: bool,
-    tools: Option<tools::Tools<S>>,
     /// By node: its state while the workload looks at it, and otherwise an empty one that stands in for it meanwhile.
     states: RefCell<Vec<S>>,
 }
 
-impl Desk<Kv> {
-    /// For the simulator's own state machine on our replicas.
-    pub(crate) fn own() -> Rc<Desk<Kv>> {
-        Desk::with(Kv::default(), Some(tools::OF_KV))
-    }
-}
-
 impl<S: Machine> Desk<S> {
-    pub(crate) fn new(prototype: S) -> Rc<Desk<S>> {
-        Desk::with(prototype, None)
-    }
-
-    fn with(mut prototype: S, tools: Option<tools::Tools<S>>) -> Rc<Desk<S>> {
+    pub(crate) fn new(mut prototype: S) -> Rc<Desk<S>> {
         let has_store = prototype.store().is_some();
         let (commands, queries, responses, answers) = (Slot::new(), Slot::new(), Slot::new(), Slot::new());
         Rc::new(Desk {
@@ -92,7 +78,6 @@ impl<S: Machine> Desk<S> {
             answers,
             prototype,
             has_store,
-            tools,
             states: RefCell::default(),
         })
     }

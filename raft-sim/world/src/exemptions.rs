@@ -20,7 +20,7 @@ exemptions! {
         "A read under a lease is stale, because clocks break their bound. The run counts the read, and its client asks again.",
     UnnoticedRollback "unnoticed-rollback" 50
         "A node on an old copy of its disk makes a promise before anybody has told it better. If a rule about the cluster fails afterwards, \
-         the run goes on under the rules `set-back`, `recall-first` and `one-history`.",
+         the run goes on under the rules `set-back` and `recall-first`.",
     SilentLoss "silent-loss" 10
         "The same, for a disk that has lost synced data without a trace.",
     QuorumLost "quorum-lost" 100
@@ -61,7 +61,7 @@ mod tests {
 ## In the simulator
 
 The simulator runs each case above. A run that meets one gets an *exemption*, which the table describes; all other
-rules still hold. A hunt fails if too many runs need an exemption: see [Coverage](simulator.md#coverage).
+rules still hold. A hunt fails if too many runs need an exemption: see [Coverage](simulator.md#check-the-coverage).
 
 | name | the case, and what the run does | ceiling, in runs per 1,000 |
 |---|---|---|

@@ -55,8 +55,6 @@ pub(crate) struct Applied {
     pub(crate) command: u64,
     /// The digest of the state after the command, if the machine has digests.
     pub(crate) state: Option<u64>,
-    /// See [`Padded::attempt`].
-    pub(crate) attempt: u64,
     pub(crate) padding_bytes: u64,
     pub(crate) response_bytes: u64,
     /// The state was wrong before.
@@ -65,9 +63,6 @@ pub(crate) struct Applied {
 
 /// A state with the simulator's timer or store estimates its snapshot at fewer bytes than this.
 pub(crate) const ESTIMATE_MAX: u64 = 256;
-
-/// A command with this padding counts as one that frees room on the disk.
-pub(crate) const FREES_ROOM: &[u8] = b"frees room";
 
 /// A command as it is in the log. The padding lets batches span sectors, lets messages span datagrams, and fills the limits in
 /// bytes.
@@ -159,16 +154,8 @@ impl Observations {
             postcard::to_extend(padded, Vec::with_capacity(64 + padded.padding.len())).unwrap_or_default();
         (self.head.ballast, self.idle_entries) = (padded.padding.clone(), 0);
         self.head.timer.iter_mut().for_each(|timer| timer.note_command(padded.attempt));
-        let (attempt, padding_bytes, differs) = (padded.attempt, padded.padding.len() as u64, self.differs());
-        Applied {
-            index,
-            command: xxh3_64(&bytes),
-            state: None,
-            attempt,
-            padding_bytes,
-            response_bytes: 0,
-            differs,
-        }
+        let (padding_bytes, differs) = (padded.padding.len() as u64, self.differs());
+        Applied { index, command: xxh3_64(&bytes), state: None, padding_bytes, response_bytes: 0, differs }
     }
 
     fn end<S: StateMachine>(&mut self, applied: Applied, response: &S::Response) {
@@ -231,10 +218,6 @@ impl<S: StateMachine> StateMachine for Observed<S> {
 
     fn digest(&self) -> Option<u64> {
         self.inner.digest().map(|digest| digest ^ self.observations.head.difference)
-    }
-
-    fn frees_room(command: &Padded<S::Command>) -> bool {
-        command.padding == FREES_ROOM
     }
 
     /// An estimate may be missing, and may be wrong.

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raft_core::message::{Envelope, VoteDecision};
 use raft_core::{Boot, Index, LogId, Member, Raft, RoleName, Standing, Status, Term};
-use raft_sim_oracles::sorted::{Map, Set};
+use raft_sim_oracles::sorted::Map;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use heard::Heard;
@@ -240,7 +240,7 @@ pub(crate) struct Transfers {
 #[derive(Clone, Debug, Default)]
 struct Memory {
     /// Votes granted to the node: (term, voter).
-    votes: Set<(Term, Member)>,
+    votes: BTreeSet<(Term, Member)>,
     boots: Map<Member, Boot>,
     /// The incoming transfer: the snapshot's last entry, and the range of the last piece.
     transfer: Option<(LogId, u64, u64)>,

@@ -49,7 +49,7 @@ impl<'s> Moment<'s> {
 
     /// The same for the key-value store.
     pub fn of_store(plan: &Plan, life: u32) -> Self {
-        let desk = Desk::own();
+        let desk = Desk::new(crate::kv::Kv::default());
         Moment::of(plan, life, desk.program(), desk.workload(KvWorkload::new(&plan.setup.load)))
     }
 

@@ -29,7 +29,6 @@ use crate::erased::Program;
 use crate::faults::Processes;
 use crate::rules::fact::Fact;
 use crate::schedule::Fault;
-use crate::workload::OperationHandle;
 use crate::world::{Findings, Hosts};
 
 /// The replicas of a run, with their host, their faults and their rules.
@@ -75,13 +74,8 @@ impl Servers for Replicas<'_> {
         matches!(self.state.cluster().phase, Phase::Closing { stage: Stage::Resting { .. }, .. })
     }
 
-    fn note_attempt(
-        &mut self,
-        asker: Asker,
-        operation: OperationHandle,
-        request: Option<SessionRequest>,
-    ) -> u64 {
-        self.observers.rules.note_attempt(asker, operation, request)
+    fn note_attempt(&mut self, asker: Asker, request: Option<SessionRequest>) -> u64 {
+        self.observers.rules.outcomes.attempt(asker, request)
     }
 }
 

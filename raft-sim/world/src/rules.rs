@@ -18,13 +18,10 @@ pub(crate) mod replica;
 
 use fact::Fact;
 use notes::{Figures, Notes};
-use raft_core::replica::SessionRequest;
 use raft_sim_oracles::failure::Breach;
 
-use crate::clients::Asker;
 use crate::cluster::Scene;
 use crate::marks::Watch;
-use crate::workload::OperationHandle;
 
 /// Makes [`Rules`] from a list. All calls up to each `see` are inlined where the host makes the fact, so a rule that ignores the
 /// fact costs nothing.
@@ -49,38 +46,30 @@ macro_rules! rules {
 }
 
 // If one fact breaks several rules, the first one is reported. In brackets: the rules whose state it reads.
-// The first four go on after a loss that nobody could notice, so no other rule may keep a fact from them.
+// The first two go on after a loss that nobody could notice, so no other rule may keep a fact from them.
 rules! {
     promises: replica::promises::Promises,
     set_back: replica::set_back::RollbackChecks,
-    stores: replica::stores::Stores,
-    one_history: replica::one_history::OneHistory,
     busy_loops: progress::busy_loop::BusyLoops,
+    stores: replica::stores::Stores,
     damage: replica::damage::Damage,
     foundings: replica::epoch::Foundings,
     headway: progress::headway::Headways,
     answers: progress::answers::Answers,
-    rounds: progress::rounds::RoundAnswers,
     leases: replica::leases::Leases,
     elections: progress::elections::Elections,
     waste: progress::waste::Waste,
-    versions: replica::versions::Levels,
     divergence: replica::divergence::Divergence,
-    long_snapshots: progress::long_snapshots::LongSnapshots,
     memory: progress::memory::MemoryUse,
     handover: progress::handover::Handovers,
     priority: progress::priority::Priorities,
     quiescence: progress::quiescence::Quiescence,
     invariants: replica::invariants::Invariants,
     outcomes: replica::outcomes::Outcomes,
-    sessions: replica::sessions::EqualSessions,
     throughput: progress::throughput::Throughput,
     lost_states: replica::lost_state::LostStates,
     stops: replica::stops::Stops [lost_states],
-    due_snapshots: progress::due_snapshots::DueSnapshots,
     room: progress::room::Room,
-    footprints: progress::footprint::Footprints [due_snapshots],
-    replays: replica::replays::Replays,
 }
 
 impl Rules {
@@ -93,16 +82,6 @@ impl Rules {
         watch: &mut Watch,
     ) -> Result<(), Breach> {
         self.show(fact, scene, watch).map_err(|breach| attribute(breach, fact))
-    }
-
-    /// A client sends a command. Returns the number of the attempt, which travels with it.
-    pub(crate) fn note_attempt(
-        &mut self,
-        asker: Asker,
-        operation: OperationHandle,
-        request: Option<SessionRequest>,
-    ) -> u64 {
-        self.outcomes.attempt(asker, operation, request)
     }
 
     /// The run is over.

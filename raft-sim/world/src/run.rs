@@ -147,7 +147,7 @@ fn run_own(seed: u64, other: Option<&Plan>, options: &RunOptions) -> RunReport {
     // A plan that is one walk takes only the frame of its report from a cluster.
     let of_walk = RunOptions { trace: options.trace, events_max: Some(0), ..RunOptions::default() };
     let options = if other.is_some_and(|plan| plan.deployment.walk.is_some()) { &of_walk } else { options };
-    let desk = Desk::own();
+    let desk = Desk::new(Kv::default());
     let mut report =
         run_replicas(seed, other, options, &desk.program(), &|load| desk.workload(KvWorkload::new(load)));
     let deployment = std::mem::take(&mut report.trace.deployment);

@@ -244,19 +244,7 @@ pub enum Change {
     RemoveLeader,
 }
 
-impl Change {
-    /// The change is about this node, if it names one.
-    pub(crate) fn point(&mut self, at: u8) {
-        match self {
-            Change::AddVoter(node)
-            | Change::AddLearner(node)
-            | Change::Remove(node)
-            | Change::Replace(node)
-            | Change::Demote(node) => *node = at,
-            Change::To { .. } | Change::RemoveLeader => {}
-        }
-    }
-}
+impl Change {}
 
 /// Why an old leader does not notice that it is deposed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

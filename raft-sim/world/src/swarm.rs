@@ -4,14 +4,13 @@
 //! the time finds less than many runs in which some things go wrong. One run in eight has all faults on. One run in sixteen has
 //! latency only, against false alarms.
 
-mod aims;
 pub(crate) mod catalogue;
 mod changes;
 mod environment;
 mod faults;
 mod further;
 mod membership;
-pub(crate) mod pairs;
+mod pairs;
 pub(crate) mod plan;
 mod rollbacks;
 mod scale;
@@ -53,6 +52,11 @@ pub struct Wishes {
 
 #[doc(hidden)]
 impl Wishes {
+    /// A feature that one in this many seeds of a user's check has is about twice as frequent in the simulator's own runs, which are shorter.
+    fn odds(&self, usual: u64) -> u64 {
+        if self.is_users { usual } else { usual.div_ceil(2) }
+    }
+
     pub fn want_nodes(&mut self, nodes: u8) {
         assert!((1..=7).contains(&nodes), "a cluster can begin with 1 to 7 nodes, not with {nodes}");
         self.voters = Some(nodes);
@@ -79,7 +83,6 @@ pub fn draw_as(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Plan {
 pub(crate) fn draw_spec(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Spec {
     let origin = environment::origin(choices);
     let many_voters = environment::many_voters(choices, origin, wishes);
-    let aims = aims::Aims::draw(choices, wishes);
     let stream = choices.stream("swarm", 0, 0);
     let mut d = Draw::new(choices, stream);
     let mode = match d.below(16) {
@@ -89,8 +92,8 @@ pub(crate) fn draw_spec(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Sp
     };
     let mode = wishes.mode.unwrap_or(mode);
     let voters = [3, 3, 3, 5, 5, 5, 1, 2, 4, 6, 7, 3][d.below(12) as usize];
-    let voters = wishes.voters.or(many_voters).unwrap_or(aims.nodes(voters).0);
-    // The simulator's own runs have storms and are followed by walks, which find more in the same time than a longer run would.
+    let voters = wishes.voters.or(many_voters).unwrap_or(voters);
+    // The simulator's own runs are followed by walks, which find more in the same time than a longer run would.
     let (odds, usual, long) = if wishes.is_users { (24, 18_000, 80_000) } else { (48, 7_500, 40_000) };
     let events =
         if one_in(&mut d, odds) { d.between(long, long / 8 * 25) } else { d.between(usual, 2 * usual) };
@@ -139,12 +142,12 @@ pub(crate) fn draw_spec(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Sp
     draw_youth(&mut setup, choices, wishes);
     draw_outage(&mut setup, choices);
     draw_evenness(&mut setup, choices);
-    membership::draw(&mut setup, choices, aims);
+    membership::draw(&mut setup, choices, wishes);
     draw_priorities(&mut setup, choices);
-    setup.faults = faults::draw(&setup, choices, aims.thinning().into());
+    setup.faults = faults::draw(&setup, choices);
     draw_leases(&mut setup, choices);
     draw_quiescence(&mut setup, choices);
-    versions::draw(&mut setup, choices, aims);
+    versions::draw(&mut setup, choices, wishes);
     if mode != Mode::Control {
         let stream = choices.stream("lost", 0, 0);
         let mut d = Draw::new(choices, stream);
@@ -152,8 +155,7 @@ pub(crate) fn draw_spec(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Sp
         setup.bad_link = wishes.is_users || d.below(2) == 1;
     }
     setup.load.clients = wishes.clients.unwrap_or(setup.load.clients);
-    environment::draw(&mut setup, choices, origin, wishes, aims);
-    aims.deploy(&mut setup);
+    environment::draw(&mut setup, choices, origin, wishes);
     setup.has_walks = !wishes.is_users;
     setup
 }

@@ -208,7 +208,6 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
             if self.env.setup.skips_healing {
                 return self.clients.check_history(&mut self.env).map(|()| false);
             }
-            self.env.end_storm();
             self.begin_outage();
         }
         let is_outage = matches!(self.env.period, Period::Outage { until } if self.env.now < until);

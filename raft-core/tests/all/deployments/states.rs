@@ -94,6 +94,18 @@ fn a_state_that_is_too_long_is_written_once_and_names_the_setting() {
     assert_eq!(cluster.at(1).raft().snapshot_last().index, cluster.at(1).applied());
 }
 
+/// A start from a damaged disk may keep a snapshot that is above the limit. No follower would take it.
+#[test]
+fn a_current_snapshot_above_the_limit_names_the_setting() {
+    let mut cluster = Deployment::local(1);
+    cluster.pad_and_compact(20);
+    assert_eq!(cluster.at(1).advice(), None);
+    let now = cluster.now;
+    cluster.at(1).reconfigure(now, Config { snapshot_bytes_max: 10 << 10, ..Config::default() }).unwrap();
+    let advice = cluster.at(1).advice();
+    assert!(matches!(advice, Some(Advice::StateTooLong { bytes, .. }) if bytes >> 10 == 20), "{advice:?}");
+}
+
 /// Server 3 is down while the log of the others moves on, and then gets the state of server 1.
 fn cluster_with_a_copy(before_the_copy: fn(&mut Deployment)) -> Deployment {
     let raft = Config { trailing_entries: 0, ..Config::default() };

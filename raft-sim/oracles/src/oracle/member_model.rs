@@ -1,12 +1,13 @@
 //! The durable state of one member, and its promises.
 
+use std::collections::BTreeSet;
+
 use raft_core::{Boot, Index, LogId, Member, Term};
 
 use super::image::{Held, Image, Log};
 use super::medium::LogReader;
 use super::quorum::Vote;
 use super::read_state::Reads;
-use crate::sorted::Set;
 
 /// One member: a data directory with the node that runs on it.
 #[derive(Clone, Debug)]
@@ -32,7 +33,7 @@ pub(crate) struct MemberModel {
     /// The highest term in a sent message that had to wait until its term was durable.
     pub(crate) promised_term: Term,
     /// The votes that reached it in this boot: term, voter, and whether the voter compared the logs.
-    pub(crate) votes_heard: Set<(Term, Member, Vote)>,
+    pub(crate) votes_heard: BTreeSet<(Term, Member, Vote)>,
     /// The last vote that it sent.
     pub(crate) granted: Option<(Term, Member)>,
     /// The vote that was on its medium when this boot began.
@@ -60,7 +61,7 @@ impl MemberModel {
             longest: Index(0),
             remembered: Vec::new(),
             promised_term: Term(0),
-            votes_heard: Set::new(),
+            votes_heard: BTreeSet::new(),
             granted: None,
             vote_at_boot: None,
             acknowledged: LogId::default(),

@@ -18,6 +18,7 @@ mod server;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use raft_core::message::{Envelope, Message as CoreMessage};
@@ -29,7 +30,7 @@ use self::log::{Content, Entry, Log, Members, Name, Place};
 use self::message::{Message, Received, State};
 use self::server::{Role, Server};
 use super::{Failure, Oracles};
-use crate::sorted::{Map, Set};
+use crate::sorted::Map;
 
 /// A node, as the paper sees it.
 #[derive(Clone, Debug, Default)]
@@ -119,7 +120,7 @@ fn started(raft: &Raft, status: &Standing, state: &State) -> Server {
         log,
         commit_index: state.commit,
         agreed: 0,
-        votes: Set::new(),
+        votes: BTreeSet::new(),
         match_index: Map::new(),
     }
 }

@@ -4,13 +4,15 @@
 //! A model of the session table reads the committed log. The state machines must have applied exactly the commands that are new to it,
 //! and a client may hear that its session has expired only if the model has refused that command.
 
+use std::collections::BTreeSet;
+
 use raft_core::replica::SessionRequest;
 use raft_core::replica::command::{ReplicaCommand, split_stamp};
 use raft_core::replica::sessions::RESPONSE_OVERHEAD_BYTES;
 use raft_core::{Entry, Index, LogId, Payload};
 
 use super::{Failure, Oracles, holds};
-use crate::sorted::{Map, Set};
+use crate::sorted::Map;
 
 const NAME: &str = "session-table";
 
@@ -47,7 +49,7 @@ pub(super) struct Sessions {
     through: Index,
     table: Vec<Session>,
     /// The commands that the model refused: the low half of the session's id, and the sequence. Clients get the rest from the epoch.
-    expired: Set<(u32, u64)>,
+    expired: BTreeSet<(u32, u64)>,
 }
 
 impl Sessions {

@@ -1,11 +1,13 @@
 //! State survives "on stable storage" (Raft figure 2), so a member that lost some of it must not go on as if it had none. A member
 //! whose disk was set back asks the others what they have heard of it. If one of them has heard more, the member must notice.
 
+use std::collections::BTreeSet;
+
 use raft_core::{Configuration, LogId, Member, Nonce};
 
 use super::member_model::MemberModel;
 use super::{Failure, Oracles, fail};
-use crate::sorted::{Map, Set};
+use crate::sorted::Map;
 
 const NAME: &str = "set-back";
 
@@ -21,10 +23,10 @@ pub(crate) struct Heard {
     /// By place: a member that has told its present start of a twin with the same boot number. The next start has a higher one.
     twin_witnesses: Map<usize, Member>,
     /// By place: the members that a member has asked, and those that others have named to it.
-    asked: Map<usize, Set<Member>>,
+    asked: Map<usize, BTreeSet<Member>>,
     /// By place: the nonce of the last start that asked.
     nonces: Map<usize, Nonce>,
-    named: Map<usize, Set<Member>>,
+    named: Map<usize, BTreeSet<Member>>,
 }
 
 impl Heard {

@@ -173,9 +173,9 @@ impl<'s> Turn<'_, 's> {
         let token = self.clients.all[client].next_token();
         self.clients.all[client].node = node;
         let padding = self.padding(stream, node, matches!(body, Body::Ask(Ask::Command(_), _)));
-        let attempt = match (&body, &self.clients.all[client].doing) {
-            (Body::Ask(Ask::Command(_), request), Doing::Asking(asking)) => {
-                self.servers.note_attempt((client as u32, token), asking.operation, *request)
+        let attempt = match &body {
+            Body::Ask(Ask::Command(_), request) => {
+                self.servers.note_attempt((client as u32, token), *request)
             }
             _ => 0,
         };
@@ -187,7 +187,7 @@ impl<'s> Turn<'_, 's> {
             attempt,
         });
         let latency = 1 + self.env.choices.below(stream, self.env.setup.load.latency + 1);
-        self.env.plan(self.env.now + self.env.quickened(latency), Event::Request { id });
+        self.env.plan(self.env.now + latency, Event::Request { id });
         // Once the run is closing, a client that gets no answer in time waits longer for the next one. If clients sent requests
         // as fast as before, they would request more than a slow cluster can do, for ever.
         let doublings =

@@ -105,24 +105,11 @@ pub(crate) struct Running<'s> {
     pub(crate) lost_time: bool,
     /// If its applier has a work: whether that reads a snapshot.
     pub(crate) work: Option<bool>,
-    /// Its last work was drawn to take time.
-    pub(crate) is_work_slow: bool,
     /// The index of its state when the workload last looked at it.
     pub(crate) shown: Index,
     pub(crate) scrubbing: Option<Box<Scrubbing>>,
     /// Its scrubber has reported a file.
     pub(crate) has_found_damage: bool,
-    pub(crate) recording: Recording,
-}
-
-/// The flight recording of a process.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Recording {
-    Off,
-    /// The next file begins at this event of the run.
-    Until(u64),
-    /// Its last file is not replayed yet.
-    Ended,
 }
 
 /// The links of a process.
@@ -143,21 +130,6 @@ pub(crate) const SCRUB_BYTES_PER_SECOND: u64 = 64 << 20;
 pub(crate) struct Scrubbing {
     pub(crate) scrubber: Scrubber,
     pub(crate) job: Option<ScrubJob>,
-}
-
-impl Running<'_> {
-    /// The state is changed from outside, which no replay would repeat.
-    pub(crate) fn end_recording(&mut self) {
-        if self.recording != Recording::Off {
-            self.replica.end();
-            self.recording = Recording::Ended;
-        }
-    }
-
-    /// Whether its state machine is in a call that takes time.
-    pub(crate) fn has_slow_work(&self) -> bool {
-        self.work.is_some() && self.is_work_slow
-    }
 }
 
 /// A snapshot that is being written: the disk operations, and the resulting snapshot.

@@ -14,8 +14,6 @@ pub(crate) const EARLIER: FeatureLevel = FeatureLevel(0);
 pub(crate) struct Versions {
     /// The nodes that run the newer version, as bits.
     pub(crate) newer: u16,
-    /// The nodes that have ever run it.
-    pub(crate) once: u16,
     /// The feature level was raised, perhaps by a leader that lost its entry.
     pub(crate) is_raised: bool,
 }
@@ -23,7 +21,7 @@ pub(crate) struct Versions {
 impl Versions {
     pub(crate) fn new(is_old: bool) -> Versions {
         let newer = if is_old { 0 } else { u16::MAX };
-        Versions { newer, once: newer, is_raised: !is_old }
+        Versions { newer, is_raised: !is_old }
     }
 
     /// The latest feature level that a node knows.
@@ -36,7 +34,6 @@ impl Versions {
             self.newer &= !(1 << node);
         } else {
             self.newer |= 1 << node;
-            self.once |= 1 << node;
         }
     }
 }

@@ -6,15 +6,17 @@ use crate::Plan;
 use crate::steps::Walk;
 use crate::swarm::{FurtherFault, Setup, Spec};
 
-/// Declares the later half, and converts. A field of [`Spec`] that is in neither list does not compile.
+/// Declares the later half, and converts. A field of [`Spec`] that is in neither list does not compile. The retired keys are in files
+/// of release 0.1.2. They steered searches that the walks have replaced, and have no effect.
 macro_rules! halves {
-    (setup { $($old:ident),+ } deployment { $($(#[$serde:meta])* $visible:vis $new:ident: $type:ty,)+ }) => {
+    (setup { $($old:ident),+ } deployment { $($(#[$serde:meta])* $visible:vis $new:ident: $type:ty,)+ } retired { $($(#[$alias:meta])* $gone:ident: $was:ty,)+ }) => {
         /// The additions to a setup. In the default, all of them are off.
         #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
         #[serde(default, deny_unknown_fields)]
         #[doc(hidden)]
         pub struct Deployment {
             $($(#[$serde])* $visible $new: $type,)+
+            $($(#[$alias])* #[serde(skip_serializing_if = "is_zero")] $gone: $was,)+
         }
 
         impl From<Plan> for Spec {
@@ -25,7 +27,7 @@ macro_rules! halves {
 
         impl From<Spec> for Plan {
             fn from(spec: Spec) -> Plan {
-                Plan { setup: Setup { $($old: spec.$old,)+ }, deployment: Deployment { $($new: spec.$new,)+ } }
+                Plan { setup: Setup { $($old: spec.$old,)+ }, deployment: Deployment { $($new: spec.$new,)+ ..Deployment::default() } }
             }
         }
     };
@@ -76,15 +78,7 @@ halves! {
         damages_again: bool,
         is_managed: bool,
         #[serde(skip_serializing_if = "is_zero")]
-        aimed_ppm: u32,
-        #[serde(skip_serializing_if = "is_zero")]
-        aims_from: u64,
-        #[serde(alias = "tries_endings", skip_serializing_if = "is_zero")]
-        makes_trials: bool,
-        #[serde(skip_serializing_if = "is_zero")]
         polls_late: bool,
-        #[serde(skip_serializing_if = "is_zero")]
-        recorded: u16,
         #[serde(skip_serializing_if = "is_zero")]
         shares_sessions: bool,
         #[serde(skip_serializing_if = "is_zero")]
@@ -93,6 +87,13 @@ halves! {
         pub walk: Option<Walk>,
         #[serde(rename = "faults")]
         further: Vec<FurtherFault>,
+    }
+    retired {
+        aimed_ppm: u32,
+        aims_from: u64,
+        #[serde(alias = "tries_endings")]
+        makes_trials: bool,
+        recorded: u16,
     }
 }
 
@@ -149,11 +150,9 @@ impl Deployment {
         add("damage beyond repair", &|it| it.is_reckless = false);
         add("damage before repair", &|it| it.damages_again = false);
         add("further changes of the members", &|it| it.is_managed = false);
-        add("aimed faults", &|it| (it.aimed_ppm, it.aims_from, it.makes_trials) = (0, 0, false));
         add("walks", &|it| it.has_walks = false);
         add("one walk alone", &|it| it.walk = None);
         add("late polls", &|it| it.polls_late = false);
-        add("a flight recording", &|it| it.recorded = 0);
         add("shared sessions", &|it| it.shares_sessions = false);
         for (place, fault) in self.further.iter().enumerate() {
             add(fault.what.words(), &|it| _ = it.further.remove(place));

@@ -16,8 +16,7 @@ impl Env {
         };
         let for_bytes = (bytes * 1_000_000).checked_div(setup.bytes_per_second).unwrap_or(0);
         self.counts.tally_many(Tally::DiskTimeByBytes, for_bytes);
-        let latency = self.quickened(latency + for_bytes);
-        self.now + latency * (1 + self.machines[node].slowness(self.now))
+        self.now + (latency + for_bytes) * (1 + self.machines[node].slowness(self.now))
     }
 
     /// How many reads of a node's disk succeed in one job. Half of the failing jobs fail at the first read.
@@ -40,7 +39,7 @@ impl Env {
             self.counts.tally(Tally::Stalls);
             self.plan(stalled_until, event);
         }
-        self.now >= stalled_until && !self.lags(event)
+        self.now >= stalled_until
     }
 
     /// By how many bytes a disk is too small to take so many more; 0 if it has room.

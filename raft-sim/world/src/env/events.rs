@@ -111,8 +111,6 @@ pub(crate) enum Event {
     Scrub { node: u8, generation: u32 },
     /// The timer of a process's links is due.
     Links { node: u8, generation: u32 },
-    /// Something that was aimed at a node, and is no fault of the schedule.
-    Aimed { node: u8, what: u8 },
     /// An event of the crate that drives this world.
     Cue { number: u32 },
 }
@@ -142,7 +140,6 @@ impl Event {
             | Event::WorkDone { .. }
             | Event::Scrub { .. }
             | Event::Links { .. }
-            | Event::Aimed { .. }
             | Event::Cue { .. }
             | Event::Compact { .. } => None,
         }
@@ -173,7 +170,6 @@ impl Event {
             Event::WorkDone { node, .. } => (20, node.into()),
             Event::Scrub { node, .. } => (21, node.into()),
             Event::Links { node, .. } => (22, node.into()),
-            Event::Aimed { node, .. } => (23, node.into()),
             Event::Cue { number } => (24, number.into()),
         }
     }

@@ -42,8 +42,6 @@ pub struct Condition {
     pub(crate) unread_ppm: u32,
     pub(crate) slow_until: u64,
     pub(crate) slow_factor: u32,
-    /// The activities with a step that lags, as bits.
-    pub(crate) lagging: u8,
     pub sync_error: bool,
     pub(crate) write_error: bool,
     /// The node stays down for ever.
@@ -118,7 +116,7 @@ impl Env {
         self.trace.forget(node);
         self.machines[node].generation += 1;
         let condition = &mut self.machines[node].condition;
-        (condition.paused_until, condition.lagging) = (0, 0);
+        condition.paused_until = 0;
         let down = down.unwrap_or_else(|| self.draw_down(node));
         self.plan_start(node, down);
     }
@@ -129,13 +127,13 @@ impl Env {
         self.plan(self.now + after, Event::Start { node: node as u8, generation });
     }
 
-    /// How long a process stays down. In a run with aims, a supervisor backs off while its starts fail. After the chaos, the time is short.
+    /// How long a process stays down. In the simulator's own runs, a supervisor backs off while its starts fail. After the chaos, the time is short.
     pub(crate) fn draw_down(&mut self, node: usize) -> u64 {
         let (timeout, one) = (self.setup.settings.election_timeout, &self.machines[node]);
         // A setup without additions keeps its meaning.
         let back_off = timeout / 4
             * u64::from(one.false_starts.saturating_sub(3).min(16))
-            * u64::from(self.setup.aimed_ppm > 0);
+            * u64::from(self.setup.has_walks);
         let down = 1 + self.choices.exponential(one.crash_stream, self.setup.crash.down) + back_off;
         if self.is_closing() { down.min(timeout) } else { down }
     }

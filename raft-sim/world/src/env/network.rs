@@ -1,6 +1,5 @@
 //! The links between nodes. Datagrams can be late, lost, duplicated, old, corrupted, misdirected or cut off.
 
-mod held;
 mod kept;
 
 use std::collections::VecDeque;
@@ -10,8 +9,6 @@ use crate::counts::{Counts, Tally};
 use crate::schedule::{Shape, kinds};
 use crate::swarm::{NetworkSetup, Noise};
 
-pub(crate) use held::Catch;
-use held::Held;
 use kept::{Kept, KeptDatagram, PIECES_KEPT, keep};
 
 /// The number in the trace of a packet of a link. Its loss is not that of a message.
@@ -70,7 +67,6 @@ pub struct Network {
     free: Vec<u32>,
     cuts: Vec<Cut>,
     holds: Vec<Hold>,
-    held: Held,
     stretches: Vec<Stretch>,
     /// By receiver: the last answers that were sent to it. Empty unless the schedule delivers old answers again.
     kept: Vec<Kept>,
@@ -79,10 +75,6 @@ pub struct Network {
     /// The nodes of the healed core, as bits. The links between them follow `quiet` instead of `setup`.
     healed: u16,
     quiet: NetworkSetup,
-    /// The links have only their latency, whatever the routes are.
-    pub(crate) is_near: bool,
-    /// That latency is divided by this.
-    pub(crate) pace: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -179,24 +171,8 @@ impl Network {
         let kept = if keeps { vec![Kept::default(); nodes] } else { Vec::new() };
         let (packets, free, cuts, holds) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         let pieces = if setup.old_ppm > 0 { vec![VecDeque::new(); nodes] } else { Vec::new() };
-        let (quiet, stretches, held) = (setup.healed(), Vec::new(), Held::default());
-        Network {
-            setup,
-            nodes,
-            links,
-            packets,
-            free,
-            cuts,
-            holds,
-            held,
-            stretches,
-            kept,
-            pieces,
-            healed: 0,
-            quiet,
-            is_near: false,
-            pace: 1,
-        }
+        let (quiet, stretches) = (setup.healed(), Vec::new());
+        Network { setup, nodes, links, packets, free, cuts, holds, stretches, kept, pieces, healed: 0, quiet }
     }
 
     /// Sends a datagram: calls `deliver(time, packet)` for each copy that will arrive. Returns an effect if it is lost at once.
@@ -224,11 +200,11 @@ impl Network {
         let order = link.sent;
         // Each datagram takes two decisions. Only rare cases take more.
         let fate = Fate::draw(setup, choices, stream);
-        let latency = (setup.latency + choices.below(stream, setup.jitter + 1)) * link.factor / self.pace;
+        let latency = (setup.latency + choices.below(stream, setup.jitter + 1)) * link.factor;
         let Some(left) = link.leave(setup, counts, now, out.bytes.len() as u64) else {
             return counts.lost(Tally::DroppedQueue);
         };
-        let mut at = left + latency.max(1) + if self.is_near { 0 } else { link.distance };
+        let mut at = left + latency.max(1) + link.distance;
         let mut packet = Packet {
             from: out.from as u8,
             to: out.to as u8,
@@ -271,9 +247,7 @@ impl Network {
         {
             *byte ^= 1 << (bit % 8);
         }
-        if !self.is_caught(id) {
-            deliver(at, id);
-        }
+        deliver(at, id);
         None
     }
 

@@ -8,21 +8,18 @@ use raft_core::journal::{
     Batch, DamagedFile, Directory, DiskOp, Journal, ReceiveJob, ScrubJob, Scrubbed, WrittenSnapshot,
 };
 use raft_core::message::{Envelope, StateDigest};
-use raft_core::replica::recording::{FormatError, Head, Recorder};
 use raft_core::replica::sessions::Sessions;
 use raft_core::replica::store::Misfit;
 use raft_core::replica::{
     Applier, DetachError, DiskUse, LoadJob, LoadOutcome, Outcome, Replica, ReplicaAction, ReplicaConfig,
-    RestoreJob, Scrubber, SessionId, SessionRequest, SnapshotJob, StateMachine, StopReason, Ticket, Time,
-    Work, Worked,
+    RestoreJob, Scrubber, SessionId, SessionRequest, SnapshotJob, StateMachine, StopReason, Ticket, Work,
+    Worked,
 };
 use raft_core::{
     Advice, ChangeId, ChangeOutcome, Config, ConfigError, FeatureLevel, Index, Instant, LogId, Member,
     NodeId, Raft, Refused, Restored, RoleChange, Status, Target, Violation,
 };
-use raft_sim_oracles::recording::Replay;
 
-use super::tools::Recordings;
 use super::{Typed, Value};
 use crate::machine::model::Model;
 use crate::machine::timer::Timer;
@@ -44,8 +41,6 @@ pub(crate) trait Program {
         Self: 's;
     /// Whether the state machine has a store of its own.
     fn has_store(&self) -> bool;
-    /// Replays a file of [`AnyReplica::take_recordings`].
-    fn replay(&self, file: &[u8]) -> Result<Replay, FormatError>;
 }
 
 /// Where the state of a process is. All but the first are detached.
@@ -59,8 +54,7 @@ pub(crate) enum Home {
 
 /// A replica, and what its host keeps beside it.
 struct Hosted<S: Machine> {
-    replica: Recorder<Observed<S>>,
-    recordings: Option<Recordings>,
+    replica: Replica<Observed<S>>,
     applier: Option<Applier<Observed<S>>>,
     work: Option<Work<Observed<S>>>,
     worked: Option<Worked<Observed<S>>>,
@@ -157,8 +151,6 @@ any_replica! {
         fn take_snapshot(&mut self);
         fn repair(&mut self, damaged: &DamagedFile);
         fn seal(&mut self);
-        fn begin_anew(&mut self) -> bool;
-        fn end(&mut self);
         fn wake(&mut self, now: Instant);
     }
 }
@@ -188,10 +180,6 @@ pub(crate) trait AnyReplica: Untyped + Debug {
     fn end_work(&mut self, now: Instant);
     fn poll_scrub(&self, scrubber: &mut Scrubber, now: Instant) -> Option<ScrubJob>;
     fn finish_scrub(&self, scrubber: &mut Scrubber, now: Instant, scrubbed: Scrubbed) -> Option<DamagedFile>;
-    /// Begins to record, if this state machine can be recorded. The applier has no work.
-    fn record(&mut self, head: Head) -> bool;
-    /// The files of the recordings, but for the newest `open` ones.
-    fn take_recordings(&self, open: usize) -> Vec<Vec<u8>>;
     fn sessions(&self) -> &Sessions;
     /// The index of the state itself. Its replica learns of it when the work is over.
     fn state_index(&self) -> Index;
@@ -240,23 +228,12 @@ impl<S: Machine> Program for Typed<S, ()> {
         } else {
             (Replica::new(config, journal, restored, state, now, seed).map_err(DetachError::Restore)?, None)
         };
-        let inner = Hosted {
-            replica: Recorder::new(replica),
-            recordings: None,
-            applier,
-            work: None,
-            worked: None,
-            has_store,
-        };
+        let inner = Hosted { replica, applier, work: None, worked: None, has_store };
         Ok(Box::new(Typed { inner, desk: Rc::clone(&self.desk) }))
     }
 
     fn has_store(&self) -> bool {
         self.desk.has_store
-    }
-
-    fn replay(&self, file: &[u8]) -> Result<Replay, FormatError> {
-        (self.desk.tools.as_ref().expect("its tape has written the file").replay)(file)
     }
 }
 
@@ -265,11 +242,10 @@ impl<S: Machine> AnyReplica for Typed<S, Hosted<S>> {
     where
         Self: 's,
     {
-        let Hosted { replica, recordings, applier, work, worked, .. } = &self.inner;
-        let recordings = recordings.as_ref().map(Recordings::fork);
-        let tape = self.desk.tools.as_ref().zip(recordings.clone()).map(|(tools, files)| (tools.tape)(files));
-        let (applier, work, worked) = (applier.clone(), work.clone(), worked.clone());
-        let inner = Hosted { replica: replica.fork(tape), recordings, applier, work, worked, ..self.inner };
+        let Hosted { replica, applier, work, worked, .. } = &self.inner;
+        let (replica, applier, work, worked) =
+            (replica.clone(), applier.clone(), work.clone(), worked.clone());
+        let inner = Hosted { replica, applier, work, worked, ..self.inner };
         Box::new(Typed { inner, desk: Rc::clone(&self.desk) })
     }
 
@@ -354,24 +330,6 @@ impl<S: Machine> AnyReplica for Typed<S, Hosted<S>> {
         scrubber.finish(now, scrubbed, &self.inner.replica)
     }
 
-    fn record(&mut self, head: Head) -> bool {
-        let Some(tools) = &self.desk.tools else { return false };
-        let tape = (tools.tape)(self.inner.recordings.insert(Recordings::default()).clone());
-        if let Some(applier) = &self.inner.applier {
-            return self.inner.replica.record_detached(head, tape, applier);
-        }
-        self.inner.replica.record(head, tape);
-        true
-    }
-
-    fn take_recordings(&self, open: usize) -> Vec<Vec<u8>> {
-        let Some(mut files) = self.inner.recordings.as_ref().map(Recordings::files) else {
-            return Vec::new();
-        };
-        let whole = files.len().saturating_sub(open);
-        files.drain(..whole).collect()
-    }
-
     fn sessions(&self) -> &Sessions {
         self.inner.applier.as_ref().map_or_else(|| self.inner.replica.sessions(), Applier::sessions)
     }
@@ -444,7 +402,7 @@ impl Clone for Box<dyn AnyReplica + '_> {
 impl<S: Machine> Debug for Typed<S, Hosted<S>> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Hosted { replica, applier, work, worked, .. } = &self.inner;
-        (&**replica, applier, work, worked).fmt(f)
+        (replica, applier, work, worked).fmt(f)
     }
 }
 

@@ -2,10 +2,14 @@
 //!
 //! A fault is a file. Its function `handle` gets each [`Cue`]. It acts on the environment, and asks the [`Host`] for what a program around
 //! a replica could do. It can read the cluster, and can't write it; it tells the observers what it has done.
+//!
+//! Corruption, wipes, rollbacks, torn sectors and retirements are mostly skipped if the other nodes could not repair them; runs with
+//! `is_reckless` have them all the same. Corruption and rollbacks need three nodes, and a wrong state three voters. Only one of the two
+//! copies of the hard state is damaged. After a forced bootstrap with losses, no old disk returns. After the healing, a node that is too
+//! old is upgraded, and `snapshot_bytes_max` is raised if a node advises it.
 
 #![allow(clippy::wildcard_enum_match_arm, reason = "each fault needs a few cues of many")]
 
-mod aims;
 pub(super) mod capacity;
 pub(super) mod clock_back;
 mod crashes;
@@ -24,22 +28,18 @@ mod lost_store;
 pub(super) mod old_answers;
 pub(super) mod operator;
 pub(super) mod overtake;
-mod overwrites;
 pub(super) mod racing;
 pub(super) mod read_errors;
-mod recordings;
 pub(super) mod rot;
 pub(super) mod set_back;
 mod slow;
 pub(super) mod slow_clock;
 pub(super) mod state_damage;
-mod storms;
 pub(super) mod tails;
 pub(super) mod twin;
 pub(super) mod versions;
 pub(super) mod wipe;
 
-use aims::Aims;
 use capacity::Capacity;
 use divergence::Divergences;
 use foreign::Foreign;
@@ -48,17 +48,15 @@ use late_news::LateNews;
 use load::Load;
 use old_answers::OldAnswers;
 use operator::Operator;
-use overwrites::Overwrites;
 use racing::Racing;
 use raft_core::journal::DiskOp;
 use raft_core::message::Message;
 use raft_sim_oracles::failure::Breach;
 use set_back::SetBacks;
 use slow_clock::SlowClock;
-use storms::Storms;
 use tails::Tails;
 
-use super::host::{self, Cue, Fact, Hooks, Tape, Window};
+use super::host::{self, Cue, Fact, Hooks, Window};
 use crate::env::Env;
 
 /// The host with these faults.
@@ -67,9 +65,6 @@ pub(super) type Host<'a, 's> = host::Host<'a, 's, Faults<'s>>;
 /// The state of each fault that has one. Its fields are private to the file of the fault.
 #[derive(Clone, Debug)]
 pub(super) struct Faults<'s> {
-    aims: Aims,
-    storms: Storms,
-    overwrites: Overwrites,
     pub(super) capacity: Capacity,
     pub(super) divergence: Divergences,
     pub(super) foreign: Foreign,
@@ -90,9 +85,6 @@ impl<'s> Faults<'s> {
             load: Load::new(setup, choices),
             operator: Operator::new(choices),
             foreign: Foreign::new(choices),
-            aims: Aims::new(setup, choices),
-            storms: Storms::default(),
-            overwrites: Overwrites::default(),
             capacity: Capacity::default(),
             divergence: Divergences::default(),
             forgotten: Forgotten::default(),
@@ -110,8 +102,6 @@ impl<'s> Hooks<'s> for Faults<'s> {
     /// Another order is another run. All is inlined, so a fault that ignores the cue costs nothing.
     #[inline(always)]
     fn cue(host: &mut Host<'_, 's>, cue: Cue<'_>) -> Result<(), Breach> {
-        aims::handle(host, cue);
-        storms::handle(host, cue)?;
         further::handle(host, cue)?;
         load::handle(host, cue)?;
         capacity::handle(host, cue)?;
@@ -140,13 +130,6 @@ impl<'s> Hooks<'s> for Faults<'s> {
         crashes::handle(host, cue)
     }
 
-    #[inline(always)]
-    fn see(host: &mut Host<'_, 's>, fact: Fact<'_>) {
-        aims::see(host, fact);
-        storms::see(host, fact);
-        overwrites::see(host, fact);
-    }
-
     fn crashes(host: &mut Host<'_, 's>, node: usize, window: Window) -> Result<bool, Breach> {
         crashes::crash_in(host, node, window)
     }
@@ -160,11 +143,7 @@ impl<'s> Hooks<'s> for Faults<'s> {
     }
 
     fn loses_message(host: &mut Host<'_, 's>, node: usize, message: &Message) -> bool {
-        lost_handover::loses_handover(host, node, message) || aims::loses_message(host, node)
-    }
-
-    fn spoil_recording(host: &mut Host<'_, 's>, file: &mut Vec<u8>) -> Tape {
-        recordings::spoil(host, file)
+        lost_handover::loses_handover(host, node, message)
     }
 
     fn fails_op(host: &mut Host<'_, 's>, node: usize, op: &DiskOp) -> bool {

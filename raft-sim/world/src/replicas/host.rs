@@ -17,7 +17,6 @@ mod links;
 mod operations;
 mod quiescence;
 mod receiving;
-mod recording;
 mod releases;
 mod requests;
 mod room;
@@ -50,7 +49,7 @@ use crate::rules::Rules;
 use crate::schedule::{Target, nodes_of};
 use crate::swarm::{Further, Spec};
 
-pub(super) use crate::rules::fact::{Fact, Input, OldDisk, Order, Tape, Until};
+pub(super) use crate::rules::fact::{Fact, OldDisk, Order, Until};
 pub(super) use hooks::{Cue, Hooks, Window};
 pub(super) use settings::filler;
 
@@ -184,9 +183,7 @@ impl<'a, 's, F: Hooks<'s>> Host<'a, 's, F> {
     /// Tells a fact that most events have. Each call has its own copy of the observers, without all that ignores the fact.
     #[inline(always)]
     fn tell_often(&mut self, fact: Fact<'_>) -> Result<(), Breach> {
-        self.observers.of(self.env, self.clients, self.cluster).see(fact)?;
-        F::see(self, fact);
-        Ok(())
+        self.observers.of(self.env, self.clients, self.cluster).see(fact)
     }
 
     /// Tells any other fact.
@@ -230,10 +227,7 @@ impl<'a, 's, F: Hooks<'s>> Host<'a, 's, F> {
             Event::Scrub { node, generation } => self.scrub(node.into(), generation, event),
             Event::Links { node, generation } => self.tick_links(node.into(), generation, event),
             Event::Tick { node, generation } => self.tick(node.into(), generation, event),
-            Event::FaultGoesOn { .. }
-            | Event::Further { .. }
-            | Event::Compact { .. }
-            | Event::Aimed { .. } => {
+            Event::FaultGoesOn { .. } | Event::Further { .. } | Event::Compact { .. } => {
                 self.env.count_event(event, 0);
                 self.cue(Cue::Due(event))
             }

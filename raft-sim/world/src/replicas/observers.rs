@@ -36,7 +36,6 @@ use crate::marks::Watch;
 use crate::rules::Rules;
 use crate::rules::fact::Fact;
 use crate::rules::notes::Figures;
-use crate::swarm;
 use crate::world::Findings;
 
 /// What the observers keep from one fact to the next.
@@ -104,7 +103,6 @@ impl Observers {
         if counts.tallied(Tally::StaleReads) > 0 {
             counts.exempt(Exemption::ClocksBeyondBound);
         }
-        swarm::pairs::tally(counts);
         let took = match *phase {
             Phase::Faults => 0,
             Phase::Closing { since, converged, .. } => converged.unwrap_or(env.now) - since,

@@ -4,15 +4,13 @@ use std::fmt::{Debug, Display};
 
 use raft_core::journal::{DamagedFile, DiskOp, RecoveryReport};
 use raft_core::message::{Envelope, Message};
-use raft_core::replica::recording::FormatError;
 use raft_core::replica::{DetachError, StopReason, Ticket};
 use raft_core::wire::WireError;
 use raft_core::{
-    Boot, ChangeOutcome, Config, Configuration, Epoch, FeatureLevel, Index, Loaded, LogId, Member, NodeId,
-    Nonce, Refused, RestoreError, Restored, RoleChange, Standing, Target, Term, Violation,
+    Boot, ChangeOutcome, Config, Epoch, FeatureLevel, Index, Loaded, LogId, Member, NodeId, Nonce, Refused,
+    RestoreError, Restored, RoleChange, Standing, Target, Term, Violation,
 };
 use raft_sim_oracles::failure::Act;
-use raft_sim_oracles::recording::Replay;
 
 use super::reads::Reads;
 use crate::acts;
@@ -36,14 +34,6 @@ macro_rules! facts {
         }
 
         impl Fact<'_> {
-            /// Its number and its name.
-            pub(crate) fn kind(self) -> (u64, &'static str) {
-                enum Number { $($name,)* $($whole,)* }
-                match self {
-                    $(Fact::$name { .. } => (Number::$name as u64, stringify!($name)),)*
-                    $(Fact::$whole { .. } => (Number::$whole as u64, stringify!($whole)),)*
-                }
-            }
 
             /// The node to which it has happened; none if it is about the whole cluster.
             #[inline(always)]
@@ -86,8 +76,6 @@ facts! {
         Crashes { node },
         /// It has ended, perhaps before it could run.
         Crashed { node },
-        /// A file of its flight recording was replayed.
-        Replayed { node, tape: Tape, replay: &'a Result<Replay, FormatError> },
         /// A process has stopped by itself. Further facts say what explains that.
         Stops { node, reason: &'a StopReason },
         /// It has stopped, or does not start, and names a cause for which its operator has a remedy.
@@ -114,10 +102,6 @@ facts! {
         Rests { node, has_told: bool },
         /// A process has handled something that is no message. Its actions are not performed yet.
         Moved { node, by: Input, before: &'a Standing },
-        /// The fact before this one was the first of its kind, in a node of that state.
-        Unusual { node },
-        /// A tick was due, and all actions are performed.
-        Ticked { node },
         /// A process has fallen quiet.
         FellQuiet { node },
         /// A quiet process has woken by itself.
@@ -168,8 +152,6 @@ facts! {
         OfferedQuery { node, ticket: Ticket },
         /// It has accepted commands of a steady load, or of a burst.
         OfferedCommands { node, count: u64 },
-        /// It has accepted requests that free room on its disk.
-        AskedForRoom { node },
         /// It has answered a read under a lease that the clocks had outlived. The client gets no answer.
         OutlivedLease { node },
         /// A process ends a request, which is still among its open ones.
@@ -224,8 +206,6 @@ facts! {
         Joint { node },
         /// A leader ends a change, which is still among those under way.
         ChangeEnded { node, outcome: ChangeOutcome },
-        /// A leader has accepted to change the feature level of its configuration.
-        LevelAccepted { node, present: &'a Configuration, to: FeatureLevel },
         /// The next process of a node has this version.
         VersionInstalled { node, version: FeatureLevel },
         /// A process has taken other settings.
@@ -237,7 +217,7 @@ facts! {
         /// A process hands a batch to its disk.
         BatchBegun { node, ops: &'a [DiskOp], is_of_log: bool },
         /// An operation of any job has ended.
-        Performed { node, op: &'a DiskOp, job: &'a [DiskOp], has_failed: bool },
+        Performed { node, op: &'a DiskOp, has_failed: bool },
         /// That was a sync of the directory in a batch or a recovery.
         DirectorySynced { node },
         /// An operation fails, since the disk is too small by so many bytes.
@@ -252,8 +232,6 @@ facts! {
         Loaded { node, reads: &'a Reads, loaded: &'a Loaded, asked_in: Option<Term>, has_failed: bool },
         /// A scrubber has reported a file that is in use.
         FoundDamage { node, damaged: &'a DamagedFile, has_failed: bool },
-        /// A scrubber has neither a job under way nor a time for the next one.
-        ScrubberIdles { node },
         /// A fault has damaged a disk.
         Damaged { node, kind: Tally, how: &'a str, until: Until<'a> },
         /// A disk has lost the end of its log, and nothing on it may show that.
@@ -270,9 +248,7 @@ facts! {
         Wiped { node },
 
         // Snapshots.
-        /// A host has asked for a snapshot.
-        SnapshotAsked { node },
-        /// The process has begun to take it.
+        /// A process has begun to take a snapshot that its host has asked for.
         SnapshotGranted { node },
         /// A process begins to write its own snapshot, whose file may grow to `room` bytes.
         SnapshotBegun { node, ops: &'a [DiskOp], last: LogId, length: u64, room: u64 },
@@ -281,7 +257,7 @@ facts! {
         /// It goes on without an incoming one.
         NoRoom { node },
         /// It has written a snapshot that is longer than the limit.
-        SnapshotTooLong { node, last: Index },
+        SnapshotTooLong { node },
         /// It has written a snapshot that replaces nothing.
         SnapshotRefused { node },
         /// Its new snapshot has replaced the previous one.
@@ -297,8 +273,6 @@ facts! {
         DiskRefused { node, error: &'a RestoreError, has_failed: bool },
     }
     of_cluster {
-        /// The operator has raised the limit for snapshots.
-        LimitRaised,
         /// The processes that start from now on are of the next release.
         Released,
         /// The cluster was founded anew in the chaos, and all other disks are empty.
@@ -318,16 +292,6 @@ facts! {
         /// The last stage is over.
         Finished,
     }
-}
-
-/// What has happened to the file of a recording.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Tape {
-    Whole,
-    Cut,
-    Flipped,
-    /// Zeros follow its last frame, as after a power loss.
-    Padded,
 }
 
 /// What a process has handled.

@@ -28,10 +28,6 @@ impl<'a> Notes<'a> {
         self.figures.counts.tally(tally);
     }
 
-    pub(super) fn tally_many(&mut self, tally: Tally, count: u64) {
-        self.figures.counts.tally_many(tally, count);
-    }
-
     pub(super) fn measure(&mut self, measure: Measure, hundredths: u64) {
         self.figures.measures.note(measure, hundredths);
     }

@@ -6,7 +6,7 @@ use crate::steps::Walk;
 use crate::trace::{Fingerprint, What};
 
 /// A run has a walk for so many events of its chaos, and so many at most.
-const EVENTS_EACH: u64 = 560;
+const EVENTS_EACH: u64 = 850;
 const WALKS_MAX: u64 = 24;
 
 /// The number of walks after a run with so many events.

@@ -1,6 +1,6 @@
-//! The kinds of fault: which runs can have them, and what one of them does. Schedules and storms draw from here.
+//! The kinds of fault: which runs can have them, and what one of them does. Schedules draw from here.
 
-use super::{Spec, faults, membership};
+use super::Spec;
 use crate::choices::Draw;
 use crate::schedule::{Change, Deception, FaultKind, MESSAGE_KINDS, Shape, Target};
 
@@ -106,11 +106,6 @@ impl Kind {
         }
     }
 
-    /// Whether it may strike in a run under way.
-    pub(crate) fn is_admitted(self, setup: &Spec) -> bool {
-        admitted(setup).any(|kind| kind == self)
-    }
-
     /// It has no effect in fewer election timeouts. Most of these need an election and a write, and the other nodes wait for up to two
     /// timeouts before they campaign. A copy of a disk must be old enough to lack something.
     pub(crate) fn timeouts_least(self) -> u64 {
@@ -120,19 +115,6 @@ impl Kind {
         );
         if matches!(self, Kind::Retire | Kind::CutOffChange) { 3 } else { 2 * u64::from(needs_election) }
     }
-}
-
-/// The kinds that may join the schedule of a run under way. The rules of a run depend on whether it has some of the others at all.
-pub(crate) fn admitted(setup: &Spec) -> impl Iterator<Item = Kind> {
-    let has = |is: fn(&FaultKind) -> bool| setup.faults.iter().any(|fault| is(&fault.what));
-    let barred = [
-        (Kind::ClockJump, !has_true_leases(setup)),
-        (Kind::SetBack, setup.has_set_backs()),
-        (Kind::Diverge, has(|what| matches!(what, FaultKind::Diverge(..)))),
-        (Kind::OldAnswers, has(|what| *what == FaultKind::OldAnswers)),
-    ];
-    let all = faults::KINDS.into_iter().chain(membership::KINDS).map(|(kind, ..)| kind);
-    all.filter(move |kind| !barred.contains(&(*kind, false)) && kind.is_possible(setup))
 }
 
 /// Whether leaders have leases, and the clocks keep the bound of those.

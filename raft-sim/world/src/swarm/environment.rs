@@ -10,7 +10,6 @@ use raft_core::wire::LOSS_PERCENT_MAX;
 
 use raft_core::journal::JournalConfig;
 
-use super::aims::Aims;
 use super::further::{Further, FurtherFault};
 use super::{Mode, Settings, Spec, Wishes, changes, one_in, pairs, rollbacks};
 use crate::choices::{Choices, Draw};
@@ -48,7 +47,7 @@ pub(super) fn many_voters(choices: &mut Choices, origin: Origin, wishes: &Wishes
 }
 
 /// Comes after the other draws of a seed, and replaces the parts that were fitted to the settings.
-pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, origin: Origin, wishes: &Wishes, aims: Aims) {
+pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, origin: Origin, wishes: &Wishes) {
     let stream = choices.stream("environment", 5, 0);
     let d = &mut Draw::new(choices, stream);
     if one_in(d, 4) && !wishes.is_users {
@@ -56,7 +55,7 @@ pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, origin: Origin, wish
     }
     setup.shares_sessions = one_in(d, 3) && !wishes.is_users;
     setup.polls_late = !one_in(d, 4) && !wishes.is_users;
-    setup.has_racing_snapshots = aims.has_storms() && one_in(d, 4);
+    setup.has_racing_snapshots = !wishes.is_users && one_in(d, 4);
     let stream = choices.stream("links", 0, 0);
     setup.linked = draw_hosts(setup, &mut Draw::new(choices, stream));
     let stream = choices.stream("environment", 1, 0);
@@ -72,13 +71,13 @@ pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, origin: Origin, wish
     // A user's state machine brings its own sizes, and its answers are compared with its whole log.
     if origin == Origin::Defaults && !wishes.is_users {
         draw_sizes(setup, d);
-        // Features that are off by default need their share of the storms.
-        if aims.has_storms() && setup.catch_up_bytes == 0 {
+        // Features that are off by default need their share of the runs.
+        if setup.catch_up_bytes == 0 {
             (setup.settings.quiescence, setup.settings.lease_drift_ppm, setup.excuses_stale_reads) = options;
         }
     }
     let stream = d.stream("environment", 4, 0);
-    draw_applier(setup, &mut d.of(stream), wishes, aims);
+    draw_applier(setup, &mut d.of(stream), wishes);
     if !wishes.is_users {
         let stream = d.stream("time", 0, 0);
         setup.wakes_after = draw_time(setup, &mut d.of(stream));
@@ -124,12 +123,10 @@ pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, origin: Origin, wish
         draw_long_transfers(setup, &mut d.of(stream));
     }
     let stream = d.stream("environment", 3, 0);
-    draw_machines(setup, &mut d.of(stream), origin, wishes, aims.has_storms());
+    draw_machines(setup, &mut d.of(stream), origin, wishes);
     if !wishes.is_users {
         let stream = d.stream("rollbacks", 0, 0);
         rollbacks::draw(setup, &mut d.of(stream));
-        let stream = d.stream("recording", 0, 0);
-        setup.recorded = draw_recording(setup, &mut d.of(stream));
         let stream = d.stream("releases", 0, 0);
         draw_release(setup, &mut d.of(stream));
     }
@@ -275,8 +272,8 @@ fn draw_long_transfers(setup: &mut Spec, d: &mut Draw<'_>) {
 }
 
 /// A quarter of the state machines run beside their replicas, and half of those are on disk. A user's state is where the user has it.
-fn draw_applier(setup: &mut Spec, d: &mut Draw<'_>, wishes: &Wishes, aims: Aims) {
-    if !one_in(d, aims.odds(4)) && !wishes.has_store {
+fn draw_applier(setup: &mut Spec, d: &mut Draw<'_>, wishes: &Wishes) {
+    if !one_in(d, wishes.odds(4)) && !wishes.has_store {
         return;
     }
     let timeout = setup.settings.election_timeout;
@@ -300,10 +297,10 @@ fn draw_time(setup: &Spec, d: &mut Draw<'_>) -> Option<u64> {
 }
 
 /// Disks and state machines that are not what they should be, and readers that do not wait.
-fn draw_machines(setup: &mut Spec, d: &mut Draw<'_>, origin: Origin, wishes: &Wishes, has_storms: bool) {
+fn draw_machines(setup: &mut Spec, d: &mut Draw<'_>, origin: Origin, wishes: &Wishes) {
     setup.has_flaky_disks = one_in(d, 6);
     setup.disk_bytes = one_in(d, 6).then(|| d.log_uniform(64 << 10, 2 << 20));
-    setup.puts_off_snapshots = setup.disk_bytes.map_or(has_storms, |bytes| bytes % 2 == 1);
+    setup.puts_off_snapshots = setup.disk_bytes.map_or(!wishes.is_users, |bytes| bytes % 2 == 1);
     setup.apply_time = if one_in(d, 12) { d.log_uniform(10, 10_000) } else { 0 };
     if setup.is_detached || wishes.has_store {
         setup.apply_time = 0;
@@ -313,10 +310,6 @@ fn draw_machines(setup: &mut Spec, d: &mut Draw<'_>, origin: Origin, wishes: &Wi
     }
     let timeout = setup.settings.election_timeout;
     setup.steady_reads = if one_in(d, 8) { d.log_uniform(timeout / 8, timeout) } else { 0 };
-    // A steady load uses up events, and the clients whose history is judged need their share. Storms silence it.
-    if wishes.events.is_none() && !has_storms && setup.lives == 1 && setup.events < 25_000 {
-        setup.events *= if setup.steady_reads > 0 { 3 } else { 1 + u64::from(setup.steady > 0) };
-    }
     let diverges = setup.faults.iter().any(|fault| matches!(fault.what, FaultKind::Diverge(..)));
     setup.has_wrong_answers = one_in(d, 12) && diverges;
     if setup.catches_up_by_log && one_in(d, 3) {
@@ -342,8 +335,7 @@ fn prefer_far_voter(setup: &mut Spec, d: &mut Draw<'_>) {
         (setup.crash.action_ppm, setup.crash.disk_ppm) = (0, 0);
     }
     setup.load.think = u64::from(setup.load.clients) * 8 * timeout;
-    setup.aims_from = 40 * timeout;
-    setup.faults.retain(|fault| fault.at > setup.aims_from);
+    setup.faults.retain(|fault| fault.at > 40 * timeout);
 }
 
 /// A limit that the state outgrows, always or now and then.
@@ -389,21 +381,6 @@ fn draw_release(setup: &mut Spec, d: &mut Draw<'_>) {
         let at = setup.settings.election_timeout * d.log_uniform(6, 60);
         setup.further.push(FurtherFault { at, what: Further::NextRelease });
     }
-}
-
-/// One node of some runs is recorded. Each file begins with all that the node has in memory, so these runs have nothing long.
-fn draw_recording(setup: &Spec, d: &mut Draw<'_>) -> u16 {
-    let is_small = setup.state_bytes == 0 && setup.long_ppm == 0;
-    // Only the founder of an epoch keeps its directory.
-    let founder = |fault: &FurtherFault| {
-        if let Further::FoundAnew(node) = fault.what { Some(node.into()) } else { None }
-    };
-    let node = setup
-        .further
-        .iter()
-        .find_map(founder)
-        .or_else(|| one_in(d, 5).then(|| d.below(setup.nodes().into())));
-    node.filter(|_| is_small && !setup.is_on_disk).map_or(0, |node| 1 << node)
 }
 
 /// Half of the runs with unnoticed damage scrub, and some of the others.

@@ -48,14 +48,12 @@ pub(super) const KINDS: [(Kind, u64, u64); 36] = [
     (Kind::Diverge, 500, 1),
 ];
 
-/// Adds faults to the operations that the setup has already. Their gaps are `thinning` times as long as usual.
-pub(super) fn draw(setup: &Spec, choices: &mut Choices, thinning: u64) -> Vec<Fault> {
+/// Adds faults to the operations that the setup has already.
+pub(super) fn draw(setup: &Spec, choices: &mut Choices) -> Vec<Fault> {
     let mut faults = setup.faults.clone();
     for (number, (kind, gap, duration)) in (0..).zip(KINDS) {
         let stream = choices.stream("schedule", number, 0);
-        // Tails of several terms need more elections in a row than a storm has.
-        let thinning = if kind == Kind::Tails { 1 } else { thinning };
-        draw_kind(setup, &mut Draw::new(choices, stream), (kind, gap * thinning, duration), &mut faults);
+        draw_kind(setup, &mut Draw::new(choices, stream), (kind, gap, duration), &mut faults);
     }
     schedule::sort(&mut faults);
     faults.truncate(FAULTS_MAX);

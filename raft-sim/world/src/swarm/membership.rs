@@ -1,9 +1,9 @@
 //! Draws what the operator of the cluster does: other members, new leaders, nodes that lose their disks.
 //!
-//! One run in three has an operator, and every other one with storms. The draws have streams of their own, and a run without an operator is the same as before
+//! One run in three has an operator, and every other one of the simulator's own runs. The draws have streams of their own, and a run without an operator is the same as before
 //! there were any. The other faults are drawn afterwards, so that they strike the spares too.
 
-use super::aims::Aims;
+use super::Wishes;
 use super::catalogue::{self, Kind};
 use super::setup::{CONFIGURATION_BYTES, mild_ppm_max};
 use super::{Mode, Spec, one_in};
@@ -27,14 +27,14 @@ pub(super) const KINDS: [(Kind, u64, u64); 6] = [
 ];
 
 /// Adds the spares and the operations to a setup that has no other faults yet.
-pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, aims: Aims) {
+pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, wishes: &Wishes) {
     let stream = choices.stream("operator", 0, 0);
     let mut d = Draw::new(choices, stream);
-    if !one_in(&mut d, aims.odds(3)) || !matches!(setup.mode, Mode::Swarm | Mode::Everything) {
+    if !one_in(&mut d, wishes.odds(3)) || !matches!(setup.mode, Mode::Swarm | Mode::Everything) {
         return;
     }
     setup.spares = d
-        .between(u64::from(setup.voters == 1), aims.nodes(setup.voters).1.into())
+        .between(u64::from(setup.voters == 1), if wishes.is_users { 4 } else { 2 })
         .min(u64::from(NODES_MAX.saturating_sub(setup.voters).max(2))) as u8;
     let most = setup.clock_ppm.iter().map(|ppm| ppm.unsigned_abs()).max().unwrap_or(0);
     for _ in 0..setup.spares {

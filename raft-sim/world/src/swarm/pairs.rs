@@ -1,8 +1,7 @@
-//! Rare features meet. By chance alone, hardly a run has two of them; so some seeds force a pair, and each pair is counted.
+//! Rare features meet. By chance alone, hardly a run has two of them; so some seeds force a pair.
 
 use super::{Spec, environment, one_in};
 use crate::choices::Draw;
-use crate::counts::{Counts, Tally};
 use crate::schedule::{Fault, FaultKind, Target};
 
 /// Clocks of members with leases are off by up to this many parts per million.
@@ -19,44 +18,22 @@ enum Feature {
     Forwarding,
 }
 
-#[rustfmt::skip]
-const PAIRS: [(Feature, Feature, Tally); 21] = [
-    (Feature::Leases, Feature::Transfers, Tally::LeasesAndTransfers),
-    (Feature::Leases, Feature::Quiescence, Tally::LeasesAndQuiescence),
-    (Feature::Leases, Feature::Levels, Tally::LeasesAndLevels),
-    (Feature::Leases, Feature::Epochs, Tally::LeasesAndEpochs),
-    (Feature::Leases, Feature::Rollback, Tally::LeasesAndRollback),
-    (Feature::Leases, Feature::Forwarding, Tally::LeasesAndForwarding),
-    (Feature::Transfers, Feature::Quiescence, Tally::TransfersAndQuiescence),
-    (Feature::Transfers, Feature::Levels, Tally::TransfersAndLevels),
-    (Feature::Transfers, Feature::Epochs, Tally::TransfersAndEpochs),
-    (Feature::Transfers, Feature::Rollback, Tally::TransfersAndRollback),
-    (Feature::Transfers, Feature::Forwarding, Tally::TransfersAndForwarding),
-    (Feature::Quiescence, Feature::Levels, Tally::QuiescenceAndLevels),
-    (Feature::Quiescence, Feature::Epochs, Tally::QuiescenceAndEpochs),
-    (Feature::Quiescence, Feature::Rollback, Tally::QuiescenceAndRollback),
-    (Feature::Quiescence, Feature::Forwarding, Tally::QuiescenceAndForwarding),
-    (Feature::Levels, Feature::Epochs, Tally::LevelsAndEpochs),
-    (Feature::Levels, Feature::Rollback, Tally::LevelsAndRollback),
-    (Feature::Levels, Feature::Forwarding, Tally::LevelsAndForwarding),
-    (Feature::Epochs, Feature::Rollback, Tally::EpochsAndRollback),
-    (Feature::Epochs, Feature::Forwarding, Tally::EpochsAndForwarding),
-    (Feature::Rollback, Feature::Forwarding, Tally::RollbackAndForwarding),
+const FEATURES: [Feature; 7] = [
+    Feature::Leases,
+    Feature::Transfers,
+    Feature::Quiescence,
+    Feature::Levels,
+    Feature::Epochs,
+    Feature::Rollback,
+    Feature::Forwarding,
 ];
 
 /// Turns two features on, in one run of four.
 pub(super) fn draw(setup: &mut Spec, d: &mut Draw<'_>) {
     if one_in(d, 4) && setup.nodes() >= 3 {
-        let (one, other, _) = PAIRS[d.below(PAIRS.len() as u64) as usize];
-        [one, other].into_iter().for_each(|feature| feature.force(setup, d));
-    }
-}
-
-/// Counts the pairs that a run has used.
-pub(crate) fn tally(counts: &mut Counts) {
-    for (one, other, tally) in PAIRS {
-        if one.was_used(counts) && other.was_used(counts) {
-            counts.tally(tally);
+        let mut left = FEATURES.to_vec();
+        for _ in 0..2 {
+            left.remove(d.below(left.len() as u64) as usize).force(setup, d);
         }
     }
 }
@@ -98,19 +75,6 @@ impl Feature {
                 (settings.forwarding, settings.trailing_entries) = (true, 0);
                 settings.snapshot_after_bytes = 8 * setup.load.padding + d.log_uniform(200, 4_000);
             }
-        }
-    }
-
-    fn was_used(self, counts: &Counts) -> bool {
-        let has = |effect| counts.tallied(effect) > 0;
-        match self {
-            Feature::Leases => has(Tally::ReadsByLease),
-            Feature::Transfers => has(Tally::HandoversDone),
-            Feature::Quiescence => has(Tally::FellQuiet),
-            Feature::Levels => has(Tally::LevelsRaised) || has(Tally::LevelsLowered),
-            Feature::Epochs => has(Tally::FoundedAnew),
-            Feature::Rollback => has(Tally::SetBacks),
-            Feature::Forwarding => has(Tally::CommandsOnFollowers) && has(Tally::Installs),
         }
     }
 }

@@ -16,7 +16,28 @@ pub(crate) use file::VERSION;
 
 /// Everything that a run starts from: a [`Setup`], and the additions to it. [`run_plan`](crate::run::run_plan) runs it.
 ///
-/// Its JSON is that of its setup, with the keys `version` and `deployment`. Both are left out if all additions are off.
+/// # The file
+/// `raft-sim setup SEED` prints it. It is the JSON of a [`Setup`], with two more keys:
+///
+/// - `version` is 2. A file without it has version 1, and a file of a later version is refused.
+/// - `deployment` has the additions: distances and links, continuous load, large states, state machines that are slow or on disk, small disks,
+///   learners, and further faults. `swarm/spec.rs` in the source describes each key. An addition that is left out is off.
+///
+/// If all additions are off, both keys are left out, and release 0.1.0 can read the file. A setting that is left out has the default of the
+/// present version. A number of `network`, `disk` or `crash` is 0 then, except that `asymmetry` is 1, and `load` needs all its fields. Times are
+/// in microseconds, and probabilities (`_ppm`) in parts per million.
+///
+/// `shrink` writes `"skips_healing": true` for a history that is not linearizable, so that the run ends soon after the wrong answer. Remove that
+/// line from a regression test, so that it checks progress too.
+///
+/// `deployment.has_walks` adds the random walks of the seed: one for every 850 `events`, and 24 at most. `deployment.walk`, which `shrink`
+/// writes, is a single walk in place of the run. It has the seed of its `settings`, `is_of_pair` for a walk of two links, and up to 1,000 `steps`.
+/// A step has a move (`what`), its node (`at`), and the seed of all chance until the next step (`dice`); with `inputs`, only that many events follow it.
+/// As with any seed, a later version may draw something else from these numbers. The keys `aimed_ppm`, `aims_from`, `makes_trials` and `recorded`, and
+/// the fault `drill`, are read and have no effect.
+///
+/// The functions that take a [`Setup`] run it with its seed's additions if it differs from that seed's setup at most in `events` and
+/// `decisions`, and otherwise with none.
 ///
 /// # Example
 /// ```

@@ -1,4 +1,4 @@
-//! Rollbacks that matter. Faults that are drawn one by one, or aimed, hardly ever meet in these ways.
+//! Rollbacks that matter. Faults that are drawn one by one hardly ever meet in these ways.
 
 use super::catalogue::split;
 use super::{Mode, Spec, one_in};
@@ -23,8 +23,7 @@ pub(super) fn draw(setup: &mut Spec, d: &mut Draw<'_>) {
     let (copied, age) = (timeout * d.between(4, 16), timeout * d.between(6, 16));
     let (end, away) = (copied + age - 1, timeout * d.between(2, 24));
     // The other faults begin when this one has had its effect.
-    setup.aims_from = end + away + 4 * timeout;
-    setup.faults.retain(|fault| fault.at > setup.aims_from);
+    setup.faults.retain(|fault| fault.at > end + away + 4 * timeout);
     let mut add = |at, duration, what| setup.faults.push(Fault { at, duration, what });
     add(copied, age, FaultKind::SetBack(Target::Nodes(restored)));
     add(copied, age, apart(behind));

@@ -80,7 +80,7 @@ pub struct Setup {
     /// The faults, in order of time.
     pub faults: Vec<Fault>,
     /// If present, the run takes these decisions and the default answer for all others. The seed then decides only the nodes' election
-    /// timeouts. `docs/simulator.md` lists the streams.
+    /// timeouts. [`Decisions`] lists the streams.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub decisions: Option<Decisions>,
 }

@@ -25,8 +25,6 @@ pub(crate) struct Spec {
     pub(crate) lives: u32,
     pub(crate) events: u64,
     pub(crate) horizon: u64,
-    /// Has no effect. Plans of release 0.1.2 have this key, and must still be read.
-    pub(crate) makes_trials: bool,
     /// The random walks of its seed follow the run.
     pub(crate) has_walks: bool,
     /// With the simulator's own state machine, the run is this walk alone, and all other fields have no effect.
@@ -62,8 +60,6 @@ pub(crate) struct Spec {
     pub(crate) puts_off_snapshots: bool,
     /// After a pause, a host handles all that has waited before it asks for actions.
     pub(crate) polls_late: bool,
-    /// The nodes whose hosts keep a flight recording.
-    pub(crate) recorded: u16,
 
     // The network.
     pub(crate) network: NetworkSetup,
@@ -123,10 +119,6 @@ pub(crate) struct Spec {
     /// Further faults, in order of time.
     pub(crate) further: Vec<FurtherFault>,
     pub(crate) crash: CrashSetup,
-    /// In so many of a million cases, a kind of fact that occurs in a chaos of the usual length has a fault aimed at it.
-    pub(crate) aimed_ppm: u32,
-    /// No storm begins before then, so that the first faults of the schedule meet as they were drawn.
-    pub(crate) aims_from: u64,
     /// Faults strike that no Raft can survive: disks decay, are set back and are wiped even if the others can't repair them, or nobody can
     /// notice it.
     pub(crate) is_reckless: bool,
@@ -157,7 +149,6 @@ impl Spec {
     pub(super) fn open_with(&mut self, faults: [(u64, u64, FaultKind); 4]) {
         let timeout = self.settings.election_timeout;
         let end = 28 * timeout;
-        self.aims_from = self.aims_from.max(end);
         self.faults.retain(|fault| fault.at > end);
         self.faults.extend(faults.map(|(at, duration, what)| Fault {
             at: at * timeout,
@@ -223,7 +214,6 @@ impl Spec {
         }
         own.further.retain(|fault| (begin..begin + horizon).contains(&fault.at));
         own.further.iter_mut().for_each(|fault| fault.at -= begin);
-        own.aims_from = own.aims_from.saturating_sub(begin);
         if life > 0 {
             // That stage takes longer than all lives together.
             (own.catch_up_bytes, own.catches_up_by_log) = (0, false);
@@ -253,7 +243,6 @@ impl Spec {
         let span = round_trip + 8 * (disk.write_latency + disk.sync_latency) + settings.heartbeat_interval;
         faults.is_empty()
             && self.further.is_empty()
-            && self.aimed_ppm == 0
             && (self.catch_up_bytes, self.steady, self.steady_reads, self.apply_time) == (0, 0, 0, 0)
             && self.disk_bytes.is_none()
             && !self.has_flaky_disks
@@ -298,7 +287,6 @@ impl Spec {
             (self.further.len() <= 1_000, "deployment.faults", "must be at most 1,000"),
             (self.loss_percent <= LOSS_PERCENT_MAX, "deployment.loss_percent", "must be at most 25"),
             (self.long_ppm <= 1_000_000, "deployment.long_ppm", "must be at most 1,000,000"),
-            (self.aimed_ppm <= 1_000_000, "deployment.aimed_ppm", "must be at most 1,000,000"),
             (self.state_bytes <= STATE_BYTES_MAX, "deployment.state_bytes", bytes),
             (self.catch_up_bytes <= STATE_BYTES_MAX, "deployment.catch_up_bytes", bytes),
             (self.snapshot_bytes_max != Some(0), "deployment.snapshot_bytes_max", "must be above zero"),

@@ -1,15 +1,15 @@
 //! Runs in which the operator replaces the version of the nodes, and goes back.
 
-use super::aims::Aims;
+use super::Wishes;
 use super::{Mode, Spec, one_in};
 use crate::choices::{Choices, Draw};
 use crate::schedule::{self, Fault, FaultKind};
 
-/// Turns one run in five into such a run, and more of those with storms. The draws have a stream of their own.
-pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, aims: Aims) {
+/// Turns one run in five into such a run, and more of the simulator's own. The draws have a stream of their own.
+pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, wishes: &Wishes) {
     let stream = choices.stream("versions", 0, 0);
     let mut d = Draw::new(choices, stream);
-    if !one_in(&mut d, aims.odds(5)) || !matches!(setup.mode, Mode::Swarm | Mode::Everything) {
+    if !one_in(&mut d, wishes.odds(5)) || !matches!(setup.mode, Mode::Swarm | Mode::Everything) {
         return;
     }
     setup.old_version = d.below(2) == 0;

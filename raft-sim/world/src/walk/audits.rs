@@ -1,5 +1,8 @@
 //! A crash hardly ever comes at the moment at which a disk lacks something. So a copy of the disk loses its power at such moments, and the
 //! rules get what a start would find.
+//!
+//! An audit compares the content of the last entry only, and one needed segment hides any needless ones. The core's own recovery decides
+//! which segments a start needs.
 
 use raft_core::journal::{DiskOp, OnDamage, Recovery};
 use raft_core::{Entry, RestoreError, Restored};
@@ -16,6 +19,7 @@ const HEADERS: u64 = 2;
 
 /// The head and the checksums of a snapshot of a walk take fewer bytes.
 const SNAPSHOT_OVERHEAD: u64 = 5 << 10;
+const SNAPSHOT_BLOCK: usize = 4 << 10;
 /// Of so many batches that create or remove a file, one is cut short on a copy.
 const DOUBLE_CRASH_ODDS: u64 = 24;
 
@@ -120,6 +124,28 @@ impl Cluster<'_> {
             }
             Err(error) => self.rules.check_disk(node, &Err(error), false),
         }
+    }
+
+    /// On a copy, the sync of this part of a snapshot fails. Its bytes stay readable, and a start must not go on after them.
+    pub(super) fn audit_failed_sync(&mut self, node: usize, job: &[DiskOp]) -> Verdict {
+        let Some((DiskOp::Sync { file }, writes)) =
+            job.split_last().filter(|_| self.settings.ballast > SNAPSHOT_OVERHEAD)
+        else {
+            return Ok(());
+        };
+        let (mut disk, mut d) = (self.nodes[node].disk.clone(), Dice(!self.dice.0));
+        writes.iter().for_each(|op| _ = perform(&mut disk, op));
+        _ = disk.fail_sync(file, &mut || d.one_in(2));
+        let directory = Unreadable::after(&disk, u64::MAX).with_room(u64::MAX);
+        let recovery = Recovery::start(self.settings.journal.clone(), &directory, OnDamage::Refuse);
+        let kept = recovery.ok().and_then(|recovery| Some(recovery.resumed()?.1 as usize)).unwrap_or(0);
+        let kept = |bytes: Option<&[u8]>| {
+            Some(bytes?.get(SNAPSHOT_OVERHEAD as usize..kept + SNAPSHOT_BLOCK)?.to_vec())
+        };
+        if kept(disk.read(file)) == kept(disk.durable(file)) {
+            return Ok(());
+        }
+        broken("snapshot", node, format_args!("would keep a part of a snapshot whose sync has failed"))
     }
 
     /// The replica has no action left.

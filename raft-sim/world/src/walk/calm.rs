@@ -1,7 +1,7 @@
 //! The end of each round: all faults end, and the cluster must come to rest by itself. Only then is it asked for something, since a
 //! request or a restart cures much.
 
-use raft_core::{FeatureLevel, Raft};
+use raft_core::{Entry, FeatureLevel, Index, Raft};
 
 use super::host::{Cluster, Node};
 use super::ledger::{Ledger, Store};
@@ -90,6 +90,7 @@ impl Cluster<'_> {
     /// After a snapshot, a disk has no more log than `trailing_entries` need.
     fn compact(&mut self, entry: usize) -> Verdict {
         let (node, limits) = (self.member_from(entry), self.settings.replica.raft.clone());
+        let cached = |raft: &Raft| raft.entries(Index(0)).map(Entry::size).sum::<u64>();
         for _ in 0..BEATS_MAX {
             self.make(Move::Limits, node)?;
             self.serve(Move::Commands, entry)?;
@@ -101,7 +102,7 @@ impl Cluster<'_> {
                 let entries = raft.standing().last.index.next().0 - raft.standing().log_start.0;
                 entries <= limits.trailing_entries
                     && (entries > 0 || segments <= 1)
-                    && raft.memory().log <= limits.cache_bytes_max
+                    && cached(raft) <= limits.cache_bytes_max
             };
             if self.replica(node).is_some_and(|it| is_small(it.raft())) {
                 return Ok(());
@@ -109,7 +110,7 @@ impl Cluster<'_> {
             self.wait(1)?;
         }
         let files = self.nodes[node].disk.names().filter(|it| it.starts_with(SEGMENTS)).count();
-        let bytes = self.replica(node).map_or(0, |it| it.raft().memory().log);
+        let bytes = self.replica(node).map_or(0, |it| cached(it.raft()));
         broken(
             "disk-use",
             node,

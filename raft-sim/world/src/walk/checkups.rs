@@ -1,16 +1,19 @@
 //! A feature that does nothing breaks no rule of safety, and a timer mostly makes up for it. So a cluster that has come to rest uses one
 //! feature, and that must have its whole effect. Messages and disks take no time here, so nothing may wait for a timer.
+//!
+//! A checkup is left out with priorities or real links, and while a node has lost data. It takes a refusal for the end of a request.
 
 use raft_core::journal::Directory;
 use raft_core::message::{Append, Envelope, Message};
 use raft_core::replica::Scrubber;
 use raft_core::replica::erased::Erased;
 use raft_core::replica::recording::Recorder;
-use raft_core::{Advice, Boot, FeatureLevel, Identity, Instant, LogId, Refused, Round, Span, Target};
+use raft_core::{Advice, Boot, FeatureLevel, Identity, Index, Instant, LogId, Refused, Round, Span, Target};
 use raft_sim_oracles::oracle::is_quorum;
 
 use super::damage::rot;
 use super::host::Cluster;
+use super::inputs::Chunks;
 use super::rules::{Goal, Verdict, broken};
 use super::settings::{ELECTION_TIMEOUT, HEARTBEAT, MACHINES_MAX};
 use crate::counts::Tally;
@@ -41,7 +44,8 @@ impl Cluster<'_> {
         self.log.counts.tally(Tally::WalkCheckups);
         self.check_scrub(node)?;
         self.check_requests(leader, node)?;
-        match self.dice.below(7) {
+        match self.dice.below(8) {
+            7 if node != leader => self.check_pin(leader, node),
             5 if node != leader => self.check_restart(leader, node),
             6 if node != leader => self.check_forged_snapshot(leader, node),
             4 if node != leader => {
@@ -51,7 +55,7 @@ impl Cluster<'_> {
             1 | 2 if node != leader && self.rules.members().is_voter(self.nodes[node].member) => {
                 self.check_handover(leader, node)
             }
-            _ => self.check_leader(leader),
+            _ => self.check_leader(leader).and_then(|()| self.check_long_snapshot(leader)),
         }
     }
 
@@ -131,22 +135,68 @@ impl Cluster<'_> {
         demand(has_all, "slow-start", node, "waits for a retransmission after its restart")
     }
 
-    /// A faulty leader names too low a last entry for its snapshot, which the snapshot's digest does not cover. The follower may stop, and
-    /// must not break its own invariants. No other rule holds after such a lie, which is why a checkup is the last step of a walk.
-    fn check_forged_snapshot(&mut self, leader: usize, node: usize) -> Verdict {
+    /// A follower misses some entries, and its leader takes a snapshot of them.
+    fn leave_behind(&mut self, leader: usize, node: usize, chunks: Chunks) -> Verdict {
         self.inputs.cuts[leader] = 1 << node;
-        for what in [Move::Commands, Move::Open, Move::Open, Move::Snapshot] {
-            self.make(what, leader)?;
-            self.flow(u64::MAX)?;
+        self.grow_and_snapshot(leader)?;
+        (self.inputs.cuts[leader], self.inputs.chunks) = (0, chunks);
+        Ok(())
+    }
+
+    fn grow_and_snapshot(&mut self, leader: usize) -> Verdict {
+        [Move::Commands, Move::Open, Move::Open, Move::Snapshot]
+            .into_iter()
+            .try_for_each(|what| self.make(what, leader).and_then(|()| self.flow(u64::MAX)))
+    }
+
+    /// A leader reports a snapshot above its limit. If it took that snapshot again and again, the rule `busy-loop` would fail.
+    fn check_long_snapshot(&mut self, leader: usize) -> Verdict {
+        let now = self.reading(leader);
+        let Some(process) = &mut self.nodes[leader].process else { return Ok(()) };
+        process.config.snapshot_bytes_max = 1;
+        process.replica.reconfigure(now, process.config.clone()).expect("these settings are valid");
+        self.grow_and_snapshot(leader)?;
+        // A store writes a copy only for a follower.
+        let is_said = matches!(self.at(leader).advice(), Some(Advice::StateTooLong { .. }));
+        demand(
+            is_said || self.settings.store.is_some(),
+            "advice",
+            leader,
+            "does not say that its snapshot is too long",
+        )
+    }
+
+    /// No new snapshot replaces one that a live follower is receiving, before `pinned_bytes_max` were applied after it.
+    fn check_pin(&mut self, leader: usize, node: usize) -> Verdict {
+        self.leave_behind(leader, node, Chunks::Lost)?;
+        self.wait(2)?;
+        let (before, next) =
+            (self.at(leader).raft().standing(), self.at(node).raft().standing().last.index.next());
+        let is_roomy =
+            self.nodes[leader].process.as_ref().is_some_and(|it| it.config.pinned_bytes_max >= 1 << 20);
+        if before.log_start <= next || !is_roomy || self.settings.padding > 0 {
+            return Ok(());
         }
-        self.inputs.cuts[leader] = 0;
-        self.inputs.forged_last = Some(self.at(node).raft().standing().last.index.next());
+        self.grow_and_snapshot(leader)?;
+        let is_kept = self.at(leader).raft().snapshot_last() == before.snapshot;
+        demand(is_kept, "waste", leader, "replaces a snapshot that a follower is receiving")
+    }
+
+    /// A faulty leader names too low a last entry for its snapshot, which the snapshot's digest does not cover. The snapshot has later
+    /// sessions, so the follower must refuse it. No other rule holds after such a lie, which is why a checkup is the last step of a walk.
+    fn check_forged_snapshot(&mut self, leader: usize, node: usize) -> Verdict {
+        let next = self.at(node).raft().standing().last.index.next();
+        self.leave_behind(leader, node, Chunks::Forged(next))?;
+        let is_a_lie = self.at(leader).raft().snapshot_last().index > Index(next.0 + 1);
         self.nodes.iter_mut().flat_map(|it| &mut it.process).for_each(|it| it.recordings = None);
         _ = self.wait(2);
-        let invariants = self.replica(node).map_or(Ok(()), |replica| replica.check_invariants());
-        invariants.or_else(|what| {
-            broken("core", node, format_args!("breaks an invariant after a forged snapshot: {what}"))
-        })
+        let has_restored = self.nodes[node].process.as_ref().is_some_and(|it| it.applier.applied() == next);
+        demand(
+            !(is_a_lie && has_restored),
+            "restore",
+            node,
+            "restores sessions that are newer than their snapshot",
+        )
     }
 
     /// A leader with nothing left but the reserve of its disk takes no forwarded command. Only a store has commands that free room.
@@ -195,7 +245,9 @@ impl Cluster<'_> {
         }
         let has_taken_over = self.leader() == Some(node) && self.at(node).raft().term() == term.next();
         demand(result.is_ok(), "transfer", leader, "refuses to hand over")?;
-        demand(has_taken_over, "transfer", leader, "does not hand over at once")
+        demand(has_taken_over, "transfer", leader, "does not hand over at once")?;
+        // The new leader needs no write of a client before it changes the members.
+        if self.rules.recalls > recalls { Ok(()) } else { self.check_removal(node, leader) }
     }
 
     /// A member learns of its removal before it would campaign, and is then left alone.

@@ -2,6 +2,9 @@
 //!
 //! One node at a time has lost data, and only in ways that it can notice. The core promises to survive all of that, unless the node is
 //! the only voter.
+//!
+//! A disk is rolled back only if its node has not led since the copy, the members are the same, and no other process has ended. The node's
+//! old messages never arrive.
 
 use raft_core::journal::{OnDamage, Recovery};
 use raft_core::replica::store::StoreError;

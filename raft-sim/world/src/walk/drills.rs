@@ -13,8 +13,9 @@ use raft_core::{RestoreError, Restored};
 
 use self::harm::{Harm, used_sectors};
 use self::verdicts::Start;
+pub(super) use self::verdicts::epoch_of;
 use super::host::Cluster;
-use super::rules::{Rules, Verdict, broken};
+use super::rules::{End, Rules, Verdict, broken};
 use crate::counts::{Counts, Tally};
 use crate::dice::Dice;
 use crate::disk::{SECTOR, VirtualDisk};
@@ -169,7 +170,7 @@ impl Spare<'_> {
     }
 
     /// The copy becomes the only voter of a new cluster. Returns whether that was possible.
-    fn found_anew(&mut self) -> Result<bool, super::rules::End> {
+    fn found_anew(&mut self) -> Result<bool, End> {
         let Ok(recovery) = Recovery::start(self.config.clone(), &self.disk, OnDamage::Abstain) else {
             return Ok(false);
         };

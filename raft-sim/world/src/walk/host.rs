@@ -9,8 +9,8 @@ use raft_core::replica::store::OnDisk;
 use raft_core::replica::{ActionOf, DetachError, Plain, ReplicaAction, Scrubber, SnapshotJob, Work};
 use raft_core::wire::{Links, WireConfig};
 use raft_core::{
-    ClusterId, Configuration, FeatureLevel, Identity, Incarnation, Instant, LogId, Member, NodeId, Raft,
-    Standing,
+    ClusterId, Config, Configuration, FeatureLevel, Identity, Incarnation, Index, Instant, LogId, Member,
+    NodeId, Raft, Standing,
 };
 use raft_sim_oracles::oracle::Oracles;
 
@@ -19,6 +19,7 @@ use super::inputs::{Input, Inputs};
 use super::ledger::{Ledger, Store};
 use super::log::Log;
 use super::oracles::Watch;
+use super::recordings::Recordings;
 use super::reflexes::Reflexes;
 use super::rules::{Rules, Verdict, broken};
 use super::settings::{Settings, draw_level};
@@ -27,7 +28,6 @@ use crate::counts::Tally;
 use crate::dice::Dice;
 use crate::disk::{Loss, VirtualDisk};
 use crate::disk_ops::{Unreadable, perform};
-use crate::erased::tools::Recordings;
 use crate::trace::What;
 
 /// More inputs at one moment, or more actions after one input, are a loop.
@@ -64,10 +64,10 @@ pub(super) struct Node {
 pub(super) struct Process {
     pub(super) replica: Recorder<Erased>,
     pub(super) applier: AnyApplier,
+    /// The settings that its core has now.
+    pub(super) config: Config,
     pub(super) scrubber: Scrubber,
     pub(super) links: Option<Box<Links>>,
-    /// The latest feature level that its program knows.
-    pub(super) version: FeatureLevel,
     /// Such an input is on its way.
     pub(super) awaits_tick: bool,
     pub(super) awaits_poll: bool,
@@ -181,7 +181,7 @@ impl Cluster<'_> {
         let replica = &mut process.replica;
         match input {
             // Its version can't decode that.
-            Input::Message(envelope) if level_of(&envelope.message) > process.version => {}
+            Input::Message(envelope) if level_of(&envelope.message) > process.config.feature_level => {}
             Input::Message(envelope) => {
                 self.oracles.tell(|oracles| oracles.delivered(node, &envelope));
                 let matched =
@@ -218,6 +218,7 @@ impl Cluster<'_> {
             }
             Input::Receive(ops) => {
                 self.drill_within(node, &ops)?;
+                self.audit_failed_sync(node, &ops)?;
                 let room = self.room_for(node, &ops);
                 self.perform(node, &ops[..room.unwrap_or(ops.len())])?;
                 if room.is_none() {
@@ -233,7 +234,11 @@ impl Cluster<'_> {
                 self.perform(node, if has_room { &ops } else { &[] })?;
                 return self.report(node, Input::Written(has_room.then_some(written)));
             }
-            Input::Written(Some(written)) => replica.handle_snapshot_written(now, &written),
+            Input::Written(Some(written)) => {
+                let before = replica.raft().standing();
+                replica.handle_snapshot_written(now, &written);
+                super::rules::logs::check_cut(node, &before, replica.raft(), &process.config)?;
+            }
             Input::Written(None) => {
                 process.has_put_off = true;
                 replica.handle_snapshot_put_off();
@@ -252,6 +257,9 @@ impl Cluster<'_> {
                 if let Some(damaged) = process.scrubber.finish(Instant(self.log.now), *scrubbed, replica) {
                     self.rules.found_damage(node, &damaged)?;
                     replica.repair(&damaged);
+                }
+                if process.scrubber.next_tick().is_none() {
+                    return broken("scrub", node, format_args!("plans no further job for its scrubber"));
                 }
             }
         }
@@ -285,8 +293,13 @@ impl Cluster<'_> {
             self.oracles.compare(node, process.replica.raft())?;
             if let Some(reason) = process.replica.stopped().cloned() {
                 let is_failing = Store::of(&mut process.applier).is_some_and(|store| store.is_failing());
-                let verdict =
-                    self.rules.stopped(node, &reason, &process.replica, is_failing, process.version);
+                let verdict = self.rules.stopped(
+                    node,
+                    &reason,
+                    &process.replica,
+                    is_failing,
+                    process.config.feature_level,
+                );
                 self.log.note(node, &|| format!("stops: {reason}"));
                 return verdict.and_then(|()| self.crash(node));
             }
@@ -296,6 +309,7 @@ impl Cluster<'_> {
             }
             self.log.look(node, process.replica.raft());
             self.rules.rests(node, &process.replica, now, self.log.now)?;
+            self.check_due_snapshot(node)?;
             return self.audit(node);
         }
         broken("busy-loop", node, format_args!("has actions without end"))
@@ -308,6 +322,17 @@ impl Cluster<'_> {
                 self.log.sent(node, &envelope);
                 self.oracles.tell(|oracles| oracles.handled(node, process.replica.raft()));
                 self.oracles.ask(node, |oracles| oracles.sent(node, &envelope))?;
+                let levels =
+                    || process.replica.raft().configurations().iter().map(|(at, it)| (*at, it.feature_level));
+                if levels().all(|(_, level)| level < level_of(&envelope.message))
+                    || levels().any(|(at, level)| at > Index(0) && level > process.config.feature_level)
+                {
+                    return broken(
+                        "feature-level",
+                        node,
+                        format_args!("sends {} at a level that a version lacks", envelope.message.name()),
+                    );
+                }
                 let is_promise = self.rules.sent(node, &envelope, process.replica.raft())?;
                 let ends_repair = self.rules.ends_repair(node, &envelope);
                 // A crash hardly ever comes right after a promise.
@@ -431,7 +456,7 @@ impl Cluster<'_> {
         if self.rules.level < FeatureLevel::LATEST && self.dice.one_in(2) {
             config.raft.feature_level = draw_level(&mut self.dice).max(self.rules.level);
         }
-        let version = config.raft.feature_level;
+        let limits = config.raft.clone();
         if self.settings.varies_sessions {
             config.session_bytes_max = self.dice.octaves(10);
             config.sessions_max = config.sessions_max.min(self.dice.octaves(3) as usize);
@@ -455,11 +480,11 @@ impl Cluster<'_> {
             &replica,
             self.nodes[node].store.as_ref().map(|it| it.stored.index()).unwrap_or_default(),
         )?;
-        let recordings = (self.settings.recorded == node)
+        let recordings = (self.settings.recorded == node && self.dice.0.is_multiple_of(2))
             .then(|| super::recordings::begin(&mut replica, &applier))
             .flatten();
-        for peer in self.nodes.iter().filter(|peer| self.settings.has_links && place_of(peer.member) != node)
-        {
+        let feigns_links = self.settings.has_links && !self.settings.has_wires;
+        for peer in self.nodes.iter().filter(|peer| feigns_links && place_of(peer.member) != node) {
             replica.handle_link(now, peer.member, Some(1 << 20));
         }
         let (scrubber, (awaits_tick, awaits_poll, has_restored, has_put_off)) =
@@ -472,7 +497,7 @@ impl Cluster<'_> {
             replica,
             applier,
             scrubber,
-            version,
+            config: limits,
             awaits_tick,
             awaits_poll,
             has_restored,

@@ -21,7 +21,7 @@ const STEP_TURNS: u64 = 4;
 const ELSEWHERE: u64 = 8;
 /// One message in so many may come again at any later time.
 const KEPT: u64 = 4;
-pub(super) const KINDS: usize = MESSAGE_KINDS as usize + 16;
+pub(super) const KINDS: usize = MESSAGE_KINDS as usize + 15;
 
 /// A job is two inputs, since much can happen between its effect and its report.
 pub(super) enum Input {
@@ -79,7 +79,8 @@ impl Input {
 
     pub(super) fn kind(&self) -> usize {
         match self {
-            Input::Message(envelope) => 16 + usize::from(message_kind(&envelope.message)),
+            Input::Message(envelope) => 15 + usize::from(message_kind(&envelope.message)),
+            // All datagrams have the fates of one kind of message.
             Input::Datagram(..) => 15,
             Input::Start => 0,
             Input::Tick => 1,
@@ -145,6 +146,15 @@ struct Fates {
     doubled: u8,
 }
 
+/// What happens to each piece of a snapshot that is sent.
+#[derive(Clone, Copy)]
+pub(super) enum Chunks {
+    Intact,
+    Lost,
+    /// It names this index as the snapshot's last one.
+    Forged(Index),
+}
+
 pub(super) struct Inputs {
     due: VecDeque<(usize, Input)>,
     /// With their turns, the earliest last.
@@ -161,8 +171,7 @@ pub(super) struct Inputs {
     pub(super) focus: usize,
     /// By sender: the receivers that it does not reach, as bits.
     pub(super) cuts: [u8; MACHINES_MAX],
-    /// Each piece of a snapshot that is sent names this index as the snapshot's last one.
-    pub(super) forged_last: Option<Index>,
+    pub(super) chunks: Chunks,
     /// By node: it handles nothing before this turn.
     pauses: [u64; MACHINES_MAX],
 }
@@ -177,7 +186,7 @@ impl Inputs {
             weather: [Fates::default(); KINDS],
             is_calm: true,
             kept: Vec::new(),
-            forged_last: None,
+            chunks: Chunks::Intact,
             is_shuffled,
             is_cramped,
             focus,
@@ -241,10 +250,12 @@ impl Inputs {
     }
 
     pub(super) fn send(&mut self, from: usize, to: usize, mut input: Input, d: &mut Dice) {
-        if let (Some(last), Input::Message(Envelope { message: Message::SnapshotChunk(chunk), .. })) =
-            (self.forged_last, &mut input)
-        {
-            chunk.snapshot.last.index = last;
+        if let Input::Message(Envelope { message: Message::SnapshotChunk(chunk), .. }) = &mut input {
+            match self.chunks {
+                Chunks::Intact => {}
+                Chunks::Lost => return,
+                Chunks::Forged(last) => chunk.snapshot.last.index = last,
+            }
         }
         if let (true, Input::Message(envelope)) = (d.one_in(KEPT), &input) {
             self.kept.push((to, envelope.clone()));
@@ -296,6 +307,15 @@ impl Inputs {
             }
             self.delay(self.pauses[node], node, input);
         }
+    }
+
+    /// Whether a job of a node, or its report, is on its way.
+    pub(super) fn has_job(&self, node: usize) -> bool {
+        let delayed = self.delayed.iter().map(|(_, of, input)| (*of, input));
+        let mut all = self.due.iter().map(|(of, input)| (*of, input)).chain(delayed);
+        all.any(|(of, input)| {
+            of == node && !matches!(input, Input::Message(_) | Input::Datagram(..) | Input::Tick)
+        })
     }
 
     /// Takes the inputs out that `is_taken` picks.

@@ -118,7 +118,7 @@ pub(super) struct Store {
     pub(super) ledger: Ledger,
     pub(super) stored: Stored,
     synced: (Ledger, Stored),
-    estimate: Option<u64>,
+    pub(super) estimate: Option<u64>,
     /// The padding of the commands since the last sync.
     pub(super) unsynced_bytes: u64,
     /// So many more calls succeed.

@@ -194,8 +194,11 @@ impl Cluster<'_> {
                 });
             }
             Move::Level if !self.settings.varies_sessions => {
-                let level = draw_level(d);
+                let (level, present) = (draw_level(d), replica.raft().configuration().clone());
                 let id = replica.change_feature_level(now, level);
+                if id.is_ok() {
+                    self.rules.check_raise(node, &present, level)?;
+                }
                 result = id.map(|id| {
                     self.rules.change_began(node, id, Goal::Level(level), replica.raft().term(), self.log.now)
                 });
@@ -205,14 +208,18 @@ impl Cluster<'_> {
                 result = answer.map(|()| self.rules.change_cancelled(node));
             }
             Move::Limits => {
-                let (priority, feature_level) = (self.settings.priorities[node], process.version);
+                let (priority, feature_level) =
+                    (self.settings.priorities[node], process.config.feature_level);
                 let config = Config { priority, feature_level, ..self.settings.replica.raft.clone() };
-                let config = if self.inputs.is_calm() { config } else { with_limits(config, d) };
-                replica.reconfigure(now, config).expect("these settings are valid");
+                process.config = if self.inputs.is_calm() { config } else { with_limits(config, d) };
+                replica.reconfigure(now, process.config.clone()).expect("these settings are valid");
             }
             Move::Seal => {
                 (process.wants_new_recording, process.audit) = (true, Audit::ToSeal);
                 replica.seal();
+                if self.settings.recorded == node && process.recordings.is_none() {
+                    process.recordings = super::recordings::begin(replica, &process.applier);
+                }
             }
             Move::DiskLow => {
                 let is_low = !self.inputs.is_calm() && !self.rules.requests.is_low(node);

@@ -2,6 +2,8 @@
 //!
 //! They make an input much more expensive, so only some walks have them. A walk loses them with its first loss of data, because the
 //! walk's own rules know which promises a loss excuses.
+//!
+//! The oracles do not see the reads or the applied commands of a walk.
 
 use raft_core::Raft;
 use raft_core::journal::DiskOp;

@@ -2,6 +2,9 @@
 //!
 //! Here any messages go both ways, while datagrams are lost, doubled and kept for long, and hosts start again with or without links.
 //! Only what was sent may arrive. After a calm, each lane must deliver all, once and in order.
+//!
+//! A loss must be repaired only on a round trip below 200 ms. A calm allows 100 election timeouts, so it finds a link that is stuck, and
+//! not one that is slow.
 
 use raft_core::journal::{self, Files, JournalConfig, OnDamage, Recovery};
 use raft_core::message::{Append, Envelope, Forward, Heartbeat, Message, ReadIndex, SnapshotChunk};

@@ -3,7 +3,7 @@
 use raft_core::journal::Directory;
 use raft_core::replica::command::{ReplicaCommand, split_stamp};
 use raft_core::replica::erased::{Erased, decode_command};
-use raft_core::replica::{Plain, Worked};
+use raft_core::replica::{Plain, Worked, replay_directory};
 use raft_core::{Entry, Index, Loaded, Payload};
 
 use super::host::{Cluster, Node};
@@ -12,6 +12,8 @@ use super::rules::{Verdict, broken};
 
 /// So many of the last entries are read.
 const ENTRIES: u64 = 16;
+/// One check in this many also replays the whole directory.
+const REPLAY_ODDS: u64 = 8;
 
 /// A work has brought a state from one index to another, with so many commands.
 pub(super) fn check_work(
@@ -45,13 +47,33 @@ impl Cluster<'_> {
         if process.applier.session_count() > self.settings.replica.sessions_max {
             return broken("session-table", node, format_args!("has more sessions than its limit"));
         }
-        let from = replica.raft().standing().log_start.max(Index(through.0.saturating_sub(ENTRIES)));
+        let (start, covered) = (replica.raft().standing().log_start, replica.raft().snapshot_last().index);
+        let from = start.max(Index(through.0.saturating_sub(ENTRIES)));
         if from > through || !self.rules.is_whole() {
             return Ok(());
+        }
+        let is_replayed = self.settings.store.is_none() && self.log.inputs.is_multiple_of(REPLAY_ODDS);
+        if is_replayed
+            && let Some((due, _)) = self.rules.requests.state_at(replica.raft().standing().last.index)
+            && replay_directory(disk, Plain(self.settings.ledger.clone()), &self.settings.replica)
+                .is_ok_and(|replayed| replayed.state.0.balance() != due)
+        {
+            return broken("stored-log", node, format_args!("has a directory that replays to another state"));
         }
         let read = replica
             .read_back(from, through, u64::MAX)
             .run(&mut |file, offset, bytes| Directory::read(disk, file, offset, bytes));
+        // After a start from a store, the core knows only the number of the earlier entries.
+        if let (None, Loaded::Entries(entries)) = (&self.settings.store, read.loaded())
+            && entries.iter().filter(|it| it.index > covered).map(Entry::size).sum::<u64>()
+                > replica.raft().applied_since_snapshot()
+        {
+            return broken(
+                "snapshot-due",
+                node,
+                format_args!("counts too few bytes since its last snapshot"),
+            );
+        }
         if let Loaded::Entries(entries) = read.loaded()
             && entries.iter().map(|entry| entry.index.0).eq(from.0..=through.0)
             && entries.iter().all(|entry| self.was_asked(entry))

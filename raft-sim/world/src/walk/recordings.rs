@@ -1,8 +1,10 @@
 //! A host keeps flight recordings as raft-net does: the erased replica writes them, and one with the types of the state machine replays them.
 
+use std::sync::{Arc, Mutex};
+
 use raft_core::replica::Plain;
 use raft_core::replica::erased::{AnyApplier, Erased};
-use raft_core::replica::recording::{Ending, Head, Recorder};
+use raft_core::replica::recording::{Ending, FormatError, Head, Recorder, Tape};
 use raft_sim_oracles::failure::FailureKind;
 use raft_sim_oracles::recording::{Replay, replay};
 use xxhash_rust::xxh3::xxh3_64;
@@ -12,18 +14,29 @@ use super::ledger::Ledger;
 use super::rules::{Verdict, broken};
 use crate::counts::Tally;
 use crate::dice::Dice;
-use crate::erased::tools::{Recordings, tape};
+use crate::machine::Written;
 
 /// The bytes before the first frame, and before the body of each: see [`raft_core::replica::recording`].
 const PREFIX: usize = 12;
 
-/// None for a state on disk.
+/// The files that a recorder has written, the oldest first. No other thread has them, but a tape must be `Send`.
+pub(super) type Recordings = Arc<Mutex<Vec<Vec<u8>>>>;
+
+/// None for a state on disk, and while the applier has a work.
 pub(super) fn begin(replica: &mut Recorder<Erased>, applier: &AnyApplier) -> Option<Recordings> {
     let (member, boot) = (replica.raft().identity().member, replica.raft().boot());
     let (program, version, build, number, clock_began_us) = Default::default();
     let (head, recordings) =
         (Head { program, version, build, member, boot, number, clock_began_us }, Recordings::default());
-    replica.record_any(head, tape(recordings.clone()), applier).then_some(recordings)
+    let files = Arc::clone(&recordings);
+    let tape: Tape<_> = Box::new(move |part| {
+        let mut files = files.lock().expect("no other thread has them");
+        let mut file = Written(files.pop_if(|_| !part.is_start()).unwrap_or_default());
+        part.write(&mut file);
+        files.push(file.0);
+        true
+    });
+    replica.record_any(head, tape, applier).then_some(recordings)
 }
 
 impl Cluster<'_> {
@@ -35,7 +48,7 @@ impl Cluster<'_> {
         let Some(recordings) = process.recordings.take() else { return Ok(()) };
         process.replica.end();
         let mut before: Option<Replay> = None;
-        for file in recordings.files().iter() {
+        for file in recordings.lock().expect("no other thread has them").iter() {
             self.log.counts.tally(Tally::WalkReplays);
             let mut played = match replay::<Plain<Ledger>>(file, None) {
                 Ok(played) => played,
@@ -51,6 +64,15 @@ impl Cluster<'_> {
                     return broken("recording", node, format_args!("can't replay its recording: {played}"));
                 }
             }
+            let is_spoiled = self.dice.one_in(4) && !process.was_damaged;
+            self.log.counts.tally_many(Tally::RecordingsSpoiled, is_spoiled.into());
+            if is_spoiled && !notices_damage(file, &mut self.dice) {
+                return broken(
+                    "recording",
+                    node,
+                    format_args!("does not notice that its recording is damaged"),
+                );
+            }
             if self.dice.one_in(4) {
                 let error = replay::<Plain<Ledger>>(&of_other_version(file, &mut self.dice), None).err();
                 if error.is_none_or(|error| error.to_string().is_empty()) {
@@ -63,6 +85,24 @@ impl Cluster<'_> {
             }
         }
         Ok(())
+    }
+}
+
+/// The file is cut off, has a flipped bit, or ends in zeros, as after a power loss. Its intact part must replay, and the rest be reported.
+fn notices_damage(file: &[u8], d: &mut Dice) -> bool {
+    let (mut file, place, kind) = (file.to_vec(), (d.octaves(14) as usize - 1) % file.len(), d.below(3));
+    match kind {
+        0 => file.truncate(place),
+        1 => file[place] ^= 1,
+        _ => file.resize(file.len() + place + 1, 0),
+    }
+    match replay::<Plain<Ledger>>(&file, None) {
+        Err(error @ (FormatError::Empty | FormatError::NoImage(_))) if kind == 0 => {
+            !error.to_string().is_empty()
+        }
+        Err(error) => kind == 1 && !error.to_string().is_empty(),
+        // A cut may lie between two frames.
+        Ok(played) => played.failure.is_none() && (kind == 0 || played.ending != Some(Ending::Whole)),
     }
 }
 

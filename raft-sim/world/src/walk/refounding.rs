@@ -15,6 +15,7 @@ use raft_core::{Configuration, Incarnation, Index, LogId, Member, RestoreError, 
 
 use self::mishaps::{decay, lose_header, lose_power, spoiled};
 use self::ways::{Survivor, WayBack};
+use super::drills::epoch_of;
 use super::host::{Cluster, Node};
 use super::inputs::{Input, Inputs};
 use super::ledger::{Balance, Ledger};
@@ -232,7 +233,11 @@ impl Cluster<'_> {
         disk.power_loss(&mut || false);
         let in_memory =
             || replay_directory(&disk, Plain(self.settings.ledger.clone()), &self.settings.replica).ok();
-        let ledger = store.as_ref().map(|store| store.ledger.clone()).or_else(|| Some(in_memory()?.state.0));
+        let ledger = store
+            .as_ref()
+            .filter(|it| it.stored.index() > Index(0))
+            .map(|it| it.ledger.clone())
+            .or_else(|| Some(in_memory()?.state.0));
         let found = self.read(&disk).ok().filter(|found| found.base().index >= ahead);
         let Some((found, ledger)) = found.zip(ledger) else {
             return broken("restore", node, format_args!("has no new log after index {ahead}"));
@@ -252,7 +257,8 @@ impl Cluster<'_> {
         }
         self.log.note(node, &|| format!("begins a new cluster after {}", found.base()));
         self.log.now = self.log.now.max(ledger.time.unwrap_or_default().as_micros());
-        (self.settings.epoch, self.oracles.0, self.inputs) = (found.identity().epoch, None, Inputs::new());
+        (self.settings.epoch, self.oracles.0, self.inputs) =
+            (epoch_of(&found).unwrap_or_default(), None, Inputs::new());
         self.rules = Rules::new((found.base(), found.configuration().clone()), &ledger, &self.settings);
         for (place, one) in self.nodes.iter_mut().enumerate() {
             let member = Member {

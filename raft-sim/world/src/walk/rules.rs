@@ -3,6 +3,7 @@
 
 mod changes;
 mod disks;
+pub(super) mod logs;
 mod losses;
 mod requests;
 mod status;
@@ -15,7 +16,7 @@ use raft_core::replica::Replica;
 use raft_core::replica::erased::Erased;
 use raft_core::{
     Boot, Configuration, FeatureLevel, Index, Instant, Knowledge, LogId, Member, MemberSet, Raft, RoleChange,
-    Standing, Term, Violation,
+    Round, Standing, Term, Violation,
 };
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
@@ -121,6 +122,8 @@ struct OfProcess {
     called: u64,
     /// By node: the boot and the time of its last answer to this process as a leader.
     answers: [Option<(Boot, u64)>; MACHINES_MAX],
+    /// By node: its latest incarnation and boot that this process has heard, and the feature level that it has named in that boot.
+    levels: [((u64, Boot), FeatureLevel); MACHINES_MAX],
     /// Its boot, as long as it has abstained since its start.
     abstains_in: Option<Boot>,
     /// It has agreed to step down in this term, and must not lead at a tick after this time.
@@ -128,6 +131,9 @@ struct OfProcess {
     /// Since then it leads, although the latest configuration is committed and does not have it as a voter.
     removed_since: Option<u64>,
     has_failed: bool,
+    /// The last round that it has answered, and a later one of the same term that it has taken.
+    answered: (Term, Round),
+    unanswered: Option<(Term, Round)>,
     /// When it last had a tick.
     ticked: u64,
     /// When it last heard each node in its present term, or began to wait for it. The highest time while it waits for none.
@@ -222,6 +228,11 @@ impl Rules {
         if raft.is_quiet() {
             self.records[node].process.heard.fill(u64::MAX);
         }
+        // Before a late poll, a tick may have ended its time as a follower.
+        self.records[node]
+            .process
+            .unanswered
+            .take_if(|(term, _)| *term != raft.term() || raft.leader().is_none());
         let Standing { commit, last, abstaining, .. } = raft.standing();
         self.records[node].process.abstains_in.take_if(|_| !abstaining);
         let before = std::mem::replace(&mut self.records[node].process.last, last);
@@ -310,6 +321,10 @@ impl Rules {
         self.moved(node, raft)?;
         self.check_lease(node, raft, reading, now)?;
         self.check_overdue(node, replica, reading, now)?;
+        let process = &mut self.records[node].process;
+        if process.unanswered.take().is_some_and(|asked| asked > process.answered) {
+            return broken("late-answer", node, format_args!("does not answer a heartbeat at once"));
+        }
         self.polls += 1;
         if !self.polls.is_multiple_of(INVARIANTS_EVERY) {
             return Ok(());
@@ -365,6 +380,13 @@ impl Rules {
         if process.lacks_target && matches!(envelope.message, Message::AppendAcknowledgement(_)) {
             broken("abstaining", node, format_args!("acknowledges entries before it knows what repairs it"))?;
         }
+        process.answered = process.answered.max(
+            envelope
+                .message
+                .confirmed_round()
+                .map(|round| (envelope.message.term(), round))
+                .unwrap_or_default(),
+        );
         process.has_lost_time &= !matches!(envelope.message, Message::Heartbeat(_) | Message::Quiesce(_));
         if let Message::TimeoutNow(it) = &envelope.message {
             process.asked_successor_in = Some(it.term);
@@ -398,6 +420,22 @@ impl Rules {
         if envelope.message.class() == MessageClass::ReplicationAnswer {
             let known = process.answers[place_of(from)].map(|(boot, _)| boot);
             process.answers[place_of(from)] = Some((known.unwrap_or_default().max(envelope.from_boot), now));
+        }
+        let level = match &envelope.message {
+            Message::AppendAcknowledgement(it) => it.feature_level,
+            Message::HeartbeatAnswer(it) => it.feature_level,
+            _ => FeatureLevel(0),
+        };
+        if level > FeatureLevel(0) || matches!(envelope.message, Message::Recall(_)) {
+            process.levels[place_of(from)] =
+                process.levels[place_of(from)].max(((from.incarnation.0, envelope.from_boot), level));
+        }
+        // A node that has answered once in a term has that term on its disk, and no other write may hold its answers back.
+        if let Message::Heartbeat(it) = &envelope.message
+            && process.answered.0 == it.term
+            && raft.leader() == Some(from)
+        {
+            process.unanswered = Some((it.term, it.round));
         }
         match &envelope.message {
             message if message.term() != raft.term() || raft.stopped().is_some() => {}

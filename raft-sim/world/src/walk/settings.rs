@@ -53,7 +53,6 @@ impl Settings {
         let ballast = if d.one_in(16) { d.below(100 << 10) } else { d.octaves(8) };
         let varies_sessions = d.one_in(12);
         let padding = if d.one_in(64) { 130 << (10 + d.below(2)) } else { 0 };
-        let has_wires = padding == 0 && d.one_in(8);
         let ledger = Ledger::new(d.one_in(3), filler(ballast));
         let estimate = d.pick(&[None, Some(1), Some(ballast), Some(1 << 30)]);
         let (usual, journal, priorities) =
@@ -82,14 +81,14 @@ impl Settings {
                 recovered_bytes_max: limit(d, 2, 9, journal.recovered_bytes_max),
             },
             priorities: [(); MACHINES_MAX].map(|()| d.below(priorities) as u8),
-            has_links: padding > 0 || (!has_wires && d.one_in(2)),
-            has_wires,
+            has_links: padding > 0 || d.one_in(2),
             padding,
             ballast,
             store: d.one_in(2).then(|| Store::new(ledger.clone(), estimate)),
             ledger,
             recorded: d.place(3 * machines),
             has_oracles: d.one_in(4),
+            has_wires: padding == 0 && d.one_in(8),
         }
     }
 }

@@ -30,7 +30,6 @@ impl Cluster<'_> {
         self.log.now += span;
         for node in 0..self.nodes.len() {
             let now = self.reading(node);
-            self.poll_links(node)?;
             let Some(process) = self.nodes[node].process.as_mut().filter(|it| !it.awaits_tick) else {
                 continue;
             };
@@ -57,6 +56,6 @@ impl Cluster<'_> {
                 self.inputs.add(node, Input::Tick, &mut self.dice);
             }
         }
-        Ok(())
+        (0..self.nodes.len()).try_for_each(|node| self.poll_links(node))
     }
 }

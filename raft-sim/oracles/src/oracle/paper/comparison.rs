@@ -7,13 +7,13 @@
 //! - whether it handles an append later that came too early, since a network may hold messages back;
 //! - how many entries it sends, and when it tells its commit index.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::log::{Entry, Members, Name, Place};
 use super::message::{Message, Received, State};
 use super::server::{Role, Server};
 use crate::oracle::{Failure, holds};
-use crate::sorted::Set;
 
 pub(crate) const TERM: &str = "paper-term";
 pub(crate) const VOTE: &str = "paper-vote";
@@ -40,9 +40,9 @@ pub(crate) struct Comparison {
     /// The appends of this term that came too early.
     early: Vec<Early>,
     /// The candidates to which the paper refuses the vote of this term.
-    pub(crate) refused: Set<Name>,
+    pub(crate) refused: BTreeSet<Name>,
     /// The servers whose logs were up-to-date when they asked in this term whether they would get the vote.
-    pub(crate) would_vote_for: Set<Name>,
+    pub(crate) would_vote_for: BTreeSet<Name>,
     /// The snapshots that leaders have sent. Each comes in many pieces, and a node may install it long after the last one.
     snapshots: Vec<(Place, Arc<Members>)>,
 }
@@ -56,8 +56,8 @@ impl Comparison {
             leader_commit: 0,
             committed: 0,
             early: Vec::new(),
-            refused: Set::new(),
-            would_vote_for: Set::new(),
+            refused: BTreeSet::new(),
+            would_vote_for: BTreeSet::new(),
             snapshots: Vec::new(),
         }
     }

@@ -1,10 +1,11 @@
 //! A server as the paper describes it: the state and the rules of Raft figure 2, and of figure 13 for snapshots. It has no disk, no
 //! clock and no network. Whoever drives it decides which rule comes next.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::log::{Entry, Log, Members, Name, Place};
-use crate::sorted::{Map, Set};
+use crate::sorted::Map;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
@@ -27,7 +28,7 @@ pub(crate) struct Server {
     /// Of a follower: the highest "index of last new entry" in this term. The leader's log is the same up to there (§5.3).
     pub(crate) agreed: u64,
     /// Of a candidate: the servers that voted for it, itself included.
-    pub(crate) votes: Set<Name>,
+    pub(crate) votes: BTreeSet<Name>,
     /// Of a leader: "for each server, index of highest log entry known to be replicated on server".
     pub(crate) match_index: Map<Name, u64>,
 }

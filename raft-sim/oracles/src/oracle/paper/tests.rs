@@ -1,5 +1,6 @@
 //! For each rule, a node that follows it and a node that breaks it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::comparison::Comparison;
@@ -62,7 +63,7 @@ impl Node {
             log,
             commit_index: 0,
             agreed: 0,
-            votes: crate::sorted::Set::new(),
+            votes: crate::sorted::BTreeSet::new(),
             match_index: crate::sorted::Map::new(),
         };
         Node { comparison: Comparison::new(server, false), state, log: held }

@@ -24,7 +24,7 @@ pub(in crate::replicas) fn found_on(
     let lost =
         host.env.machines[node].disk.names().filter(|name| lacks_snapshots && name.starts_with(SNAPSHOTS));
     lost.for_each(|name| _ = disk.lose(name));
-    // The operator tries a start first. Drills salvage at once.
+    // The operator tries a start first. Walks salvage at once.
     let config = host.env.setup.settings.journal();
     let recovery = Recovery::start(config.clone(), &disk, OnDamage::Abstain)
         .or_else(|_| Recovery::salvage(config, &disk))

@@ -15,13 +15,8 @@ use crate::erased::Value;
 use crate::machine::Padded;
 use crate::replicas::host::filler;
 use crate::schedule::nodes_of;
-use crate::swarm::{Spec, USUAL_PADDING};
+use crate::swarm::Spec;
 use crate::workload::Ask;
-
-/// The bounds of a burst: the padding of a command, the appends that it takes, and its bytes.
-const BURST_PADDING_MAX: u64 = 16 << 10;
-const BURST_APPENDS_MAX: u64 = 32;
-const BURST_BYTES_MAX: u64 = 640 << 10;
 
 /// The steady load of a run.
 #[derive(Clone, Debug)]
@@ -90,30 +85,13 @@ fn offer_reads(host: &mut Host<'_, '_>) -> Result<(), Breach> {
     if host.env.is_closing() {
         return Ok(());
     }
-    if waits(host, Event::Reads) {
-        return Ok(());
-    }
     host.env.count_event(Event::Reads, 0);
     host.env.plan(host.env.now + host.env.setup.steady_reads, Event::Reads);
     learn_requests(host);
-    nodes_of(host.cluster().addressed()).try_for_each(|node| offer_known_query(host, node))
+    nodes_of(host.cluster().addressed()).try_for_each(|node| offer_query(host, node))
 }
 
-/// Whether a storm silences the load. It looks again later.
-fn waits(Host { env, .. }: &mut Host<'_, '_>, event: Event) -> bool {
-    if env.is_silent() {
-        env.plan(env.now + env.setup.settings.election_timeout, event);
-    }
-    env.is_silent()
-}
-
-/// A node gets one such query.
-pub(super) fn offer_query(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
-    learn_requests(host);
-    offer_known_query(host, node)
-}
-
-fn offer_known_query(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
+fn offer_query(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
     let is_awake = host.env.now >= host.env.machines[node].condition.paused_until;
     let query = host.faults.load.query.clone().filter(|_| is_awake);
     query.map_or(Ok(()), |query| host.offer_query(node, &query))
@@ -133,7 +111,7 @@ pub(in crate::replicas) fn begin_load_in_transfer(host: &mut Host<'_, '_>) -> Re
 
 /// The next commands come: to any member in the chaos, and to the leader in the stage.
 fn offer_load(host: &mut Host<'_, '_>, round: u32, event: Event) -> Result<(), Breach> {
-    if round != host.faults.load.round || (round == 0 && host.env.is_closing()) || waits(host, event) {
+    if round != host.faults.load.round || (round == 0 && host.env.is_closing()) {
         return Ok(());
     }
     host.env.count_event(event, 0);
@@ -148,33 +126,12 @@ fn offer_load(host: &mut Host<'_, '_>, round: u32, event: Event) -> Result<(), B
 }
 
 /// A node gets so many commands with this padding, unless it is paused.
-pub(super) fn offer_commands(
-    host: &mut Host<'_, '_>,
-    node: usize,
-    padding: Bytes,
-    count: u64,
-) -> Result<(), Breach> {
+fn offer_commands(host: &mut Host<'_, '_>, node: usize, padding: Bytes, count: u64) -> Result<(), Breach> {
     let is_awake = host.env.now >= host.env.machines[node].condition.paused_until;
     let Some(command) = any_command(host).filter(|_| is_awake) else { return Ok(()) };
     let first = host.faults.load.next;
     host.faults.load.next += count;
     host.offer_commands(node, &Padded { command, attempt: 0, padding }, first..first + count)
-}
-
-/// A node gets many commands at once: more than its limits admit, or than a link carries in a round trip.
-pub(super) fn offer_burst(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
-    let env = &mut *host.env;
-    if env.now < env.machines[node].condition.paused_until {
-        return Ok(());
-    }
-    let padding = env.setup.load.padding.min(BURST_PADDING_MAX);
-    // A burst must not use up the events of the run.
-    let at_once = (env.setup.settings.append_bytes_max / (padding + 64)).max(1);
-    let most = (BURST_APPENDS_MAX * at_once).min(BURST_BYTES_MAX / (padding + 1_024));
-    let count = env.choices.between(host.faults.load.stream, most / 8, most);
-    env.long_commands += if padding > USUAL_PADDING { count } else { 0 };
-    env.counts.tally(Tally::Bursts);
-    offer_commands(host, node, filler(padding), count)
 }
 
 fn any_command<'s>(host: &mut Host<'_, 's>) -> Option<Value<'s>> {

@@ -68,21 +68,6 @@ pub(in crate::replicas) fn rot(
     Ok(())
 }
 
-/// Flips a bit in this sector, if it is synced, and restarts the node.
-pub(super) fn rot_at(host: &mut Host<'_, '_>, node: usize, file: &str, sector: u64) -> Result<(), Breach> {
-    let disk = &host.env.machines[node].disk;
-    let bytes = disk.durable(file).and_then(|bytes| bytes.chunks(SECTOR).nth(sector as usize));
-    let is_used = bytes.is_some_and(|bytes| *bytes != [0; SECTOR]);
-    if is_used
-        && may_rot(host, node)
-        && host.env.machines[node].disk.rot(file, sector, &mut |bytes| bytes[SECTOR / 2] ^= 1)
-    {
-        host.note(Fact::Damaged { node, kind: Tally::Rot, how: "", until: Until::Restart });
-        host.crash(node, Crash::Kill { down: Some(1) })?;
-    }
-    Ok(())
-}
-
 /// Damages a synced sector of a file that is read back, without the running process noticing.
 fn rot_unnoticed(host: &mut Host<'_, '_>, target: Target, pick: u64) {
     for node in host.targets(target) {

@@ -16,7 +16,7 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) {
 
 /// A slow state machine has applied so many commands. Its host does nothing else for that time.
 fn spend(Host { env, .. }: &mut Host<'_, '_>, node: usize, commands: u64) {
-    let until = env.now + env.quickened(commands * env.setup.apply_time);
+    let until = env.now + commands * env.setup.apply_time;
     if until > env.now && !env.is_closing() {
         env.counts.tally_many(Tally::SlowCommands, commands);
         let condition = &mut env.machines[node].condition;
@@ -31,7 +31,7 @@ pub(super) fn read_ends(Host { env, .. }: &mut Host<'_, '_>, node: usize, state_
         _ if env.choices.below(stream, 64) == 63 && !env.is_closing() => {
             env.now + 1 + env.choices.below(stream, 8 * timeout)
         }
-        mean => env.now + 1 + env.choices.exponential(stream, env.quickened(mean)),
+        mean => env.now + 1 + env.choices.exponential(stream, mean),
     };
     // A state machine may take its time to restore a state.
     let may_be_slow = state_bytes.is_some() && !env.is_closing() && env.setup.leftovers;
@@ -39,7 +39,7 @@ pub(super) fn read_ends(Host { env, .. }: &mut Host<'_, '_>, node: usize, state_
     env.counts.tally_many(Tally::SlowRestores, is_slow.into());
     let restoring = takes(state_bytes.unwrap_or(0), env.setup.disk.bytes_per_second)
         + if is_slow { env.choices.below(stream, timeout) } else { 0 };
-    at + env.quickened(restoring)
+    at + restoring
 }
 
 pub(super) fn work_takes(Host { env, .. }: &mut Host<'_, '_>, node: usize, is_restore: bool) -> u64 {
@@ -49,7 +49,7 @@ pub(super) fn work_takes(Host { env, .. }: &mut Host<'_, '_>, node: usize, is_re
     }
     env.counts.tally(if is_restore { Tally::SlowRestores } else { Tally::SlowCommands });
     let is_long = env.choices.below(stream, LONG.0) == LONG.0 - 1;
-    let takes = 1 + env.choices.below(stream, env.quickened(if is_long { most } else { 1 + most / LONG.1 }));
+    let takes = 1 + env.choices.below(stream, if is_long { most } else { 1 + most / LONG.1 });
     env.counts.tally_many(Tally::LongWorks, (takes > env.setup.settings.election_timeout).into());
     takes
 }

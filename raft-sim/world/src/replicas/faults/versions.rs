@@ -9,7 +9,6 @@ use raft_core::FeatureLevel;
 use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Host};
-use crate::choices::Stream;
 use crate::cluster::versions::EARLIER;
 use crate::counts::Tally;
 use crate::env::Crash;
@@ -23,9 +22,6 @@ const NEXT: u64 = 8;
 /// One time in so many the operator takes a raise back at once: it starts all other nodes with the earlier version before the level is
 /// committed. None of them can learn the level from a committed entry, so each meets it in the log.
 const TAKEN_BACK: u64 = 4;
-
-/// The number of the order for such a step. The faults of a schedule have lower ones.
-const STRAY: u32 = u32::MAX / 2;
 
 /// The operator starts the newer version in the place of one that is too old, but a supervisor may restart the earlier one before.
 #[inline(always)]
@@ -66,25 +62,6 @@ pub(super) fn change_version(
         take_back(host, leader)?;
     }
     Ok(is_all && level == Some(to))
-}
-
-/// The operator takes any step, in whatever order: a node gets the other version, or its cluster the other feature level.
-pub(super) fn stray(host: &mut Host<'_, '_>, node: usize, stream: Stream) -> Result<(), Breach> {
-    let other = |level| if level == EARLIER { FeatureLevel::LATEST } else { EARLIER };
-    let is_awake = |node: &usize| host.env.now >= host.env.machines[*node].condition.paused_until;
-    let leader = host.cluster().leader().filter(is_awake);
-    let level =
-        leader.and_then(|it| Some(host.cluster().nodes[it].running()?.replica.raft().feature_level()));
-    let earlier = (0..host.cluster().nodes.len()).find(|it| host.cluster().versions.of(*it) == EARLIER);
-    match (host.env.choices.below(stream, 8), leader.zip(level), earlier) {
-        (0..4, Some((leader, level)), _) => {
-            host.change_feature_level(leader, STRAY, other(level))?;
-            host.drain(leader)
-        }
-        (0..7, _, Some(earlier)) => install(host, earlier, FeatureLevel::LATEST),
-        (7, ..) => install(host, node, other(host.cluster().versions.of(node))),
-        _ => Ok(()),
-    }
 }
 
 /// Whether a version that knows only this level could start from the disk of each member. Members that keep newer entries take snapshots.

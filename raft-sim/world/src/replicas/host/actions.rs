@@ -53,7 +53,6 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         }
         self.tell_often(Fact::Exhausted { node })?;
         self.end_if_stopped(node)?;
-        self.follow_recording(node)?;
         self.begin_work(node);
         self.tell_often(Fact::Drained { node })?;
         self.follow_configurations(node)?;
@@ -160,9 +159,6 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             self.note(Fact::SealAsked { node });
         }
         self.drain(node)?;
-        if due {
-            self.tell(Fact::Ticked { node })?;
-        }
         if is_sealed { self.tell(Fact::Sealed { node }) } else { Ok(()) }
     }
 

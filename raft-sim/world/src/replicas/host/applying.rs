@@ -19,7 +19,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let takes = F::work_takes(self, node, is_restore);
         let (at, generation) = (self.env.now + takes, self.env.machines[node].generation);
         let Some(running) = self.cluster.nodes[node].running_mut() else { return };
-        (running.work, running.is_work_slow) = (Some(is_restore), takes > 1);
+        running.work = Some(is_restore);
         self.env.plan(at, Event::WorkDone { node: node as u8, generation });
     }
 
@@ -28,10 +28,6 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             return Ok(());
         }
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
-        if self.env.lags(event) {
-            running.is_work_slow = true;
-            return Ok(());
-        }
         let Some(is_restore) = running.work.take() else { return Ok(()) };
         self.env.count_event(event, generation.into());
         self.heal_store(node);

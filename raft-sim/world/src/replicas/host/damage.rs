@@ -25,7 +25,6 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// The state of a node differs by this number from now on. Returns whether the node runs.
     pub(in crate::replicas) fn diverge(&mut self, node: usize, number: u64) -> bool {
         let Some(running) = self.cluster.nodes[node].running_mut() else { return false };
-        running.end_recording();
         running.replica.observations_mut().diverge(number);
         if self.env.setup.has_wrong_answers {
             running.replica.lose_data();
@@ -50,7 +49,6 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         running.replica.observations_mut().forget();
         running.replica.lose_data();
         let answer = running.replica.request_snapshot(now);
-        running.end_recording();
         self.tell(Fact::StateLost { node, refusal: answer.as_ref().err() })?;
         Ok(Some(answer))
     }

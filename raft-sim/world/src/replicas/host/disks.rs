@@ -68,7 +68,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             perform(&mut self.env.machines[node].disk, op)
                 .map_err(|error| errors::invalid_op(node, op, &error))?;
         }
-        self.tell_often(Fact::Performed { node, op, job: &job.ops, has_failed: failed.is_some() })?;
+        self.tell_often(Fact::Performed { node, op, has_failed: failed.is_some() })?;
         if failed.is_none() {
             self.cue(Cue::DiskUsed { node, is_too_small: false })?;
         }

@@ -5,7 +5,7 @@ use raft_core::message::{Envelope, Message};
 use raft_core::{ChangeOutcome, Term};
 use raft_sim_oracles::failure::Breach;
 
-use super::{Fact, Host, Tape};
+use super::Host;
 use crate::env::Event;
 use crate::schedule::FaultKind;
 
@@ -66,9 +66,6 @@ pub(in crate::replicas) trait Hooks<'s>: Sized {
     /// Gives a cue to all faults.
     fn cue(host: &mut Host<'_, 's, Self>, cue: Cue<'_>) -> Result<(), Breach>;
 
-    /// Shows a fact to the faults. They may plan, and must not ask the host for anything.
-    fn see(host: &mut Host<'_, 's, Self>, fact: Fact<'_>);
-
     /// Whether a process has crashed just now.
     fn crashes(host: &mut Host<'_, 's, Self>, node: usize, window: Window) -> Result<bool, Breach>;
 
@@ -80,9 +77,6 @@ pub(in crate::replicas) trait Hooks<'s>: Sized {
 
     /// Whether a message of a node is lost before it reaches a link.
     fn loses_message(host: &mut Host<'_, 's, Self>, node: usize, message: &Message) -> bool;
-
-    /// What happens to the file of a recording before it is replayed.
-    fn spoil_recording(host: &mut Host<'_, 's, Self>, file: &mut Vec<u8>) -> Tape;
 
     /// Whether an operation fails that the disk would take.
     fn fails_op(host: &mut Host<'_, 's, Self>, node: usize, op: &DiskOp) -> bool;

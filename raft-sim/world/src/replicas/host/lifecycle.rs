@@ -9,7 +9,7 @@ use raft_sim_oracles::failure::Breach;
 use raft_sim_oracles::sorted::Map;
 
 use super::{Cue, Hooks, Host};
-use crate::cluster::node::{Job, Process, Recording, Running, initialised};
+use crate::cluster::node::{Job, Process, Running, initialised};
 use crate::disk::VirtualDisk;
 use crate::disk_ops::Unreadable;
 use crate::env::{Crash, Event};
@@ -30,7 +30,6 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             return Ok(());
         }
         self.tell(Fact::Crashes { node })?;
-        self.finish_recording(node)?;
         self.interrupt_op(node);
         self.interrupt_writing(node);
         self.interrupt_receiving(node);
@@ -166,17 +165,14 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             put_off: None,
             lost_time: false,
             work: None,
-            is_work_slow: false,
             shown: Index(0),
             scrubbing: None,
-            recording: Recording::Off,
             has_found_damage: false,
         }));
         self.begin_scrubbing(node);
         self.note(Fact::Started { node, config: &of_core });
         self.cue(Cue::Started { node })?;
         self.prepare_state(node);
-        self.follow_recording(node)?;
         self.note(Fact::Resumes { node });
         self.read_configurations(node);
         self.tell_room(node);

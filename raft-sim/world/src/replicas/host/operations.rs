@@ -83,7 +83,6 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         if let Ok(id) = answer {
             self.begin_change(order, leader, id, &present);
             self.cluster.versions.is_raised |= to > EARLIER;
-            self.tell(Fact::LevelAccepted { node: leader, present: &present, to })?;
         }
         Ok(answer.is_ok())
     }

@@ -9,7 +9,7 @@ use raft_sim_oracles::failure::Breach;
 use super::{Hooks, Host};
 use crate::clients::{Body, OutcomeOf, Request};
 use crate::erased::Value;
-use crate::machine::{FREES_ROOM, Padded};
+use crate::machine::Padded;
 use crate::rules::fact::Fact;
 use crate::workload::Ask;
 
@@ -96,9 +96,6 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             running.tickets.insert(ticket, (STEADY, 0));
         }
         self.tell(Fact::OfferedCommands { node, count })?;
-        if command.padding == FREES_ROOM {
-            self.tell(Fact::AskedForRoom { node })?;
-        }
         self.drain(node)
     }
 
@@ -110,7 +107,6 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             if running.replica.observations().is_resting == is_resting || !running.replica.is_timed() {
                 continue;
             }
-            running.end_recording();
             let was_paused = running.replica.observations().has_paused_wake_ups();
             running.replica.observations_mut().is_resting = is_resting;
             if was_paused && running.leads {
@@ -123,20 +119,6 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// Appends entries that will not be committed, if the node leads.
     pub(in crate::replicas) fn grow_tail(&mut self, node: usize, entries: u64) -> Result<(), Breach> {
         self.ask_for_entries(node, entries);
-        self.drain(node)
-    }
-
-    /// A node is asked so many times to close a session that does not exist, by a client that does not wait for the answers.
-    pub(in crate::replicas) fn close_sessions(&mut self, node: usize, count: u64) -> Result<(), Breach> {
-        let is_awake = self.env.now >= self.env.machines[node].condition.paused_until;
-        let now = self.scene().reading(node);
-        let Some(running) = self.cluster.nodes[node].running_mut().filter(|_| is_awake) else {
-            return Ok(());
-        };
-        for _ in 0..count {
-            running.tickets.insert(running.replica.close_session(now, SessionId(0)), (NOBODY, 0));
-        }
-        self.tell(Fact::AskedForRoom { node })?;
         self.drain(node)
     }
 

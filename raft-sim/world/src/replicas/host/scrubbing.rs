@@ -38,9 +38,6 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let damaged = scrubbed.and_then(|scrubbed| running.replica.finish_scrub(scrubber, now, scrubbed));
         damaged.iter().for_each(|damaged| running.replica.repair(damaged));
         *job = running.replica.poll_scrub(scrubber, now);
-        if job.is_none() && scrubber.next_tick().is_none() {
-            return self.tell(Fact::ScrubberIdles { node });
-        }
         let has_failed = disk.has_failed();
         let next = scrubber.next_tick().map_or_else(|| self.env.disk_time(node, true, 0), |due| due.0);
         self.env.plan(next, event);

@@ -15,17 +15,13 @@ use crate::swarm::Spec;
 pub(super) struct Overrides {
     /// Nodes start with `recall_timeout` 0.
     skips_recall: bool,
-    /// The bounds that are as low as they can be during the chaos: see [`tighten`].
-    tightness: Option<u64>,
-    /// The running nodes have not been told of that yet.
-    is_new: bool,
     /// Makes snapshots longer.
     pub(super) ballast: Bytes,
 }
 
 impl Overrides {
     pub(super) fn new(setup: &Spec) -> Overrides {
-        Overrides { skips_recall: false, tightness: None, is_new: false, ballast: filler(setup.state_bytes) }
+        Overrides { skips_recall: false, ballast: filler(setup.state_bytes) }
     }
 }
 
@@ -53,26 +49,12 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             let start = [self.env.setup.seed, node as u64, self.env.machines[node].generation.into()];
             vary(&mut config, xxh3_64(start.map(u64::to_le_bytes).as_flattened()));
         }
-        if let Some(bits) = self.overrides.tightness.filter(|_| self.env.storm.is_some()) {
-            tighten(&mut config.raft, bits, self.overrides.ballast.len() as u64);
-        }
         config
-    }
-
-    /// During a storm, some bounds are low. Nodes that run get them with [`Host::follow_settings`].
-    pub(in crate::replicas) fn tighten(&mut self, bits: Option<u64>) {
-        (self.overrides.tightness, self.overrides.is_new) = (bits, true);
-    }
-
-    pub(in crate::replicas) fn follow_settings(&mut self) -> Result<(), Breach> {
-        let nodes = if std::mem::take(&mut self.overrides.is_new) { self.cluster.nodes.len() } else { 0 };
-        (0..nodes).try_for_each(|node| self.reconfigure(node, self.config(node).raft))
     }
 
     /// The limit of the deployment for snapshots does not hold for the settings from now on.
     pub(in crate::replicas) fn raise_snapshot_limit(&mut self) {
         self.cluster.has_raised_limit = true;
-        self.note(Fact::LimitRaised);
     }
 
     /// From now on, nodes start without the rollback check.
@@ -98,22 +80,6 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             Err(error) => self.tell(Fact::SettingsRefused { node, error: &error })?,
         }
         self.drain(node)
-    }
-}
-
-/// Lowers the bounds that the bits of a number name, so that a few entries do what otherwise takes thousands.
-fn tighten(config: &mut Config, bits: u64, state_bytes: u64) {
-    config.trailing_entries = config.trailing_entries.min((bits & 7).saturating_sub(5));
-    config.pinned_bytes_max = if bits >> 14 == 3 { config.pinned_bytes_max } else { 1 };
-    let bounds = [
-        (&mut config.cache_bytes_max, 0),
-        (&mut config.chunk_bytes_max, 128 + state_bytes / 4),
-        (&mut config.append_bytes_max, 128),
-        (&mut config.apply_bytes_max, 1),
-        (&mut config.reorder_bytes_max, 256),
-    ];
-    for (bit, (bound, low)) in (3..).zip(bounds) {
-        *bound = if bits >> bit & 1 == 1 { low.min(*bound) } else { *bound };
     }
 }
 

@@ -90,7 +90,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             || (before, had_checkpoint) != (raft.snapshot_last(), raft.has_checkpoint());
         let is_taken = raft.snapshot_last() == meta.last && is_other;
         if limit.is_some_and(|most| meta.length > most) {
-            self.tell(Fact::SnapshotTooLong { node, last: meta.last.index })?;
+            self.tell(Fact::SnapshotTooLong { node })?;
         }
         if is_taken {
             self.tell(Fact::SnapshotReplaced { node, before })?;
@@ -223,7 +223,6 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             running.replica.take_snapshot();
             running.put_off = None;
         }
-        self.note(Fact::SnapshotAsked { node });
         self.drain(node)?;
         if self.cluster.nodes[node]
             .running()

@@ -10,7 +10,7 @@ use crate::cluster::versions::EARLIER;
 use crate::counts::Tally;
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
 use crate::env::Event;
-use crate::rules::fact::{Fact, Input, Order, StopCause, Tape};
+use crate::rules::fact::{Fact, Input, Order, StopCause};
 
 impl<'s> Audit<'_, 's> {
     #[inline(always)]
@@ -89,7 +89,10 @@ impl<'s> Audit<'_, 's> {
             Fact::OfferedQuery { .. } => counts.tally(Tally::SteadyQueries),
             Fact::OfferedCommands { count, .. } => counts.tally_many(Tally::SteadyCommands, count),
             Fact::OutlivedLease { .. } => counts.tally(Tally::StaleReads),
-            Fact::Applied { .. } => counts.tally(Tally::Applied),
+            Fact::Applied { applied, .. } => {
+                counts.tally(Tally::Applied);
+                counts.tally_many(Tally::LongCommands, (applied.padding_bytes >= 16 << 10).into());
+            }
             Fact::Restored { node, before, was_lost } => self.count_restore(node, before, was_lost),
             Fact::Diverged { .. } => counts.tally(Tally::Divergences),
             Fact::StoreStruck { .. } => counts.tally(Tally::StoreFaults),
@@ -105,11 +108,6 @@ impl<'s> Audit<'_, 's> {
                 ChangeOutcome::LeaderChanged => Tally::ChangesCutOff,
             }),
             Fact::Defers { .. } => counts.tally(Tally::LatePolls),
-            Fact::Replayed { tape, .. } => {
-                counts.tally(Tally::Recordings);
-                counts.tally_many(Tally::RecordingsSpoiled, (tape != Tape::Whole).into());
-            }
-            Fact::AskedForRoom { .. } => counts.tally(Tally::AskedForRoom),
             Fact::Performed { op: DiskOp::Sync { .. }, has_failed: false, .. } => counts.tally(Tally::Syncs),
             Fact::Performed { node, op: DiskOp::Remove { file }, has_failed: false, .. } => {
                 self.count_if(Tally::SegmentsRemoved, file.starts_with(SEGMENTS) && self.is(node, |_| true))

@@ -15,18 +15,14 @@ use crate::exemptions::Exemption;
 use crate::rules::fact::Fact;
 
 /// Rules that each node can keep by itself, whatever the others have lost.
-const OF_ONE_NODE: [&str; 15] = [
+const OF_ONE_NODE: [&str; 11] = [
     "advice",
     "batch-synced",
     "busy-loop",
-    "damaged-start",
-    "deadline",
     "disk-operation",
     "disk-use",
     "message-size",
-    "one-history",
     "recall-first",
-    "recording",
     "ruined-disk",
     "set-back",
     "snapshot-allocated",
@@ -34,7 +30,7 @@ const OF_ONE_NODE: [&str; 15] = [
 ];
 
 /// Those of them that are judged beside two histories. The others miss facts then.
-const AFTER_LOSS: [&str; 3] = ["one-history", "recall-first", "set-back"];
+const AFTER_LOSS: [&str; 2] = ["recall-first", "set-back"];
 
 /// Whether wrong responses can explain a failure: they have other lengths, so other sessions expire, and other commands are applied.
 fn is_of_sessions(Breach { oracle, .. }: &Breach, oracles: &Oracles) -> bool {

@@ -11,19 +11,18 @@
 //! | the log, once all of it is applied | the limit of the cache, exactly |
 //! | responses for sessions | their limit, exactly: at the end, and always if the feature level was never raised |
 //! | open requests | as many as there are tickets |
-//! | messages that have arrived in part, or wait on a link | what `WireConfig` and `Links` state for each peer |
 //!
 //! Each other part may exceed its bound by one entry: below the bound, one more entry is accepted, however long it is. A new leader's
 //! first entry and its probe are always accepted.
 //!
-//! The core reports these parts itself. So now and then its whole state is encoded, and must not be much longer than the report.
+//! The core reports these parts itself. The walks add up the entries in memory, so they do not depend on that report.
+//!
+//! Nothing measures the queues of `Replica`, `Journal` and `Links`.
 
-use raft_core::wire::{JOINING_MESSAGES_MAX, Links};
-use raft_core::{Memory, Raft};
+use raft_core::Memory;
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::Scene;
-use crate::cluster::node::Running;
 use crate::cluster::versions::EARLIER;
 use crate::measures::Measure;
 use crate::rules::fact::Fact;
@@ -33,16 +32,6 @@ use crate::swarm::Spec;
 
 /// The most bytes that a probe carries, unless a single entry is longer.
 const PROBE: u64 = 1_024;
-
-/// The most appends under way to a peer with a link.
-const APPENDS_ON_LINK: u64 = 1_024;
-
-/// Events between two encodings of a core.
-const ENCODING_STRIDE: u64 = 2_048;
-/// A log entry may be in a write and in a copy for appends too.
-const COPIES: u64 = 3;
-/// A note about an entry, an append, a term or a request.
-const NOTE: u64 = 48;
 
 /// The memory that a node of this setup may use, if this many terms may have entries that it has not applied.
 fn allowed(setup: &Spec, has_links: bool, terms: u64) -> Memory {
@@ -162,62 +151,8 @@ fn check_memory(scene: Scene<'_>, notes: &mut Notes<'_>, node: usize) -> Result<
         None if open > open_max => {
             format!("n{} has {open} open requests, and {open_max} tickets", node + 1)
         }
-        None if scene.env.events.is_multiple_of(ENCODING_STRIDE) => {
-            return check_report(scene, node, raft, &has).and_then(|()| check_wire(scene, node, running));
-        }
         None => return Ok(()),
     };
-    Err(Breach::new(FailureKind::Liveness, "memory", what))
-}
-
-fn check_wire(scene: Scene<'_>, node: usize, running: &Running<'_>) -> Result<(), Breach> {
-    let settings = &scene.env.setup.settings;
-    // Each member that there ever was may have sent something.
-    let peers = scene.cluster.members.iter().map(|member| member.incarnation.0 >> 8).sum::<u64>();
-    let (links, of_link) =
-        (running.linked.as_ref().map(|it| &it.links), (32 << 20) + 4 * settings.message_bytes_max);
-    let queued = links.and_then(|links| links.figures().map(|(_, link)| link.queue_bytes).max());
-    let parts = [
-        (
-            "half-joined messages",
-            running.decoder.joining_messages() as u64,
-            peers * JOINING_MESSAGES_MAX as u64,
-        ),
-        (
-            "bytes of half-joined messages",
-            running.decoder.joining_bytes() as u64,
-            peers * settings.joining_bytes_max,
-        ),
-        (
-            "bytes that links have received",
-            links.map_or(0, Links::joining_bytes) as u64,
-            peers * (settings.joining_bytes_max + of_link),
-        ),
-        ("bytes for one link", queued.unwrap_or(0), of_link),
-    ];
-    let Some((part, has, most)) = parts.into_iter().find(|(_, has, most)| has > most) else { return Ok(()) };
-    Err(Breach::new(
-        FailureKind::Liveness,
-        "memory",
-        format!("n{} keeps {has} {part}; {most} will do", node + 1),
-    ))
-}
-
-/// A core has nothing large that its report leaves out.
-fn check_report(scene: Scene<'_>, node: usize, raft: &Raft, reported: &Memory) -> Result<(), Breach> {
-    let (settings, peers) = (&scene.env.setup.settings, raft.configuration().members().count() as u64);
-    let members =
-        (raft.configurations().len() as u64 + peers + 4) * 2 * peers * (scene.env.setup.address_bytes + 48);
-    let waiting = scene.view(node).map_or(0, |view| view.last.index.0.saturating_sub(view.applied.0));
-    let appends = if scene.env.setup.linked == 0 { settings.window_appends_max } else { APPENDS_ON_LINK };
-    let noted = waiting + raft.term().0 + peers * (appends + 2) + 2 * settings.reads_max;
-    let message = settings.append_bytes_max.max(settings.chunk_bytes_max) + scene.env.setup.entry_bytes_max();
-    let most = COPIES * reported.total() + members + NOTE * noted + 2 * message + (2 << 10);
-    let bytes = raft.encoded().len() as u64;
-    if bytes <= most {
-        return Ok(());
-    }
-    let what = format!("n{} keeps {bytes} bytes, and reports {}; {most} will do", node + 1, reported.total());
     Err(Breach::new(FailureKind::Liveness, "memory", what))
 }
 

@@ -1,4 +1,6 @@
 //! A healed core that has all members must fall quiet once nothing is left to do, and a follower that a client wakes tells its leader.
+//!
+//! `quiet` is off with priorities, a missing member, or a removed node that runs. `silent-waking` is off at a late poll.
 
 use raft_sim_oracles::failure::{Breach, FailureKind};
 

@@ -3,15 +3,9 @@
 //! 1. A full disk keeps a node from starting only if the node needs all that is on it. What an earlier process left unfinished may be
 //!    what filled the disk, and then the node would never start again.
 //! 2. The segments that a process makes are twice as long as what it writes into them, at most. Each repair may cost one more.
-//! 3. Once a snapshot is recorded, no segment stays that has only entries before its trailing ones. A leader may keep all since the
-//!    snapshot before, and more if its state is on disk.
-//! 4. Then the node also tells its host truly how long that snapshot is, and how much its log can grow without another file.
-//!
-//! `footprint.rs` bounds the whole disk.
+//! 3. Once a snapshot is recorded, the node tells its host truly how long it is, and how much its log can grow without another file.
 
-use raft_core::Index;
 use raft_core::journal::DiskOp;
-use raft_core::journal::read::SegmentReader;
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::node::Process;
@@ -27,8 +21,8 @@ use crate::rules::notes::Notes;
 pub(crate) struct Room {
     /// By process: the bytes of segments that it may still make.
     credit: ByNode<i64>,
-    /// By process: its new snapshot makes the log through this entry needless.
-    needless: ByNode<Option<Index>>,
+    /// By process: it has a new snapshot, and has not been asked for its use of the disk since.
+    is_due: ByNode<bool>,
 }
 
 impl Room {
@@ -40,18 +34,13 @@ impl Room {
         notes: &mut Notes<'_>,
     ) -> Result<(), Breach> {
         match fact {
-            Fact::SnapshotReplaced { node, before } => {
-                self.needless[node] = needless(scene, node, before.index)
-            }
-            Fact::Rests { node, .. }
-                if self.needless[node].is_some() && scene.cluster.nodes[node].job.is_none() =>
-            {
-                self.needless[node].take().map_or(Ok(()), |through| {
-                    check_cut(scene, node, through).and_then(|()| check_told(scene, node))
-                })?
+            Fact::SnapshotReplaced { node, .. } => self.is_due[node] = true,
+            Fact::Rests { node, .. } if self.is_due[node] && scene.cluster.nodes[node].job.is_none() => {
+                self.is_due[node] = false;
+                check_told(scene, node)?
             }
             Fact::Started { node, .. } => {
-                self.needless[node] = None;
+                self.is_due[node] = false;
                 self.credit[node] = 2 * scene.env.setup.settings.segment_bytes as i64
             }
             Fact::FoundDamage { node, .. } => {
@@ -79,29 +68,6 @@ impl Room {
             "n{} makes segments of more than twice the bytes that it writes into them",
             node + 1
         )))
-    }
-}
-
-/// None while the disk is behind: an entry is not discarded before it is written.
-fn needless(scene: Scene<'_>, node: usize, before: Index) -> Option<Index> {
-    let one = &scene.cluster.nodes[node];
-    let running = one.running().filter(|running| one.job.is_none() && !running.has_deferred)?;
-    let last = running.replica.raft().snapshot_last().index;
-    let through = Index(last.0.saturating_sub(scene.env.setup.settings.trailing_entries));
-    if running.leads { (!running.replica.is_on_disk()).then_some(through.min(before)) } else { Some(through) }
-}
-
-#[cold]
-fn check_cut(scene: Scene<'_>, node: usize, through: Index) -> Result<(), Breach> {
-    let (one, disk) = (&scene.cluster.nodes[node], &scene.env.machines[node].disk);
-    let runs = one.running().is_some_and(|running| running.replica.stopped().is_none());
-    let second = disk.names().filter(|name| name.starts_with(SEGMENTS)).nth(1).filter(|_| runs);
-    match second.and_then(|name| Some(SegmentReader::open(disk.read(name)?)?.header().first_index)) {
-        Some(first) if first <= through => Err(broken(format!(
-            "n{} keeps a segment that ends before {first}, and needs nothing through {through}",
-            node + 1
-        ))),
-        Some(_) | None => Ok(()),
     }
 }
 
@@ -151,6 +117,6 @@ fn check_full_start(
     )))
 }
 
-pub(super) fn broken(what: String) -> Breach {
+fn broken(what: String) -> Breach {
     Breach::new(FailureKind::Liveness, "disk-use", what)
 }

@@ -8,15 +8,14 @@
 //! | digests of states | without a fault | one from each node to each other one, every `digest_every` entries |
 //! | bytes read again | always | one batch for each read after the first: the end of a read can cut a batch |
 //! | snapshots | always | none for a follower that has acknowledged, to this leader in this term, all entries of the snapshot, unless it asked for one |
-//! | snapshots begun anew | always | no new snapshot replaces one that a live follower is receiving, before `pinned_bytes_max` were applied after the old one |
 
-use raft_core::message::{Envelope, Message, MessageClass};
+use raft_core::message::{Envelope, Message};
 use raft_core::{Boot, Index, Loaded, LogId, Term};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_oracles::sorted::Map;
 
+use crate::cluster::Scene;
 use crate::cluster::node::Running;
-use crate::cluster::{ByNode, Scene};
 use crate::counts::Tally;
 use crate::measures::Measure;
 use crate::rules::fact::Fact;
@@ -43,11 +42,6 @@ struct Link {
     sent: Index,
     /// The last entry of the snapshot that the receiver is receiving.
     snapshot: LogId,
-    /// When the receiver last answered.
-    heard: u64,
-    /// The receiver still needs the snapshot: since the transfer began, it was never silent for half of an election timeout, and
-    /// its log did not grow by late appends.
-    is_needed: bool,
 }
 
 impl Link {
@@ -69,8 +63,6 @@ pub(crate) struct Waste {
     requests: u64,
     /// Snapshots that a leader began to send to a follower.
     transfers: u64,
-    /// The lowest `pinned_bytes_max` that each process has had.
-    pinned: ByNode<u64>,
 }
 
 impl Waste {
@@ -102,7 +94,7 @@ impl Waste {
                 ));
             }
             if link.snapshot != chunk.snapshot.last {
-                (link.snapshot, link.is_needed) = (chunk.snapshot.last, true);
+                link.snapshot = chunk.snapshot.last;
                 self.transfers += 1;
             }
             return Ok(());
@@ -124,19 +116,6 @@ impl Waste {
         Ok(())
     }
 
-    /// A follower that still needs the snapshot that a leader is sending, and that has answered all the time since its transfer
-    /// began.
-    fn needs(&self, leader: usize, term: Term, snapshot: LogId, time: Time) -> Option<usize> {
-        let mut links = self.links.range((leader, 0)..(leader + 1, 0));
-        let needs = |link: &Link| {
-            link.is_needed
-                && (link.term, link.snapshot) == (term, snapshot)
-                && link.matched < snapshot.index
-                && !time.is_silence(link.heard)
-        };
-        links.find(|(_, link)| needs(link)).map(|((_, to), _)| *to)
-    }
-
     /// A leader knows nothing of a former member, but it may still send it a snapshot that it asked for.
     fn removed(&mut self, leader: usize, node: usize) {
         self.links.entry((leader, node)).and_modify(|link| {
@@ -152,35 +131,14 @@ impl Waste {
         links.for_each(|(_, link)| link.forget());
     }
 
-    /// A node's clock jumped. The node may therefore treat each of its followers as silent, until that answers again.
-    fn excuse(&mut self, node: usize) {
-        for (_, link) in self.links.range_mut((node, 0)..(node + 1, 0)) {
-            (link.is_needed, link.heard) = (false, 0);
-        }
-    }
-
     /// A leader received a message from a follower.
-    fn took(&mut self, from: usize, to: usize, envelope: &Envelope, time: Time) {
+    fn took(&mut self, from: usize, to: usize, envelope: &Envelope) {
         let Some(link) = self.links.get_mut(&(to, from)) else { return };
-        // Old answers come again. Those of another term, or of a process that has ended, are no sign of life.
         let is_current = envelope.message.term() == link.term && envelope.from_boot >= link.boot;
-        // A follower that has asked for a state answers heartbeats whether or not it still wants the snapshot.
-        let wants = matches!(envelope.message, Message::SnapshotRequest(_) | Message::SnapshotChunkAnswer(_));
-        let is_sign = if link.asked > Index(0) {
-            wants
-        } else {
-            envelope.message.class() == MessageClass::ReplicationAnswer
-        };
-        if is_sign && is_current {
-            link.is_needed &= !time.is_silence(link.heard);
-            link.heard = time.now;
-        }
         // Entries that an earlier boot held may be lost.
         if link.boot < envelope.from_boot {
-            (link.boot, link.matched, link.is_needed) = (envelope.from_boot, Index(0), false);
+            (link.boot, link.matched) = (envelope.from_boot, Index(0));
         }
-        // A rejection may bring the leader back to appends.
-        link.is_needed &= !matches!(envelope.message, Message::AppendRejection(_));
         if let Message::SnapshotRequest(request) = &envelope.message
             && request.term == link.term
         {
@@ -188,28 +146,12 @@ impl Waste {
             if is_current || link.asked == Index(0) {
                 link.asked = request.least;
             }
-            link.is_needed &= request.least > Index(0); // It has all of it.
         }
         if let Message::AppendAcknowledgement(answer) = &envelope.message
             && (link.term, link.boot) == (answer.term, envelope.from_boot)
         {
-            link.is_needed &= answer.matched <= link.matched;
             link.matched = link.matched.max(answer.matched);
         }
-    }
-}
-
-/// The present time, and the length of an election timeout.
-#[derive(Clone, Copy, Debug)]
-struct Time {
-    now: u64,
-    timeout: u64,
-}
-
-impl Time {
-    /// Whether a follower that last answered then may count as silent by the leader's clock, however fast this clock is.
-    fn is_silence(self, heard: u64) -> bool {
-        self.now - heard >= self.timeout / 2
     }
 }
 
@@ -238,14 +180,8 @@ impl Waste {
             Fact::Sent { node, envelope } => self.check_sent(scene, node, envelope)?,
             Fact::Arrives { from, node, envelope } => self.note_took(scene, from, node, envelope),
             Fact::Asked { .. } => self.note_request(),
-            Fact::Started { node, config } => self.pinned[node] = config.pinned_bytes_max,
-            Fact::Reconfigured { node, config } => {
-                self.pinned[node] = config.pinned_bytes_max.min(self.pinned[node])
-            }
-            Fact::Excused { node } => self.excuse(node),
             Fact::Removed { node, member } => self.removed(node, member),
             Fact::Replaced { node } => self.replaced(node),
-            Fact::SnapshotReplaced { node, before } => self.check_replaced(scene, node, before)?,
             Fact::Loaded { node, loaded, .. } if is_empty(loaded) => {
                 return Err(wasted(format!("n{} read nothing from its disk", node + 1)));
             }
@@ -265,44 +201,8 @@ impl Waste {
         self.sent(node, to, envelope).map_err(wasted)
     }
 
-    /// A node's new snapshot replaces its previous one.
-    fn check_replaced(&self, scene: Scene<'_>, node: usize, before: LogId) -> Result<(), Breach> {
-        // What is kept for a follower may be what is damaged.
-        let running = scene.cluster.nodes[node].running().filter(|running| !running.has_found_damage);
-        let Some(running) = running.filter(|running| running.replica.raft().is_leader()) else {
-            return Ok(());
-        };
-        let raft = running.replica.raft();
-        let (term, applied) = (raft.term(), running.replica.applied());
-        // No entry is longer than this.
-        let entry = scene.env.setup.entry_bytes_max();
-        let (bytes, pinned) = ((applied.0 - before.index.0) * entry, self.pinned[node]);
-        // A node that its leader has removed need not get all of it.
-        let is_member = |to: &usize| raft.configuration().names(scene.cluster.members[*to]);
-        // The one message that ends a requested transfer may be lost.
-        let lacks_it = |to: &usize| {
-            let follower = scene.cluster.nodes[*to].running();
-            follower.is_none_or(|follower| follower.replica.raft().snapshot_last() < before)
-        };
-        match self.needs(node, term, before, time(scene)).filter(is_member).filter(lacks_it) {
-            Some(to) if bytes <= pinned => Err(wasted(format!(
-                "n{} replaces its snapshot of {before}, which n{} is getting: {bytes} bytes at most were applied since \
-                 then, and {pinned} must be",
-                node + 1,
-                to + 1
-            ))),
-            Some(_) | None => Ok(()),
-        }
-    }
-
     /// A node handled a message.
     fn note_took(&mut self, scene: Scene<'_>, from: usize, to: usize, envelope: &Envelope) {
-        let waits = |running: &Running<'_>| running.announced.is_none_or(|change| change.leader.is_none());
-        if matches!(envelope.message, Message::SnapshotChunk(_))
-            && scene.cluster.nodes[to].running().is_some_and(waits)
-        {
-            return; // It may drop what its leader sends, until the others have told what they heard of it.
-        }
         // A leader refuses the requests of an incarnation that its configuration has replaced.
         let replaces = |running: &Running<'_>| {
             let present = running.replica.raft().configuration();
@@ -312,8 +212,7 @@ impl Waste {
         if is_request && scene.cluster.nodes[to].running().is_some_and(replaces) {
             return;
         }
-        let time = time(scene);
-        self.took(from, to, envelope, time);
+        self.took(from, to, envelope);
         // What a removed server acknowledges is forgotten too, by the time it is added again.
         let is_removed = |running: &Running<'_>| !running.replica.raft().configuration().names(envelope.from);
         if matches!(envelope.message, Message::AppendAcknowledgement(_))
@@ -362,17 +261,12 @@ impl Waste {
     }
 }
 
-fn time(scene: Scene<'_>) -> Time {
-    Time { now: scene.env.now, timeout: scene.env.setup.settings.election_timeout }
-}
-
 /// A load is done.
 fn check_reads(scene: Scene<'_>, notes: &mut Notes<'_>, node: usize, reads: &Reads) -> Result<(), Breach> {
     // A batch can exceed its limit by one append or entry, and by the entries that the append releases from the reorder
-    // buffer. A leader writes all commands of a burst at once. On the disk, each sector has a mark.
+    // buffer. On the disk, each sector has a mark.
     let settings = &scene.env.setup.settings;
-    let has_bursts = scene.env.counts.tallied(Tally::Bursts) > 0;
-    let batch = settings.batch_bytes_max.max(if has_bursts { settings.uncommitted_bytes_max } else { 0 })
+    let batch = settings.batch_bytes_max
         + settings.append_bytes_max
         + settings.reorder_bytes_max
         + 2 * scene.env.setup.load.padding
@@ -429,8 +323,6 @@ mod tests {
         }
     }
 
-    const AT: Time = Time { now: 1_000, timeout: 100 };
-
     fn append(through: u64) -> Message {
         let entry = |index| Entry { term: Term(3), index: Index(index), payload: Payload::Noop };
         let entries: Vec<Entry> = (1..=through).map(entry).collect();
@@ -468,10 +360,10 @@ mod tests {
         };
         let holds = envelope(Message::AppendAcknowledgement(holds));
         waste.sent(0, 1, &envelope(piece(7))).expect("nothing is known of the follower");
-        waste.took(1, 0, &holds, AT);
+        waste.took(1, 0, &holds);
         waste.sent(0, 1, &envelope(piece(8))).expect("it lacks an entry");
         assert!(waste.sent(0, 1, &envelope(piece(7))).is_err());
-        waste.took(1, 0, &Envelope { from_boot: Boot(2), ..holds }, AT);
+        waste.took(1, 0, &Envelope { from_boot: Boot(2), ..holds });
         waste.sent(0, 2, &envelope(piece(7))).expect("another follower");
         let young = Envelope {
             from_boot: Boot(3),
@@ -482,7 +374,7 @@ mod tests {
                 feature_level: FeatureLevel::LATEST,
             }))
         };
-        waste.took(1, 0, &young, AT);
+        waste.took(1, 0, &young);
         waste.sent(0, 1, &envelope(piece(7))).expect("what another boot held may be gone");
     }
 
@@ -497,63 +389,14 @@ mod tests {
         };
         let asks = |least| Message::SnapshotRequest(SnapshotRequest { term: Term(3), least: Index(least) });
         waste.sent(0, 1, &envelope(append(0))).expect("a probe");
-        waste.took(1, 0, &envelope(Message::AppendAcknowledgement(holds)), AT);
-        waste.took(1, 0, &envelope(asks(7)), AT);
+        waste.took(1, 0, &envelope(Message::AppendAcknowledgement(holds)));
+        waste.took(1, 0, &envelope(asks(7)));
         waste.sent(0, 1, &envelope(piece(7))).expect("it asked for this one");
         assert!(waste.sent(0, 1, &envelope(piece(6))).is_err(), "it has applied more");
-        waste.took(1, 0, &Envelope { from_boot: Boot(0), ..envelope(asks(0)) }, AT);
+        waste.took(1, 0, &Envelope { from_boot: Boot(0), ..envelope(asks(0)) });
         waste.sent(0, 1, &envelope(piece(7))).expect("only an earlier process has needed none");
-        waste.took(1, 0, &envelope(asks(0)), AT);
+        waste.took(1, 0, &envelope(asks(0)));
         assert!(waste.sent(0, 1, &envelope(piece(7))).is_err(), "it needs none any more");
-        assert_eq!(waste.needs(0, Term(3), LogId { term: Term(2), index: Index(7) }, AT), None);
-    }
-
-    #[test]
-    fn a_live_follower_needs_its_snapshot_until_it_has_what_that_covers() {
-        let alive = envelope(Message::HeartbeatAnswer(HeartbeatAnswer {
-            term: Term(3),
-            round: Round(1),
-            is_quiet: false,
-            feature_level: FeatureLevel::LATEST,
-        }));
-        let holds = |matched| {
-            let (term, round) = (Term(3), Round(1));
-            let matched = Index(matched);
-            envelope(Message::AppendAcknowledgement(AppendAcknowledgement {
-                term,
-                round,
-                matched,
-                feature_level: FeatureLevel::LATEST,
-            }))
-        };
-        let last = |index| LogId { term: Term(2), index: Index(index) };
-        let needs = |waste: &Waste, time| waste.needs(0, Term(3), last(7), time);
-        let mut waste = Waste::default();
-        waste.sent(0, 1, &envelope(append(0))).expect("a probe");
-        waste.took(1, 0, &holds(2), AT);
-        assert_eq!(needs(&waste, AT), None, "nothing is sent");
-        waste.sent(0, 1, &envelope(piece(7))).expect("it lacks that");
-        waste.took(1, 0, &alive, AT);
-        assert_eq!(needs(&waste, AT), Some(1));
-        assert_eq!(waste.needs(0, Term(3), last(9), AT), None, "another snapshot");
-        assert_eq!(needs(&waste, Time { now: AT.now + 50, ..AT }), None, "it is silent");
-
-        let (mut echoed, later) = (waste.clone(), Time { now: AT.now + 49, ..AT });
-        echoed.took(1, 0, &Envelope { from_boot: Boot(0), ..alive.clone() }, later);
-        assert_eq!(needs(&echoed, Time { now: AT.now + 50, ..AT }), None, "an earlier process has answered");
-
-        let asks = envelope(Message::SnapshotRequest(SnapshotRequest { term: Term(3), least: Index(2) }));
-        for (sign, needed) in [(&alive, None), (&asks, Some(1))] {
-            let mut asked = waste.clone();
-            asked.took(1, 0, &asks, AT);
-            asked.took(1, 0, sign, later);
-            assert_eq!(needs(&asked, Time { now: AT.now + 50, ..AT }), needed, "a request must be repeated");
-        }
-        let mut late = waste.clone();
-        late.took(1, 0, &holds(5), AT);
-        assert_eq!(needs(&late, AT), None, "late appends came in");
-        waste.excuse(0);
-        assert_eq!(needs(&waste, AT), None, "the leader's clock jumped");
     }
 
     #[test]

@@ -1,4 +1,7 @@
 //! Damage is noticed, and nothing else is taken for damage.
+//!
+//! `intact-datagram` lets a node refuse a packet of a link as inconsistent, and any datagram after a rollback. `damage-read` does not judge
+//! the restore of a detached replica.
 
 use raft_core::Loaded;
 use raft_core::replica::StopReason;
@@ -70,7 +73,6 @@ impl Damage {
                 self.is_repaired[node] = true;
                 return Ok(());
             }
-            Fact::ScrubberIdles { node } => ("scrub", node, "will never scrub again".to_owned()),
             Fact::MetDamage { node } if self.is_repaired[node] => (
                 "repair-lasts",
                 node,

@@ -2,20 +2,17 @@
 
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
-use crate::cluster::{ByNode, Scene};
+use crate::cluster::Scene;
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
 
 /// Events between two checks of a core's own invariants.
 const CORE_CHECK_STRIDE: u64 =
-    if cfg!(any(debug_assertions, feature = "frequent-checks")) { 16 } else { 256 };
+    if cfg!(any(debug_assertions, feature = "frequent-checks")) { 16 } else { 128 };
 
 /// Each core keeps its own invariants.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Invariants {
-    /// Something unusual has happened to the node. A wrong state often lasts only for a few events after that.
-    is_due: ByNode<bool>,
-}
+pub(crate) struct Invariants;
 
 impl Invariants {
     #[inline(always)]
@@ -26,11 +23,7 @@ impl Invariants {
         _: &mut Notes<'_>,
     ) -> Result<(), Breach> {
         match fact {
-            Fact::Unusual { node } => self.is_due[node] = true,
-            Fact::Rests { node, .. }
-                if self.is_due[node] || scene.env.events.is_multiple_of(CORE_CHECK_STRIDE) =>
-            {
-                self.is_due[node] = false;
+            Fact::Rests { node, .. } if scene.env.events.is_multiple_of(CORE_CHECK_STRIDE) => {
                 check_core(scene, node)?;
                 super::diagnosis::check(scene, node)?;
             }

@@ -4,13 +4,11 @@
 //! are set back are no exceptions. In the others, clocks break the bound, and some reads are stale. They are found and counted, and their
 //! clients ask again. Everything else holds there as well: a lease decides about reads alone. In an edited setup, a stale read fails the run.
 
-use raft_core::message::{Envelope, Message};
-use raft_core::replica::{Outcome, Ticket};
-use raft_core::{Instant, Member, Raft, ReadBasis, Term};
+use raft_core::{Instant, Member, Raft};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_oracles::oracle::is_quorum;
 
-use crate::cluster::{ByNode, Scene};
+use crate::cluster::Scene;
 use crate::lease::would_vote;
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
@@ -20,16 +18,9 @@ const SET_BACK_EVERY: u64 = 64;
 /// Events between two looks at what would happen if a leader with a lease were cut off.
 const CUT_EVERY: u64 = 16;
 
-/// No two leaders answer reads at one time.
+/// No other leader could be elected while a lease lasts. The walks check the rest, with equal timeouts at all nodes.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Leases {
-    /// The highest term of this epoch in which a node was elected.
-    elected: Term,
-    /// The queries that a process has got while it was in an earlier term.
-    late: ByNode<Vec<(Ticket, Term)>>,
-    /// The last term in which a node has asked a successor to campaign. That one needs nobody's patience, however late it hears of it.
-    asked_in: ByNode<Option<Term>>,
-}
+pub(crate) struct Leases;
 
 impl Leases {
     #[inline(always)]
@@ -39,77 +30,11 @@ impl Leases {
         scene: Scene<'_>,
         _: &mut Notes<'_>,
     ) -> Result<(), Breach> {
-        if let Fact::Rests { node, .. } = fact
-            && scene.env.setup.varied != 0
-            && scene.env.events.is_multiple_of(CUT_EVERY)
-        {
+        let Fact::Rests { node, .. } = fact else { return Ok(()) };
+        if scene.env.setup.varied != 0 && scene.env.events.is_multiple_of(CUT_EVERY) {
             check_cut(scene, node)?;
         }
-        match fact {
-            Fact::Elected { node, term } => {
-                self.elected = self.elected.max(term);
-                check_leases(scene, node, term)?
-            }
-            Fact::Asked { node, ticket, is_query: true, .. } | Fact::OfferedQuery { node, ticket }
-                if scene.view(node).is_some_and(|view| view.leads && view.term < self.elected) =>
-            {
-                self.late[node].push((ticket, self.elected))
-            }
-            Fact::Replied { node, ticket, outcome } if !self.late[node].is_empty() => self.check_answer(
-                scene,
-                node,
-                ticket,
-                matches!(outcome, Outcome::Answer(_, ReadBasis::Lease)),
-            )?,
-            Fact::Sent { node, envelope: Envelope { message: Message::TimeoutNow(request), .. } } => {
-                self.asked_in[node] = Some(request.term)
-            }
-            Fact::Rests { node, .. } if self.asked_in[node].is_some() => self.check_given_up(scene, node)?,
-            Fact::Rests { node, .. }
-                if scene.env.setup.aimed_ppm > 0 && scene.env.events.is_multiple_of(SET_BACK_EVERY) =>
-            {
-                check_set_back(scene, node)?
-            }
-            Fact::Started { node, .. } => (self.late[node], self.asked_in[node]) = Default::default(),
-            Fact::Founded | Fact::FoundedAtLast { .. } => *self = Leases::default(),
-            _ => {}
-        }
-        Ok(())
-    }
-
-    fn check_given_up(&mut self, scene: Scene<'_>, node: usize) -> Result<(), Breach> {
-        let Some(raft) = scene.cluster.nodes[node].running().map(|running| running.replica.raft()) else {
-            return Ok(());
-        };
-        self.asked_in[node].take_if(|term| *term != raft.term());
-        if self.asked_in[node].is_none() || !raft.has_lease(scene.reading(node)) {
-            return Ok(());
-        }
-        let what = format!(
-            "n{} has a lease in {}, after it has asked a successor to campaign",
-            node + 1,
-            raft.term()
-        );
-        Err(Breach::new(FailureKind::Invariant, "lease", what))
-    }
-
-    /// A query that came after the election of a later leader is not answered alone, even if that one has written nothing yet.
-    fn check_answer(
-        &mut self,
-        scene: Scene<'_>,
-        node: usize,
-        ticket: Ticket,
-        is_alone: bool,
-    ) -> Result<(), Breach> {
-        let Some(place) = self.late[node].iter().position(|(late, _)| *late == ticket) else { return Ok(()) };
-        let (_, later) = self.late[node].swap_remove(place);
-        let is_replaced = scene.view(node).is_some_and(|view| view.leads && view.term < later);
-        if !is_alone || !is_replaced || !scene.env.setup.keeps_leases() {
-            return Ok(());
-        }
-        let what =
-            format!("n{} answers under a lease, and was asked after the election of {later}", node + 1);
-        Err(Breach::new(FailureKind::Invariant, "lease", what))
+        if scene.env.events.is_multiple_of(SET_BACK_EVERY) { check_set_back(scene, node) } else { Ok(()) }
     }
 }
 
@@ -158,22 +83,5 @@ fn check_cut(scene: Scene<'_>, leader: usize) -> Result<(), Breach> {
         return Ok(());
     }
     let what = format!("n{} has a lease for {lasts} µs more, and no majority would wait so long", leader + 1);
-    Err(Breach::new(FailureKind::Invariant, "lease", what))
-}
-
-/// A node was elected. No leader of an earlier term may still answer reads alone, whether a client asks it or not.
-fn check_leases(scene: Scene<'_>, elected: usize, term: Term) -> Result<(), Breach> {
-    if !scene.env.setup.keeps_leases() {
-        return Ok(());
-    }
-    let holds_on = |node: &usize| {
-        let one = &scene.cluster.nodes[*node];
-        one.running().is_some_and(|running| {
-            let raft = running.replica.raft();
-            raft.term() < term && raft.has_lease(scene.reading(*node))
-        })
-    };
-    let Some(former) = (0..scene.cluster.nodes.len()).find(holds_on) else { return Ok(()) };
-    let what = format!("n{} leads in {term}, and n{} still has a lease", elected + 1, former + 1);
     Err(Breach::new(FailureKind::Invariant, "lease", what))
 }

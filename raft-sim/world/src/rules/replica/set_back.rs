@@ -3,6 +3,9 @@
 //! - If its disk was set back and remembers that members use the rollback check, it asks before it goes on.
 //! - No node knows that its disk is the newest one. So if a member that has not answered turns out to be up, it asks that one before it votes.
 //! - If it goes on without the answer of a member to which an earlier process has acknowledged entries, that one tells it unasked.
+//!
+//! Nothing is demanded of what a member had heard before its own restart, and what a node could have learned is not judged where the
+//! members may change.
 
 use raft_core::message::{Envelope, Message};
 use raft_core::{Boot, Member, Nonce};

@@ -1,4 +1,6 @@
 //! A node that stops, or does not start, names a cause. A fault must have brought that about.
+//!
+//! A damaged leader may stop although an intact voter exists. An old version that joins may stop with `Undecodable`.
 
 use raft_core::{Index, Raft, RestoreError};
 use raft_sim_oracles::failure::{Breach, FailureKind};

@@ -1,5 +1,8 @@
 //! What a drill demands. A node that starts from a damaged disk has all that it had, or abstains. It keeps its term and its vote, and its
 //! repair lasts. Each function returns the mistake in words, if there is one.
+//!
+//! A log without entries may forget its commit index and what it has heard of its peers. Damaged copies of a record must be repaired only
+//! after a power loss, and only if no recovery has crashed.
 
 use raft_core::journal::read::{dump, durable_log};
 use raft_core::journal::{JournalConfig, OnDamage, Recovery};
@@ -41,7 +44,7 @@ pub(super) fn of_start(
 }
 
 /// The epoch in which a core that starts from this would speak.
-fn epoch_of(disk: &Restored) -> Option<Epoch> {
+pub(in crate::walk) fn epoch_of(disk: &Restored) -> Option<Epoch> {
     Raft::new(Config::default(), disk.clone(), Instant(0), 0).ok().map(|raft| raft.identity().epoch)
 }
 

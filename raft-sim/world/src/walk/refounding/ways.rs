@@ -52,7 +52,8 @@ impl Survivor {
             perform(disk, &op).map_err(|error| format!("{error:?}"))
         };
         let disk = (&settings.journal, &mut self.disk);
-        let Some(store) = &mut self.store else {
+        // A bare state becomes a snapshot, which the first process installs in its store.
+        let Some(store) = self.store.as_mut().filter(|_| !matches!(way, WayBack::State { .. })) else {
             return go(
                 way,
                 disk,

@@ -24,6 +24,25 @@ pub(super) struct Change {
 }
 
 impl Rules {
+    /// A leader has agreed to raise the feature level. Each other member must have named that level since its last known start.
+    pub(in crate::walk) fn check_raise(
+        &self,
+        node: usize,
+        present: &Configuration,
+        to: FeatureLevel,
+    ) -> Verdict {
+        let is_old =
+            |it: &Member| place_of(*it) != node && self.records[node].process.levels[place_of(*it)].1 < to;
+        match present.members().find(is_old).filter(|_| to > present.feature_level) {
+            Some(old) => broken(
+                "feature-level",
+                node,
+                format_args!("raises the level, and {old} has not said that it knows it"),
+            ),
+            None => Ok(()),
+        }
+    }
+
     pub(in crate::walk) fn change_began(
         &mut self,
         node: usize,

@@ -66,10 +66,11 @@ impl Rules {
         let index = found.knowledge().commit.min(found.last().index);
         let start =
             found.term_starts().iter().rfind(|start| start.index <= index && found.base().index < index);
-        if start.is_none_or(|start| self.is_committed(LogId { index, ..*start })) {
+        // Until its old segments are removed, the first member of a new cluster also has the log of the lost one.
+        if index < self.base || start.is_none_or(|start| self.is_committed(LogId { index, ..*start })) {
             return Ok(());
         }
-        broken("commit-quorum", node, format_args!("takes a replaced entry for committed, if it {harm}"))
+        broken("commit-quorum", node, format_args!("takes a replaced {index} for committed, if it {harm}"))
     }
 
     /// A disk without work has what its process has.

@@ -1,4 +1,7 @@
 //! Follows each request to its end. All states apply the same commands in one order, and each outcome must fit that order.
+//!
+//! `refusal` judges only timeouts and a lack of tickets. `disk-reserve` does not notice a leader that refuses a forwarded command which
+//! frees space.
 
 use raft_core::replica::erased::{AnyAnswer, AnyResponse};
 use raft_core::replica::{Outcome, ReplicaConfig, SessionId, SessionRequest, Ticket, Time};
@@ -105,7 +108,9 @@ impl Requests {
     }
 
     pub(in crate::walk) fn has_attempt(&self, attempt: usize, request: Option<SessionRequest>) -> bool {
-        self.attempts.get(attempt).is_some_and(|attempt| attempt.request == request)
+        // Clients get the high half of a session's id from the epoch, and the log lacks it.
+        let numbers = |it: SessionRequest| (it.session.0 as u32, it.sequence, it.unanswered);
+        self.attempts.get(attempt).is_some_and(|attempt| attempt.request.map(numbers) == request.map(numbers))
     }
 
     pub(in crate::walk) fn asked(&mut self, node: usize, ticket: Ticket, asked: Asked, now: u64) {

@@ -1,4 +1,8 @@
 //! What the settings promise about time: when a request ends, and how long a leader may rely on its followers.
+//!
+//! The timeouts of a process whose clock has gone back may be late, and none is checked while a node asks for a tick at once. A command
+//! gets twice `proposal_timeout`, and any time while committed entries wait for the state machine. `outstayed` allows two election
+//! timeouts, counted from the last change of the voters.
 
 use raft_core::message::{Envelope, Message, RequestVote};
 use raft_core::replica::Replica;
@@ -61,8 +65,10 @@ impl Rules {
         };
         let although = if self.records[node].process.has_lost_time && !needs(raft.configuration(), node) {
             "its clock has gone back"
-        } else if raft.term() < self.committed_in {
-            "a later leader has committed"
+        } else if self.leaders.iter().any(|(term, _)| *term > raft.term()) {
+            "a later leader was elected"
+        } else if self.records[node].process.asked_successor_in == Some(raft.term()) {
+            "it has asked a successor to campaign"
         } else if !is_quorum(raft.configuration(), follows) {
             "no majority has heard it lately"
         } else {

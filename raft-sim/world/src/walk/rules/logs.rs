@@ -1,0 +1,53 @@
+//! The log stays bounded. A node that takes no snapshot, or cuts no log after it, goes on working, so no other rule would notice.
+
+use raft_core::{Config, Index, Raft, Standing};
+
+use super::{Verdict, broken};
+use crate::walk::host::Cluster;
+
+/// The sessions and the frame of a snapshot take fewer bytes.
+const STATE_BYTES_MAX: u64 = 512;
+
+/// A node has written its own snapshot. Unless it leads, it keeps only the trailing entries before that, and those that are not durable.
+pub(in crate::walk) fn check_cut(node: usize, before: &Standing, raft: &Raft, config: &Config) -> Verdict {
+    let Standing { snapshot, log_start, .. } = raft.standing();
+    let needless = Index(snapshot.index.0.saturating_sub(config.trailing_entries)).min(before.durable);
+    if snapshot == before.snapshot || raft.is_leader() || log_start > needless {
+        return Ok(());
+    }
+    broken(
+        "disk-use",
+        node,
+        format_args!("keeps its log from {log_start} on, and needs nothing through {needless}"),
+    )
+}
+
+impl Cluster<'_> {
+    /// A node has no action left. If it has no job under way either, no snapshot is due. A leader may wait for a follower, within its limit.
+    pub(in crate::walk) fn check_due_snapshot(&mut self, node: usize) -> Verdict {
+        let Some(process) = &self.nodes[node].process else { return Ok(()) };
+        let (replica, raft) = (&process.replica, process.replica.raft());
+        // The log after the copy of a state on disk may grow as long as that copy, or its estimate.
+        let copy = self
+            .settings
+            .store
+            .as_ref()
+            .map_or(0, |store| store.estimate.unwrap_or(0).max(self.settings.ballast) + STATE_BYTES_MAX);
+        let pin = if raft.is_leader() { process.config.pinned_bytes_max.max(copy) } else { 0 };
+        let bytes = raft.applied_since_snapshot();
+        if bytes <= self.settings.replica.snapshot_after_bytes.max(pin)
+            || process.config.snapshot_bytes_max == 1
+        {
+            return Ok(());
+        }
+        let has_members = raft.configuration_at(replica.applied()).is_some_and(|it| !it.voters.is_empty());
+        if !has_members || process.has_put_off || replica.is_damaged() || self.inputs.has_job(node) {
+            return Ok(());
+        }
+        broken(
+            "snapshot-due",
+            node,
+            format_args!("takes no snapshot, with {bytes} bytes applied since the last one"),
+        )
+    }
+}
