@@ -60,9 +60,16 @@ impl Groups {
 
     /// Adds the share of some pieces to a parity piece. In this field that also takes it away.
     pub(super) fn add<'a>(self, parity: u32, sum: &mut [u8], pieces: impl Iterator<Item = (u32, &'a [u8])>) {
-        for (ordinal, piece) in pieces {
-            add_times(sum, self.weight(parity, ordinal), piece);
+        // Horner's rule over the bits of the weights: the pieces are only added, and one doubling for each bit serves them all.
+        let weighted: Vec<_> = pieces.map(|(ordinal, piece)| (self.weight(parity, ordinal), piece)).collect();
+        let mut share = vec![0; sum.len()];
+        for bit in (0..8).rev() {
+            share.iter_mut().for_each(|byte| *byte = twice(*byte));
+            for (_, piece) in weighted.iter().filter(|(weight, _)| weight >> bit & 1 == 1) {
+                add(&mut share, piece);
+            }
         }
+        add(sum, &share);
     }
 
     /// The lost pieces of a group, from as many parity pieces from which the share of all others was taken away.
@@ -91,10 +98,14 @@ const fn times(mut a: u8, b: u8) -> u8 {
     let (mut product, mut bit) = (0, 0);
     while bit < 8 {
         product ^= a & (b >> bit & 1).wrapping_neg();
-        a = a << 1 ^ 0x1b & (a >> 7).wrapping_neg();
+        a = twice(a);
         bit += 1;
     }
     product
+}
+
+const fn twice(a: u8) -> u8 {
+    a << 1 ^ 0x1b & (a >> 7).wrapping_neg()
 }
 
 fn inverse(a: u8) -> u8 {
@@ -108,6 +119,16 @@ fn inverse(a: u8) -> u8 {
         inverses
     };
     INVERSES[usize::from(a)]
+}
+
+/// Adds 16 bytes at a time, because a build that is optimised for size does not vectorise loops.
+fn add(sum: &mut [u8], piece: &[u8]) {
+    let length = sum.len().min(piece.len());
+    let ((sums, sum_rest), (words, rest)) = (sum[..length].as_chunks_mut(), piece[..length].as_chunks());
+    for (sum, word) in sums.iter_mut().zip(words) {
+        *sum = (u128::from_le_bytes(*sum) ^ u128::from_le_bytes(*word)).to_le_bytes();
+    }
+    sum_rest.iter_mut().zip(rest).for_each(|(sum, byte)| *sum ^= byte);
 }
 
 /// A shorter piece counts as filled with zeros. Without a table or a branch, so that the compiler can multiply many bytes at once.
@@ -140,6 +161,18 @@ mod tests {
             let mut sum = [1; 256];
             add_times(&mut sum, factor, &piece);
             assert_eq!(sum, piece.map(|byte| 1 ^ times(factor, byte)));
+        }
+    }
+
+    #[test]
+    fn a_share_is_the_weighted_sum_of_pieces_of_any_length() {
+        let (groups, bytes) = (Groups::of(100), Vec::from_iter(0..=255));
+        let pieces = || (0..100).map(|ordinal| (ordinal, &bytes[ordinal as usize..][..ordinal as usize]));
+        for parity in 0..groups.parities_max() {
+            let (mut sum, mut expected) = ([7; 90], [7; 90]);
+            groups.add(parity, &mut sum, pieces());
+            pieces().for_each(|(at, piece)| add_times(&mut expected, groups.weight(parity, at), piece));
+            assert_eq!(sum, expected);
         }
     }
 
