@@ -415,7 +415,7 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
         );
         quietly(|| {
             why::search(first, failure, FUTURES, &|moment, mut futures| {
-                moment.failing(failure, node, &mut futures, is_over)
+                why::count_failing(moment, failure, node, &mut futures, is_over)
             })
         })
         .ok()

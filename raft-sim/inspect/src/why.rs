@@ -178,8 +178,9 @@ pub fn why_plan(
                 for (event, Range { start, end }) in asked {
                     let mut own = (start + job..end).step_by(jobs as usize);
                     let moment = moments.reach(event, failure);
-                    let _ =
-                        tell.send(moment.map_or(Some(0), |at| at.failing(failure, node, &mut own, is_over)));
+                    let _ = tell.send(
+                        moment.map_or(Some(0), |at| count_failing(at, failure, node, &mut own, is_over)),
+                    );
                 }
             });
             (ask, told)
@@ -231,6 +232,20 @@ impl<'s> Moments<'s> {
         }
         Some(self.0.entry(moment.event()).or_insert(moment))
     }
+}
+
+/// How many of these futures fail as the run did, which failed at `node`. None if the time is over before all are tried.
+#[doc(hidden)]
+pub fn count_failing(
+    moment: &Moment<'_>,
+    failure: &FailureReport,
+    node: Option<u8>,
+    futures: &mut dyn Iterator<Item = u64>,
+    is_over: &dyn Fn() -> bool,
+) -> Option<u64> {
+    futures
+        .map(|future| (!is_over()).then(|| u64::from(moment.clone().fails_alike(failure, node, future))))
+        .sum()
 }
 
 /// Counts those of some futures of a moment that fail, until the time is over.
@@ -340,7 +355,8 @@ mod tests {
             let mut moment = Moment::of_store(&plan, 0);
             for event in (0..2_000).step_by(250) {
                 assert!(moment.go_on(event).is_none());
-                let mut future = moment.future(event, true);
+                let mut future = moment.clone();
+                future.diverge(event, true);
                 let failure =
                     future.go_on(event + 1_000).map(|it| FailureReport::of(it.into_failure(), event, 0));
                 assert!(

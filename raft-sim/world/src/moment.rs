@@ -23,16 +23,11 @@ const REST_MIN: u64 = 400;
 const NEED_CALM: [&str; 5] = ["needless-election", "outsider", "standstill", "throughput", "waste"];
 
 /// The run at an event.
+///
+/// The code that copies a world is large, and is compiled where it is called. So only `why`, whose crate is not optimised, clones this.
+#[derive(Clone)]
 pub struct Moment<'s> {
     world: World<'s, Replicas<'s>>,
-}
-
-// A derived one would be inlined, and so the caller's crate would compile a copy of the world's.
-impl Clone for Moment<'_> {
-    #[inline(never)]
-    fn clone(&self) -> Self {
-        Moment { world: self.world.clone() }
-    }
 }
 
 impl<'s> Moment<'s> {
@@ -77,14 +72,12 @@ impl<'s> Moment<'s> {
         self.world.hosts.memory()
     }
 
-    /// A copy that goes on with other decisions, and is disturbed or not. Any `number` gives other ones.
-    pub fn future(&self, number: u64, is_disturbed: bool) -> Self {
-        let mut future = self.clone();
-        future.world.env.choices.decide_anew(number);
+    /// Goes on with other decisions from here, and is disturbed or not. Each `number` gives other decisions.
+    pub fn diverge(&mut self, number: u64, is_disturbed: bool) {
+        self.world.env.choices.decide_anew(number);
         if is_disturbed {
-            future.world.env.disturb();
+            self.world.env.disturb();
         }
-        future
     }
 
     /// Goes on to an event. Returns the breach, if there is one before.
@@ -98,29 +91,19 @@ impl<'s> Moment<'s> {
         NEED_CALM.contains(&&*failure.oracle) || (needs_progress && self.world.env.is_closing())
     }
 
-    /// How many of these futures fail as the run did, which failed at `node`. None if the time is over before all are tried.
-    pub fn failing(
-        &self,
-        failure: &FailureReport,
-        node: Option<u8>,
-        futures: &mut dyn Iterator<Item = u64>,
-        is_over: &dyn Fn() -> bool,
-    ) -> Option<u64> {
+    /// Whether the future with this number fails as the run did, which failed at `node`.
+    pub fn fails_alike(mut self, failure: &FailureReport, node: Option<u8>, future: u64) -> bool {
         let longer = (failure.event - self.world.env.events).max(REST_MIN).min(failure.event) / LONGER;
         // What clients saw is judged at the end of a run, whenever that is.
         let end = if failure.is_of_history() { u64::MAX } else { failure.event + longer };
         let same = (wanted(failure.kind, &failure.oracle, &failure.what), culprit(&failure.oracle, node));
-        let fails = |future: u64| {
-            // The same numbers for each event, so that neighbours can be compared.
-            let mut moment = self.future(future + 1, !self.needs_calm(failure));
-            moment.world.prolong(longer);
-            let found = moment.go_on(end);
-            found.is_some_and(|it| {
-                (wanted(it.kind, &it.oracle, &it.what), culprit(&it.oracle, it.culprit().map(|it| it.node)))
-                    == same
-            })
-        };
-        futures.map(|future| (!is_over()).then(|| u64::from(fails(future)))).sum()
+        // The same numbers for each event, so that neighbours can be compared.
+        self.diverge(future + 1, !self.needs_calm(failure));
+        self.world.prolong(longer);
+        self.go_on(end).is_some_and(|it| {
+            (wanted(it.kind, &it.oracle, &it.what), culprit(&it.oracle, it.culprit().map(|it| it.node)))
+                == same
+        })
     }
 }
 

@@ -168,7 +168,7 @@ impl<'a> Reader<'a> {
         self.take(1);
         if self.rest.starts_with('{') {
             let mut values = self.elements('}', depth)?;
-            values.sort();
+            values.sort_unstable();
             return match values.windows(2).find(|pair| pair[0] == pair[1]) {
                 Some(pair) => Err(format!("a set has {} twice", pair[0].short())),
                 None => Ok(Edn::Set(values)),
@@ -232,7 +232,7 @@ impl<'a> Reader<'a> {
             let value = values.next().ok_or_else(|| format!("the key {} has no value", key.short()))?;
             fields.push((space.and_then(|space| in_space(space, &key)).unwrap_or(key), value));
         }
-        fields.sort();
+        fields.sort_unstable();
         match fields.windows(2).find(|pair| pair[0].0 == pair[1].0) {
             Some(pair) => Err(format!("a map has the key {} twice", pair[0].0.short())),
             None => Ok(Edn::Map(fields)),

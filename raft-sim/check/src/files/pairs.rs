@@ -80,7 +80,8 @@ pub(super) fn history<O, A>(
     let is_known =
         |event: &Event| verbs.contains(&&*event.verb) || matches!(event.kind, Kind::Ok | Kind::Fail);
     let named = events.iter().filter(|event| !matches!(event.process, Edn::Integer(_)));
-    let clients: BTreeSet<&Edn> = named.filter(|event| is_known(event)).map(|event| &event.process).collect();
+    let mut clients = BTreeSet::new();
+    clients.extend(named.filter(|event| is_known(event)).map(|event| &event.process));
     let is_of_client =
         |event: &&Event| matches!(event.process, Edn::Integer(_)) || clients.contains(&event.process);
     let events: Vec<&Event> = events.iter().filter(is_of_client).collect();

@@ -154,12 +154,12 @@ impl Plan {
         let is_read = |index: &u32| self.required[*index as usize].read_only;
         // The mutation that produced the state comes after the writes that it hides, because the reads saw its effect. If no
         // operation sees the state, any of these mutations can be the last one.
-        let mut mutations: Vec<u32> = new.iter().copied().filter(|index| !is_read(index)).collect();
-        if optional.is_none() {
-            mutations.sort_by_key(|index| !self.hidden(before, self.required[*index as usize].access));
-        }
+        let is_hidden =
+            |index: &u32| optional.is_none() && self.hidden(before, self.required[*index as usize].access);
+        let (hidden, seen): (Vec<u32>, Vec<u32>) =
+            new.iter().copied().filter(|index| !is_read(index)).partition(is_hidden);
         let place = |index: u32| self.places[index as usize];
-        order.extend(mutations.into_iter().map(place));
+        order.extend(hidden.into_iter().chain(seen).map(place));
         order.extend(optional.map(|index| self.places[self.required.len() + index as usize]));
         order.extend(new.into_iter().filter(is_read).map(place));
     }
