@@ -109,11 +109,6 @@ impl<K: Ord, V> Map<K, V> {
         self.0[self.places(range)].iter().map(|(key, value)| (key, value))
     }
 
-    pub fn range_mut<R: RangeBounds<K>>(&mut self, range: R) -> impl Iterator<Item = (&K, &mut V)> {
-        let places = self.places(range);
-        self.0[places].iter_mut().map(|(key, value)| (&*key, value))
-    }
-
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&K, &V)> + Clone {
         self.0.iter().map(|(key, value)| (key, value))
     }

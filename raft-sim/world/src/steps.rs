@@ -12,9 +12,6 @@ const STEPS: u64 = 64;
 /// One walk in so many has a further round, with a flood in its middle.
 const FLOODS: u64 = 12;
 
-/// One walk of a cluster in so many ends with a checkup.
-const CHECKUPS: u64 = 2;
-
 /// One walk of a cluster in this many loses the cluster in its last round.
 const LOSSES: u64 = 3;
 
@@ -86,6 +83,8 @@ pub(crate) enum Move {
     Echo,
     Pause,
     Isolate,
+    /// The node becomes the focus, is cut off, and takes many requests.
+    Strand,
     CutLink,
     Mend,
     Link,
@@ -136,7 +135,7 @@ use Place::{Any, Focus, Leader};
 type Phrase = &'static [(Move, Place)];
 
 /// One round in so many has a phrase, with a multiple of this weight.
-const PHRASES: [(u64, u64, Phrase); 44] = [
+const PHRASES: [(u64, u64, Phrase); 45] = [
     (1, 8, &[(Beat, Any)]),
     (2, 2, &[(Wait, Any)]),
     (6, 2, &[(ClockBack, Focus)]),
@@ -180,20 +179,27 @@ const PHRASES: [(u64, u64, Phrase); 44] = [
     (8, 2, &[(Pause, Leader), (Depose, Leader), (Commands, Leader)]),
     // A follower needs a snapshot.
     (2, 4, &[(Isolate, Focus), (Commands, Leader), (Snapshot, Leader), (Mend, Any), (Beat, Any)]),
-    // Logs differ.
+    // The state is replaced while snapshots are taken.
     (
+        6,
         3,
-        3,
-        &[
-            (Isolate, Leader),
-            (Commands, Leader),
-            (Depose, Leader),
-            (Commands, Leader),
-            (Mend, Any),
-            (Beat, Any),
-        ],
+        &[(DamageState, Focus), (Commands, Leader), (Snapshot, Leader), (Snapshot, Focus), (Query, Focus)],
     ),
+    (2, 3, DIVERGE),
     (4, 2, &[(Depose, Leader)]),
+];
+
+/// A leader is cut off with entries that nobody else gets, and is replaced. One of the `SEQUELS` follows.
+const DIVERGE: Phrase = &[(Strand, Leader), (Depose, Leader)];
+
+/// What happens to a node with a stale end of its log. Many mistakes compare only indexes, and show only if that end is the longer one.
+const SEQUELS: [Phrase; 6] = [
+    &[(Commands, Leader), (Mend, Any), (Beat, Any)],
+    &[(Snapshot, Leader), (Mend, Any), (Beat, Any), (Beat, Any), (Crash, Focus)],
+    &[(Members, Leader), (Beat, Any), (Mend, Any), (Wait, Any)],
+    &[(Mend, Any), (Beat, Any), (Beat, Any), (Decay, Focus), (Beat, Any)],
+    &[(Mend, Any), (Beat, Any), (Transfer, Leader), (Commands, Leader), (Strand, Leader)],
+    &[(CopyDisk, Focus), (Mend, Any), (Beat, Any), (Commands, Leader), (RollBack, Focus)],
 ];
 
 /// The moves that mean something to a pair of links.
@@ -223,7 +229,9 @@ fn draw(is_of_pair: bool, d: &mut Dice) -> Vec<Step> {
             steps.push(Step { what, at: if d.one_in(12) { Any } else { at }, inputs, dice: d.split() });
             if to_come.is_empty() || d.one_in(4) {
                 let drawn = d.below(sum);
-                to_come.extend(PHRASES[sums.partition_point(|sum| *sum <= drawn)].2.iter().rev());
+                let phrase = PHRASES[sums.partition_point(|sum| *sum <= drawn)].2;
+                let sequel = if phrase == DIVERGE { d.pick(&SEQUELS) } else { &[] };
+                to_come.extend(phrase.iter().chain(sequel).rev());
             }
         }
         if round == ROUNDS {
@@ -240,7 +248,7 @@ fn draw(is_of_pair: bool, d: &mut Dice) -> Vec<Step> {
         }
         steps.push(Step { what: Calm, at: Focus, inputs: None, dice: d.split() });
     }
-    if !is_of_pair && d.one_in(CHECKUPS) {
+    if !is_of_pair {
         steps.push(Step { what: Checkup, at: Any, inputs: None, dice: d.split() });
     }
     steps

@@ -66,17 +66,4 @@ impl Oracles {
             commit_quorum::committed(ghost, &self.models, founder, Term::MAX, Index(index)).is_ok()
         });
     }
-
-    /// The digest of the state after this entry, if it is committed and a state machine has shown that digest.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn state_after(&self, last: LogId) -> Option<u64> {
-        let ghost = &self.ghost;
-        ghost.committed.get(last.index).filter(|held| held.term == last.term)?;
-        // The commands through the entry are known once a later one was applied.
-        let commands = ghost.applied.partition_point(|(index, _)| *index <= last.index);
-        let before = ghost.applied.get(commands).and(ghost.applied[..commands].last());
-        let replayed = before.and_then(|(index, _)| ghost.states.get(index).copied());
-        ghost.frozen.get(&last.index).and_then(|digests| digests.0).or(replayed)
-    }
 }

@@ -137,13 +137,6 @@ impl Oracles {
         self.sessions.responses.insert(index, bytes);
     }
 
-    /// The session and the numbers of the committed command at this index. None if no disk has shown it.
-    #[doc(hidden)]
-    pub fn request_at(&self, index: Index) -> Option<Option<SessionRequest>> {
-        let id = LogId { term: self.ghost.committed.get(index)?.term, index };
-        Some(if let Use::Command(request, _) = self.sessions.uses.get(&id)? { Some(*request) } else { None })
-    }
-
     /// A node that has applied everything through `applied` answers that a session has expired. Returns whether the model knows the log
     /// that far: a sole voter may have entries that were first seen as applied.
     #[doc(hidden)]

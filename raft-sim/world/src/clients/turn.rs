@@ -177,7 +177,7 @@ impl<'s> Turn<'_, 's> {
             Body::Ask(Ask::Command(_), request) => {
                 self.servers.note_attempt((client as u32, token), *request)
             }
-            _ => 0,
+            Body::Open | Body::Close(_) | Body::Ask(..) => 0,
         };
         let id = self.clients.requests.insert(Request {
             asker: (client as u32, token),

@@ -34,7 +34,6 @@ use crate::rules::progress::elections::check_outsiders;
 use crate::rules::progress::liveness;
 use crate::rules::progress::liveness::{not_stayed, still_waits};
 use crate::rules::progress::priority::not_preferred;
-use crate::rules::progress::scrub;
 use crate::schedule::nodes_of;
 
 /// The time from the last loss to the third stage, in election timeouts. A leader that must step down because of losses does so
@@ -103,9 +102,6 @@ pub(super) fn advance_closing(host: &mut Host<'_, '_>, stages: &mut Stages) -> R
             let is_calm = settled_leadership(host, members).is_some() || host.scene().is_asleep(members);
             if !is_calm || host.env.now < host.env.struck {
                 return still_waits(host.scene(), host.clients, deadline, core, "with no new request");
-            }
-            if !scrub::are_disks_whole(host.scene(), members, deadline)? {
-                return Ok(false);
             }
             capacity::size_disks(host, None);
             // Each client may end its operation, open a session, write, and close the session.

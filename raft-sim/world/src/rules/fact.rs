@@ -110,8 +110,6 @@ facts! {
         ClockWentBack { node },
         /// A process runs on that machine.
         ClockSetBack { node },
-        /// The time that a node counted is not visible any more. If the node leads, it may step down at any time.
-        Excused { node },
 
         // Messages.
         /// A process wants to send a message.

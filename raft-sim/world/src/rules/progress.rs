@@ -15,7 +15,6 @@ pub(crate) mod memory;
 pub(crate) mod priority;
 pub(crate) mod quiescence;
 pub(crate) mod room;
-pub(crate) mod scrub;
 pub(crate) mod succession;
 pub(crate) mod throughput;
 pub(crate) mod waste;

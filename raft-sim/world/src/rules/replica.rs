@@ -1,7 +1,6 @@
 //! The promises of this core: what it does beyond the paper, and what it tells its host.
 
 pub(crate) mod damage;
-pub(crate) mod diagnosis;
 pub(crate) mod divergence;
 pub(crate) mod epoch;
 pub(crate) mod errors;

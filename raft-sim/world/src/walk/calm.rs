@@ -143,8 +143,7 @@ impl Cluster<'_> {
         let Some(leader) = self.leader().filter(|leader| *leader != self.member_from(entry)) else {
             return Ok(());
         };
-        self.inputs.cuts.fill(1 << leader);
-        self.inputs.cuts[leader] = u8::MAX;
+        self.inputs.isolate(leader);
         self.serve(Move::Query, entry)?;
         self.end_faults()
     }

@@ -8,7 +8,9 @@ use raft_core::message::{Append, Envelope, Message};
 use raft_core::replica::Scrubber;
 use raft_core::replica::erased::Erased;
 use raft_core::replica::recording::Recorder;
-use raft_core::{Advice, Boot, FeatureLevel, Identity, Index, Instant, LogId, Refused, Round, Span, Target};
+use raft_core::{
+    Advice, Boot, Config, FeatureLevel, Identity, Index, Instant, LogId, Refused, Round, Span, Target,
+};
 use raft_sim_oracles::oracle::is_quorum;
 
 use super::damage::rot;
@@ -40,14 +42,18 @@ impl Cluster<'_> {
             && !self.settings.has_wires
             && self.settings.priorities == [0; MACHINES_MAX];
         let Some(leader) = self.leader().filter(|_| is_steady) else { return Ok(()) };
-        let node = self.member_from(entry);
+        let node = self.member_from((entry + usize::from(entry == leader)) % self.nodes.len());
         self.log.counts.tally(Tally::WalkCheckups);
         self.check_scrub(node)?;
         self.check_requests(leader, node)?;
-        match self.dice.below(8) {
-            7 if node != leader => self.check_pin(leader, node),
+        let is_spare = node != leader && is_quorum(self.rules.members(), |it| it != self.nodes[node].member);
+        match self.dice.below(10) {
+            2 if is_spare => self.check_damaged_source(leader, node),
+            9 => self.check_repair(self.member_from(entry)),
+            8 if self.rules.can_spare(self.nodes[leader].member) => self.check_rollback(leader),
+            7 if is_spare => self.check_pin(leader, node),
             5 if node != leader => self.check_restart(leader, node),
-            6 if node != leader => self.check_forged_snapshot(leader, node),
+            6 if is_spare => self.check_forged_snapshot(leader, node),
             4 if node != leader => {
                 self.check_contradiction(leader, node).and_then(|()| self.check_reserve(leader, node))
             }
@@ -135,12 +141,40 @@ impl Cluster<'_> {
         demand(has_all, "slow-start", node, "waits for a retransmission after its restart")
     }
 
+    /// The leader's disk is rolled back by a few commands. Only its followers can tell it how far it had committed.
+    fn check_rollback(&mut self, leader: usize) -> Verdict {
+        self.nodes[leader].copy = None;
+        self.copy_disk(leader);
+        self.make(Move::Commands, leader)?;
+        self.wait(2)?;
+        let (committed, level) = (self.rules.committed(), self.rules.members().feature_level);
+        if level < FeatureLevel::DURABLE_COMMITS {
+            return Ok(());
+        }
+        self.restore_copy(leader)?;
+        let has = self.at(leader).raft().standing();
+        demand(has.abstaining || has.last.index >= committed, "set-back", leader, "misses its rollback")
+    }
+
+    /// A node's scrubber finds damage, and the node gets rid of the damaged file without any client's help.
+    fn check_repair(&mut self, node: usize) -> Verdict {
+        self.rot(node);
+        for _ in 0..self.nodes[node].disk.names().count() {
+            (0..4).try_for_each(|_| self.make(Move::Scrub, node))?;
+            self.wait(1)?;
+        }
+        let is_intact = self.after_power_loss(self.nodes[node].disk.clone()).is_ok();
+        demand(is_intact, "scrub", node, "does not repair its disk")
+    }
+
     /// A follower misses some entries, and its leader takes a snapshot of them.
     fn leave_behind(&mut self, leader: usize, node: usize, chunks: Chunks) -> Verdict {
-        self.inputs.cuts[leader] = 1 << node;
+        self.inputs.isolate(node);
+        // A leader keeps its log for a follower that has made progress lately.
+        self.wait(2 * FORGIVEN + 1)?;
         self.grow_and_snapshot(leader)?;
-        (self.inputs.cuts[leader], self.inputs.chunks) = (0, chunks);
-        Ok(())
+        (self.inputs.cuts, self.inputs.chunks) = (Default::default(), chunks);
+        self.crash(node)
     }
 
     fn grow_and_snapshot(&mut self, leader: usize) -> Verdict {
@@ -149,12 +183,24 @@ impl Cluster<'_> {
             .try_for_each(|what| self.make(what, leader).and_then(|()| self.flow(u64::MAX)))
     }
 
+    fn configure(&mut self, node: usize, change: fn(&mut Config)) {
+        let now = self.reading(node);
+        let Some(process) = &mut self.nodes[node].process else { return };
+        change(&mut process.config);
+        process.replica.reconfigure(now, process.config.clone()).expect("these settings are valid");
+    }
+
+    /// A follower catches up although its leader must read the entries from a damaged disk.
+    fn check_damaged_source(&mut self, leader: usize, node: usize) -> Verdict {
+        self.configure(leader, |it| (it.trailing_entries, it.cache_bytes_max) = (16, 0));
+        self.leave_behind(leader, node, Chunks::Intact)?;
+        self.rot(leader);
+        self.come_to_rest(node)
+    }
+
     /// A leader reports a snapshot above its limit. If it took that snapshot again and again, the rule `busy-loop` would fail.
     fn check_long_snapshot(&mut self, leader: usize) -> Verdict {
-        let now = self.reading(leader);
-        let Some(process) = &mut self.nodes[leader].process else { return Ok(()) };
-        process.config.snapshot_bytes_max = 1;
-        process.replica.reconfigure(now, process.config.clone()).expect("these settings are valid");
+        self.configure(leader, |it| it.snapshot_bytes_max = 1);
         self.grow_and_snapshot(leader)?;
         // A store writes a copy only for a follower.
         let is_said = matches!(self.at(leader).advice(), Some(Advice::StateTooLong { .. }));
@@ -187,10 +233,15 @@ impl Cluster<'_> {
     fn check_forged_snapshot(&mut self, leader: usize, node: usize) -> Verdict {
         let next = self.at(node).raft().standing().last.index.next();
         self.leave_behind(leader, node, Chunks::Forged(next))?;
-        let is_a_lie = self.at(leader).raft().snapshot_last().index > Index(next.0 + 1);
+        let led = self.at(leader).raft().standing();
+        let is_a_lie = led.snapshot == led.last && led.last.index > Index(next.0 + 1);
         self.nodes.iter_mut().flat_map(|it| &mut it.process).for_each(|it| it.recordings = None);
         _ = self.wait(2);
-        let has_restored = self.nodes[node].process.as_ref().is_some_and(|it| it.applier.applied() == next);
+        self.inputs.take(&mut |_, _| true);
+        let has_restored = self.nodes[node]
+            .process
+            .as_ref()
+            .is_some_and(|it| [it.applier.applied(), it.replica.raft().snapshot_last().index] == [next; 2]);
         demand(
             !(is_a_lie && has_restored),
             "restore",

@@ -105,7 +105,12 @@ impl Cluster<'_> {
         let is_noticed = self.rules.would_notice_rollback(self.nodes[node].member);
         let are_up =
             (0..self.nodes.len()).all(|it| self.replica(it).is_some_and(|it| it.stopped().is_none()));
-        let Some(copy) = self.nodes[node].copy.take().filter(|_| is_noticed && are_up) else { return Ok(()) };
+        self.nodes[node].copy.take_if(|_| !(is_noticed && are_up));
+        self.restore_copy(node)
+    }
+
+    pub(super) fn restore_copy(&mut self, node: usize) -> Verdict {
+        let Some(copy) = self.nodes[node].copy.take() else { return Ok(()) };
         self.crash(node)?;
         // The next process may take the same boot number. A transport has sessions, which end with a process.
         self.inputs.end_sessions(self.nodes[node].member);

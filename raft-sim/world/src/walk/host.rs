@@ -74,6 +74,8 @@ pub(super) struct Process {
     /// Its applier has read a snapshot, and its replica does not know yet.
     pub(super) has_restored: bool,
     pub(super) has_put_off: bool,
+    /// The most sessions that its state has had.
+    pub(super) most_sessions: u64,
     pub(super) audit: Audit,
     pub(super) recordings: Option<Recordings>,
     pub(super) wants_new_recording: bool,
@@ -227,7 +229,13 @@ impl Cluster<'_> {
                 return self.report(node, Input::Received(room));
             }
             Input::Received(None) => replica.handle_receive_done(now),
-            Input::Received(Some(performed)) => replica.handle_no_room(now, performed),
+            Input::Received(Some(performed)) => {
+                replica.handle_no_room(now, performed);
+                // If the refusal is lost, the leader believes in bytes that are gone.
+                if !self.inputs.is_calm() && self.dice.one_in(2) {
+                    self.break_link(node)?;
+                }
+            }
             Input::Write(ops, written) => {
                 self.drill_within(node, &ops)?;
                 let has_room = self.room_for(node, &ops[..1]).is_none();
@@ -502,6 +510,7 @@ impl Cluster<'_> {
             awaits_poll,
             has_restored,
             has_put_off,
+            most_sessions: 0,
             audit: Audit::Nothing,
             recordings,
             wants_new_recording: false,

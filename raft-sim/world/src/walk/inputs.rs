@@ -222,6 +222,11 @@ impl Inputs {
         self.turn += STEP_TURNS;
     }
 
+    pub(super) fn isolate(&mut self, node: usize) {
+        self.cuts.fill(1 << node);
+        self.cuts[node] = u8::MAX;
+    }
+
     pub(super) fn pause(&mut self, node: usize, d: &mut Dice) {
         self.pauses[node] = self.turn + 8 * d.octaves(5);
     }

@@ -14,6 +14,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::commands::Command;
 use crate::dice::Dice;
+use crate::machine::Unread;
 
 /// The hash after a command. Some commands get none, which encodes to no bytes, as `()` does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -219,7 +220,14 @@ impl DiskMachine for Store {
     }
 
     fn install(&mut self, input: &mut dyn Source, mark: &Mark) -> Result<(), StoreError> {
-        (self.ledger, self.stored) = (Plain::<Ledger>::restore(input)?.0, Stored::default());
+        // Like a database, this reads record by record, and takes a short read for the end.
+        let (mut bytes, mut record) = (Vec::new(), [0; 1_000]);
+        while bytes.len().is_multiple_of(record.len())
+            && let length @ 1.. = input.read(&mut record)?
+        {
+            bytes.extend_from_slice(&record[..length]);
+        }
+        (self.ledger, self.stored) = (Plain::<Ledger>::restore(&mut Unread(&bytes))?.0, Stored::default());
         self.stored.add(mark);
         self.sync()
     }

@@ -71,6 +71,12 @@ impl Cluster<'_> {
                 self.inputs.cuts.fill(if d.one_in(8) { 0 } else { 1 << node });
                 self.inputs.cuts[node] = if d.one_in(3) && self.leader() != Some(node) { 0 } else { u8::MAX };
             }
+            Move::Strand => {
+                self.inputs.focus = node;
+                self.inputs.isolate(node);
+                (0..d.octaves(4)).try_for_each(|_| self.ask(Move::Commands, node))?;
+                return self.make(d.pick(&[Move::Members, Move::Level, Move::Query]), node);
+            }
             Move::CutLink => self.inputs.cuts[node] |= 1 << d.place(machines),
             Move::Mend => self.inputs.cuts.fill(0),
             Move::Depose => return self.depose(node),
@@ -96,6 +102,19 @@ impl Cluster<'_> {
             _ => return self.order(what, node),
         }
         Ok(())
+    }
+
+    /// The messages of a node are lost from now on, and the leader is told that their link has begun anew.
+    pub(super) fn break_link(&mut self, node: usize) -> Verdict {
+        self.inputs.cuts[node] = u8::MAX;
+        let Some(leader) = self.leader().filter(|it| *it != node && !self.settings.has_wires) else {
+            return Ok(());
+        };
+        let (now, peer) = (self.reading(leader), self.nodes[node].member);
+        for room in [None, Some(1 << 20)] {
+            self.nodes[leader].process.iter_mut().for_each(|it| it.replica.handle_link(now, peer, room));
+        }
+        self.poll_soon(leader)
     }
 
     fn depose(&mut self, leader: usize) -> Verdict {

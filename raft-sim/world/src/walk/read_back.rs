@@ -54,6 +54,7 @@ impl Cluster<'_> {
         }
         let is_replayed = self.settings.store.is_none() && self.log.inputs.is_multiple_of(REPLAY_ODDS);
         if is_replayed
+            && self.rules.is_committed(replica.raft().standing().last)
             && let Some((due, _)) = self.rules.requests.state_at(replica.raft().standing().last.index)
             && replay_directory(disk, Plain(self.settings.ledger.clone()), &self.settings.replica)
                 .is_ok_and(|replayed| replayed.state.0.balance() != due)

@@ -259,6 +259,8 @@ impl Cluster<'_> {
         self.log.now = self.log.now.max(ledger.time.unwrap_or_default().as_micros());
         (self.settings.epoch, self.oracles.0, self.inputs) =
             (epoch_of(&found).unwrap_or_default(), None, Inputs::new());
+        // The new cluster has the level of the last configuration that the disk has kept.
+        self.settings.varies_sessions &= found.configuration().feature_level == self.settings.level;
         self.rules = Rules::new((found.base(), found.configuration().clone()), &ledger, &self.settings);
         for (place, one) in self.nodes.iter_mut().enumerate() {
             let member = Member {

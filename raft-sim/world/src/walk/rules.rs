@@ -126,6 +126,7 @@ struct OfProcess {
     levels: [((u64, Boot), FeatureLevel); MACHINES_MAX],
     /// Its boot, as long as it has abstained since its start.
     abstains_in: Option<Boot>,
+    committed_at_start: LogId,
     /// It has agreed to step down in this term, and must not lead at a tick after this time.
     leaves_by: Option<(Term, u64)>,
     /// Since then it leads, although the latest configuration is committed and does not have it as a voter.
@@ -157,6 +158,13 @@ struct OfProcess {
     lacks_target: bool,
     /// With this acknowledgement it says that it is repaired.
     target: Option<(Term, Index)>,
+    /// The nodes that its rollback check must ask, and those that it has asked, as bits.
+    must_ask: u8,
+    has_asked: u8,
+    /// It has taken a message.
+    has_heard: bool,
+    /// The nodes that have agreed to fall quiet since its log last changed, as bits.
+    quiet: u8,
 }
 
 pub(super) struct Rules {
@@ -211,6 +219,10 @@ impl Rules {
         Index(self.base.0 + self.committed.len() as u64 - 1)
     }
 
+    fn last_committed(&self) -> LogId {
+        LogId { term: self.committed[self.committed.len() - 1], index: self.committed() }
+    }
+
     /// The last committed configuration.
     pub(super) fn members(&self) -> &Configuration {
         &self.configurations[self.configurations.len() - 1].1
@@ -234,10 +246,18 @@ impl Rules {
             .unanswered
             .take_if(|(term, _)| *term != raft.term() || raft.leader().is_none());
         let Standing { commit, last, abstaining, .. } = raft.standing();
-        self.records[node].process.abstains_in.take_if(|_| !abstaining);
+        let OfProcess { abstains_in, committed_at_start: due, .. } = &mut self.records[node].process;
+        if abstains_in.take_if(|_| !abstaining).is_some() && !holds(raft, *due) {
+            return broken("abstaining", node, format_args!("ends its abstention without {due}"));
+        }
         let before = std::mem::replace(&mut self.records[node].process.last, last);
         if before != last && raft.id_at(before.index) != Some(before) && !self.is_committed(before) {
             self.records[node].process.drills = DRILLS;
+        }
+        let quiet = &mut self.records[node].process.quiet;
+        *quiet *= u8::from(before == last);
+        if raft.is_quiet() && raft.is_leader() && others(raft.configuration(), node) & !*quiet != 0 {
+            return broken("quiet", node, format_args!("falls quiet before all its followers have agreed"));
         }
         let known = std::mem::replace(&mut self.records[node].process.commit, commit);
         if commit < known {
@@ -274,8 +294,7 @@ impl Rules {
     }
 
     fn leads(&mut self, node: usize, raft: &Raft) -> Verdict {
-        let (term, last) =
-            (raft.term(), LogId { term: self.committed[self.committed.len() - 1], index: self.committed() });
+        let (term, last) = (raft.term(), self.last_committed());
         self.records[node].copied_at = None;
         for (index, configuration) in raft.configurations().iter().filter(|(index, _)| *index > last.index) {
             let id = raft.id_at(*index).unwrap_or_default();
@@ -324,6 +343,9 @@ impl Rules {
         let process = &mut self.records[node].process;
         if process.unanswered.take().is_some_and(|asked| asked > process.answered) {
             return broken("late-answer", node, format_args!("does not answer a heartbeat at once"));
+        }
+        if process.must_ask & !process.has_asked != 0 {
+            return broken("set-back", node, format_args!("leaves a member out of its rollback check"));
         }
         self.polls += 1;
         if !self.polls.is_multiple_of(INVARIANTS_EVERY) {
@@ -391,7 +413,10 @@ impl Rules {
         if let Message::TimeoutNow(it) = &envelope.message {
             process.asked_successor_in = Some(it.term);
         }
-        self.recalls += u64::from(matches!(envelope.message, Message::Recall(_)));
+        if let Message::Recall(_) = envelope.message {
+            self.recalls += 1;
+            process.has_asked |= 1 << place_of(envelope.to);
+        }
         self.chatter += u64::from(
             !matches!(
                 envelope.message,
@@ -414,8 +439,10 @@ impl Rules {
         now: u64,
     ) -> Verdict {
         self.note_heard(node, envelope, raft, now);
-        let (Record { process, patience, .. }, from) = (&mut self.records[node], envelope.from);
+        let (Record { process, patience, was_rolled_back, .. }, from) =
+            (&mut self.records[node], envelope.from);
         process.called = now;
+        let is_first = !std::mem::replace(&mut process.has_heard, true) && envelope.to_boot == raft.boot();
         process.changes.iter_mut().for_each(|change| change.has_heard = true);
         if envelope.message.class() == MessageClass::ReplicationAnswer {
             let known = process.answers[place_of(from)].map(|(boot, _)| boot);
@@ -438,7 +465,12 @@ impl Rules {
             process.unanswered = Some((it.term, it.round));
         }
         match &envelope.message {
+            // The disk may be from before these members joined.
+            Message::RecallAnswer(it) if is_first && it.nonce.0 > 0 && !*was_rolled_back => {
+                process.must_ask |= others(&it.configuration, node);
+            }
             message if message.term() != raft.term() || raft.stopped().is_some() => {}
+            Message::HeartbeatAnswer(it) => process.quiet |= u8::from(it.is_quiet) << place_of(from),
             Message::AppendAcknowledgement(_)
                 if envelope.to_boot == raft.boot()
                     && raft.is_leader()
@@ -503,6 +535,11 @@ impl Rules {
             broken("violation", node, format_args!("reports: {violation}"))
         }
     }
+}
+
+/// The members other than this node, as bits.
+fn others(configuration: &Configuration, node: usize) -> u8 {
+    configuration.members().fold(0, |bits, member| bits | 1 << place_of(member)) & !(1 << node)
 }
 
 fn holds(raft: &Raft, id: LogId) -> bool {

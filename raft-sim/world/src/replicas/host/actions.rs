@@ -183,9 +183,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         }
     }
 
-    /// The time that a node counted is not visible any more. If the node leads, it may step down at any time.
+    /// The time that a node counted is not visible any more.
     pub(in crate::replicas) fn excuse_office(&mut self, node: usize) {
-        self.note(Fact::Excused { node });
         if let Some(running) = self.cluster.nodes[node].running_mut() {
             running.campaigns_since = running.campaigns_since.map(|_| 0); // Its votes may seem to take any time.
         }

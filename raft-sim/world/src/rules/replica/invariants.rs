@@ -25,7 +25,6 @@ impl Invariants {
         match fact {
             Fact::Rests { node, .. } if scene.env.events.is_multiple_of(CORE_CHECK_STRIDE) => {
                 check_core(scene, node)?;
-                super::diagnosis::check(scene, node)?;
             }
             _ => {}
         }

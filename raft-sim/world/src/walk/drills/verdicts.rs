@@ -61,7 +61,7 @@ pub(super) fn of_early(
     let covered = found.snapshot().map_or(Index(0), |snapshot| snapshot.last.index);
     let has_commands = found.entries().iter().all(|entry| match &entry.payload {
         Payload::Command(bytes) => **bytes == vec![entry.index.0 as u8; command_bytes],
-        other => *other == Payload::Noop,
+        other @ (Payload::Noop | Payload::Configuration(_)) => *other == Payload::Noop,
     });
     let is_same =
         (found.last(), covered) == written && found.hard_state().term == written.0.term && has_commands;

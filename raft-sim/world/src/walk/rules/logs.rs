@@ -5,8 +5,8 @@ use raft_core::{Config, Index, Raft, Standing};
 use super::{Verdict, broken};
 use crate::walk::host::Cluster;
 
-/// The sessions and the frame of a snapshot take fewer bytes.
-const STATE_BYTES_MAX: u64 = 512;
+/// A session with its responses takes fewer bytes of a snapshot, and so does the rest of the state without its ballast.
+const SESSION_BYTES_MAX: u64 = 256;
 
 /// A node has written its own snapshot. Unless it leads, it keeps only the trailing entries before that, and those that are not durable.
 pub(in crate::walk) fn check_cut(node: usize, before: &Standing, raft: &Raft, config: &Config) -> Verdict {
@@ -25,14 +25,12 @@ pub(in crate::walk) fn check_cut(node: usize, before: &Standing, raft: &Raft, co
 impl Cluster<'_> {
     /// A node has no action left. If it has no job under way either, no snapshot is due. A leader may wait for a follower, within its limit.
     pub(in crate::walk) fn check_due_snapshot(&mut self, node: usize) -> Verdict {
-        let Some(process) = &self.nodes[node].process else { return Ok(()) };
+        let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
         let (replica, raft) = (&process.replica, process.replica.raft());
         // The log after the copy of a state on disk may grow as long as that copy, or its estimate.
-        let copy = self
-            .settings
-            .store
-            .as_ref()
-            .map_or(0, |store| store.estimate.unwrap_or(0).max(self.settings.ballast) + STATE_BYTES_MAX);
+        process.most_sessions = process.most_sessions.max(process.applier.session_count() as u64);
+        let rest = self.settings.ballast + (process.most_sessions + 2) * SESSION_BYTES_MAX;
+        let copy = self.settings.store.as_ref().map_or(0, |store| store.estimate.unwrap_or(0) + rest);
         let pin = if raft.is_leader() { process.config.pinned_bytes_max.max(copy) } else { 0 };
         let bytes = raft.applied_since_snapshot();
         if bytes <= self.settings.replica.snapshot_after_bytes.max(pin)

@@ -19,6 +19,7 @@ impl Rules {
         replica: &Replica<Erased>,
         stored: Index,
     ) -> Verdict {
+        self.records[node].process.committed_at_start = self.last_committed();
         let record = &mut self.records[node];
         record.has_unread_rot = false;
         let abstains = replica.raft().standing().abstaining;
@@ -32,6 +33,7 @@ impl Rules {
                 format_args!("does not abstain, although its store is ahead of its log"),
             );
         }
+        record.process.must_ask = super::others(replica.raft().configuration(), node);
         record.process.lacks_target = abstains;
         record.process.abstains_in = abstains.then(|| replica.raft().boot());
         if abstains {

@@ -200,7 +200,9 @@ impl Requests {
         ledger: &mut Ledger,
         now: u64,
     ) -> Verdict {
-        for (attempt, balance) in ledger.applied.drain(..) {
+        // A founder whose first snapshot is damaged falls back on the log of the lost cluster, whose history is not known here.
+        let inherited = self.history[0].commands;
+        for (attempt, balance) in ledger.applied.drain(..).filter(|(_, it)| it.commands >= inherited) {
             if balance.commands == self.history.len() {
                 self.history.push(balance);
                 let Attempt { first, is_denied, .. } = self.attempts[attempt];
