@@ -76,6 +76,8 @@ pub(super) struct Process {
     pub(super) has_put_off: bool,
     /// The most sessions that its state has had.
     pub(super) most_sessions: u64,
+    /// The highest feature level that its log has had since its last poll. A message may have waited since then.
+    level: FeatureLevel,
     pub(super) audit: Audit,
     pub(super) recordings: Option<Recordings>,
     pub(super) wants_new_recording: bool,
@@ -279,6 +281,13 @@ impl Cluster<'_> {
         let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
         self.log.look(node, process.replica.raft());
         self.rules.moved(node, process.replica.raft())?;
+        let earlier = if process.awaits_poll { process.level } else { FeatureLevel(0) };
+        process.level = process
+            .replica
+            .raft()
+            .configurations()
+            .iter()
+            .fold(earlier, |most, it| most.max(it.1.feature_level));
         self.oracles.compare(node, process.replica.raft())?;
         let is_late = std::mem::replace(&mut process.awaits_poll, true)
             || self.inputs.pass(node, Input::Poll, &mut self.dice).is_none();
@@ -330,10 +339,9 @@ impl Cluster<'_> {
                 self.log.sent(node, &envelope);
                 self.oracles.tell(|oracles| oracles.handled(node, process.replica.raft()));
                 self.oracles.ask(node, |oracles| oracles.sent(node, &envelope))?;
-                let levels =
-                    || process.replica.raft().configurations().iter().map(|(at, it)| (*at, it.feature_level));
-                if levels().all(|(_, level)| level < level_of(&envelope.message))
-                    || levels().any(|(at, level)| at > Index(0) && level > process.config.feature_level)
+                let mut logged = process.replica.raft().configurations().iter().filter(|it| it.0 > Index(0));
+                if process.level < level_of(&envelope.message)
+                    || logged.any(|it| it.1.feature_level > process.config.feature_level)
                 {
                     return broken(
                         "feature-level",
@@ -511,6 +519,7 @@ impl Cluster<'_> {
             has_restored,
             has_put_off,
             most_sessions: 0,
+            level: FeatureLevel(0),
             audit: Audit::Nothing,
             recordings,
             wants_new_recording: false,
