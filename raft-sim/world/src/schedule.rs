@@ -244,8 +244,6 @@ pub enum Change {
     RemoveLeader,
 }
 
-impl Change {}
-
 /// Why an old leader does not notice that it is deposed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -34,7 +34,6 @@ macro_rules! facts {
         }
 
         impl Fact<'_> {
-
             /// The node to which it has happened; none if it is about the whole cluster.
             #[inline(always)]
             pub(crate) fn node(self) -> Option<usize> {
@@ -148,7 +147,7 @@ facts! {
         Asked { node, ticket: Ticket, is_query: bool },
         /// It has accepted a query of a steady load.
         OfferedQuery { node, ticket: Ticket },
-        /// It has accepted commands of a steady load, or of a burst.
+        /// It has accepted commands of a steady load.
         OfferedCommands { node, count: u64 },
         /// It has answered a read under a lease that the clocks had outlived. The client gets no answer.
         OutlivedLease { node },

@@ -63,7 +63,7 @@ impl Node {
             log,
             commit_index: 0,
             agreed: 0,
-            votes: crate::sorted::BTreeSet::new(),
+            votes: BTreeSet::new(),
             match_index: crate::sorted::Map::new(),
         };
         Node { comparison: Comparison::new(server, false), state, log: held }
