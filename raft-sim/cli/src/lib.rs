@@ -107,6 +107,8 @@ enum Shared {
 /// The command line of the whole node and of multi-Raft.
 #[derive(Parser, Debug)]
 #[command(
+    name = "raft-sim",
+    version,
     after_help = "Exit codes: 0 ok, or only known defects; 1 two runs differ; 2 wrong usage or input; 3 invariant; \
     4 linearizability; 5 availability or progress; 6 a run is not reproducible; 7 panic; 8 a planted bug was missed; 9 undecided."
 )]
@@ -163,7 +165,7 @@ impl Command {
         let world = &*worlds(0..0);
         match self {
             Command::Shared(Shared::Run(arguments)) => run::main(world, &arguments),
-            Command::Shared(Shared::Merge(arguments)) => merge::main(&arguments),
+            Command::Shared(Shared::Merge(arguments)) => merge::main(world.kind(), &arguments),
             Command::Shared(Shared::Replay(arguments)) => replay::main(worlds, &arguments),
             Command::Shared(Shared::Shrink(arguments)) => shrink::main(world, &arguments),
             Command::Shared(Shared::Diff(arguments)) => diff::main(world, &arguments),

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use raft_sim_world::run::WorldKind;
 
 use super::hint;
 use super::output::Output;
@@ -23,7 +24,10 @@ pub(crate) struct MergeArguments {
     shares: Option<PathBuf>,
 }
 
-pub(crate) fn main(arguments: &MergeArguments) -> Result<u8, String> {
+pub(crate) fn main(world: WorldKind, arguments: &MergeArguments) -> Result<u8, String> {
+    if arguments.shares.is_some() && world != WorldKind::Replica {
+        return Err(format!("`{}` has no coverage minimums; leave out --shares", hint::program()));
+    }
     let mut shards = Vec::new();
     let mut totals = Totals::default();
     for path in &arguments.files {

@@ -169,7 +169,7 @@ fn tell_unused(file: &str, report: &RunReport, details: bool) {
     }
     if !named.is_empty() {
         complain(
-            "  no such decision came, or its answer is impossible or the default; see `Decisions` in the rustdoc of raft-sim",
+            "  no such decision came, or its answer is impossible or the default; see `raft_sim::choices::Decisions`",
         );
     }
 }

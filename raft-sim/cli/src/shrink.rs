@@ -68,6 +68,9 @@ pub(crate) fn main(world: &dyn World, arguments: &ShrinkArguments) -> Result<u8,
         ));
     }
     say(&format!("seconds: {}", began.elapsed().as_secs()));
+    if file.is_none() {
+        say("the plan is on the standard output; for the commands below, save it with `--out FILE`");
+    }
     let file = file.clone().unwrap_or_else(|| "FILE".into());
     let (program, name) = (hint::program(), hint::path(&file));
     if is_over() {

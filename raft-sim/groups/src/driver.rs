@@ -6,7 +6,11 @@ use std::path::Path;
 use raft_sim_inspect::worlds::WorldPlan;
 use raft_sim_world::run::{RunReport, WorldKind, WorldReport};
 
+use crate::judge::excuses::{SILENT_LOSS, UNNOTICED_ROLLBACK};
 use crate::{Plan, Service, run_recorded};
+
+/// The caveat of a run in which an exemption has covered a failure.
+const EXCUSED: &str = "a group broke a rule after a data loss that no Raft can notice, so no rule applied to it from then on, not even yours";
 
 impl WorldPlan for Plan {
     const KIND: WorldKind = WorldKind::Groups;
@@ -32,12 +36,13 @@ pub fn report(
     detailed: Range<u64>,
 ) -> RunReport {
     let (report, own) = run_recorded(plan, service, trace);
+    let is_excused = [UNNOTICED_ROLLBACK, SILENT_LOSS].iter().any(|name| own.counts.contains_key(name));
     report.in_world(WorldReport {
         kind: Plan::KIND,
         plan: plan.to_json(),
         group: own.group,
         known_defect: own.known_defect(),
-        caveats: Vec::new(),
+        caveats: Vec::from_iter(is_excused.then_some(EXCUSED)),
         story: own.story(detailed),
         counts: own.counts,
     })

@@ -2,7 +2,7 @@
 
 mod bounds;
 mod disks;
-mod excuses;
+pub(crate) mod excuses;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Weak;

@@ -62,7 +62,7 @@ impl Driver {
         let Some(check) = process::begin_check() else { return Summary::default() };
         let world = &*worlds(self.wishes.clone());
         if let Some((file, text)) = settings::replay() {
-            return self.replay_file(world, &file, &text, check);
+            return self.replay_file(world, (&file, &text), check, mode);
         }
         let (seeds, shrinking) = (settings::seeds(&self.seeds), settings::shrinking(self.shrinking));
         let mut swept = self.sweep(world, seeds.clone());
@@ -108,14 +108,22 @@ impl Driver {
     }
 
     /// Runs the text of a plan, and records the run.
+    #[cfg(any(feature = "outside", feature = "groups"))]
     pub(super) fn replay(&self, world: &dyn World, file: &Path, text: &str) -> Result<RunReport, String> {
         world.run(Source::File(file, text), RunOptions::traced()).map(|report| self.excused(report))
     }
 
-    /// Removes a failure that fails no test: that of a rule which is off, or a known defect of this project.
+    /// Removes a failure that fails no test.
     pub(super) fn excused(&self, mut report: RunReport) -> RunReport {
-        report.failure.take_if(|it| self.is_off(&it.oracle) || report.trace.world.known_defect.is_some());
+        if !self.fails(&report) {
+            report.failure = None;
+        }
         report
+    }
+
+    /// Neither a rule that is off nor a known defect of this project fails a test.
+    fn fails(&self, report: &RunReport) -> bool {
+        report.failure.iter().any(|it| !self.is_off(&it.oracle)) && report.trace.world.known_defect.is_none()
     }
 
     fn is_off(&self, rule: &str) -> bool {
@@ -124,40 +132,37 @@ impl Driver {
 
     fn sweep(&self, world: &dyn World, seeds: Range<u64>) -> Swept {
         let mut swept = Swept::default();
-        let run = |seed| {
-            let report = world.run_seed(seed, RunOptions::default());
-            (report.failure.iter().any(|it| self.is_off(&it.oracle)), self.excused(report))
-        };
-        sweep(cores(), seeds, &run, &|(_, report)| report.failure.is_some(), &mut |(
-            has_ended_early,
-            report,
-        )| {
-            swept.summary.add(&report);
-            swept.has_requests |= report.operations() != (0, 0, 0);
-            swept.ended_early += u64::from(has_ended_early);
-            caveats(&report).for_each(|caveat| *swept.caveats.entry(caveat).or_default() += 1);
-            swept.failed = Some(report).filter(|report| report.failure.is_some());
-        });
+        let run = |seed| world.run_seed(seed, RunOptions::default());
+        sweep(cores(), seeds, &run, &|report| self.fails(report), &mut |report| self.add(&mut swept, report));
         swept
     }
 
+    fn add(&self, swept: &mut Swept, report: RunReport) {
+        swept.ended_early += u64::from(report.failure.iter().any(|it| self.is_off(&it.oracle)));
+        let report = self.excused(report);
+        swept.summary.add(&report);
+        swept.has_requests |= report.operations() != (0, 0, 0);
+        caveats(&report).for_each(|caveat| *swept.caveats.entry(caveat).or_default() += 1);
+        swept.failed = Some(report).filter(|report| report.failure.is_some());
+    }
+
     /// Runs the file of `RAFT_SIM_REPLAY` in place of the seeds, and writes its page.
-    fn replay_file(&self, world: &dyn World, file: &Path, text: &str, check: u32) -> Summary {
-        let mut summary = Summary::default();
+    fn replay_file(&self, world: &dyn World, (file, text): (&Path, &str), check: u32, mode: &str) -> Summary {
+        let mut swept = Swept::default();
         // The first check of this test has accepted the file, so it was meant for that one.
         if check > 1 && !process::is_check_named() && kind_of(text).is_some_and(|kind| kind != world.kind()) {
             println!("check {check} of this test is skipped: the replayed file is from another mode");
-            return summary;
+            return swept.summary;
         }
-        let report =
-            self.replay(world, file, text).unwrap_or_else(|error| panic!("{}={error}", settings::REPLAY));
+        let report = world.run(Source::File(file, text), RunOptions::traced());
+        let report = report.unwrap_or_else(|error| panic!("{}={error}", settings::REPLAY));
         process::answer_if_asked(self.machine, &report);
         let page = failed::write_page(file, &report, None);
         let page = page.map_or_else(|error| error, |page| format!("page:   {}", page.display()));
-        assert!(report.failure.is_none(), "{}\nwhere:  {}\n{page}", failure_line(&report), place(&report));
-        summary.add(&report);
-        println!("{summary}{}\n{page}", caveats(&report).map(|it| format!("; {it}")).collect::<String>());
-        summary
+        assert!(!self.fails(&report), "{}\nwhere:  {}\n{page}", failure_line(&report), place(&report));
+        self.add(&mut swept, report);
+        println!("{}\n{page}", self.line_of_success(&swept, mode));
+        swept.summary
     }
 
     fn line_of_success(&self, swept: &Swept, mode: &str) -> String {
@@ -173,6 +178,9 @@ impl Driver {
         if !self.off.is_empty() {
             let (off, ended) = (self.off.join(", "), swept.ended_early);
             line += &format!("; turned off: {off}, which ended {ended} of the runs early");
+            if ended > 0 && self.machine.is_some() {
+                line += ", without `Clients::check`";
+            }
         }
         line.extend(swept.caveats.iter().map(|(caveat, runs)| format!("; in {runs} of the runs, {caveat}")));
         line

@@ -280,7 +280,8 @@ impl<S: Machine, C: Clients<S>> Workload<Watched<S>> for Kit<S, C> {
         self.rules
             .heed(check_order(&self.operations, &self.log, itself).map_err(wrong("linearizability")))?;
         for specification in &self.rules.specifications {
-            self.rules.heed(specification(&self.operations, &self.log).map_err(wrong("specification")))?;
+            let verdict = call("specification", || specification(&self.operations, &self.log));
+            self.rules.heed(verdict.map_err(wrong("specification")))?;
         }
         if is_whole {
             let seen = call("Clients::check", || self.clients.check(&self.operations));

@@ -32,7 +32,8 @@ pub(super) fn begin_check() -> Option<u32> {
     let number = CHECKS.get() + 1;
     CHECKS.set(number);
     let Ok(wanted) = env::var(CHECK) else { return Some(number) };
-    if wanted.parse::<u32>().unwrap_or_else(|_| panic!("{CHECK}={wanted} is not the number of a check"))
+    let parsed = wanted.parse::<u32>().ok().filter(|wanted| *wanted > 0);
+    if parsed.unwrap_or_else(|| panic!("{CHECK}={wanted} is not the number of a check; the first is 1"))
         == number
     {
         return Some(number);

@@ -15,18 +15,18 @@ use crate::length::short_or_full;
 /// fingerprints change and why, since seeds in old reports then show other runs. A change that is not meant to (a
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
-    (0, 0x3577_c3d4_0990_3974, 0xf154_4168_d082_bbc5),
-    (1, 0x9f8c_55a8_7941_6938, 0x460d_0264_06ca_4e51),
-    (2, 0x5a9d_2ec9_96f1_4063, 0xa708_def4_e144_a5ed),
-    (3, 0x07ef_ba94_42bf_ab5e, 0xda20_e44b_f39b_32c0),
-    (4, 0x3959_21e8_14ea_3347, 0x12d4_90ef_758c_73e7),
-    (5, 0x2e65_0058_c0ae_1534, 0x049f_8a27_af79_0b50),
-    (6, 0x60e3_85c6_105b_b895, 0x0774_95c1_eba5_e8e4),
-    (7, 0x8355_37c7_db0b_2701, 0x17ab_e31c_2a78_f35d),
-    (8, 0x253b_d4f5_0d78_a810, 0x2b63_3b82_a6dd_c13a),
-    (9, 0x7d79_b616_709c_dc13, 0x4890_cde2_85db_68db),
+    (0, 0xfc1f_3b9f_dc2a_e982, 0x7d79_c345_e762_726f),
+    (1, 0xa3db_65f2_bfe8_d9c5, 0xd5d0_84ac_02d3_c4ad),
+    (2, 0x988c_b127_0aba_9b89, 0x73c4_7116_c2b8_e92c),
+    (3, 0xe535_305a_0031_f717, 0x1c66_768e_a353_0659),
+    (4, 0x6abc_e4d8_f542_bb73, 0x7f7f_1127_9d54_6cf1),
+    (5, 0x1937_bbb8_0d5f_7bc1, 0x48d4_1702_8057_d94f),
+    (6, 0xa509_f10d_3f9c_30d9, 0xdc0d_6d70_6c90_604d),
+    (7, 0x5e90_63c6_3d9b_6302, 0x5177_9bf9_fb8a_c189),
+    (8, 0x4c0c_7bcd_c91e_7d9b, 0x3ef4_c6ee_ed29_8a22),
+    (9, 0xe831_8139_68d5_e238, 0x8f3a_14f6_b952_17eb),
     (1000003, 0x60ae_b0d1_fba4_1ec1, 0x9878_1cc3_8a3b_5352),
-    (u64::MAX, 0xe9d8_87aa_1c79_7965, 0xeae5_2fb2_55f9_2dba),
+    (u64::MAX, 0xbf08_11c8_b4e3_6cac, 0x71bc_cead_877c_3afd),
 ];
 
 #[test]

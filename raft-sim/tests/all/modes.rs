@@ -22,6 +22,8 @@ enum Bug {
     CountsRefusals,
     /// A token is the number of held locks, so it comes again. Only `Clients::check` knows that.
     ReusesTokens,
+    /// `apply` panics at the unlock of a lock that nobody holds.
+    Panics,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -54,6 +56,9 @@ impl PlainMachine for Locks {
                 return Some(if self.bug == Bug::ReusesTokens { self.count } else { self.tokens });
             }
             Order::Lock(_) => self.count += usize::from(self.bug == Bug::CountsRefusals),
+            Order::Unlock(name) if self.bug == Bug::Panics && !self.held.contains(&name) => {
+                panic!("not held")
+            }
             Order::Unlock(name) => self.count -= usize::from(self.held.remove(&name)),
             Order::Leave(_) => {}
         }
@@ -203,6 +208,28 @@ fn a_bug_is_reported_in_one_form_and_its_command_replays_it() {
             users_test(&format!("RAFT_SIM_REPLAY='{}' RAFT_SIM_CHECK={other}", file.display()));
         assert!(!has_passed && said.contains(".json is from a simulation of "), "{said}");
     }
+}
+
+#[test]
+fn a_panic_of_the_state_machine_names_its_node() {
+    let failed = check(Bug::Panics).first_failure().expect("it panics");
+    assert!(failed.culprit().is_some(), "{:?}", failed.failure);
+}
+
+#[test]
+#[ignore = "it fails; the next test runs it"]
+fn ignored_locks() {
+    check(Bug::CountsRefusals).shrink_for(Duration::ZERO).run();
+}
+
+#[test]
+fn no_command_passes_by_skipping_the_check() {
+    let (_, said) = shell("cargo test -- --ignored --exact modes::ignored_locks");
+    let (has_passed, replayed) = shell(line(&said, "again:"));
+    assert!(!has_passed && replayed.contains(RULE), "{replayed}");
+
+    let (has_passed, said) = users_test("RAFT_SIM_CHECK=0");
+    assert!(!has_passed && said.contains("the first is 1"), "{said}");
 }
 
 #[test]

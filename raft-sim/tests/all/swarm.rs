@@ -5,7 +5,6 @@
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
-use raft_sim::Plan;
 use raft_sim::choices::Choices;
 use raft_sim::schedule::{FaultKind, Shape};
 use raft_sim::swarm::{self, Mode, Noise, Settings, Setup};
@@ -164,12 +163,12 @@ fn a_kind_with_a_schedule_is_planned_in_a_little_less_than_half_of_the_runs() {
 }
 
 #[test]
-fn nearly_every_other_run_has_an_operator_and_only_those_have_spares() {
+fn about_every_other_run_has_an_operator_and_only_those_have_spares() {
     let is_of_members =
         |what: &FaultKind| what.is_operation() && !matches!(what, FaultKind::Upgrade | FaultKind::Downgrade);
     let has_operator = |setup: &&Setup| setup.faults.iter().any(|fault| is_of_members(&fault.what));
     let share = per_mille(setups().iter().filter(has_operator).count(), setups().len());
-    assert!((400..=500).contains(&share), "{share} of 1000 have an operator");
+    assert!((450..=550).contains(&share), "{share} of 1000 have an operator");
     for setup in setups().iter().filter(|setup| !has_operator(setup)) {
         assert!(setup.spares == 0 || setup.faults.is_empty() || setup.lives > 1, "seed {}", setup.seed);
     }

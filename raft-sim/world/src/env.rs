@@ -42,6 +42,8 @@ pub struct Env {
     pub events: u64,
     /// The event that is being handled, or was handled last.
     pub(crate) present: Event,
+    /// The node whose replica or state machine was last called in this event. A panic is reported at that node.
+    pub(crate) acting: Option<usize>,
     pub(crate) queue: Queue,
     pub(crate) period: Period,
     /// When a fault last struck a node. For a fault with a duration, when it ends.
@@ -93,6 +95,7 @@ impl Env {
             now: 0,
             events: 0,
             present: Event::Reads,
+            acting: None,
             queue: Queue::default(),
             period: Period::Chaos,
             struck: 0,

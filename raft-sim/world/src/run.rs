@@ -451,13 +451,15 @@ impl RunReport {
         });
         let mut counts: BTreeMap<_, _> = self.counts.to_map();
         counts.extend(&self.trace.world.counts);
+        let mut exemptions = self.counts.exemptions();
+        exemptions.extend(self.trace.world.counts.keys().filter_map(|name| name.strip_prefix("exempt: ")));
         json!({
             "v": 1,
             "world": self.trace.world.kind,
             "seed": self.seed,
             "configuration": format!("{:016x}", self.configuration_hash),
             "fingerprint": format!("{:016x}", self.fingerprint),
-            "mode": self.setup.mode,
+            "mode": (self.trace.world.kind == WorldKind::Replica).then_some(self.setup.mode),
             "voters": self.setup.voters,
             "lives": self.setup.lives,
             "deployment": self.trace.deployment.parts(),
@@ -466,7 +468,7 @@ impl RunReport {
             "converged_in": self.converged_in,
             "longest_still": self.longest_still,
             "counts": counts,
-            "exemptions": self.counts.exemptions(),
+            "exemptions": exemptions,
             "marks": self.marks.to_map(),
             "measures": self.measures.to_map(),
             "failure": failure,

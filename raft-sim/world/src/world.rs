@@ -140,12 +140,14 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
             while self.env.events < events && self.advance()? {}
             Ok(())
         }));
-        let ended = ended
-            .unwrap_or_else(|panic| Err(Breach::new(FailureKind::Panic, "panic", panic_message(&*panic))));
-        ended.map_err(|breach| {
-            let explained = self.clients.workload.explain(breach.clone().into_failure());
-            if explained == breach.clone().into_failure() { breach } else { explained.into() }
-        })
+        let (breach, node) = match ended {
+            Ok(Ok(())) => return Ok(()),
+            Ok(Err(breach)) => (breach, None),
+            Err(panic) => (Breach::new(FailureKind::Panic, "panic", panic_message(&*panic)), self.env.acting),
+        };
+        let explained = self.clients.workload.explain(breach.clone().into_failure());
+        let breach = if explained == breach.clone().into_failure() { breach } else { explained.into() };
+        Err(Breach { node: node.filter(|_| breach.kind == FailureKind::Panic).or(breach.node), ..breach })
     }
 
     /// A run that ends with its chaos gets so many events more. The setup stays: some faults begin at a share of its events.
@@ -157,6 +159,7 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
 
     /// Goes on by one step. Returns false after the last one.
     fn advance(&mut self) -> Result<bool, Breach> {
+        self.env.acting = None;
         match self.take_step() {
             // What the clients saw until then is judged all the same.
             Err(breach) if self.excuses(&breach) => match self.clients.check_history(&mut self.env) {

@@ -9,8 +9,8 @@ use super::{GroupRecord, SeatRecord};
 use crate::env::Env;
 use crate::medium::Row;
 
-pub(super) const UNNOTICED_ROLLBACK: &str = "exempt: a group after an unnoticed rollback";
-pub(super) const SILENT_LOSS: &str = "exempt: a group after a loss without a trace";
+pub(crate) const UNNOTICED_ROLLBACK: &str = "exempt: a group after an unnoticed rollback";
+pub(crate) const SILENT_LOSS: &str = "exempt: a group after a loss without a trace";
 
 /// These rules rest on no promise of a member.
 const NEVER_EXCUSED: [&str; 4] = ["tickets", "removed", "only-the-hit", "set-back"];

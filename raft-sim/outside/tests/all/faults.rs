@@ -1,5 +1,6 @@
 //! Each fault and each kind of load has its effect on a run.
 
+use super::flaws::{flawed, refuses_at_one_member, time};
 use super::*;
 
 /// Each fault strikes the only voter, and so shows in what its clients get.

@@ -3,10 +3,10 @@
 use super::*;
 
 /// Takes a request in the place of the node, or hands it on.
-type Flaw = fn(&mut Io<'_>, Request) -> Option<Request>;
+pub(super) type Flaw = fn(&mut Io<'_>, Request) -> Option<Request>;
 
 /// The time until which a payload is held back, by the present time and its bytes.
-type Hold = fn(u64, &[u8]) -> Option<u64>;
+pub(super) type Hold = fn(u64, &[u8]) -> Option<u64>;
 
 struct Flawed {
     node: Box<dyn Subject>,
@@ -16,7 +16,7 @@ struct Flawed {
 }
 
 /// The clocks of the machines are whole thousands of seconds apart.
-fn time(io: &Io<'_>) -> u64 {
+pub(super) fn time(io: &Io<'_>) -> u64 {
     io.now() % (1_000 * SECOND)
 }
 
@@ -41,9 +41,9 @@ impl Subject for Flawed {
     }
 }
 
-type Started = Result<Box<dyn Subject>, Box<dyn std::error::Error>>;
+pub(super) type Started = Result<Box<dyn Subject>, Box<dyn std::error::Error>>;
 
-fn flawed(flaw: Flaw, hold: Hold) -> impl Fn(&mut Io<'_>) -> Started {
+pub(super) fn flawed(flaw: Flaw, hold: Hold) -> impl Fn(&mut Io<'_>) -> Started {
     move |io| Ok(Box::new(Flawed { node: whole_node::start(io)?, flaw, hold, held: BTreeSet::new() }))
 }
 
@@ -52,7 +52,7 @@ fn reply(io: &mut Io<'_>, id: u64, reply: Reply) -> Option<Request> {
     None
 }
 
-fn refuses_at_one_member(io: &mut Io<'_>, request: Request) -> Option<Request> {
+pub(super) fn refuses_at_one_member(io: &mut Io<'_>, request: Request) -> Option<Request> {
     if let (2, Request::Command { id, .. }) = (io.id(), &request) {
         reply(io, *id, Reply::Refused)
     } else {

@@ -1,5 +1,6 @@
 //! The node in fixed plans: regressions, known defects, and scenarios of its leadership and membership.
 
+use super::flaws::{Flaw, flawed};
 use super::*;
 
 #[test]

@@ -27,6 +27,7 @@ pub(super) fn run_all(report: &mut RunReport) {
 pub(super) fn run_one(walk: &Walk, report: &mut RunReport) {
     let (mut log, breach) = walk.run(report.trace.is_on());
     report.failure = None;
+    report.counts.add_all(&log.counts);
     if let Some(breach) = breach {
         log.trace.culprit = breach.culprit();
         let mut failure = breach.into_failure();

@@ -14,6 +14,7 @@ use crate::rules::fact::Input;
 impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// Performs all actions that a replica has ready.
     pub(in crate::replicas) fn drain(&mut self, node: usize) -> Result<(), Breach> {
+        self.env.acting = Some(node);
         let (mut has_told, mut commands) = (false, 0);
         for number in 0.. {
             self.tell_often(Fact::Polled { node, number })?;

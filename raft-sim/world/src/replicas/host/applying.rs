@@ -63,6 +63,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
 
     /// The applier does a work that reads no snapshot, unless it has done so. Often its time is up before the end.
     pub(super) fn run_work(&mut self, node: usize) -> Result<(), Breach> {
+        self.env.acting = Some(node);
         let stream = self.env.machines[node].disk_stream;
         let steps = self.env.choices.below(stream, 16).checked_sub(12).unwrap_or(u64::MAX);
         if let Some(running) = self.cluster.nodes[node].running_mut() {

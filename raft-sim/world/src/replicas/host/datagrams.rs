@@ -99,6 +99,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
 
     /// A datagram has completed a message. Returns whether that is a piece of a long transfer.
     fn deliver(&mut self, node: usize, packet: u32, envelope: &Envelope) -> Result<bool, Breach> {
+        self.env.acting = Some(node);
         let (from, now) = (usize::from(self.env.network.packet(packet).from), self.scene().reading(node));
         if !self.scene().can_read(node, &envelope.message) {
             return self.tell(Fact::Dropped { node, packet, why: Tally::UnknownMessages }).map(|()| false);

@@ -124,6 +124,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.env.struck = self.env.struck.max(self.env.now);
         self.tell(Fact::Recovered { node, restored: &restored, report: &report })?;
         let now = self.scene().reading(node);
+        self.env.acting = Some(node);
         let config = self.config(node);
         self.cluster.nodes[node].election_timeout = config.raft.election_timeout.0;
         let started_from = restored.snapshot().map_or(Index(0), |snapshot| snapshot.last.index);

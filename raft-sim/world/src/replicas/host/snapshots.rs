@@ -160,6 +160,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
 
     /// Reads a snapshot into the state. Without a job, that is the work of the applier. Returns whether a read failed.
     pub(super) fn restore(&mut self, node: usize, job: Option<&RestoreJob>) -> Result<bool, Breach> {
+        self.env.acting = Some(node);
         let reads = self.env.reads_left(node);
         let now = self.scene().reading(node);
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(false) };
