@@ -19,6 +19,7 @@ use raft_core::{
     Round, Standing, Term, Violation,
 };
 use raft_sim_oracles::failure::{Breach, FailureKind};
+use raft_sim_oracles::sorted::Map;
 
 use self::changes::Change;
 pub(super) use self::changes::Goal;
@@ -174,8 +175,8 @@ pub(super) struct Rules {
     committed: Vec<Term>,
     /// The index after which the log of this cluster has begun.
     base: Index,
-    /// The highest term in which an entry was first seen committed.
-    committed_in: Term,
+    /// By term: the last entry that was first seen committed in it.
+    commits: Map<Term, LogId>,
     leaders: Vec<(Term, usize)>,
     /// The committed ones, each with its entry.
     configurations: Vec<(LogId, Configuration)>,
@@ -194,7 +195,7 @@ pub(super) struct Rules {
 impl Rules {
     /// The cluster begins after an entry, with this configuration and this state.
     pub(super) fn new(founding: (LogId, Configuration), state: &Ledger, settings: &Settings) -> Rules {
-        let (records, committed_in, leaders, proposed, polls) = Default::default();
+        let (records, commits, leaders, proposed, polls) = Default::default();
         let (base, level) = (founding.0, founding.1.feature_level);
         let (requests, configurations) =
             (Requests::new(&settings.replica, base.index, state), vec![founding]);
@@ -203,7 +204,7 @@ impl Rules {
             records,
             committed: vec![base.term],
             base: base.index,
-            committed_in,
+            commits,
             leaders,
             configurations,
             proposed,
@@ -246,9 +247,14 @@ impl Rules {
             .unanswered
             .take_if(|(term, _)| *term != raft.term() || raft.leader().is_none());
         let Standing { commit, last, abstaining, .. } = raft.standing();
-        let OfProcess { abstains_in, committed_at_start: due, .. } = &mut self.records[node].process;
-        if abstains_in.take_if(|_| !abstaining).is_some() && !holds(raft, *due) {
-            return broken("abstaining", node, format_args!("ends its abstention without {due}"));
+        let OfProcess { abstains_in, committed_at_start, .. } = &mut self.records[node].process;
+        if abstains_in.take_if(|_| !abstaining).is_some() {
+            // A deposed leader may repair it. The node has never been in a later term, so no commit of such a term has counted on it.
+            let known = self.commits.range(..=raft.term()).map(|(_, id)| *id).max().unwrap_or_default();
+            let due = known.min(*committed_at_start);
+            if !holds(raft, due) {
+                return broken("abstaining", node, format_args!("ends its abstention without {due}"));
+            }
         }
         let before = std::mem::replace(&mut self.records[node].process.last, last);
         if before != last && raft.id_at(before.index) != Some(before) && !self.is_committed(before) {
@@ -270,7 +276,7 @@ impl Rules {
         for id in (self.base.0.max(known.0 + 1)..=commit.0).filter_map(|index| raft.id_at(Index(index))) {
             if id.index == self.committed().next() && self.leaders.contains(&(raft.term(), node)) {
                 self.committed.push(id.term);
-                self.committed_in = self.committed_in.max(raft.term());
+                self.commits.insert(raft.term(), id);
                 self.configurations.extend(self.proposed.iter().find(|(of, _)| *of == id).cloned());
                 self.proposed.retain(|(of, _)| *of > id);
                 if self.members().feature_level >= FeatureLevel::DURABLE_COMMITS
@@ -311,7 +317,7 @@ impl Rules {
             Some(_) => {
                 broken("election-safety", node, format_args!("is the second leader of term {}", term.0))
             }
-            None if term > self.committed_in && !holds(raft, last) => {
+            None if self.commits.range(term..).next().is_none() && !holds(raft, last) => {
                 broken("leader-completeness", node, format_args!("leads without the committed entry {last}"))
             }
             None => {
