@@ -66,10 +66,6 @@ impl<K: Ord, V> Map<K, V> {
         self.find(key).ok().map(|place| &self.0[place].1)
     }
 
-    pub fn get_key_value(&self, key: &K) -> Option<(&K, &V)> {
-        self.find(key).ok().map(|place| (&self.0[place].0, &self.0[place].1))
-    }
-
     pub fn get_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
     where
         K: Borrow<Q>,
@@ -160,27 +156,16 @@ impl<K: Ord, V> Map<K, V> {
 }
 
 impl<'a, K, V> Entry<'a, K, V> {
-    pub fn or_insert(self, value: V) -> &'a mut V {
-        self.or_insert_with(|| value)
-    }
-
     pub fn or_default(self) -> &'a mut V
     where
         V: Default,
     {
-        self.or_insert_with(V::default)
+        self.or_insert(V::default())
     }
 
-    pub fn and_modify(self, change: impl FnOnce(&mut V)) -> Self {
-        if let Ok(place) = self.place {
-            change(&mut self.pairs[place].1);
-        }
-        self
-    }
-
-    fn or_insert_with(self, value: impl FnOnce() -> V) -> &'a mut V {
+    pub fn or_insert(self, value: V) -> &'a mut V {
         let place = self.place.unwrap_or_else(|place| {
-            self.pairs.insert(place, (self.key, value()));
+            self.pairs.insert(place, (self.key, value));
             place
         });
         &mut self.pairs[place].1
@@ -208,12 +193,6 @@ impl<K: Ord, V> FromIterator<(K, V)> for Map<K, V> {
         let mut map = Map::new();
         map.extend(pairs);
         map
-    }
-}
-
-impl<K: Ord, V, const N: usize> From<[(K, V); N]> for Map<K, V> {
-    fn from(pairs: [(K, V); N]) -> Self {
-        pairs.into_iter().collect()
     }
 }
 
@@ -251,10 +230,7 @@ mod tests {
             match call {
                 0..=11 => assert_eq!(map.insert(key, step), tree.insert(key, step)),
                 12..=19 => assert_eq!(map.remove(&key), tree.remove(&key)),
-                20..=28 => assert_eq!(
-                    map.entry(key).and_modify(|it| *it += 1).or_insert(step),
-                    tree.entry(key).and_modify(|it| *it += 1).or_insert(step)
-                ),
+                20..=28 => assert_eq!(map.entry(key).or_insert(step), tree.entry(key).or_insert(step)),
                 29 => assert!(map.split_off(&key).into_iter().eq(tree.split_off(&key))),
                 30 => assert_eq!(map.pop_first(), tree.pop_first()),
                 _ => {

@@ -1,7 +1,7 @@
 //! Looks for planted bugs in the world of lasting faults, or in that of many groups. Each bug gets one hunt.
 
 use super::catalogue::Bug;
-use super::simulator::check_ended;
+use super::simulator::verdict;
 use super::{SEEDS_MEDIAN_MAX, plant_all};
 use crate::out;
 use crate::workspace::{Build, Planted};
@@ -29,10 +29,7 @@ fn first_catch(planted: &Planted<'_>, control: &Planted<'_>) -> Result<Option<St
     let mut from = 0;
     while from < SEEDS_MEDIAN_MAX {
         let seeds = format!("{from}..{SEEDS_MEDIAN_MAX}");
-        let output = planted.simulator().args(["run", "--until-caught", "--seeds", &seeds]).output();
-        let output = output.map_err(|error| format!("can't run the planted simulator: {error}"))?;
-        check_ended(&output)?;
-        let text = String::from_utf8_lossy(&output.stdout);
+        let text = verdict(planted.simulator().args(["run", "--until-caught", "--seeds", &seeds]))?;
         let seed_of = |line: &str| line.strip_prefix("seed ")?.split_once(" fails ")?.0.parse::<u64>().ok();
         let Some((seed, line)) = text.lines().filter_map(|line| Some((seed_of(line)?, line))).min() else {
             break;

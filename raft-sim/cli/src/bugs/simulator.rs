@@ -31,14 +31,8 @@ pub(super) struct Catch {
 impl Planted<'_> {
     /// Searches the world of a bug. Returns the table that it prints, and whether a rule was broken.
     pub(super) fn explore(&self, bug: &Bug) -> Result<(String, bool), String> {
-        let output = self
-            .simulator()
-            .arg("explore")
-            .args(bug.world.iter().flat_map(|world| world.split(' ')))
-            .arg("--out")
-            .arg(self.shortest(bug))
-            .output()
-            .map_err(|error| format!("can't run the planted simulator: {error}"))?;
+        let world = bug.world.iter().flat_map(|world| world.split(' '));
+        let output = run(self.simulator().arg("explore").args(world).arg("--out").arg(self.shortest(bug)))?;
         let text = String::from_utf8_lossy(&output.stdout);
         let table: Vec<&str> = text.lines().take_while(|line| !line.is_empty()).collect();
         let found =
@@ -72,26 +66,19 @@ impl Planted<'_> {
 
     /// Whether the run of a seed or a file keeps all rules.
     pub(super) fn passes(&self, what: impl AsRef<OsStr>) -> Result<bool, String> {
-        let output = self.simulator().arg("replay").arg(what).output();
-        Ok(output.map_err(|error| format!("can't run the simulator: {error}"))?.status.success())
+        Ok(run(self.simulator().arg("replay").arg(what))?.status.success())
     }
 
     /// The first complaint of `speed` about the fixed plans.
     pub(super) fn first_slower(&self) -> Result<Option<String>, String> {
-        let output = self.simulator().arg("speed").output();
-        let output = output.map_err(|error| format!("can't run the simulator: {error}"))?;
-        check_ended(&output)?;
-        let text = String::from_utf8_lossy(&output.stdout);
+        let text = verdict(self.simulator().arg("speed"))?;
         Ok(text.lines().find_map(|line| line.strip_prefix("FAILED ")).map(str::to_owned))
     }
 
     /// Asks the planted simulator at which event a run was lost.
     pub(super) fn lost_at(&self, file: &Path, time: Duration) -> Result<Option<u64>, String> {
-        let output =
-            self.simulator().arg("why").arg(file).args(["--for", &format!("{}s", time.as_secs())]).output();
-        let output = output.map_err(|error| format!("can't run the planted simulator: {error}"))?;
-        let text = String::from_utf8_lossy(&output.stdout);
-        Ok(text.lines().find_map(why::lost_at))
+        let output = run(self.simulator().arg("why").arg(file).arg(format!("--for={}s", time.as_secs())))?;
+        Ok(String::from_utf8_lossy(&output.stdout).lines().find_map(why::lost_at))
     }
 
     /// The first event in which the wrong code has a wrong result: without the bug, a node keeps something else in memory, or does something else.
@@ -131,8 +118,7 @@ impl Planted<'_> {
         let trace = |mut simulator: Command, name: &str| {
             let trace = self.file(name);
             // The planted run fails, as it must.
-            let result = simulator.arg("replay").arg(file).arg("--jsonl").arg(&trace).output();
-            check_ended(&result.map_err(|error| format!("can't run the simulator: {error}"))?)?;
+            verdict(simulator.arg("replay").arg(file).arg("--jsonl").arg(&trace))?;
             fs::read_to_string(&trace).map_err(|error| format!("can't read {}: {error}", trace.display()))
         };
         let (planted, clean) =
@@ -145,21 +131,10 @@ impl Planted<'_> {
 
     /// Goes on with a hunt, up to its first catch.
     pub(super) fn hunt(&self, seeds: Range<u64>, catch: &mut Catch) -> Result<(), String> {
-        let json = self.file("hunt.jsonl");
-        let started = WallClock::now();
-        let output = self
-            .simulator()
-            .args(["run", "--until-caught", "--seeds", &format!("{seeds:?}"), "--json"])
-            .arg(&json)
-            .output()
-            .map_err(|error| format!("can't run the planted simulator: {error}"))?;
-        check_ended(&output)?;
-        let text = fs::read_to_string(&json).map_err(|error| {
-            format!(
-                "the planted simulator left no results ({error}): {}",
-                String::from_utf8_lossy(&output.stderr)
-            )
-        })?;
+        let (json, seeds, started) = (self.file("hunt.jsonl"), format!("{seeds:?}"), WallClock::now());
+        verdict(self.simulator().args(["run", "--until-caught", "--seeds", &seeds, "--json"]).arg(&json))?;
+        let text =
+            fs::read_to_string(&json).map_err(|error| format!("can't read {}: {error}", json.display()))?;
         catch.took += started.elapsed();
         for line in text.lines() {
             let report: Value =
@@ -189,9 +164,19 @@ pub(crate) fn check_ended(output: &Output) -> Result<(), String> {
     }
 }
 
+fn run(command: &mut Command) -> Result<Output, String> {
+    command.output().map_err(|error| format!("can't run the planted simulator: {error}"))
+}
+
+/// What a simulator printed, whether its runs passed or failed.
+pub(super) fn verdict(command: &mut Command) -> Result<String, String> {
+    let output = run(command)?;
+    check_ended(&output).map(|()| String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
 /// What a command printed, if it succeeded.
 fn printed(command: &mut Command) -> Result<String, String> {
-    let output = command.output().map_err(|error| format!("can't run the planted simulator: {error}"))?;
+    let output = run(command)?;
     if !output.status.success() {
         return Err(format!("{command:?}: {}", String::from_utf8_lossy(&output.stderr)));
     }

@@ -31,7 +31,8 @@ pub(crate) fn seen(ghost: &mut Ghost, leader: &MemberModel, entry: &Entry) -> Re
         return Ok(());
     }
     let previous = ghost.latest_of_leader(leader, id.term);
-    let Some((previous, old)) = previous.and_then(|id| ghost.configurations.get_key_value(&id)) else {
+    let Some((previous, old)) = previous.as_ref().and_then(|id| Some((id, ghost.configurations.get(id)?)))
+    else {
         return fail(NAME, format!("{member} appends a configuration at {id}, and never received one"));
     };
     let (previous, old) = (*previous, old.configuration.clone());

@@ -76,7 +76,7 @@ impl Ghost {
         let founding = Appended::new(founding, LogId::default(), Index(0));
         Ghost {
             committed_by: founding.configuration.clone(),
-            configurations: Map::from([(LogId::default(), founding)]),
+            configurations: Map::from_iter([(LogId::default(), founding)]),
             founded_anew: None,
             entries: Map::new(),
             terms: Map::new(),

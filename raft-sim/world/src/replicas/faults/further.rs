@@ -20,26 +20,21 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach
 
 /// Before the first event.
 fn deploy(host: &mut Host<'_, '_>) {
-    host.env.counts.tally_many(Tally::LargeClusters, (host.env.setup.voters > 7).into());
-    host.env.counts.tally_many(Tally::FarLinks, (host.env.setup.far != 0).into());
-    host.env.counts.tally_many(Tally::LongLinks, (host.env.round_trip() > 100_000).into());
-    host.env
-        .counts
-        .tally_many(Tally::DefaultSettings, (host.env.setup.settings == Settings::default()).into());
-    let has_learners = host.env.setup.learners != 0 || host.env.setup.absent_learners > 0;
-    host.env.counts.tally_many(Tally::FoundingLearners, has_learners.into());
+    let setup = &host.env.setup;
+    let prefers_far = nodes_of(setup.far).any(|node| host.scene().priority(node) > 0);
+    let traits = [
+        (Tally::LargeClusters, setup.voters > 7),
+        (Tally::FarLinks, setup.far != 0),
+        (Tally::LongLinks, host.env.round_trip() > 100_000),
+        (Tally::DefaultSettings, setup.settings == Settings::default()),
+        (Tally::FoundingLearners, setup.learners != 0 || setup.absent_learners > 0),
+        (Tally::FarPriorities, prefers_far && setup.far_distance > setup.settings.election_timeout),
+        (Tally::LongSegments, setup.settings.segment_bytes >= 16 << 20),
+    ];
+    traits.into_iter().for_each(|(tally, has)| host.env.counts.tally_many(tally, has.into()));
     for fault in 0..host.env.setup.further.len() {
         host.env.plan(host.env.setup.further[fault].at, Event::Further { fault: fault as u32 });
     }
-    let prefers_far = |node: usize| host.scene().priority(node) > 0;
-    let is_too_far = host.env.setup.far_distance > host.env.setup.settings.election_timeout;
-    host.env.counts.tally_many(
-        Tally::FarPriorities,
-        (is_too_far && nodes_of(host.env.setup.far).any(prefers_far)).into(),
-    );
-    host.env
-        .counts
-        .tally_many(Tally::LongSegments, (host.env.setup.settings.segment_bytes >= 16 << 20).into());
 }
 
 fn route(host: &mut Host<'_, '_>, distance: u64) {

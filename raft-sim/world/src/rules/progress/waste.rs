@@ -118,11 +118,10 @@ impl Waste {
 
     /// A leader knows nothing of a former member, but it may still send it a snapshot that it asked for.
     fn removed(&mut self, leader: usize, node: usize) {
-        self.links.entry((leader, node)).and_modify(|link| {
-            let asked = link.asked;
-            link.forget();
-            link.asked = asked;
-        });
+        let Some(link) = self.links.get_mut(&(leader, node)) else { return };
+        let asked = link.asked;
+        link.forget();
+        link.asked = asked;
     }
 
     /// A node lost its disk, and is a new member.

@@ -22,17 +22,16 @@ impl Invariants {
         scene: Scene<'_>,
         _: &mut Notes<'_>,
     ) -> Result<(), Breach> {
+        // The check is slow, because it reads the whole log.
         match fact {
             Fact::Rests { node, .. } if scene.env.events.is_multiple_of(CORE_CHECK_STRIDE) => {
-                check_core(scene, node)?;
+                check_core(scene, node)
             }
-            _ => {}
+            _ => Ok(()),
         }
-        Ok(())
     }
 }
 
-/// Checks the core's own invariants now and then. The check is slow, because it reads the whole log.
 fn check_core(scene: Scene<'_>, node: usize) -> Result<(), Breach> {
     let Some(running) = scene.cluster.nodes[node].running() else { return Ok(()) };
     let broken = |what| Breach::new(FailureKind::Invariant, "core", format!("n{}: {what}", node + 1));
