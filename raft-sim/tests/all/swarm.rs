@@ -144,7 +144,7 @@ fn a_kind_with_a_schedule_is_planned_in_a_little_less_than_half_of_the_runs() {
         let settings = &setup.settings;
         setup.voters >= 4 && settings.recall_timeout > 0 && settings.lease_drift_ppm.is_none()
     };
-    let swarm: Vec<Setup> = with_mode(Mode::Swarm).cloned().filter(can_be_all).collect();
+    let swarm: Vec<Setup> = with_mode(Mode::Swarm).filter(|setup| can_be_all(setup)).cloned().collect();
     let mut on = BTreeMap::new();
     for setup in &swarm {
         for name in kinds_of(setup) {
