@@ -61,7 +61,7 @@ mod tests {
 ## In the simulator
 
 The simulator runs each case above. A run that meets one gets an *exemption*, which the table describes; all other
-rules still hold. A hunt fails if too many runs need an exemption: see [Coverage](simulator.md#check-the-coverage).
+rules still hold. `run` fails if too many seeds need an exemption: see [Coverage](simulator.md#check-the-coverage).
 
 | name | the case, and what the run does | ceiling, in runs per 1,000 |
 |---|---|---|

@@ -104,7 +104,7 @@ impl Cluster<'_> {
         Ok(())
     }
 
-    /// The messages of a node are lost from now on, and the leader is told that their link has begun anew.
+    /// Drops all further messages from a node, and tells the leader that its link to that node was reset.
     pub(super) fn break_link(&mut self, node: usize) -> Verdict {
         self.inputs.cuts[node] = u8::MAX;
         let Some(leader) = self.leader().filter(|it| *it != node && !self.settings.has_wires) else {
