@@ -41,7 +41,7 @@ pub(crate) struct Comparison {
     early: Vec<Early>,
     /// The candidates to which the paper refuses the vote of this term.
     pub(crate) refused: BTreeSet<Name>,
-    /// The servers whose logs were up-to-date when they asked in this term whether they would get the vote.
+    /// The servers that asked in this term whether they would get the vote, while their logs were up-to-date or this one was damaged.
     pub(crate) would_vote_for: BTreeSet<Name>,
     /// The snapshots that leaders have sent. Each comes in many pieces, and a node may install it long after the last one.
     snapshots: Vec<(Place, Arc<Members>)>,
@@ -145,7 +145,7 @@ impl Comparison {
             }
         }
         if let Some(Received { from, message: Message::PreVote { last, .. } }) = received
-            && *last >= own
+            && (*last >= own || self.is_damaged)
         {
             self.would_vote_for.insert(*from);
         }

@@ -23,7 +23,7 @@ impl Comparison {
             Message::PreVote { last, .. } => self.check_last(*last),
             Message::RequestVoteReply { is_granted, .. } => self.check_vote(to, *is_granted),
             Message::PreVoteReply { is_granted, .. } => {
-                let may_say = !is_granted || self.is_damaged || self.would_vote_for.contains(&to);
+                let may_say = !is_granted || self.would_vote_for.contains(&to);
                 holds(may_say, VOTE, || {
                     let last = self.server.log.last();
                     format!(

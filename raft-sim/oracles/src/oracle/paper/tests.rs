@@ -200,6 +200,16 @@ fn a_pre_vote_is_for_an_up_to_date_log_too() {
     node.says(yes());
 }
 
+/// The answer waits for the disk, and the same sync may complete the repair.
+#[test]
+fn a_pre_vote_of_a_damaged_node_may_leave_after_its_repair() {
+    let mut node = Node::following(3, &[1, 2], &voters(&[1, 2, 3], &[]));
+    node.must(None, |node| node.state.is_damaged = true);
+    node.must(Some((server(2), Message::PreVote { term: 3, last: place(2, 1) })), |_| {});
+    node.must(None, |node| node.state.is_damaged = false);
+    node.says(Message::PreVoteReply { term: 3, is_granted: true });
+}
+
 /// "A candidate wins an election if it receives votes from a majority of the servers in the full cluster for the same term" (§5.2).
 #[test]
 fn a_leader_needs_the_votes_of_a_majority() {
