@@ -9,10 +9,12 @@
 //!
 //! Absent: the sender that a datagram names is not proven. The transport provides secrecy and authenticity.
 
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
 use crate::config::ConfigError;
+use crate::invariant::broken;
 use crate::message::Envelope;
 use crate::types::Instant;
 
@@ -239,6 +241,15 @@ impl Decoder {
     /// The datagram, or the message that it completes, is invalid and already discarded. Count the error and go on.
     pub fn handle_datagram(&mut self, now: Instant, datagram: &[u8]) -> Result<Option<Envelope>, WireError> {
         self.take(now, datagram::parse(datagram)?)
+    }
+
+    /// Checks everything that must hold between two calls.
+    ///
+    /// # Errors
+    /// The broken rule, in words: a defect of this crate.
+    #[doc(hidden)]
+    pub fn check_invariants(&self) -> Result<(), String> {
+        self.joining.check_invariants().map_err(broken)
     }
 
     fn take(&mut self, now: Instant, datagram: Datagram<'_>) -> Result<Option<Envelope>, WireError> {

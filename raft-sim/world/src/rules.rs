@@ -26,7 +26,7 @@ use crate::marks::Watch;
 /// Makes [`Rules`] from a list. All calls up to each `see` are inlined where the host makes the fact, so a rule that ignores the
 /// fact costs nothing.
 macro_rules! rules {
-    ($($name:ident: $rule:ty $([$($other:ident),+])?,)+) => {
+    ($($name:ident: $rule:ty $(=> $notes:ident)? $([$($other:ident),+])?,)+) => {
         /// The rules of a run with our replicas.
         #[derive(Clone, Debug, Default)]
         pub(crate) struct Rules {
@@ -37,15 +37,15 @@ macro_rules! rules {
         impl Rules {
             #[inline(always)]
             fn show(&mut self, fact: Fact<'_>, scene: Scene<'_>, watch: &mut Watch) -> Result<(), Breach> {
-                let notes = &mut Notes::new(&mut self.figures, watch);
-                $(self.$name.see(fact, scene, notes $($(, &self.$other)+)?)?;)+
+                $(self.$name.see(fact, scene $(, &mut $notes::new(&mut self.figures, watch))? $($(, &self.$other)+)?)?;)+
                 Ok(())
             }
         }
     };
 }
 
-// If one fact breaks several rules, the first one is reported. In brackets: the rules whose state it reads.
+// If one fact breaks several rules, the first one is reported. A rule with `=> Notes` also records measures. The
+// brackets list the rules whose state it reads.
 // The first two go on after a loss that nobody could notice, so no other rule may keep a fact from them.
 rules! {
     promises: replica::promises::Promises,
@@ -54,22 +54,22 @@ rules! {
     stores: replica::stores::Stores,
     damage: replica::damage::Damage,
     foundings: replica::epoch::Foundings,
-    headway: progress::headway::Headways,
-    answers: progress::answers::Answers,
+    headway: progress::headway::Headways => Notes,
+    answers: progress::answers::Answers => Notes,
     leases: replica::leases::Leases,
-    elections: progress::elections::Elections,
-    waste: progress::waste::Waste,
+    elections: progress::elections::Elections => Notes,
+    waste: progress::waste::Waste => Notes,
     divergence: replica::divergence::Divergence,
-    memory: progress::memory::MemoryUse,
-    handover: progress::handover::Handovers,
+    memory: progress::memory::MemoryUse => Notes,
+    handover: progress::handover::Handovers => Notes,
     priority: progress::priority::Priorities,
     quiescence: progress::quiescence::Quiescence,
     invariants: replica::invariants::Invariants,
     outcomes: replica::outcomes::Outcomes,
-    throughput: progress::throughput::Throughput,
+    throughput: progress::throughput::Throughput => Notes,
     lost_states: replica::lost_state::LostStates,
     stops: replica::stops::Stops [lost_states],
-    room: progress::room::Room,
+    room: progress::room::Room => Notes,
 }
 
 impl Rules {

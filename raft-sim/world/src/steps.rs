@@ -135,10 +135,11 @@ use Place::{Any, Focus, Leader};
 type Phrase = &'static [(Move, Place)];
 
 /// One round in so many has a phrase, with a multiple of this weight.
-const PHRASES: [(u64, u64, Phrase); 45] = [
+const PHRASES: [(u64, u64, Phrase); 47] = [
     (1, 8, &[(Beat, Any)]),
     (2, 2, &[(Wait, Any)]),
     (6, 2, &[(ClockBack, Focus)]),
+    (8, 2, &[(Beat, Any), (ClockBack, Leader)]),
     (1, 3, &[(Release, Focus)]),
     (6, 2, &[(Echo, Focus)]),
     (6, 2, &[(Echo, Leader)]),
@@ -185,6 +186,7 @@ const PHRASES: [(u64, u64, Phrase); 45] = [
         3,
         &[(DamageState, Focus), (Commands, Leader), (Snapshot, Leader), (Snapshot, Focus), (Query, Focus)],
     ),
+    (6, 2, &[(Strand, Focus), (Beat, Any), (Seal, Focus), (Beat, Any), (Mend, Any)]),
     (2, 3, DIVERGE),
     (4, 2, &[(Depose, Leader)]),
 ];

@@ -398,7 +398,7 @@ impl Network {
         self.kept.fill(Kept::default());
         self.pieces.clear();
         for link in &mut self.links {
-            link.clogged_until = 0;
+            (link.clogged_until, link.lost_through) = (0, link.lost_through.min(link.sent));
         }
         self.healed = core;
     }
@@ -424,6 +424,13 @@ impl Network {
             link.lost_through = link.sent;
         }
         self.kept.iter_mut().for_each(|kept| kept.forget(node));
+    }
+
+    /// The next `count` datagrams on each link to this node are lost, and so are those that are under way.
+    pub(crate) fn deafen(&mut self, node: usize, count: u64) {
+        for link in self.links.iter_mut().skip(node).step_by(self.nodes) {
+            link.lost_through = link.sent + count;
+        }
     }
 
     /// Cuts a link for ever.

@@ -20,6 +20,8 @@ const HEADERS: u64 = 2;
 /// The head and the checksums of a snapshot of a walk take fewer bytes.
 const SNAPSHOT_OVERHEAD: u64 = 5 << 10;
 const SNAPSHOT_BLOCK: usize = 4 << 10;
+/// A transfer records its progress so many times at most, so a restart may lose that fraction of the snapshot.
+const SNAPSHOT_MARKS: u64 = 64;
 /// Of so many batches that create or remove a file, one is cut short on a copy.
 const DOUBLE_CRASH_ODDS: u64 = 24;
 
@@ -65,7 +67,7 @@ impl Cluster<'_> {
         let d = &mut Dice(!self.dice.0);
         let changes_names =
             batch.iter().any(|op| matches!(op, DiskOp::Create { .. } | DiskOp::Remove { .. }));
-        if !changes_names || !d.one_in(DOUBLE_CRASH_ODDS) {
+        if !changes_names || !d.one_in(DOUBLE_CRASH_ODDS) || !self.can_afford_check() {
             return Ok(());
         }
         // A file that rot has taken can't be removed.
@@ -120,7 +122,8 @@ impl Cluster<'_> {
         match Recovery::start(self.settings.journal.clone(), &directory, OnDamage::Refuse) {
             Ok(recovery) => {
                 let kept = recovery.resumed().map_or(0, |(_, bytes)| bytes);
-                self.rules.check_resumed(node, &recovery.finish().1, kept, offset - SNAPSHOT_OVERHEAD)
+                let lag = SNAPSHOT_OVERHEAD + (self.settings.ballast + SNAPSHOT_OVERHEAD) / SNAPSHOT_MARKS;
+                self.rules.check_resumed(node, &recovery.finish().1, kept, offset.saturating_sub(lag))
             }
             Err(error) => self.rules.check_disk(node, &Err(error), false),
         }
@@ -152,7 +155,7 @@ impl Cluster<'_> {
     pub(super) fn audit(&mut self, node: usize) -> Verdict {
         let process = self.nodes[node].process.as_mut().filter(|it| it.replica.is_disk_idle());
         let audit = process.map_or(Audit::Nothing, |it| std::mem::replace(&mut it.audit, Audit::Nothing));
-        if audit == Audit::Nothing {
+        if audit == Audit::Nothing || !self.can_afford_check() {
             return Ok(());
         }
         let mut disk = self.nodes[node].disk.clone();

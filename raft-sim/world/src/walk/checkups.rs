@@ -55,7 +55,7 @@ impl Cluster<'_> {
             5 if node != leader => self.check_restart(leader, node),
             6 if is_spare => self.check_forged_snapshot(leader, node),
             4 if node != leader => {
-                self.check_contradiction(leader, node).and_then(|()| self.check_reserve(leader, node))
+                self.check_reserve(leader, node).and_then(|()| self.check_contradiction(leader, node))
             }
             0 if node != leader => self.check_removal(leader, node),
             1 | 2 if node != leader && self.rules.members().is_voter(self.nodes[node].member) => {
@@ -113,19 +113,24 @@ impl Cluster<'_> {
         )
     }
 
-    /// A copy of a follower hears from a leader that has another entry than its last committed one. It must stop for good.
+    /// A follower with an open request hears from a leader that has another entry than its last committed one. It must stop for good.
     fn check_contradiction(&mut self, leader: usize, node: usize) -> Verdict {
         let (now, from, from_boot) =
             (self.reading(node), self.nodes[leader].member, self.at(leader).raft().boot());
-        let mut copy = self.at(node).raft().clone();
-        let (Identity { cluster, epoch, member: to }, term) = (copy.identity(), copy.term().next());
-        let previous = LogId { term, index: copy.standing().commit };
+        self.ask(Move::Query, node)?;
+        let replica = self.at(node);
+        let Identity { cluster, epoch, member: to } = replica.raft().identity();
+        let (term, index) = (replica.raft().term().next(), replica.raft().standing().commit);
+        let previous = LogId { term, index };
         let append =
             Append { term, round: Round(1), previous, entries: Vec::new().into(), commit: previous.index };
         let message = Message::Append(append);
-        _ = copy
+        _ = replica
             .handle_message(now, Envelope { cluster, epoch, from, from_boot, to, to_boot: Boot(0), message });
-        demand(copy.stopped().is_some(), "fail-stop", node, "goes on beside another history")
+        let has_stopped = replica.stopped().is_some() && replica.check_invariants().is_ok();
+        // No other rule holds after such a lie.
+        self.inputs.take(&mut |_, _| true);
+        demand(has_stopped, "fail-stop", node, "goes on beside another history")
     }
 
     /// A follower drops the leader's probe while it runs its rollback check, and must get another one as soon as that check is over.

@@ -23,8 +23,12 @@ const MOVES: [(Move, u64); 12] = [
     (Crash, 2),
 ];
 
+/// More inputs at one moment, or more actions after one input, are a loop.
+const AT_ONCE_MAX: u64 = 20_000;
 /// A move has up to four commands, and each may need its own messages, batch, work and digests at five nodes.
 const INPUTS_EACH: u64 = 200;
+/// A flood of up to so many moves is checked as closely as the rest of a walk.
+const CHECKED_MOVES: u64 = 48;
 
 /// From 24 to below 24 times 2 to this power. High counts are rare.
 pub(super) fn count(octaves: u64, d: &mut Dice) -> u64 {
@@ -33,13 +37,23 @@ pub(super) fn count(octaves: u64, d: &mut Dice) -> u64 {
 }
 
 impl Cluster<'_> {
+    pub(super) fn at_once_max(&self) -> u64 {
+        AT_ONCE_MAX + INPUTS_EACH * self.flooded
+    }
+
+    /// Whether to make a check that reads a whole disk or replica. A flood multiplies both the cost of such checks and their occasions, so
+    /// they become rarer in proportion to it.
+    pub(super) fn can_afford_check(&self) -> bool {
+        Dice(self.log.inputs).one_in(1 + self.flooded / CHECKED_MOVES)
+    }
+
     pub(super) fn flood(&mut self, first: usize, d: &mut Dice) -> Verdict {
         let (what, octaves) = d.pick(&MOVES);
         let (at_once, follows_leader) = (d.octaves(octaves), matches!(what, Members | Transfer | Depose));
         self.log.counts.tally(Tally::WalkFloods);
         for made in 1..=count(octaves, d) {
             let node = self.leader().filter(|_| follows_leader).unwrap_or(first);
-            self.at_once_max += INPUTS_EACH;
+            self.flooded += 1;
             self.log.step(node, what);
             self.make(what, node)?;
             if made.is_multiple_of(at_once) {

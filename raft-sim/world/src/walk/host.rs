@@ -30,11 +30,10 @@ use crate::disk::{Loss, VirtualDisk};
 use crate::disk_ops::{Unreadable, perform};
 use crate::trace::What;
 
-/// More inputs at one moment, or more actions after one input, are a loop.
-const AT_ONCE_MAX: u64 = 20_000;
-
 /// Of so many promises beside a busy disk, one is looked up in what a power loss would leave.
 const POWER_LOSS_ODDS: u64 = 3;
+/// A node that records begins a new recording after one poll in so many.
+const RECORDING_ODDS: u64 = 48;
 
 pub(super) struct Cluster<'l> {
     pub(super) settings: Settings,
@@ -44,8 +43,8 @@ pub(super) struct Cluster<'l> {
     pub(super) oracles: Watch,
     pub(super) dice: Dice,
     pub(super) reflexes: Reflexes,
-    /// [`AT_ONCE_MAX`], and what floods explain.
-    pub(super) at_once_max: u64,
+    /// The moves that floods have made.
+    pub(super) flooded: u64,
     pub(super) log: &'l mut Log,
 }
 
@@ -129,7 +128,7 @@ impl Cluster<'_> {
             inputs,
             dice,
             reflexes: Reflexes::new(),
-            at_once_max: AT_ONCE_MAX,
+            flooded: 0,
             log,
         }
     }
@@ -153,7 +152,7 @@ impl Cluster<'_> {
     pub(super) fn flow(&mut self, inputs: u64) -> Verdict {
         for handled in 0..inputs {
             let Some((node, input)) = self.inputs.next(&mut self.dice) else { break };
-            if handled >= self.at_once_max {
+            if handled >= self.at_once_max() {
                 return broken(
                     "busy-loop",
                     node,
@@ -299,7 +298,7 @@ impl Cluster<'_> {
     }
 
     fn poll(&mut self, node: usize) -> Verdict {
-        for _ in 0..self.at_once_max {
+        for _ in 0..self.at_once_max() {
             let now = self.reading(node);
             let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
             if let Some(action) = process.replica.poll_action() {
@@ -320,6 +319,8 @@ impl Cluster<'_> {
                 self.log.note(node, &|| format!("stops: {reason}"));
                 return verdict.and_then(|()| self.crash(node));
             }
+            // A recording that begins in a rare state shows what its image leaves out.
+            process.wants_new_recording |= process.recordings.is_some() && self.dice.one_in(RECORDING_ODDS);
             process.wants_new_recording = process.wants_new_recording && !process.replica.begin_anew();
             if let Some(work) = process.replica.poll_work() {
                 self.inputs.add(node, Input::Work(work), &mut self.dice);
@@ -327,6 +328,9 @@ impl Cluster<'_> {
             self.log.look(node, process.replica.raft());
             self.rules.rests(node, &process.replica, now, self.log.now)?;
             self.check_due_snapshot(node)?;
+            if let Some(process) = self.nodes[node].process.as_ref().filter(|_| self.can_afford_check()) {
+                self.rules.check_closely(node, &process.replica, now, self.log.now)?;
+            }
             return self.audit(node);
         }
         broken("busy-loop", node, format_args!("has actions without end"))
@@ -352,8 +356,8 @@ impl Cluster<'_> {
                 let is_promise = self.rules.sent(node, &envelope, process.replica.raft())?;
                 let ends_repair = self.rules.ends_repair(node, &envelope);
                 // A crash hardly ever comes right after a promise.
-                if ends_repair
-                    || (is_promise && !process.replica.is_disk_idle() && self.dice.one_in(POWER_LOSS_ODDS))
+                let is_exposed = is_promise && !process.replica.is_disk_idle();
+                if ends_repair || (is_exposed && self.dice.one_in(POWER_LOSS_ODDS) && self.can_afford_check())
                 {
                     let found = self.after_power_loss(self.nodes[node].disk.clone());
                     self.rules.check_disk(node, &found, ends_repair)?;
@@ -548,7 +552,7 @@ impl Cluster<'_> {
         }
         let loss = d.one_in(2).then(|| one.disk.power_loss(&mut || d.one_in(2)));
         self.inputs.add(node, Input::Start, d);
-        self.rules.crashed(node);
+        self.rules.crashed(node)?;
         self.oracles.tell(|oracles| oracles.crashed(node));
         // It may have been the only one that has heard a promise.
         self.nodes

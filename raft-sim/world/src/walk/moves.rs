@@ -74,7 +74,9 @@ impl Cluster<'_> {
             Move::Strand => {
                 self.inputs.focus = node;
                 self.inputs.isolate(node);
-                (0..d.octaves(4)).try_for_each(|_| self.ask(Move::Commands, node))?;
+                // A follower paces its repeats only if it has many forwards open.
+                let octaves = if self.leader() == Some(node) { 4 } else { 6 };
+                (0..d.octaves(octaves)).try_for_each(|_| self.ask(Move::Commands, node))?;
                 return self.make(d.pick(&[Move::Members, Move::Level, Move::Query]), node);
             }
             Move::CutLink => self.inputs.cuts[node] |= 1 << d.place(machines),

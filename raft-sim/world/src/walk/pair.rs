@@ -93,8 +93,9 @@ impl Host {
             joining_bytes_max: 40 << (10 + d.below(4)),
         };
         let (mut encoder, decoder) = (Encoder::new(config.clone()), Decoder::new(config.clone()));
-        encoder.expect_loss(d.pick(&[0, 0, 0, 10])).expect("that loss is allowed");
-        let links = (!d.one_in(8)).then(|| Links::new(config.clone(), &raft));
+        let (mut links, loss) = (Links::new(config.clone(), &raft), d.pick(&[0, 0, 10, 25]));
+        encoder.expect_loss(loss).and(links.expect_loss(loss)).expect("that loss is allowed");
+        let links = (!d.one_in(8)).then_some(links);
         Host { files, boot: raft.boot(), config, links, encoder, decoder, is_offering: true, has_link: false }
     }
 }
@@ -243,9 +244,10 @@ impl Pair<'_> {
                 self.poll(node)?;
             } else {
                 self.log.now = end;
-                let check = |node: usize| self.hosts[node].links.iter().try_for_each(Links::check_invariants);
-                return (0..2).try_for_each(|node| {
-                    check(node).or_else(|what| broken("core", node, format_args!("has {what}")))
+                return self.hosts.iter().enumerate().try_for_each(|(node, host)| {
+                    let checked =
+                        host.links.as_ref().map_or(host.decoder.check_invariants(), Links::check_invariants);
+                    checked.or_else(|what| broken("core", node, format_args!("breaks an invariant: {what}")))
                 });
             }
         }

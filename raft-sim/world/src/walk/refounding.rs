@@ -31,7 +31,7 @@ const CRASHES_MAX: u64 = 3;
 const FUSES: [u64; 2] = [80, 16];
 const NO_FUSES: [u64; 2] = [u64::MAX; 2];
 /// What the operator's clock shows, since 1970.
-const TIME_OF_DAY: Duration = Duration::from_secs(1_800_000_000);
+const TIME_OF_DAY: Duration = Duration::from_micros(1_800_000_000_654_321);
 /// Each new log begins here or later, and no old one reaches this far.
 const AHEAD_LEAST: Index = Index(1 << 32);
 
@@ -139,7 +139,14 @@ impl Cluster<'_> {
             Err(BootstrapError::Misfit(Misfit::Behind { .. })) if may_misfit => return Ok(()),
             Err(error) => return broken("restore", node, format_args!("can't force a bootstrap: {error}")),
         }
-        let last = survivor.kept.unwrap_or_default();
+        let (last, has_warned) = survivor.kept.unwrap_or_default();
+        if !has_warned && after.as_ref().is_none_or(|it| it.hard_state().abstaining) {
+            return broken(
+                "restore",
+                node,
+                format_args!("does not warn that its damaged disk may lack writes"),
+            );
+        }
         // A snapshot of a later term may have arrived, and replaces a longer log.
         let is_committed = self.rules.is_committed(last);
         let logged = logged.filter(|(term, _)| !is_committed || last.term <= *term).map(|(_, end)| end);

@@ -39,7 +39,7 @@ const DRILLS: u8 = 3;
 /// Why a walk ends before its last step.
 pub(super) enum End {
     Broken(Box<Breach>),
-    /// An only voter has lost data, which no Raft survives.
+    /// An only voter has lost data, or a rollback has lost its witness. No Raft survives either.
     QuorumLost,
 }
 
@@ -353,6 +353,18 @@ impl Rules {
         if process.must_ask & !process.has_asked != 0 {
             return broken("set-back", node, format_args!("leaves a member out of its rollback check"));
         }
+        Ok(())
+    }
+
+    /// The expensive checks of a replica that has no action left. Most calls skip them.
+    pub(super) fn check_closely(
+        &mut self,
+        node: usize,
+        replica: &Replica<Erased>,
+        reading: Instant,
+        now: u64,
+    ) -> Verdict {
+        let raft = replica.raft();
         self.polls += 1;
         if !self.polls.is_multiple_of(INVARIANTS_EVERY) {
             return Ok(());

@@ -50,7 +50,9 @@ impl Settings {
     pub(super) fn draw(d: &mut Dice) -> Settings {
         let voters = d.pick(&[1, 1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5]);
         let machines = (voters + d.place(if voters < 3 { 4 - voters } else { 2 })).clamp(2, MACHINES_MAX);
-        let ballast = if d.one_in(16) { d.below(100 << 10) } else { d.octaves(8) };
+        // The longest states fill several frames of a recording.
+        let longest = d.pick(&[100 << 10, 100 << 10, 100 << 10, 400 << 10]);
+        let ballast = if d.one_in(16) { d.below(longest) } else { d.octaves(8) };
         let varies_sessions = d.one_in(12);
         let padding = if d.one_in(64) { 130 << (10 + d.below(2)) } else { 0 };
         let ledger = Ledger::new(d.one_in(3), filler(ballast));

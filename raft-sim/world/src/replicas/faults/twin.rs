@@ -34,6 +34,10 @@ pub(super) fn start_twin(host: &mut Host<'_, '_>, node: usize) -> Result<Option<
             host.send_by(node, Some(&mut encoder), &envelope);
         }
     }
+    // Without the answers to the clone and the first answers to itself, the node must notice when it asks again.
+    if seed.is_multiple_of(2) {
+        host.env.network.deafen(node, 2);
+    }
     host.env.counts.tally_many(Tally::Twins, nonce.is_some().into());
     Ok(nonce.map(|nonce| (boot, nonce)))
 }

@@ -5,29 +5,23 @@ use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::{ByNode, Scene};
 use crate::rules::fact::{Fact, Input};
-use crate::rules::notes::Notes;
 
 /// The most actions at one moment. A large snapshot makes some thousands, and more than this is a loop.
 const ACTIONS_AT_ONCE_MAX: u32 = 1_000_000;
-/// The most ticks in a row that are at most a microsecond apart, which is how a host serves a timer that stays overdue.
-const TICKS_AT_ONCE_MAX: u32 = 1_000;
+/// The most ticks in a row that leave a timer due. One may, because its actions can start a timer that is due at once.
+const OVERDUE_TICKS_MAX: u32 = 1;
 
 /// The actions of each process since it last had none.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct BusyLoops {
     announced: ByNode<Option<RoleChange>>,
-    /// The time of its last tick, and how many ticks came right before it.
-    ticks: ByNode<(u64, u32)>,
+    /// The ticks of each node since it last rested without a due timer.
+    ticks: ByNode<u32>,
 }
 
 impl BusyLoops {
     #[inline(always)]
-    pub(in crate::rules) fn see(
-        &mut self,
-        fact: Fact<'_>,
-        scene: Scene<'_>,
-        _: &mut Notes<'_>,
-    ) -> Result<(), Breach> {
+    pub(in crate::rules) fn see(&mut self, fact: Fact<'_>, scene: Scene<'_>) -> Result<(), Breach> {
         let (node, does) = match fact {
             Fact::Polled { node, number: 0 } => {
                 self.announced[node] = None;
@@ -37,12 +31,16 @@ impl BusyLoops {
                 (node, "has one action after another, without end")
             }
             Fact::Moved { node, by: Input::Tick, .. } => {
-                let ((last, before), now) = (self.ticks[node], scene.env.now);
-                self.ticks[node] = (now, if now <= last + 1 { before + 1 } else { 0 });
-                if before < TICKS_AT_ONCE_MAX {
+                self.ticks[node] += 1;
+                return Ok(());
+            }
+            Fact::Rests { node, .. } if self.ticks[node] > 0 => {
+                let due = scene.cluster.nodes[node].running().and_then(|it| it.replica.next_tick());
+                self.ticks[node] *= u32::from(due.is_some_and(|due| due <= scene.reading(node)));
+                if self.ticks[node] <= OVERDUE_TICKS_MAX {
                     return Ok(());
                 }
-                (node, "asks for one tick after another, without end")
+                (node, "was ticked twice, and still asks for a tick at once")
             }
             // Crashes by chance would end such a loop again and again, before it has too many actions.
             Fact::RoleAnnounced { node, change }

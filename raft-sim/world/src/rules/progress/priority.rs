@@ -11,7 +11,6 @@ use raft_sim_oracles::failure::{Breach, FailureKind};
 use crate::cluster::phase::Leadership;
 use crate::cluster::{ByNode, Scene};
 use crate::rules::fact::Fact;
-use crate::rules::notes::Notes;
 use crate::schedule::nodes_of;
 use crate::swarm::Spec;
 
@@ -32,12 +31,7 @@ pub(crate) struct Priorities {
 
 impl Priorities {
     #[inline(always)]
-    pub(in crate::rules) fn see(
-        &mut self,
-        fact: Fact<'_>,
-        scene: Scene<'_>,
-        _: &mut Notes<'_>,
-    ) -> Result<(), Breach> {
+    pub(in crate::rules) fn see(&mut self, fact: Fact<'_>, scene: Scene<'_>) -> Result<(), Breach> {
         match fact {
             Fact::Started { node, .. } => self.lost[node] = 0,
             Fact::RoleAnnounced { node, change } => {

@@ -7,7 +7,6 @@ use raft_sim_oracles::failure::{Breach, FailureKind};
 use crate::cluster::Scene;
 use crate::env::Event;
 use crate::rules::fact::Fact;
-use crate::rules::notes::Notes;
 use crate::schedule::nodes_of;
 
 /// A healed core without anything to do must be quiet after this time, in election timeouts. A node that has started repeats a question
@@ -28,12 +27,7 @@ pub(crate) struct Quiescence {
 
 impl Quiescence {
     #[inline(always)]
-    pub(in crate::rules) fn see(
-        &mut self,
-        fact: Fact<'_>,
-        scene: Scene<'_>,
-        _: &mut Notes<'_>,
-    ) -> Result<(), Breach> {
+    pub(in crate::rules) fn see(&mut self, fact: Fact<'_>, scene: Scene<'_>) -> Result<(), Breach> {
         match fact {
             Fact::Woke { .. } => self.woken = scene.env.now,
             Fact::Defers { node } if !matches!(scene.env.present, Event::Request { .. }) => {

@@ -11,7 +11,6 @@ use raft_sim_oracles::failure::{Breach, FailureKind};
 use crate::cluster::{ByNode, Scene};
 use crate::env::network::PACKET;
 use crate::rules::fact::Fact;
-use crate::rules::notes::Notes;
 
 /// What a process makes of its disk and its datagrams.
 #[derive(Clone, Debug, Default)]
@@ -26,12 +25,7 @@ pub(crate) struct Damage {
 
 impl Damage {
     #[inline(always)]
-    pub(in crate::rules) fn see(
-        &mut self,
-        fact: Fact<'_>,
-        scene: Scene<'_>,
-        _: &mut Notes<'_>,
-    ) -> Result<(), Breach> {
+    pub(in crate::rules) fn see(&mut self, fact: Fact<'_>, scene: Scene<'_>) -> Result<(), Breach> {
         let nodes = &scene.cluster.nodes;
         let (rule, node, does) = match fact {
             Fact::Decoded { node, is_corrupted: true, error: None, .. } => {

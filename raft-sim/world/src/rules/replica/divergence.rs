@@ -11,7 +11,6 @@ use raft_sim_oracles::sorted::Map;
 use crate::cluster::{ByNode, Scene};
 use crate::erased::AnyReplica;
 use crate::rules::fact::Fact;
-use crate::rules::notes::Notes;
 use crate::schedule::nodes_of;
 use crate::swarm::Noise;
 
@@ -48,12 +47,7 @@ pub(crate) struct Divergence {
 
 impl Divergence {
     #[inline(always)]
-    pub(in crate::rules) fn see(
-        &mut self,
-        fact: Fact<'_>,
-        scene: Scene<'_>,
-        _: &mut Notes<'_>,
-    ) -> Result<(), Breach> {
+    pub(in crate::rules) fn see(&mut self, fact: Fact<'_>, scene: Scene<'_>) -> Result<(), Breach> {
         match fact {
             Fact::Diverged { node } => self.comparisons[node] = Comparisons::default(),
             Fact::Sent { node, envelope: Envelope { message: Message::StateDigest(digest), .. } } => {

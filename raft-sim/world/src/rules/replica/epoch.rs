@@ -4,7 +4,6 @@ use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::Scene;
 use crate::rules::fact::Fact;
-use crate::rules::notes::Notes;
 use crate::schedule::nodes_of;
 
 /// The first entry of an epoch waits for an election, like any other.
@@ -13,12 +12,7 @@ pub(crate) struct Foundings;
 
 impl Foundings {
     #[inline(always)]
-    pub(in crate::rules) fn see(
-        &mut self,
-        fact: Fact<'_>,
-        _: Scene<'_>,
-        _: &mut Notes<'_>,
-    ) -> Result<(), Breach> {
+    pub(in crate::rules) fn see(&mut self, fact: Fact<'_>, _: Scene<'_>) -> Result<(), Breach> {
         match fact {
             Fact::Founds { node, restored } if restored.knowledge().commit >= restored.last().index => {
                 let what = format!(

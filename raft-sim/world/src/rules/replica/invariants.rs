@@ -4,7 +4,6 @@ use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::Scene;
 use crate::rules::fact::Fact;
-use crate::rules::notes::Notes;
 
 /// Events between two checks of a core's own invariants.
 const CORE_CHECK_STRIDE: u64 =
@@ -16,12 +15,7 @@ pub(crate) struct Invariants;
 
 impl Invariants {
     #[inline(always)]
-    pub(in crate::rules) fn see(
-        &mut self,
-        fact: Fact<'_>,
-        scene: Scene<'_>,
-        _: &mut Notes<'_>,
-    ) -> Result<(), Breach> {
+    pub(in crate::rules) fn see(&mut self, fact: Fact<'_>, scene: Scene<'_>) -> Result<(), Breach> {
         // The check is slow, because it reads the whole log.
         match fact {
             Fact::Rests { node, .. } if scene.env.events.is_multiple_of(CORE_CHECK_STRIDE) => {

@@ -11,7 +11,6 @@ use raft_sim_oracles::oracle::is_quorum;
 use crate::cluster::Scene;
 use crate::lease::would_vote;
 use crate::rules::fact::Fact;
-use crate::rules::notes::Notes;
 
 /// Events between two looks at what a clock that goes back would do to a lease.
 const SET_BACK_EVERY: u64 = 64;
@@ -24,12 +23,7 @@ pub(crate) struct Leases;
 
 impl Leases {
     #[inline(always)]
-    pub(in crate::rules) fn see(
-        &mut self,
-        fact: Fact<'_>,
-        scene: Scene<'_>,
-        _: &mut Notes<'_>,
-    ) -> Result<(), Breach> {
+    pub(in crate::rules) fn see(&mut self, fact: Fact<'_>, scene: Scene<'_>) -> Result<(), Breach> {
         let Fact::Rests { node, .. } = fact else { return Ok(()) };
         if scene.env.setup.varied != 0 && scene.env.events.is_multiple_of(CUT_EVERY) {
             check_cut(scene, node)?;

@@ -5,7 +5,6 @@ use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::{ByNode, Scene};
 use crate::rules::fact::Fact;
-use crate::rules::notes::Notes;
 
 /// The processes that wait for another state.
 #[derive(Clone, Debug, Default)]
@@ -15,12 +14,7 @@ pub(crate) struct LostStates {
 
 impl LostStates {
     #[inline(always)]
-    pub(in crate::rules) fn see(
-        &mut self,
-        fact: Fact<'_>,
-        scene: Scene<'_>,
-        _: &mut Notes<'_>,
-    ) -> Result<(), Breach> {
+    pub(in crate::rules) fn see(&mut self, fact: Fact<'_>, scene: Scene<'_>) -> Result<(), Breach> {
         match fact {
             Fact::StateLost { node, refusal: None } => self.is_lost[node] = true,
             Fact::Started { node, .. } | Fact::Restored { node, was_lost: true, .. } => {

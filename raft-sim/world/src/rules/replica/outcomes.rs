@@ -9,7 +9,6 @@ use raft_sim_oracles::sorted::Map;
 use crate::clients::Asker;
 use crate::cluster::Scene;
 use crate::rules::fact::Fact;
-use crate::rules::notes::Notes;
 
 /// The sessions, and the commands for which clients wait.
 #[derive(Clone, Debug, Default)]
@@ -34,12 +33,7 @@ impl Outcomes {
     }
 
     #[inline(always)]
-    pub(in crate::rules) fn see(
-        &mut self,
-        fact: Fact<'_>,
-        scene: Scene<'_>,
-        _: &mut Notes<'_>,
-    ) -> Result<(), Breach> {
+    pub(in crate::rules) fn see(&mut self, fact: Fact<'_>, scene: Scene<'_>) -> Result<(), Breach> {
         let Fact::Answers { node, asker, outcome } = fact else { return Ok(()) };
         let epoch =
             scene.cluster.nodes[node].running().map(|running| running.replica.raft().identity().epoch);

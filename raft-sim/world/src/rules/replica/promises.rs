@@ -8,7 +8,6 @@ use raft_sim_oracles::failure::{Breach, FailureKind};
 use crate::cluster::{ByNode, Scene};
 use crate::disk_ops::{describe, is_sync};
 use crate::rules::fact::Fact;
-use crate::rules::notes::Notes;
 use crate::swarm::Settings;
 
 /// A batch ends with a sync: its host reports it as durable.
@@ -100,12 +99,7 @@ pub(crate) struct Promises {
 
 impl Promises {
     #[inline(always)]
-    pub(in crate::rules) fn see(
-        &mut self,
-        fact: Fact<'_>,
-        scene: Scene<'_>,
-        _: &mut Notes<'_>,
-    ) -> Result<(), Breach> {
+    pub(in crate::rules) fn see(&mut self, fact: Fact<'_>, scene: Scene<'_>) -> Result<(), Breach> {
         match fact {
             Fact::Started { node, config } => self.recalls[node] = Recall::new(scene.reading(node), config),
             Fact::Sent { node, envelope } => {

@@ -13,7 +13,6 @@ use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::{ByNode, Scene};
 use crate::rules::fact::Fact;
-use crate::rules::notes::Notes;
 
 /// The rollback checks that are due.
 #[derive(Clone, Debug, Default)]
@@ -44,12 +43,7 @@ enum Question {
 
 impl RollbackChecks {
     #[inline(always)]
-    pub(in crate::rules) fn see(
-        &mut self,
-        fact: Fact<'_>,
-        scene: Scene<'_>,
-        _: &mut Notes<'_>,
-    ) -> Result<(), Breach> {
+    pub(in crate::rules) fn see(&mut self, fact: Fact<'_>, scene: Scene<'_>) -> Result<(), Breach> {
         self.check_told(fact, scene)?;
         match fact {
             Fact::Recovered { node, restored, .. } => {

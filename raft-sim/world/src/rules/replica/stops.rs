@@ -10,7 +10,6 @@ use super::lost_state::LostStates;
 use crate::cluster::Scene;
 use crate::cluster::versions::EARLIER;
 use crate::rules::fact::{Fact, StopCause};
-use crate::rules::notes::Notes;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Stops;
@@ -21,7 +20,6 @@ impl Stops {
         &mut self,
         fact: Fact<'_>,
         scene: Scene<'_>,
-        _: &mut Notes<'_>,
         states: &LostStates,
     ) -> Result<(), Breach> {
         match fact {

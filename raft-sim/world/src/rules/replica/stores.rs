@@ -10,7 +10,6 @@ use raft_sim_oracles::failure::{Breach, FailureKind};
 use crate::cluster::Scene;
 use crate::erased::AnyReplica;
 use crate::rules::fact::Fact;
-use crate::rules::notes::Notes;
 
 /// What stores open with.
 #[derive(Clone, Debug, Default)]
@@ -18,12 +17,7 @@ pub(crate) struct Stores;
 
 impl Stores {
     #[inline(always)]
-    pub(in crate::rules) fn see(
-        &mut self,
-        fact: Fact<'_>,
-        scene: Scene<'_>,
-        _: &mut Notes<'_>,
-    ) -> Result<(), Breach> {
+    pub(in crate::rules) fn see(&mut self, fact: Fact<'_>, scene: Scene<'_>) -> Result<(), Breach> {
         match fact {
             Fact::Opened { node, index, checkpoint: Some(checkpoint), .. } => {
                 check_durable(scene, node, index, checkpoint)?

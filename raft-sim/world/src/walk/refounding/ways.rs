@@ -35,8 +35,8 @@ pub(super) struct Survivor {
     pub(super) disk: VirtualDisk,
     /// None if the state is in memory.
     pub(super) store: Option<Store>,
-    /// The last entry that the first attempt has planned to keep.
-    pub(super) kept: Option<LogId>,
+    /// The last entry that the first attempt has planned to keep, and whether it has warned that earlier writes may be missing.
+    pub(super) kept: Option<(LogId, bool)>,
 }
 
 impl Survivor {
@@ -75,24 +75,24 @@ impl Survivor {
 /// Does an operation, unless the process ends.
 type Operate<'a> = dyn FnMut(&mut VirtualDisk, DiskOp) -> Result<(), String> + 'a;
 
-/// `kept` gets the last entry that the first plan keeps.
+/// The first plan sets `kept`.
 fn go<S: StateMachine>(
     way: WayBack<'_>,
     (journal, disk): (&JournalConfig, &mut VirtualDisk),
     (state, config): (S, &ReplicaConfig),
     operate: &mut Operate<'_>,
-    kept: &mut Option<LogId>,
+    kept: &mut Option<(LogId, bool)>,
 ) -> Result<(), BootstrapError> {
     match way {
         WayBack::Disk { ahead, lost_time, random } => {
             let bootstrap = Bootstrap::plan((journal, disk), (state, config), random)?;
-            kept.get_or_insert(bootstrap.report().last);
+            kept.get_or_insert((bootstrap.report().last, bootstrap.report().abstained));
             bootstrap.perform((ahead, lost_time), disk, operate)
         }
         WayBack::Log { ahead, random } => {
             let (journal, restored) =
                 recover(Recovery::start(journal.clone(), disk, OnDamage::Refuse), disk, operate)?;
-            kept.get_or_insert(restored.last());
+            kept.get_or_insert((restored.last(), false));
             let mut read = |file: &str, offset, bytes| Directory::read(disk, file, offset, bytes);
             let anew = found_anew_ahead((journal, &restored), random, (state, config), ahead, &mut read);
             let ops = anew.map_err(|error| BootstrapError::State(error.what))?.ops;

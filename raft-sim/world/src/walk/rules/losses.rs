@@ -128,9 +128,12 @@ impl Rules {
         self.records[node].process.has_failed = true;
     }
 
-    pub(in crate::walk) fn crashed(&mut self, node: usize) {
+    /// Ends the walk if another node is in the check that must reveal its rollback: this process may have been the only witness.
+    pub(in crate::walk) fn crashed(&mut self, node: usize) -> Verdict {
         self.records[node].process = OfProcess::default();
         self.requests.crashed(node);
+        let was_witness = self.records.iter().enumerate().any(|(other, it)| other != node && it.is_recalling);
+        if was_witness { Err(End::QuorumLost) } else { Ok(()) }
     }
 
     pub(in crate::walk) fn wiped(&mut self, node: usize) {
