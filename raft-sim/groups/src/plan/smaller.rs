@@ -5,6 +5,9 @@ use raft_sim_world::run::RunReport;
 
 use super::{Plan, STORM_MIN, TRUE_RATE};
 
+/// The seeds that the simplest plan is tried with.
+const OTHER_SEEDS: u64 = 8;
+
 /// Each takes one part out of a plan.
 const PARTS: [fn(&mut Plan); 8] = [
     |plan| plan.stages.clear(),
@@ -38,6 +41,15 @@ impl Plan {
             without_parts(plan);
             plan.requests.clone_from(&listed);
         });
+        // The same requests may miss a bug that depends on their timing. One client at one node may meet it with another seed.
+        let is_crowded = self.requests.is_none() && (self.nodes() > 1 || self.clients > 1);
+        for step in 0..if is_crowded { OTHER_SEEDS } else { 0 } {
+            offer(&|plan| {
+                without_parts(plan);
+                plan.clock_rates.truncate(1);
+                (plan.clients, plan.seed) = (1, plan.seed.wrapping_add(step));
+            });
+        }
         offer(&without_parts);
         PARTS.iter().for_each(|take_out| offer(take_out));
         offer(&|plan| plan.requests.clone_from(&listed));
