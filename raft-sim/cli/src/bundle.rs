@@ -31,7 +31,6 @@ pub(super) fn write(world: &dyn World, folder: &Path, what: &str, report: &RunRe
     let program = hint::program();
     let again = |file| format!("{program} replay {file} runs it again");
     let (of_steps, of_setup) = (again("steps.json"), again("setup.json"));
-    let of_history = format!("the clients' operations, for {program} check");
     let mut files = vec![
         ("page.html", "the run: open it in a browser", page::of_run(report)),
         ("trace.jsonl", "all that happened, see docs/traces.md", lines_of(report)),
@@ -42,7 +41,7 @@ pub(super) fn write(world: &dyn World, folder: &Path, what: &str, report: &RunRe
     } else {
         files.push(("setup.json", &of_setup, json(report)));
         let history = report.history.clone().unwrap_or_default();
-        files.push(("history.jsonl", &of_history, history));
+        files.push(("history.jsonl", "the clients' operations, for `raft-sim check`", history));
         if let Some(small) = small(world, what, report)? {
             let sentence = "what is left of it: a smaller run that fails in the same way";
             files.push(("shrunk.json", sentence, small.report.plan_text()));

@@ -55,7 +55,7 @@ pub(crate) struct RunArguments {
     /// Write the results to this file for `merge`
     #[arg(long, value_name = "FILE", conflicts_with_all = ["time", "until_caught"])]
     results: Option<PathBuf>,
-    /// Print the tables of all effects, situations and costs
+    /// Print the tables of all effects, situations and costs; multi-Raft always prints its counts
     #[arg(long)]
     details: bool,
 }

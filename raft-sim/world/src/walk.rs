@@ -10,7 +10,7 @@
 //!
 //! A walk has no wrong states, drifting clocks or sectors of zeros in a node's own disk, and its syncs never fail halfway. Only a server
 //! that is no member is wiped. A walk ends without a failure if a node that has lost data refuses to start and has been the only voter at
-//! any time; a test bounds how often that happens.
+//! any time, or if a node stops while another one checks for a rollback. A test bounds how often that happens.
 
 mod audits;
 mod calm;

@@ -254,7 +254,7 @@ pub const RULES: &[Rule] = &[
     rule("idle", "Idle cluster does not converge",
         "When no work is left, all logs become equal.", OWN, "rules/progress/liveness.rs"),
     rule("busy-loop", "Busy loop",
-        "A replica does not have actions or inputs without end while no time passes.", OWN, "rules/progress/busy_loop.rs"),
+        "A replica does not have actions or inputs without end while no time passes, and two ticks in a row leave no timer due.", OWN, "rules/progress/busy_loop.rs"),
     rule("needless-election", "Needless election",
         "No server campaigns within an election timeout of a message from its leader, and few votes are split.", "thesis §9.6", "rules/progress/elections.rs"),
     rule("advice", "Unfit setting not named",

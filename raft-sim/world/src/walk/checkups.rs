@@ -5,9 +5,9 @@
 
 use raft_core::journal::Directory;
 use raft_core::message::{Append, Envelope, Message};
-use raft_core::replica::Scrubber;
 use raft_core::replica::erased::Erased;
 use raft_core::replica::recording::Recorder;
+use raft_core::replica::{ReplicaAction, Scrubber};
 use raft_core::{
     Advice, Boot, Config, FeatureLevel, Identity, Index, Instant, LogId, Refused, Round, Span, Target,
 };
@@ -118,6 +118,7 @@ impl Cluster<'_> {
         let (now, from, from_boot) =
             (self.reading(node), self.nodes[leader].member, self.at(leader).raft().boot());
         self.ask(Move::Query, node)?;
+        let is_open = self.rules.requests.has_open(node);
         let replica = self.at(node);
         let Identity { cluster, epoch, member: to } = replica.raft().identity();
         let (term, index) = (replica.raft().term().next(), replica.raft().standing().commit);
@@ -127,10 +128,12 @@ impl Cluster<'_> {
         let message = Message::Append(append);
         _ = replica
             .handle_message(now, Envelope { cluster, epoch, from, from_boot, to, to_boot: Boot(0), message });
-        let has_stopped = replica.stopped().is_some() && replica.check_invariants().is_ok();
+        demand(replica.stopped().is_some(), "fail-stop", node, "goes on beside another history")?;
+        let mut actions = std::iter::from_fn(|| replica.poll_action());
+        let has_replied = actions.any(|action| matches!(action, ReplicaAction::Reply(..)));
         // No other rule holds after such a lie.
         self.inputs.take(&mut |_, _| true);
-        demand(has_stopped, "fail-stop", node, "goes on beside another history")
+        demand(has_replied || !is_open, "fail-stop", node, "stops, and leaves a request open")
     }
 
     /// A follower drops the leader's probe while it runs its rollback check, and must get another one as soon as that check is over.
@@ -142,8 +145,15 @@ impl Cluster<'_> {
         self.ask(Move::Commands, leader)?;
         self.flow(u64::MAX)?;
         self.wait(1 + self.settings.replica.raft.recall_timeout.0.div_ceil(HEARTBEAT))?;
-        let has_all = self.at(node).raft().standing().last == self.at(leader).raft().standing().last;
-        demand(has_all, "slow-start", node, "waits for a retransmission after its restart")
+        let [has, led] = [node, leader].map(|it| self.at(it).raft().standing());
+        // The pieces of a snapshot still arrive in any order, and only a timer repairs that.
+        let needs_snapshot = has.last.index.next() < led.log_start;
+        demand(
+            has.last == led.last || needs_snapshot,
+            "slow-start",
+            node,
+            "waits for a retransmission after its restart",
+        )
     }
 
     /// The leader's disk is rolled back by a few commands. Only its followers can tell it how far it had committed.

@@ -268,7 +268,10 @@ impl Cluster<'_> {
             (epoch_of(&found).unwrap_or_default(), None, Inputs::new());
         // The new cluster has the level of the last configuration that the disk has kept.
         self.settings.varies_sessions &= found.configuration().feature_level == self.settings.level;
+        // After damage, the survivor's disk may fall back on a configuration of the old cluster, whose level may be higher.
+        let level = self.rules.level.max(found.configuration().feature_level);
         self.rules = Rules::new((found.base(), found.configuration().clone()), &ledger, &self.settings);
+        self.rules.level = level;
         for (place, one) in self.nodes.iter_mut().enumerate() {
             let member = Member {
                 incarnation: Incarnation(one.member.incarnation.0 + u64::from(place != node)),
