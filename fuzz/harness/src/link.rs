@@ -325,6 +325,10 @@ impl Pair {
         if !self.is_honest {
             return; // A peer that lies about its numbers can keep its own messages from arriving.
         }
+        // If all offers of a link were lost, the next one goes with a later message.
+        if !self.nodes.iter().any(|node| node.links.figures().any(|(_, it)| it.is_up)) {
+            self.wait(SETTLES_WITHIN);
+        }
         for side in [0, 1, 0, 1] {
             self.send(side, 1, 0);
             assert!(self.carry(SETTLES_WITHIN));
