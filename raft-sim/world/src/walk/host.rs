@@ -320,7 +320,7 @@ impl Cluster<'_> {
                 return verdict.and_then(|()| self.crash(node));
             }
             // A recording that begins in a rare state shows what its image leaves out.
-            process.wants_new_recording |= process.recordings.is_some() && self.dice.one_in(RECORDING_ODDS);
+            process.wants_new_recording |= Dice(self.log.inputs).one_in(RECORDING_ODDS);
             process.wants_new_recording = process.wants_new_recording && !process.replica.begin_anew();
             if let Some(work) = process.replica.poll_work() {
                 self.inputs.add(node, Input::Work(work), &mut self.dice);

@@ -47,12 +47,13 @@ pub(super) struct Settings {
 }
 
 impl Settings {
+    /// The kept plans of walks depend on the order of these draws, so a new one goes last.
     pub(super) fn draw(d: &mut Dice) -> Settings {
         let voters = d.pick(&[1, 1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5]);
         let machines = (voters + d.place(if voters < 3 { 4 - voters } else { 2 })).clamp(2, MACHINES_MAX);
         // The longest states fill several frames of a recording.
-        let longest = d.pick(&[100 << 10, 100 << 10, 100 << 10, 400 << 10]);
-        let ballast = if d.one_in(16) { d.below(longest) } else { d.octaves(8) };
+        let stretch = |bytes: u64| if bytes.is_multiple_of(4) { 4 * bytes } else { bytes };
+        let ballast = if d.one_in(16) { stretch(d.below(100 << 10)) } else { d.octaves(8) };
         let varies_sessions = d.one_in(12);
         let padding = if d.one_in(64) { 130 << (10 + d.below(2)) } else { 0 };
         let ledger = Ledger::new(d.one_in(3), filler(ballast));
