@@ -85,6 +85,8 @@ pub(crate) enum Move {
     Isolate,
     /// The node becomes the focus, is cut off, and takes many requests.
     Strand,
+    /// The same with dozens of requests, since a follower paces its repeats only if it has many forwards open.
+    Swamp,
     CutLink,
     Mend,
     Link,
@@ -186,7 +188,7 @@ const PHRASES: [(u64, u64, Phrase); 47] = [
         3,
         &[(DamageState, Focus), (Commands, Leader), (Snapshot, Leader), (Snapshot, Focus), (Query, Focus)],
     ),
-    (6, 2, &[(Strand, Focus), (Beat, Any), (Seal, Focus), (Beat, Any), (Mend, Any)]),
+    (6, 2, &[(Swamp, Focus), (Beat, Any), (Seal, Focus), (Beat, Any), (Mend, Any)]),
     (2, 3, DIVERGE),
     (4, 2, &[(Depose, Leader)]),
 ];

@@ -71,11 +71,10 @@ impl Cluster<'_> {
                 self.inputs.cuts.fill(if d.one_in(8) { 0 } else { 1 << node });
                 self.inputs.cuts[node] = if d.one_in(3) && self.leader() != Some(node) { 0 } else { u8::MAX };
             }
-            Move::Strand => {
+            Move::Strand | Move::Swamp => {
                 self.inputs.focus = node;
                 self.inputs.isolate(node);
-                // A follower paces its repeats only if it has many forwards open.
-                let octaves = if self.leader() == Some(node) { 4 } else { 6 };
+                let octaves = if what == Move::Strand { 4 } else { 6 };
                 (0..d.octaves(octaves)).try_for_each(|_| self.ask(Move::Commands, node))?;
                 return self.make(d.pick(&[Move::Members, Move::Level, Move::Query]), node);
             }
