@@ -20,7 +20,7 @@ const HEADERS: u64 = 2;
 /// The head and the checksums of a snapshot of a walk take fewer bytes.
 const SNAPSHOT_OVERHEAD: u64 = 5 << 10;
 const SNAPSHOT_BLOCK: usize = 4 << 10;
-/// A transfer records its progress so many times at most, so a restart may lose that fraction of the snapshot.
+/// The maximum number of progress marks that a snapshot transfer writes. A restart loses the bytes after the last mark.
 const SNAPSHOT_MARKS: u64 = 64;
 /// Of so many batches that create or remove a file, one is cut short on a copy.
 const DOUBLE_CRASH_ODDS: u64 = 24;

@@ -27,7 +27,7 @@ const MOVES: [(Move, u64); 12] = [
 const AT_ONCE_MAX: u64 = 20_000;
 /// A move has up to four commands, and each may need its own messages, batch, work and digests at five nodes.
 const INPUTS_EACH: u64 = 200;
-/// A flood of up to so many moves is checked as closely as the rest of a walk.
+/// The number of repeated steps at which the expensive checks begin to be sampled instead of always run.
 const CHECKED_MOVES: u64 = 48;
 
 /// From 24 to below 24 times 2 to this power. High counts are rare.

@@ -32,7 +32,7 @@ use crate::trace::What;
 
 /// Of so many promises beside a busy disk, one is looked up in what a power loss would leave.
 const POWER_LOSS_ODDS: u64 = 3;
-/// A node that records begins a new recording after one poll in so many.
+/// The average number of polls between the starts of two flight recordings at one node.
 const RECORDING_ODDS: u64 = 48;
 
 pub(super) struct Cluster<'l> {
