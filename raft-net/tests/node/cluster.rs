@@ -168,7 +168,12 @@ async fn a_node_whose_state_differs_stops_and_says_why(over: Over) {
     cluster.settled().await;
     for node in cluster.nodes.values() {
         assert!(node.propose(String::from("y")).await.is_ok());
-        assert!(node.status().stopped.is_none() && node.status().safety_broken.is_empty());
+        let status = node.status();
+        assert_eq!(status.stopped, None);
+        // If one of the two correct nodes lags by more than a digest, the other sees no majority and reports the difference.
+        for proof in status.safety_broken {
+            assert_eq!((proof.kind, proof.from.id), ("states_differ", odd));
+        }
     }
 }
 
