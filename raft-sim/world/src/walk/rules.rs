@@ -536,6 +536,10 @@ impl Rules {
         self.polls = INVARIANTS_EVERY - 1;
     }
 
+    pub(super) fn has_bad_clock(&self, node: usize) -> bool {
+        self.records[node].process.has_bad_clock
+    }
+
     pub(super) fn clock_went_back(&mut self, node: usize) {
         let process = &mut self.records[node].process;
         (process.has_lost_time, process.has_bad_clock) = (true, true);

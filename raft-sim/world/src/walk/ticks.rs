@@ -40,15 +40,13 @@ impl Cluster<'_> {
                 && !has_gone_back
                 && early.0 > now.0 - span
                 && self.dice.one_in(EARLY_ODDS)
+                // After a clock has gone back, `next_tick` may be late, and any tick may have an effect.
+                && !self.rules.has_bad_clock(node)
             {
                 self.log.counts.tally(Tally::WalkEarlyTicks);
                 process.replica.tick(early);
                 if process.replica.poll_action().is_some() {
-                    return broken(
-                        "early-tick",
-                        node,
-                        format_args!("acts at a tick that it has not asked for"),
-                    );
+                    return broken("early-tick", node, format_args!("acts at a tick before it is due"));
                 }
             }
             if has_gone_back || process.replica.next_tick().is_some_and(|due| due <= now) {
