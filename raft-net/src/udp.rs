@@ -3,6 +3,8 @@
 //! Datagrams may be lost, doubled and reordered, here as on the network. If the socket can't take a datagram at once, the
 //! datagram is dropped and counted.
 
+mod icmp;
+
 use std::fmt;
 use std::io::{self, IoSliceMut};
 use std::net::SocketAddr;
@@ -12,6 +14,7 @@ use quinn_udp::{RecvMeta, UdpSockRef, UdpSocketState};
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
 
+use self::icmp::IcmpErrors;
 use crate::secure::Transmit;
 
 /// The most datagrams that one system call sends. Longer bursts overrun the receiver's buffer.
@@ -116,6 +119,8 @@ pub struct UdpTransport {
     receive: Vec<u8>,
     /// Datagrams joined for one system call.
     send: Vec<u8>,
+    /// None unless the socket reports ICMP errors.
+    icmp: Option<IcmpErrors>,
 }
 
 impl UdpTransport {
@@ -150,7 +155,25 @@ impl UdpTransport {
             buffers: Buffers { requested, granted },
             receive: vec![0; RECEIVE_BUFFERS * RECEIVE_BYTES],
             send: Vec::with_capacity(SEND_BYTES_MAX),
+            icmp: None,
             socket,
+        })
+    }
+
+    /// Makes the socket collect ICMP errors for [`was_unreachable`](UdpTransport::was_unreachable), where the system supports that.
+    pub(crate) fn watch_icmp(&mut self) {
+        if cfg!(target_os = "linux")
+            && self.state.enable_transport_errors(UdpSockRef::from(&self.socket)).is_ok()
+        {
+            self.icmp = Some(IcmpErrors::default());
+        }
+    }
+
+    /// Whether a datagram to this address has lately caused an ICMP error.
+    pub(crate) fn was_unreachable(&mut self, address: SocketAddr) -> bool {
+        self.icmp.as_mut().is_some_and(|icmp| {
+            icmp.read(&self.socket);
+            icmp.has(address)
         })
     }
 
@@ -197,6 +220,7 @@ impl UdpTransport {
             ready!(self.socket.poll_recv_ready(context))?;
             match self.read(&mut handle, ALL_READ_BELOW) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                Err(error) if self.icmp.as_mut().is_some_and(|icmp| icmp.explains(&self.socket, &error)) => {}
                 result => return Poll::Ready(result),
             }
         }
@@ -305,7 +329,7 @@ impl UdpTransport {
         result
     }
 
-    fn try_send_one(&self, transmit: &Transmit, report: &mut SendReport) {
+    fn try_send_one(&mut self, transmit: &Transmit, report: &mut SendReport) {
         match self.try_send(transmit.address, &transmit.datagram, None) {
             Ok(()) => report.sent += 1,
             Err(error) => report.count(transmit.address, error),
@@ -313,14 +337,22 @@ impl UdpTransport {
     }
 
     fn try_send(
-        &self,
+        &mut self,
         destination: SocketAddr,
         contents: &[u8],
         segment_size: Option<usize>,
     ) -> io::Result<()> {
         let transmit = quinn_udp::Transmit { destination, ecn: None, contents, segment_size, src_ip: None };
         // This bypasses the runtime's readiness, since nothing waits for room in the send buffer.
-        self.state.try_send(UdpSockRef::from(&self.socket), &transmit)
+        let send = || self.state.try_send(UdpSockRef::from(&self.socket), &transmit);
+        let Some(icmp) = &mut self.icmp else { return send() };
+        match send() {
+            // The error may be about an earlier datagram to another peer.
+            Err(error) if icmp.explains(&self.socket, &error) => send(),
+            // A socket that reports ICMP errors also reports that a queue of this machine has dropped the datagram.
+            Err(error) if icmp::is_dropped(&error) => Ok(()),
+            result => result,
+        }
     }
 }
 
@@ -413,6 +445,30 @@ mod tests {
         assert_eq!(arrived, [1, 3]);
         let error = two.try_recv(|_, _| ()).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::WouldBlock);
+    }
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn a_closed_port_is_noticed_and_costs_no_datagram_to_or_from_another_peer() {
+        let (mut one, mut two, closed) = (bind(), bind(), bind());
+        one.watch_icmp();
+        let (to_closed, address) = (transmit(&closed, 10, 0), closed.local_addr());
+        // A connected socket keeps its port, and refuses datagrams from anybody but its peer.
+        closed.socket.connect(two.local_addr()).await.unwrap();
+        assert!(!one.was_unreachable(address));
+        let sent =
+            [to_closed.clone(), transmit(&two, 10, 1), to_closed.clone(), transmit(&two, 10, 2), to_closed];
+        assert_eq!(one.try_send_all(&sent).sent, 5);
+        let mut arrived = Vec::new();
+        while arrived.len() < 2 {
+            two.recv(|_, datagram| arrived.push(datagram[0])).await.unwrap();
+        }
+        two.try_send_all(&[transmit(&one, 10, 3)]);
+        std::future::poll_fn(|context| one.poll_recv(context, |_, datagram| arrived.push(datagram[0])))
+            .await
+            .unwrap();
+        assert_eq!(arrived, [1, 2, 3]);
+        assert!(one.was_unreachable(address) && !one.was_unreachable(two.local_addr()));
     }
 
     #[tokio::test]

@@ -54,8 +54,9 @@ impl Transport for Noise {
         };
         let secure = Secure::with_jobs(config, clock.now()).map_err(StartError::Secure)?;
         let bytes = opening.socket_buffer_bytes;
-        let udp = UdpTransport::bind(opening.listen, BufferBytes { send: bytes, receive: bytes })
+        let mut udp = UdpTransport::bind(opening.listen, BufferBytes { send: bytes, receive: bytes })
             .map_err(StartError::Socket)?;
+        udp.watch_icmp();
         let buffers = udp.buffers();
         if buffers.are_clamped() {
             tracing::warn!(%buffers, "the kernel grants less than was asked for; raise net.core.rmem_max and wmem_max");
@@ -148,7 +149,7 @@ impl Endpoint for Sessions {
 
     fn probe(&mut self, peer: Member) {
         if let Some(connection) = self.secure.connections().iter().find(|it| it.member == peer) {
-            self.probes.begin(peer, connection.address);
+            self.probes.begin(peer, connection.address, self.udp.was_unreachable(connection.address));
         }
     }
 

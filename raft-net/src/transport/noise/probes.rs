@@ -1,7 +1,7 @@
 //! Asks the machine of a peer whether its port is open.
 //!
-//! Only a connected socket learns of an ICMP "port unreachable", so each probe has a socket of its own. Its random port also makes that answer
-//! hard to forge.
+//! On all systems a connected socket learns of an ICMP "port unreachable", so each probe has a socket of its own. If the main socket
+//! has just received such an error, that is the answer: the peer's machine limits how many it sends.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -32,9 +32,9 @@ impl Probes {
         Probes { own, open: Vec::new() }
     }
 
-    pub(super) fn begin(&mut self, peer: Member, address: SocketAddr) {
+    pub(super) fn begin(&mut self, peer: Member, address: SocketAddr, was_unreachable: bool) {
         if self.open.len() < PROBES_MAX && !address.ip().is_unspecified() {
-            self.open.push((peer, Box::pin(probe(self.own, address))));
+            self.open.push((peer, Box::pin(probe(self.own, address, was_unreachable))));
         }
     }
 
@@ -49,7 +49,10 @@ impl Probes {
     }
 }
 
-async fn probe(own: IpAddr, address: SocketAddr) -> io::Result<()> {
+async fn probe(own: IpAddr, address: SocketAddr, was_unreachable: bool) -> io::Result<()> {
+    if was_unreachable {
+        return Err(io::ErrorKind::ConnectionRefused.into());
+    }
     let socket = UdpSocket::bind(SocketAddr::new(own, 0)).await?;
     socket.connect(address).await?;
     socket.send(PROBE).await?;
