@@ -37,7 +37,7 @@ pub enum Action {
     ReadReady(ReadId, Index, ReadBasis),
     /// The read can't be answered. It had no effect.
     ReadFailed(ReadId, Refused),
-    /// Another entry is committed at the proposal's index, so the proposal can never commit.
+    /// Another entry is committed at the proposal's index, or an entry of a later term before it, so the proposal can never commit.
     Lost(LogId),
     /// The proposal's deadline passed, or a snapshot covers its index. It may have committed, may still commit, or may never
     /// commit. No other outcome is reported, but its entry may still come in an [`Action::Apply`].

@@ -145,7 +145,7 @@ pub use load::{LoadRequest, Loaded, Wanted};
 pub use membership::{Configuration, MemberSet, Target};
 #[doc(hidden)]
 pub use raft::Standing;
-pub use raft::{Advice, HostError, Memory, Raft, StopCause};
+pub use raft::{Advice, HostError, LeadershipEnd, LeaveReason, Memory, Raft, StopCause};
 pub use types::{
     Boot, ChangeId, ClusterId, Epoch, FeatureLevel, Incarnation, Index, Instant, LogId, Member, NodeId,
     Nonce, ReadId, Round, Span, Term,

@@ -25,6 +25,7 @@ mod idle;
 mod invariants;
 mod jitter;
 mod leader;
+mod leadership;
 mod lease;
 mod link;
 mod load;
@@ -87,6 +88,7 @@ use configurations::Configurations;
 use durability::Durability;
 use follower::{Follower, check_entries};
 use jitter::Jitter;
+pub use leadership::{LeadershipEnd, LeaveReason};
 pub(crate) use link::ROOM_BYTES_MAX;
 use load::Loads;
 use log::Log;
@@ -186,7 +188,7 @@ impl Raft {
             configurations,
             pre_votes: PreVotes::default(),
             removed_as_of: None,
-            leaderships_lost: 0,
+            policy: None,
             changes: 0,
             commit,
             applying: Applying::new(disk.snapshot.clone()),
@@ -198,6 +200,7 @@ impl Raft {
             set_backs: 0,
             now,
             leader_heard: Some(now),
+            usual_deadline: now,
             grants: grant::Grants::restored(disk.grant, now),
             questions: Round(0),
             promises: Promises::new(disk.knowledge.heard),
@@ -206,6 +209,7 @@ impl Raft {
             last_at_round: Index(0),
             has_newer_log: false,
             is_disk_low: false,
+            are_voters_low: false,
             lag: fitness::Lag::None,
             copy_bytes: 0,
             uses_checkpoints: false,
@@ -332,7 +336,7 @@ impl Raft {
             }
             (Role::Leader(leader), Message::ReadIndex(m)) => leader.handle_read_index(node, from, m),
             (Role::Leader(leader), Message::Abstention(m)) => leader.handle_abstention(node, from, m),
-            (Role::Leader(leader), Message::Claim(m)) => leader.handle_claim(node, from, m),
+            (Role::Leader(leader), Message::Claim(m)) => leader.handle_claim(node, from.member, m),
             (Role::Leader(leader), Message::SnapshotRequest(m)) => {
                 leader.handle_snapshot_request(node, from, m);
             }
@@ -438,10 +442,14 @@ impl Raft {
 
     /// The disk has less room than the host keeps in reserve, or has enough again. While it has too little, this node takes no
     /// proposals, of its own clients and of followers. All other work goes on: votes, reads, changes of the members, and what a leader
-    /// sends. A restart ends this, so the host must say it again. If this node leads and others have room, call
-    /// [`step_down`](Raft::step_down).
+    /// sends. A restart ends this, so the host must say it again. A leader hands over to a voter that has room. A quiet one does so
+    /// after [`wake`](Raft::wake).
     pub fn handle_disk_low(&mut self, is_low: bool) {
         self.node.is_disk_low = is_low;
+    }
+
+    pub(crate) fn handle_voters_low(&mut self, are_low: bool) {
+        self.node.are_voters_low = are_low;
     }
 
     /// Appends a command to the log, if this node leads.
@@ -468,6 +476,7 @@ impl Raft {
         if node.proposals.len() >= node.config.proposals_max {
             return Err(Refused::Busy(Limit::Proposals));
         }
+        leader.check_commit_delay(node)?;
         let id = leader.append(node, Payload::Command(command));
         node.proposals.add(id, node.now.plus(node.config.proposal_timeout));
         Ok(id)

@@ -115,8 +115,8 @@ pub use raft_core::replica::{
 };
 pub use raft_core::wire::LinkFigures;
 pub use raft_core::{
-    Advice, ChangeOutcome, Configuration, FeatureLevel, Index, Limit, Member, MembershipRefused, NodeId,
-    Refused, RoleName, Span, Target, Term, snapshot,
+    Advice, ChangeOutcome, Configuration, FeatureLevel, Index, LeadershipEnd, LeaveReason, Limit, Member,
+    MembershipRefused, NodeId, Refused, RoleName, Span, Target, Term, snapshot,
 };
 #[cfg(feature = "redb")]
 pub use raft_redb;

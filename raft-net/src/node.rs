@@ -251,6 +251,15 @@ where
         self.handle.ask(|reply| Request::Advice { reply }).await
     }
 
+    /// Why this node last stopped leading. None if it has not since it started. Only the former leader knows the reason, so ask each
+    /// node and take the highest term.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub async fn last_leadership_end(&self) -> Result<Option<raft_core::LeadershipEnd>, Stopped> {
+        self.handle.ask(|reply| Request::LeadershipEnd { reply }).await
+    }
+
     /// The present members, with their keys and addresses. With the newcomer's own record added, it is what
     /// [`directory::join`](crate::directory::join) needs.
     ///

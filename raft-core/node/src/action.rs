@@ -76,9 +76,9 @@ pub enum Notice {
     Removed,
     /// The configuration has no key or no address for this member.
     Unreachable(Member),
-    /// This leader hands over, since it does not reach a voter that its successor does.
+    /// This leader does not reach a voter that another one does. It hands over if that one is fit to lead.
     Outreached {
-        /// The next leader.
+        /// The voter that reaches more.
         successor: Member,
         /// The voter that is cut off from this node.
         cut_off: Member,

@@ -90,6 +90,10 @@ impl Skipped {
     pub(crate) fn feed(&self, replica: &Replica<Erased>, from: Index) -> Option<Fed> {
         let (raft, from) = (replica.raft(), from.max(Index(1)));
         let log_start = raft.standing().log_start;
+        // Until the snapshot is restored, it is not known from which index on this member will have all commands.
+        if replica.applied() < raft.snapshot_last().index && from < log_start {
+            return None;
+        }
         if from < log_start {
             return Some(Fed::Now(Err(Unfed::Gone(log_start.max(self.known_from)))));
         }

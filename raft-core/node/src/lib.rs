@@ -28,6 +28,7 @@ mod peers;
 mod reach;
 mod room;
 mod sequence;
+mod silence;
 mod watchdog;
 
 pub use action::{Action, Call, Notice, Unanswered, Unchanged, outcome_name};

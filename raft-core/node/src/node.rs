@@ -36,6 +36,7 @@ use crate::contact::{Peer, Record};
 use crate::feed::{Fed, Skipped, Unfed};
 use crate::peers::Peers;
 use crate::room::{Room, Space};
+use crate::silence::Silence;
 use crate::watchdog::Watchdog;
 
 /// After this idle time, the journal writes a record that marks its last batch as durable.
@@ -58,6 +59,7 @@ pub struct Node {
     amendments: Amendments,
     peers: Peers,
     reach: Reach,
+    silence: Silence,
     reads: Reads,
     skipped: Skipped,
     pings: Pings,
@@ -98,6 +100,7 @@ impl Node {
             amendments: Amendments::default(),
             peers,
             reach: Reach::new(raft.election_timeout),
+            silence: Silence::new(raft.election_timeout),
             reads: Reads::default(),
             skipped: Skipped::after(replica.applied()),
             pings: Pings::new(raft),
@@ -206,7 +209,6 @@ impl Node {
                     return Some(Action::Notice(Notice::Tried(name)));
                 }
                 Some(ReplicaAction::ChangeEnded(id, outcome)) => self.end_change(now, id, outcome),
-                Some(ReplicaAction::Send(envelope)) if self.reach.holds_back(now, &envelope.message) => {}
                 Some(action) => {
                     if matches!(action, ReplicaAction::TakeSnapshot(_)) {
                         self.room.note_snapshot_begun(now);

@@ -159,9 +159,14 @@ impl Peers {
         staying.find(|member| member.id != self.own.id && self.peer(*member).is_none())
     }
 
-    /// Whether this node was a member and is none any more.
-    pub(crate) fn is_removed(&self) -> bool {
-        self.was_member && !self.is_member()
+    /// Whether this node was a member and is none any more. If it was down during its removal, its log still names it, and only the
+    /// core knows better.
+    pub(crate) fn is_removed(&self, raft: &Raft) -> bool {
+        self.was_member && (!self.is_member() || raft.is_outside())
+    }
+
+    pub(crate) fn is_ignored(&self, member: Member) -> bool {
+        self.ignored.contains(&member)
     }
 
     fn is_member(&self) -> bool {

@@ -14,8 +14,6 @@ use serde::{Deserialize, Serialize};
 pub(crate) const ROUNDS: u64 = 8;
 /// A link is good if so many of its echoes are back before the next round.
 const PROMPT_MIN: u32 = 6;
-/// A wait grows fourfold so often at most.
-const GROWTHS_MAX: u32 = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Echo {
@@ -95,42 +93,6 @@ impl Survey {
     }
 }
 
-/// A wait that is four times as long each time, until it was not needed for four times its length.
-pub(crate) struct Backoff {
-    first: Span,
-    growths: u32,
-    until: Option<Instant>,
-}
-
-impl Backoff {
-    pub(crate) fn new(first: Span) -> Backoff {
-        Backoff { first, growths: 0, until: None }
-    }
-
-    pub(crate) fn is_on(&self, now: Instant) -> bool {
-        self.until.is_some_and(|until| now < until)
-    }
-
-    pub(crate) fn begin(&mut self, now: Instant) {
-        let is_recent = self.until.is_some_and(|until| now.since(until).0 / 4 < self.length().0);
-        self.growths = if is_recent { GROWTHS_MAX.min(self.growths + 1) } else { 0 };
-        self.prolong(now);
-    }
-
-    /// The present wait begins anew.
-    pub(crate) fn prolong(&mut self, now: Instant) {
-        self.until = Some(now.plus(self.length()));
-    }
-
-    pub(crate) fn clear(&mut self) {
-        (self.growths, self.until) = (0, None);
-    }
-
-    fn length(&self) -> Span {
-        Span(self.first.0.saturating_mul(1 << (2 * self.growths)))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use raft_core::{Incarnation, NodeId};
@@ -175,14 +137,5 @@ mod tests {
         );
         assert_eq!(better(&[two, three, (44, 8, 1)]), [], "2 reaches 3 in place of 4");
         assert_eq!(better(&[two, three, (44, 8, 1), (25, 8, 1)]), [23, 25]);
-    }
-
-    #[test]
-    fn a_wait_grows_up_to_a_limit_and_is_forgotten() {
-        let mut backoff = Backoff::new(Span(10));
-        for (begins, ends) in [(0, 10), (49, 89), (89, 249), (300, 940), (940, 1_580), (4_140, 4_150)] {
-            backoff.begin(Instant(begins));
-            assert!(backoff.is_on(Instant(ends - 1)) && !backoff.is_on(Instant(ends)), "from {begins}");
-        }
     }
 }

@@ -19,8 +19,6 @@ const LOOK_EVERY: Span = Span::from_millis(20);
 /// How often a node that is low tells its leader, and how long that counts at least.
 const REPORT_EVERY: Span = Span::from_millis(200);
 const REPORT_LASTS_MIN: Span = Span::from_millis(1_500);
-/// How often a leader whose disk is low tries to hand over.
-const HANDOVER_EVERY: Span = Span::from_millis(10_000);
 /// The shortest pause before a snapshot that is taken to make room. It is also four times as long as the last snapshot took.
 const SNAPSHOT_PAUSE: Span = Span::from_millis(1_000);
 /// A snapshot is replaced if it is so much longer than twice the state.
@@ -74,7 +72,6 @@ pub(crate) struct Room {
     writes_since: Option<Instant>,
     look_at: Instant,
     report_at: Instant,
-    handover_at: Instant,
     snapshot_at: Instant,
 }
 
@@ -96,7 +93,6 @@ impl Room {
             writes_since: None,
             look_at: Instant(0),
             report_at: Instant(0),
-            handover_at: Instant(0),
             snapshot_at: Instant(0),
         }
     }
@@ -144,7 +140,7 @@ impl Room {
     }
 
     /// Whether a peer answers, and is not low.
-    pub(crate) fn has_room(&self, now: Instant, peer: Member) -> bool {
+    fn has_room(&self, now: Instant, peer: Member) -> bool {
         let is_recent = |at: Instant| now.since(at) < self.report_lasts;
         self.peers.get(&peer).is_some_and(|(heard, low)| is_recent(*heard) && !low.is_some_and(is_recent))
     }
@@ -158,10 +154,6 @@ impl Room {
 
     pub(crate) fn is_report_due(&mut self, now: Instant) -> bool {
         self.is_low && is_due(&mut self.report_at, now, REPORT_EVERY)
-    }
-
-    pub(crate) fn is_handover_due(&mut self, now: Instant) -> bool {
-        self.is_low && is_due(&mut self.handover_at, now, HANDOVER_EVERY)
     }
 
     /// Whether to ask for a snapshot now. Deleted data stays on the disk until there is one.

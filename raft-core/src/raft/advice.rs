@@ -130,9 +130,10 @@ impl Raft {
     #[must_use]
     pub fn advice(&self) -> Option<Advice> {
         let (round_trip, overtaken) = match &self.role {
-            Role::Leader(leader) => {
-                (leader.present_round_trip(&self.node).max(leader.claimants_round_trip()), leader.overtaken)
-            }
+            Role::Leader(leader) => (
+                leader.present_round_trip(&self.node).max(leader.claimants_round_trip(&self.node)),
+                leader.overtaken,
+            ),
             Role::Follower(follower) if follower.leader.is_some() => (Span(0), None),
             Role::Follower(_) | Role::PreCandidate(_) | Role::Candidate(_) => {
                 (self.node.pre_votes.round_trip(), None)

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::Node;
 use super::votes::Votes;
 use crate::message::{Message, PreVote, RequestVote};
-use crate::types::{Index, Instant, Member, Round};
+use crate::types::{Index, Instant, LogId, Member, Round};
 use crate::write::WriteNumber;
 
 /// A round trip is long from this part of an election timeout on.
@@ -31,7 +31,8 @@ pub(super) struct PreCandidate {
 ///
 /// Random timeouts keep campaigns apart only if a round trip is much shorter than they are. Otherwise most terms end in a split vote.
 /// But two nodes that would split it get each other's question before their own answers. So on long links, the one with the older log
-/// or the lower id does not campaign. It never yields twice in a row: the other one may hear no answers.
+/// or the lower id does not campaign. It never yields twice in a row: the other one may hear no answers. The same holds after a leader was
+/// reported as gone, because then all voters campaign within one heartbeat interval.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Rivalry {
     Insists,
@@ -43,7 +44,22 @@ impl PreCandidate {
     /// Whether it leaves the term to a rival. In a node's first round, only the answers show that the links are long.
     pub(super) fn yields(&self, node: &Node) -> bool {
         self.rivalry == Rivalry::Outranked
-            && node.pre_votes.round_trip().0 > node.config.election_timeout.0 / LONG_PART
+            && (node.is_early() || node.pre_votes.round_trip().0 > node.config.election_timeout.0 / LONG_PART)
+    }
+
+    /// Another member asks for a pre-vote, so it has given up the leader too.
+    ///
+    /// After a leader was reported as gone, the voters give it up at different times, and each refuses pre-votes until then. So the
+    /// better of two rivals asks the other again. Otherwise the voter with the newest log could be refused for asking too early, and
+    /// all others for their older logs.
+    pub(super) fn note_rival(&mut self, node: &Node, rival: Member, last: LogId) {
+        if (last, rival) > (node.log.last(), node.identity.member) {
+            if self.rivalry == Rivalry::MayYield {
+                self.rivalry = Rivalry::Outranked;
+            }
+        } else if node.is_early() && node.configuration().is_voter(rival) && !self.to_ask.contains(&rival) {
+            self.to_ask.push_back(rival);
+        }
     }
 
     /// The next question.

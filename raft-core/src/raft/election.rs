@@ -4,8 +4,8 @@ use alloc::collections::VecDeque;
 
 use super::candidate::{Candidate, PreCandidate, Rivalry};
 use super::follower::Follower;
-use super::handover::CLAIM_DOUBLINGS_MAX;
 use super::leader::Leader;
+use super::leadership::LeaveReason;
 use super::pre_votes::PreVotes;
 use super::role::Role;
 use super::votes::Votes;
@@ -18,14 +18,29 @@ use crate::types::{Index, Instant, LogId, Member, Span, Term};
 impl Raft {
     /// Becomes a follower in a higher term, in which it has not voted. The leader of that term is not known yet.
     pub(super) fn adopt_term(&mut self, term: Term) {
+        self.note_leadership_end(LeaveReason::HigherTerm);
         self.node.enter_term(term);
         self.become_follower(None);
         self.role.expect_follower().confirmed = Index(0); // Only this term's leader can confirm entries now.
         self.node.repair.forget_target();
     }
 
+    fn note_leadership_end(&mut self, otherwise: LeaveReason) {
+        if let Role::Leader(leader) = &self.role {
+            self.node.note_leadership_end(leader.leadership_end(&self.node, otherwise));
+        }
+    }
+
+    /// The present role ends, and this node has not won an election.
+    fn note_failed_succession(&mut self) {
+        if matches!(&self.role, Role::Candidate(candidate) if candidate.is_transfer) {
+            self.node.begin_probation(self.node.identity.member);
+        }
+    }
+
     /// Becomes a follower in the present term. A running election timer continues: only a leader or a granted vote restarts it.
     pub(super) fn become_follower(&mut self, leader: Option<Sender>) {
+        self.note_failed_succession();
         let (deadline, confirmed) = match &mut self.role {
             Role::Follower(follower) => (follower.election_deadline, follower.confirmed),
             Role::PreCandidate(candidate) => (candidate.election_deadline, candidate.confirmed),
@@ -35,7 +50,6 @@ impl Raft {
             Role::Leader(leader) => {
                 leader.fail_reads(&mut self.node);
                 leader.fail_change(&mut self.node);
-                self.node.leaderships_lost = (self.node.leaderships_lost + 1).min(CLAIM_DOUBLINGS_MAX);
                 (self.node.random_deadline(), Index(0))
             }
         };
@@ -55,6 +69,7 @@ impl Raft {
             None => {
                 self.node.check_only_leader(from.member)?;
                 self.become_follower(Some(from));
+                self.node.end_probation(from.member);
                 self.node.pre_votes = PreVotes::default();
             }
         }
@@ -89,8 +104,13 @@ impl Raft {
             follower.tick_claim(&self.node);
         }
         let deadline = match &mut self.role {
-            Role::Leader(leader) if leader.must_step_down(&self.node) => return self.become_follower(None),
-            Role::Leader(leader) => return leader.tick(&mut self.node),
+            Role::Leader(leader) => {
+                let Some(reason) = leader.must_step_down(&self.node) else {
+                    return leader.tick(&mut self.node);
+                };
+                self.note_leadership_end(reason);
+                return self.become_follower(None);
+            }
             Role::Follower(follower) => Some(follower.election_deadline),
             Role::PreCandidate(candidate) => Some(candidate.election_deadline),
             Role::Candidate(candidate) => candidate.election_deadline,
@@ -124,6 +144,7 @@ impl Raft {
     }
 
     fn start_pre_vote(&mut self) {
+        self.note_failed_succession();
         let confirmed = match &self.role {
             Role::Follower(follower) => follower.confirmed,
             Role::PreCandidate(candidate) => candidate.confirmed,
@@ -132,9 +153,11 @@ impl Raft {
         let has_yielded = matches!(&self.role, Role::PreCandidate(last) if last.yields(&self.node));
         let node = &mut self.node;
         node.reads.ask_again();
+        // A campaign that has begun early must not delay the one that the election timeout would have begun.
+        let deadline = node.random_deadline();
         self.role = Role::PreCandidate(PreCandidate {
             rivalry: if has_yielded { Rivalry::Insists } else { Rivalry::MayYield },
-            election_deadline: node.random_deadline(),
+            election_deadline: if node.is_early() { deadline.min(node.usual_deadline) } else { deadline },
             round: node.next_question(),
             confirmed,
             votes: Votes::of_candidate(node.identity.member),
@@ -148,11 +171,9 @@ impl Raft {
         let is_free = m.term.next() > self.node.hard_state.term && !self.is_sticky();
         let decision = if is_free { self.node.decide(m.last) } else { VoteDecision::Refused };
         if let Role::PreCandidate(own) = &mut self.role
-            && own.rivalry == Rivalry::MayYield
-            && decision.is_granted()
-            && (m.last, from.member) > (self.node.log.last(), self.node.identity.member)
+            && is_free
         {
-            own.rivalry = Rivalry::Outranked;
+            own.note_rival(&self.node, from.member, m.last);
         }
         let answer = PreVoteAnswer { term: self.node.hard_state.term, round: m.round, decision };
         let not_member = self.node.not_member(from.member, m).filter(|_| !decision.is_granted());
@@ -323,6 +344,11 @@ impl Node {
             && !self.hard_state.abstaining
             && self.durability.hard_state_is_durable()
             && !self.is_disk_stalled()
+    }
+
+    /// Whether the host has reported the leader as gone, and the election timeout that ran then is not over yet.
+    pub(super) fn is_early(&self) -> bool {
+        self.leader_heard.is_none() && self.now < self.usual_deadline
     }
 
     /// Whether no write became durable for an election timeout, although one is under way. The time that a write waits behind

@@ -1,13 +1,11 @@
-//! Who can serve. A long log is not enough to lead, or to be needed for each commit: the member must also apply it, and have room.
+//! What a follower reports about itself, and what its leader makes of that. The leadership policy and membership changes use it.
 //!
-//! A member is *unfit* while it receives or restores a snapshot, while its state machine is behind, and while its disk is low. A learner is
-//! unfit until it has applied what was committed when it first heard a leader. It tells its leader so by a [`Claim`] of priority 0, again and again. Earlier versions send none, and ignore it.
+//! A long log is not enough to lead, or to be needed for each commit: the member must also apply the log, and have free disk space. A
+//! member is *unfit* while it receives or restores a snapshot, while its state machine is behind, and while its disk is low. A learner is
+//! unfit until it has applied what was committed when it first heard a leader.
 //!
-//! | the leader | goes by it so |
-//! |---|---|
-//! | hands over | to a fit voter. To an unfit one only if it must go, or its own state machine is behind |
-//! | changes the voters | once the newcomers are fit, and a majority of the target if one is now. It leaves a fit voter, if it removes one or itself |
-//! | is far behind itself, or its disk is | it hands over, if a voter is fit. So a command that takes long everywhere costs no leader |
+//! The report is a [`Claim`]. An unfit member sends priority 0 with about each heartbeat, and a fit member sends its priority now and
+//! then, if it has one. Reports expire, so a member that reports nothing is fit and has no priority.
 
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +14,24 @@ use super::leader::Leader;
 use super::role::Role;
 use super::{Node, Raft};
 use crate::message::{Claim, Message};
-use crate::types::{Index, Member, Span};
+use crate::types::{Index, Instant, Member, Span};
+
+/// A follower reports its priority this often, in election timeouts. The leader believes it for one timeout longer.
+const CLAIM_TIMEOUTS: u64 = 8;
+
+/// The last report of a follower, as its leader keeps it.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Report {
+    /// Zero means that the follower is unfit.
+    priority: u16,
+    until: Instant,
+}
+
+impl Report {
+    pub(super) fn priority(self, node: &Node) -> u16 {
+        if node.now < self.until { self.priority } else { 0 }
+    }
+}
 
 /// How well the state machine keeps up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -31,7 +46,8 @@ pub(super) enum Lag {
 }
 
 impl Raft {
-    /// A new command would wait for the state machine for so long, and that has had no rest for so long. One that `is_new` has no pace yet.
+    /// Sets `lag`. `wait` is the expected delay of a new command, and `busy` the time since the state machine was last idle. A state
+    /// machine that `is_new` has no measured pace yet.
     pub(crate) fn note_lag(&mut self, wait: Span, busy: Span, is_new: bool) {
         let (timeout, node) = (self.node.config.proposal_timeout.0, &mut self.node);
         node.lag = if wait.min(busy) > node.far() {
@@ -47,16 +63,7 @@ impl Raft {
     #[doc(hidden)]
     #[must_use]
     pub fn has_silent_voter(&self) -> bool {
-        let (Role::Leader(leader), node) = (&self.role, &self.node) else { return false };
-        leader.quiet_from.is_none()
-            && node.configuration().voters.iter().any(|voter| !leader.is_heard(node, voter))
-    }
-
-    /// Whether this node leads, and a member acknowledges its entries within an election timeout beside their round trip.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_prompt(&self, member: Member) -> bool {
-        matches!(&self.role, Role::Leader(leader) if leader.is_prompt(&self.node, member))
+        matches!(&self.role, Role::Leader(leader) if leader.has_silent_voter(&self.node))
     }
 
     /// What the leader has committed, as far as this node knows.
@@ -91,24 +98,55 @@ impl Follower {
     #[cold]
     pub(super) fn report_unfit(&mut self, node: &Node) {
         if self.report_at <= node.now {
-            (self.report_at, self.is_report_owed) =
-                (node.now.plus(Span(node.config.heartbeat_interval.0 / 2)), true);
+            (self.report_at, self.report_owed) =
+                (node.now.plus(Span(node.config.heartbeat_interval.0 / 2)), Some(0));
+        }
+    }
+
+    /// When this node next reports its priority. Only a node with a priority does.
+    pub(super) fn claim_due(&self, node: &Node) -> Option<Instant> {
+        (node.config.priority > 0 && self.leader.is_some()).then_some(self.claim_at)
+    }
+
+    /// Reports the priority if it is time. The first time passes unused: a new leader first gets the logs equal.
+    pub(super) fn tick_claim(&mut self, node: &Node) {
+        if self.claim_due(node).is_some_and(|due| due <= node.now) {
+            let is_first =
+                core::mem::replace(&mut self.claim_at, node.after_timeouts(CLAIM_TIMEOUTS)) == Instant(0);
+            if !is_first && node.reports_priority() && self.confirmed >= self.leader_commit {
+                self.report_owed.get_or_insert(node.config.priority);
+            }
         }
     }
 
     /// The report leaves before the answer on which the leader may act.
     #[inline]
     pub(super) fn poll_report(&mut self, node: &Node) -> Option<(Member, Message)> {
-        let leader = self.leader.filter(|_| core::mem::take(&mut self.is_report_owed))?.member;
-        Some((leader, Message::Claim(Claim { term: node.hard_state.term, priority: 0 })))
+        let (leader, priority) = (self.leader?.member, self.report_owed.take()?.into());
+        Some((leader, Message::Claim(Claim { term: node.hard_state.term, priority })))
     }
 }
 
 impl Leader {
-    pub(super) fn note_unfit(&mut self, node: &Node, member: Member) {
-        if let Some(peer) = self.peer_mut(member) {
-            peer.unfit_until = node.now.plus(node.config.election_timeout);
+    pub(super) fn handle_claim(&mut self, node: &Node, from: Member, Claim { priority, .. }: &Claim) {
+        let until = node.after_timeouts(if *priority == 0 { 1 } else { CLAIM_TIMEOUTS + 1 });
+        if let Some(peer) = self.peer_mut(from) {
+            peer.report = Report { priority: *priority, until };
         }
+    }
+
+    /// The longest round trip to a voter with a higher priority; zero if there is none.
+    pub(super) fn claimants_round_trip(&self, node: &Node) -> Span {
+        let claimants = self.peers.iter().filter(|(member, peer)| {
+            peer.report.priority(node) > node.config.priority.into()
+                && node.configuration().voters.contains(*member)
+        });
+        claimants.map(|(_, peer)| peer.round_trip.link()).max().unwrap_or_default()
+    }
+
+    pub(super) fn has_silent_voter(&self, node: &Node) -> bool {
+        self.quiet_from.is_none()
+            && node.configuration().voters.iter().any(|voter| !self.is_heard(node, voter))
     }
 
     /// Whether a member's disk has been quick, as far as this leader has seen.
@@ -125,6 +163,6 @@ impl Leader {
         if member == node.identity.member {
             return !self.is_unfit;
         }
-        self.peer(member).is_some_and(|peer| peer.unfit_until <= peer.heard)
+        self.peer(member).is_some_and(|peer| peer.report.priority > 0 || peer.report.until <= peer.heard)
     }
 }

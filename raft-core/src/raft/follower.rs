@@ -43,11 +43,11 @@ pub(super) struct Follower {
     pub(super) chunk_answer_owed: Option<Box<SnapshotChunkAnswer>>,
     /// The round in which the leader was last asked for a snapshot.
     pub(super) snapshot_asked: Round,
-    /// For a node with a priority: when it next asks for the leadership, and whether it does so now.
-    pub(super) claim: (Instant, bool),
-    /// When it may next say that it is unfit, and whether it does so now: see `fitness.rs`.
+    /// When it next reports its priority, and when it may next report that it is unfit: see `fitness.rs`.
+    pub(super) claim_at: Instant,
     pub(super) report_at: Instant,
-    pub(super) is_report_owed: bool,
+    /// The priority of a report to send.
+    pub(super) report_owed: Option<u8>,
 }
 
 /// The content of a rejection.
@@ -84,9 +84,9 @@ impl Follower {
             rejection_owed: None,
             chunk_answer_owed: None,
             snapshot_asked: Round(0),
-            claim: (Instant(0), false),
+            claim_at: Instant(0),
             report_at: Instant(0),
-            is_report_owed: false,
+            report_owed: None,
         }
     }
 
@@ -233,7 +233,6 @@ impl Follower {
     pub(super) fn may_send_more(&self, node: &Node) -> bool {
         self.chunk_answer_owed.is_some()
             || node.reads.len() > 0
-            || self.claim.1
             || node.applying.is_damaged()
             || self.snapshot_asked > Round(0)
             || node.repair.under_way().is_some()
@@ -242,7 +241,6 @@ impl Follower {
     /// The next question to the leader.
     pub(super) fn poll_question(&mut self, node: &mut Node) -> Option<(Member, Message)> {
         self.poll_read_question(node)
-            .or_else(|| self.poll_claim(node))
             .or_else(|| self.poll_snapshot_request(node))
             .or_else(|| node.poll_abstention(self.leader?.member))
     }

@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::handover::Handover;
+use super::leadership::LeaveReason;
 use super::lease::Lease;
 use super::membership::{Change, Removal};
 use super::progress::{Mode, Progress};
@@ -50,14 +51,13 @@ pub(super) struct Leader {
     pub(super) handover: Option<Handover>,
     /// Followers that asked for a snapshot in place of their damaged state.
     pub(super) requesters: Vec<Requester>,
-    /// When this leader may look for a successor again because its own state is damaged.
-    pub(super) relief_due: Instant,
-    /// How often it has looked for one.
-    pub(super) reliefs: u8,
-    /// When it may look for one because its state machine is far behind. The followers first need time to say how they are.
-    pub(super) yield_at: Instant,
-    /// So many heartbeats have found its disk far behind those of a majority. Each other one takes one back.
-    pub(super) trailed: u16,
+    /// When it took office, plus the round trip in which its first answers arrive.
+    pub(super) since: Instant,
+    /// Rises by one at each heartbeat at which this leader's disk lags the majority, and falls by one otherwise. At its limit, the
+    /// leader is unfit.
+    pub(super) slow_disk_score: u16,
+    /// An entry whose commit is being timed, and when the timing began: see [`Leader::check_commit_delay`].
+    pub(super) timed: (Index, Instant),
     /// It was unfit at its last heartbeat. Between two of them, that makes no step due.
     pub(super) is_unfit: bool,
     /// The first round since this node was elected or woke. Answers to earlier ones may be of any age.
@@ -66,8 +66,6 @@ pub(super) struct Leader {
     pub(super) overtaken: Option<Member>,
     /// Bytes of the entries before the current snapshot that are kept for followers: see `absence.rs`.
     pub(super) kept_bytes: u64,
-    /// The last voter that asked for the leadership with a higher priority.
-    pub(super) claimant: Option<Member>,
 }
 
 impl Leader {
@@ -98,19 +96,18 @@ impl Leader {
             removal: Removal::default(),
             handover: None,
             requesters: Vec::new(),
-            relief_due: node.now,
-            reliefs: 0,
+            since: node.now.plus(round_trip),
+            slow_disk_score: 0,
+            timed: (Index(0), node.now),
             is_unfit: node.is_unfit(),
-            trailed: 0,
-            yield_at: node.now.plus(round_trip).plus(node.config.election_timeout),
             awake_from: Round(1),
             overtaken: None,
             kept_bytes: 0,
-            claimant: None,
         };
         leader.lease.begin(node, leader.round);
         leader.append(node, Payload::Noop);
-        leader.hand_over_if_no_voter(node);
+        leader.hand_over_if_leaving(node);
+        leader.review_leadership(node);
         leader
     }
 
@@ -155,6 +152,21 @@ impl Leader {
         Ok(())
     }
 
+    /// Refuses proposals once one has waited for its commit for a whole `proposal_timeout`, and until the backlog is committed.
+    ///
+    /// Without this, clients that retry after their timeout can keep the backlog so long that every command times out, although the
+    /// cluster commits all the time. Call it right before the proposal is appended, because it starts timing that entry.
+    #[inline]
+    pub(super) fn check_commit_delay(&mut self, node: &Node) -> Result<(), Refused> {
+        if self.timed.0 <= node.commit {
+            self.timed = (node.log.last().index.next(), node.now);
+        } else if node.now.since(self.timed.1) > node.config.proposal_timeout {
+            self.timed.0 = node.log.last().index;
+            return Err(Refused::Busy(Limit::Proposals));
+        }
+        Ok(())
+    }
+
     /// A peer has started: what it holds must be found out anew. Its first answer would say the same, but later, and end what was begun
     /// meanwhile.
     pub(super) fn note_restart(&mut self, from: Sender) {
@@ -169,7 +181,7 @@ impl Leader {
     fn peer_answered(&mut self, node: &Node, from: Sender, round: Round) -> Option<&mut Progress> {
         let asked = self.round;
         if !self.requesters.is_empty() {
-            self.drop_earlier_requests(from);
+            self.note_requester_heard(node, from);
         }
         let peer = self.peer_mut(from.member)?;
         if from.boot < peer.boot {
@@ -291,12 +303,18 @@ impl Leader {
         assert!(node.configuration().is_quorum(has_it), "what is committed is durable on a majority");
     }
 
-    /// Whether the leader must step down: no majority answered for an election timeout, its disk has stalled, or it gives up.
-    pub(super) fn must_step_down(&self, node: &Node) -> bool {
+    /// Why the leader must step down now, if it must.
+    pub(super) fn must_step_down(&self, node: &Node) -> Option<LeaveReason> {
         let is_old = |heard| node.now.since(heard) >= node.config.election_timeout;
-        let is_alone = is_old(self.quorum_heard) && is_old(self.quorum_heard(node));
-        let due = [self.disk_stalls_at(node), self.leaves_at(node)];
-        is_alone || due.into_iter().flatten().any(|due| due <= node.now)
+        let is_due = |at: Option<Instant>| at.is_some_and(|at| at <= node.now);
+        if is_old(self.quorum_heard) && is_old(self.quorum_heard(node)) {
+            Some(LeaveReason::NoMajority)
+        } else if is_due(self.disk_stalls_at(node)) {
+            Some(LeaveReason::StalledDisk)
+        } else {
+            // After `step_down`, the reason of the handover replaces this one.
+            is_due(self.leaves_at(node)).then_some(LeaveReason::Removed)
+        }
     }
 
     /// Begins a round of heartbeats if one is due, and marks overdue messages for retransmission.
@@ -311,12 +329,12 @@ impl Leader {
             self.begin_round(node);
             self.drop_removed_peers(node);
             self.is_unfit = node.is_unfit();
-            self.hand_over_if_behind(node);
+            self.drop_silent_requesters(node);
+            self.review_leadership(node);
         }
-        self.drop_silent_requesters(node);
         // What a change makes of the voters' speed turns with the time alone. It is judged at each heartbeat and message, and needs no timer.
         if !is_new_round && self.change_deadline(node).is_some_and(|at| node.now < at) {
-            self.hand_over_if_unfit(node);
+            self.hand_over_if_leaving(node);
         } else {
             self.take_next_steps(node);
         }
@@ -339,17 +357,16 @@ impl Leader {
         }
         self.expire_handover(node);
         self.choose_again(node);
-        self.hand_over_if_unfit(node);
+        self.hand_over_if_leaving(node);
         self.advance_membership(node);
     }
 
-    /// Whether there is certainly no step to take: nothing is under way, and this leader is a voter with a sound state and disk.
+    /// Whether there is certainly no step to take: nothing is under way, and this leader is a voter with a working disk.
     #[inline(always)]
     pub(super) fn has_no_step(&self, node: &Node) -> bool {
         let configuration = node.configuration();
         self.handover.is_none()
             && self.change.is_none()
-            && !node.applying.is_damaged()
             && !self.is_stalled(node)
             && !configuration.is_joint()
             && configuration.voters.contains(node.identity.member)
@@ -395,8 +412,7 @@ impl Leader {
         // Who is silent for so long counts for less: see `is_silent`, `is_heard` and `Raft::is_snapshot_pinned`.
         let silences = self.receivers().map(|peer| peer.heard.plus(node.config.election_timeout));
         let silent = silences.chain(self.catching_up_until(node)).filter(|at| *at > node.now).min();
-        let relief = node.applying.is_damaged().then_some(self.relief_due).filter(|at| *at > node.now);
-        let times = [Some(self.heartbeat_due), retransmit, stalls, stalled, alone, silent, relief];
+        let times = [Some(self.heartbeat_due), retransmit, stalls, stalled, alone, silent];
         earliest([earliest(times), earliest(members)])
     }
 

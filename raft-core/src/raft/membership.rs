@@ -240,7 +240,7 @@ impl Leader {
             next.addresses.retain(|member, _| voters.contains(*member) || learners.contains(*member));
             return self.append_configuration(node, next);
         }
-        let Some(mut change) = self.change.take() else { return self.hand_over_if_no_voter(node) };
+        let Some(mut change) = self.change.take() else { return self.hand_over_if_leaving(node) };
         match change.next_step(node, self) {
             Step::Append(configuration) => {
                 self.change = Some(change);
@@ -253,7 +253,7 @@ impl Leader {
             Step::Wait => self.change = Some(change),
             Step::End(outcome) => {
                 node.notices.push_back(Action::ChangeEnded(change.id, outcome));
-                self.hand_over_if_no_voter(node);
+                self.hand_over_if_leaving(node);
             }
         }
     }

@@ -15,6 +15,7 @@ use super::decay::Decay;
 use super::durability::Durability;
 use super::grant::Grants;
 use super::jitter::Jitter;
+use super::leadership::Policy;
 use super::load::Loads;
 use super::log::Log;
 use super::output::Output;
@@ -56,8 +57,7 @@ pub(super) struct Node {
     pub(super) pre_votes: PreVotes,
     /// A committed entry that the log lacks, and as of which this node is no member: see [`Message::NotMember`].
     pub(super) removed_as_of: Option<LogId>,
-    /// How many leaderships this node lost in this boot; see [`CLAIM_DOUBLINGS_MAX`](super::handover::CLAIM_DOUBLINGS_MAX).
-    pub(super) leaderships_lost: u8,
+    pub(super) policy: Option<Box<Policy>>,
     /// How many membership changes this node accepted in this boot.
     pub(super) changes: u64,
     pub(super) durability: Durability,
@@ -82,6 +82,8 @@ pub(super) struct Node {
     pub(super) now: Instant,
     /// When a message of a leader last arrived, in any term. None once the host has said that this leader is gone.
     pub(super) leader_heard: Option<Instant>,
+    /// The election deadline at the moment when the host said so.
+    pub(super) usual_deadline: Instant,
     pub(super) grants: Grants,
     /// A counter of this boot: it numbers pre-votes, read questions, abstention questions and incoming transfers.
     pub(super) questions: Round,
@@ -102,6 +104,8 @@ pub(super) struct Node {
     pub(super) has_newer_log: bool,
     /// The host keeps the rest of the disk in reserve.
     pub(super) is_disk_low: bool,
+    /// `is_disk_low` is set only because of the disks of other voters, so another leader would be no better.
+    pub(super) are_voters_low: bool,
     pub(super) lag: super::fitness::Lag,
     /// The length of a copy of the state on disk: as the store estimates it, or that of the last one.
     pub(super) copy_bytes: u64,
@@ -163,7 +167,7 @@ impl Node {
     pub(super) fn random_deadline(&mut self) -> Instant {
         let timeout = self.config.election_timeout.0;
         let jitter = self.jitter.draw() % timeout;
-        self.now.plus(Span(timeout)).max(self.grants.until).plus(Span(jitter))
+        self.campaigns_from().plus(Span(timeout)).max(self.grants.until).plus(Span(jitter))
     }
 
     pub(super) fn next_question(&mut self) -> Round {

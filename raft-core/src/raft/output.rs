@@ -57,7 +57,7 @@ impl Raft {
                     Due::Append(peer, want) => return leader.send_append(node, peer, want),
                     Due::Other => return self.poll_send(),
                 },
-                Role::Follower(follower) if follower.is_report_owed => return self.poll_send(),
+                Role::Follower(follower) if follower.report_owed.is_some() => return self.poll_send(),
                 Role::Follower(follower) => match follower.due_answer(node) {
                     Some((leader, answer)) => return follower.send_answer(node, leader, answer),
                     None if follower.may_send_more(node) => return self.poll_send(),

@@ -18,9 +18,15 @@ use crate::types::{Index, Instant, LogId, Span};
 
 /// A follower that has acknowledged nothing new for this many election timeouts does not catch up.
 const ADVANCE_TIMEOUTS: u64 = 4;
+/// A transfer outlasts a silence of its receiver of this many election timeouts. Otherwise a link that drops out every few seconds would
+/// never carry a large snapshot.
+const SILENCE_TIMEOUTS: u64 = 16;
+/// A transfer whose receiver answers, but has got no further for this many election timeouts, pins nothing. The time is long because
+/// the receiver syncs the whole file at the end.
+const STALL_TIMEOUTS: u64 = 128;
 
 impl Raft {
-    /// Whether the current snapshot is pinned: a live follower is receiving it or catches up on entries that it covers, and the log
+    /// Whether the current snapshot is pinned: a follower makes progress in receiving it or catches up on entries that it covers, and the log
     /// after it is not too long yet. Meanwhile the node accepts no newer snapshot, which would make the follower begin anew.
     #[must_use]
     pub fn is_snapshot_pinned(&self) -> bool {
@@ -52,21 +58,39 @@ impl Leader {
     /// Whether a follower that receives a snapshot for its log still asks for one for its state. Its answers may be lost meanwhile.
     fn is_asked_for(&self, node: &Node, current: LogId) -> bool {
         let live = self.requesters.iter().filter(|requester| requester.progress.is_live(node));
-        live.filter_map(|requester| self.peer(requester.member))
-            .any(|peer| matches!(&peer.mode, Mode::Snapshot(transfer) if transfer.snapshot.last == current))
+        live.filter_map(|requester| self.peer(requester.member)).any(|peer| {
+            matches!(&peer.mode, Mode::Snapshot(it) if it.snapshot.last == current && it.paused_until.is_none())
+        })
     }
 
-    /// When each follower that is behind the current snapshot stops to count, unless it advances.
+    /// When each follower that is behind the current snapshot, or receives one, stops to count unless it advances.
     pub(super) fn catching_up_until(&self, node: &Node) -> impl Iterator<Item = Instant> {
         let covered = node.snapshot.as_ref().map_or(Index(0), |snapshot| snapshot.last.index);
         let behind = self.peers.iter().filter(move |(_, peer)| peer.matched < covered);
-        behind.filter_map(|(_, peer)| peer.advances_until(node))
+        let transfers = self.receivers().filter_map(|peer| peer.transfer_pins_until(node));
+        behind.filter_map(|(_, peer)| peer.advances_until(node)).chain(transfers)
     }
 }
 
 impl Progress {
     fn advances_until(&self, node: &Node) -> Option<Instant> {
         Some(self.advanced?.plus(Span(ADVANCE_TIMEOUTS * node.config.election_timeout.0)))
+    }
+
+    /// When a transfer to this peer is given up, unless the peer is heard again.
+    pub(super) fn given_up_at(&self, node: &Node) -> Instant {
+        self.heard.plus(Span(SILENCE_TIMEOUTS * node.config.election_timeout.0))
+    }
+
+    /// A transfer that is paused because its receiver has no room begins anew anyway, so it pins nothing. Neither does
+    /// one to a silent receiver that has nothing to lose.
+    fn transfer_pins_until(&self, node: &Node) -> Option<Instant> {
+        let Mode::Snapshot(transfer) = &self.mode else { return None };
+        let (received, since) = transfer.reported.unwrap_or((0, node.now));
+        let stalls = since.plus(Span(STALL_TIMEOUTS * node.config.election_timeout.0));
+        let silent = self.heard.plus(node.config.election_timeout);
+        let ends = if received > 0 { self.given_up_at(node) } else { silent };
+        transfer.paused_until.is_none().then(|| stalls.min(ends))
     }
 
     fn is_live(&self, node: &Node) -> bool {
@@ -81,7 +105,9 @@ impl Progress {
 
     fn pins(&self, node: &Node, current: LogId) -> bool {
         match &self.mode {
-            Mode::Snapshot(transfer) => transfer.snapshot.last == current && self.is_live(node),
+            Mode::Snapshot(transfer) => {
+                transfer.snapshot.last == current && self.transfer_pins_until(node) > Some(node.now)
+            }
             Mode::Probe { .. } | Mode::Pipeline(_) => self.matched < current.index && self.catches_up(node),
         }
     }

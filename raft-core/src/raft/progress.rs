@@ -6,6 +6,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::commit_lag::CommitLag;
+use super::fitness::Report;
 use super::link::{snapshot_window_bytes, window_bytes};
 use super::rtt::RoundTrip;
 use super::transfer::Transfer;
@@ -94,8 +95,7 @@ pub(crate) struct Progress {
     pub(crate) commit_lag: CommitLag,
     /// When the peer last answered; before its first answer, when the term started.
     pub(crate) heard: Instant,
-    /// It has said that it is unfit, and that counts until then.
-    pub(crate) unfit_until: Instant,
+    pub(crate) report: Report,
     /// When the match index last grew.
     pub(crate) advanced: Option<Instant>,
     /// The peer abstains until it has acknowledged this index: see `abstention.rs`.
@@ -128,7 +128,7 @@ impl Progress {
             commit_told: Index(0),
             commit_lag: CommitLag::default(),
             heard: now,
-            unfit_until: Instant(0),
+            report: Report::default(),
             advanced: None,
             repaired_at: Index(0),
             is_starting: false,
@@ -366,6 +366,9 @@ impl Progress {
         let lacks = m.reception == Reception::LacksBeginning;
         if m.received > transfer.snapshot.length || transfer.paused_until.is_some() {
             return;
+        }
+        if transfer.reported.is_none_or(|(before, _)| before != m.received) {
+            transfer.reported = Some((m.received, now));
         }
         if self.room.is_some() {
             transfer.handle_answer(m.received, lacks, now);

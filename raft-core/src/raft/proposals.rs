@@ -9,7 +9,7 @@ use super::Node;
 use crate::action::Action;
 use crate::entry::Entry;
 use crate::invariant::{Checked, check, is_ascending};
-use crate::types::{Index, Instant, LogId};
+use crate::types::{Instant, LogId};
 
 /// Open proposals, in the order of their creation and so of their deadlines. Indexes grow within a term. A later term of this
 /// node may begin at a lower index than its earlier term ended.
@@ -36,13 +36,13 @@ impl Proposals {
         self.open.front().map(|(_, deadline)| *deadline)
     }
 
-    /// Consecutive entries are committed. Their own proposals end in [`Action::Apply`]. Other proposals at or below their last
-    /// index are lost, and are returned.
+    /// Consecutive entries are committed. Their own proposals end in [`Action::Apply`]. Other proposals that they [decide](is_decided)
+    /// are lost, and are returned.
     pub(crate) fn resolve(&mut self, committed: &[Entry]) -> Vec<LogId> {
         let mut lost = Vec::new();
         let (Some(first), Some(last)) = (committed.first(), committed.last()) else { return lost };
         let mut resolves = |id: LogId| {
-            if id.index > last.index {
+            if !is_decided(id, last.id()) {
                 return false;
             }
             let at = id.index.0.checked_sub(first.index.0).and_then(|at| usize::try_from(at).ok());
@@ -62,20 +62,6 @@ impl Proposals {
         }
         lost.sort_unstable_by_key(|id| (id.index, id.term));
         lost
-    }
-
-    /// A snapshot covers the proposals through this index. This node can't tell whether the snapshot contains them.
-    pub(crate) fn resolve_covered(&mut self, through: Index) -> Vec<LogId> {
-        let mut covered = Vec::new();
-        self.open.retain(|(id, _)| {
-            let is_open = id.index > through;
-            if !is_open {
-                covered.push(*id);
-            }
-            is_open
-        });
-        covered.sort_unstable_by_key(|id| (id.index, id.term));
-        covered
     }
 
     /// The next proposal whose deadline has passed.
@@ -109,7 +95,27 @@ impl Proposals {
     }
 }
 
+/// Whether the outcome of a proposal is fixed once the entry `committed` is committed. Terms never fall within a log, so no entry of an
+/// earlier term can follow that entry.
+fn is_decided(proposal: LogId, committed: LogId) -> bool {
+    proposal.index <= committed.index || proposal.term < committed.term
+}
+
 impl Node {
+    /// A snapshot through `last` is installed. This node can't tell whether the snapshot contains the proposals that it covers.
+    pub(super) fn end_covered_proposals(&mut self, last: LogId) {
+        self.proposals.open.retain(|(id, _)| {
+            if is_decided(*id, last) {
+                self.notices.push_back(if id.index <= last.index {
+                    Action::Unknown(*id)
+                } else {
+                    Action::Lost(*id)
+                });
+            }
+            !is_decided(*id, last)
+        });
+    }
+
     pub(super) fn expire_proposals(&mut self) {
         while let Some(id) = self.proposals.expire(self.now) {
             self.notices.push_back(Action::Unknown(id));

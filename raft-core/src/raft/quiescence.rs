@@ -130,6 +130,7 @@ impl Leader {
             && self.reads.len() == 0
             && self.change.is_none()
             && self.handover.is_none()
+            && self.trouble(node).is_none()
             && self.requesters.is_empty()
     }
 }

@@ -369,9 +369,7 @@ impl Follower {
         node.decay.note_shortened(last.index);
         node.configurations.install(&snapshot);
         node.commit = last.index;
-        for id in node.proposals.resolve_covered(last.index) {
-            node.notices.push_back(Action::Unknown(id));
-        }
+        node.end_covered_proposals(last);
         node.applying.install(snapshot.clone(), node.durability.everything(&node.log));
         node.snapshot = Some(Box::new(snapshot));
         self.confirmed = last.index;

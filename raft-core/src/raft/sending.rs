@@ -255,6 +255,7 @@ pub(super) fn chunk_message(node: &Node, peer: &mut Progress, round: Round) -> O
         Fetched::Nothing | Fetched::Chunk(..) | Fetched::Entries(_) if length > 0 => return None,
         Fetched::Nothing | Fetched::Chunk(..) | Fetched::Entries(_) => Bytes::new(),
     };
+    transfer.reported.get_or_insert((0, node.now));
     let round = match peer.room {
         Some(_) => transfer.sent(bytes.len() as u64, round, node.now),
         None => transfer.sent_unlinked(offset, bytes.len() as u64, round, node.now),

@@ -51,27 +51,19 @@ impl Raft {
         self.node.present.as_ref().is_some_and(|known| Arc::ptr_eq(known, present))
     }
 
-    /// Whether this node is no member. One that has lost a part of its log can't tell.
-    #[must_use]
-    pub fn is_outside(&self) -> bool {
-        self.node.is_outside() && !self.node.hard_state.abstaining
-    }
-
     /// Whether any configuration of the log names this node.
     #[must_use]
     pub fn was_member(&self) -> bool {
         self.node.configurations.names(self.node.identity.member)
     }
 
-    /// Whether this node leads, and could hand over to a voter at once.
+    /// The voter that the leadership policy picks for a host that wishes to move this leadership. `load` returns none for a node that
+    /// should not get it, and the lowest load wins among equally good voters.
     #[must_use]
-    pub fn can_hand_over_to(&self, voter: Member) -> bool {
-        let (Role::Leader(leader), node) = (&self.role, &self.node) else { return false };
-        leader.change.is_none()
-            && leader.handover.is_none()
-            && leader.peer(voter).is_some_and(|peer| peer.matched >= node.commit.max(leader.term_start))
-            && leader.is_heard(node, voter)
-            && leader.is_fit(node, voter)
+    pub fn successor_for(&self, load: &dyn Fn(NodeId) -> Option<u64>, is_leaving: bool) -> Option<Member> {
+        let (Role::Leader(leader), node) = (&self.role, &self.node) else { return None };
+        let cost = |voter: Member| load(voter.id).filter(|_| leader.accepts_wish(node, voter, is_leaving));
+        leader.best_successor(node, &cost).filter(|_| leader.change.is_none() && leader.handover.is_none())
     }
 
     #[must_use]

@@ -17,17 +17,13 @@ use super::follower::Follower;
 use super::leader::Leader;
 use super::progress::{Fetched, Mode, Progress};
 use super::role::Role;
-use super::sending::chunk_message;
+use super::sending::{chunk_message, is_silent};
 use super::transfer::Transfer;
 use super::{Node, Raft, Sender};
-use crate::action::Action;
 use crate::error::Refused;
 use crate::message::{Message, SnapshotRequest};
 use crate::snapshot::SnapshotMeta;
-use crate::types::{Boot, Index, Instant, Member, Round, Span};
-
-/// A node that has started refuses pre-votes for one election timeout, and the next ones come within two more.
-const PRECEDENCE_TIMEOUTS: u64 = 3;
+use crate::types::{Boot, Index, Instant, Member, Round};
 
 /// A follower that asked for a snapshot.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -72,9 +68,8 @@ impl Raft {
     /// This node starts without a state, and lets the others campaign first. As a leader it could only hand over or stop. Even a voter
     /// with a damaged state is a better one: it stops too, and its restart may rebuild that state.
     pub(crate) fn put_off_campaign(&mut self) {
-        let wait = Span(PRECEDENCE_TIMEOUTS * self.node.config.election_timeout.0);
-        let follower = self.role.expect_follower();
-        follower.election_deadline = follower.election_deadline.plus(wait);
+        self.node.put_off_campaigns();
+        self.role.expect_follower().election_deadline = self.node.random_deadline();
     }
 
     /// The index that the next snapshot should reach, if a follower asked for one and the current one is older. The host of a leader then
@@ -83,8 +78,9 @@ impl Raft {
     pub fn requested_snapshot(&self) -> Option<Index> {
         let Role::Leader(leader) = &self.role else { return None };
         let current = if self.has_checkpoint() { Index(0) } else { self.snapshot_last().index };
-        let asked =
-            leader.requesters.iter().map(|requester| requester.least).filter(|least| *least > current);
+        // A copy for a silent follower might be replaced by a checkpoint at once, and then be requested again.
+        let heard = leader.requesters.iter().filter(|requester| !is_silent(&self.node, &requester.progress));
+        let asked = heard.map(|requester| requester.least).filter(|least| *least > current);
         asked.chain(leader.whole_wanted(&self.node)).min()
     }
 }
@@ -129,9 +125,14 @@ impl Leader {
         }
     }
 
-    /// A follower that started again needs no snapshot, until it says so. Its earlier request may have arrived late.
-    pub(super) fn drop_earlier_requests(&mut self, from: Sender) {
+    /// A follower answers. If it has started again, it needs no snapshot until it says so: its earlier request may have arrived late. If
+    /// it returns from a silence, it gets the time to repeat its request.
+    pub(super) fn note_requester_heard(&mut self, node: &Node, from: Sender) {
         self.requesters.retain(|requester| requester.member != from.member || requester.boot >= from.boot);
+        let was_silent = !self.is_heard(node, from.member);
+        if let Some(requester) = self.requester_mut(from.member).filter(|_| was_silent) {
+            requester.heard = node.now;
+        }
     }
 
     /// Whether a member's state machine is damaged.
@@ -150,10 +151,16 @@ impl Leader {
         peers.chain(self.requesters.iter().map(|requester| &requester.progress))
     }
 
-    /// A follower that has its snapshot asks no more.
+    /// Forgets a follower that answers but no longer asks, since it has its snapshot. A follower that is silent keeps its transfer for as
+    /// long as any receiver does.
     pub(super) fn drop_silent_requesters(&mut self, node: &Node) {
-        let timeout = node.config.election_timeout;
-        self.requesters.retain(|requester| node.now.since(requester.progress.heard) < timeout);
+        let Leader { peers, requesters, .. } = self;
+        requesters.retain(|Requester { member, progress, .. }| {
+            let answered =
+                peers.iter().find(|(peer, _)| peer == member).map_or(node.now, |(_, peer)| peer.heard);
+            answered.since(progress.heard) < node.config.election_timeout
+                && node.now < progress.given_up_at(node)
+        });
     }
 
     /// The next piece of a requested snapshot.
@@ -206,9 +213,7 @@ impl Node {
         assert!(self.log.holds(last) && last.index >= self.applying.handed_out, "the state never goes back");
         // A leader's snapshot covers committed entries only.
         self.commit = self.commit.max(last.index);
-        for id in self.proposals.resolve_covered(last.index) {
-            self.notices.push_back(Action::Unknown(id));
-        }
+        self.end_covered_proposals(last);
         self.configurations.learn(&snapshot);
         self.compact(snapshot.clone(), None);
         self.applying.install(snapshot, self.durability.everything(&self.log));

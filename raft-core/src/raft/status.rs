@@ -167,6 +167,13 @@ impl Raft {
         matches!(self.role, Role::Leader(_))
     }
 
+    /// Whether this node is no member. One that has lost a part of its log can't tell.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_outside(&self) -> bool {
+        self.node.is_outside() && !self.node.hard_state.abstaining
+    }
+
     /// The cluster, the epoch and the member that this node is.
     #[must_use]
     pub fn identity(&self) -> Identity {

@@ -16,6 +16,7 @@ mod handover;
 mod hostile;
 mod idle;
 mod leaderless;
+mod leadership;
 mod lease;
 mod length;
 mod log_model;

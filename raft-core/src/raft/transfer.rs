@@ -25,6 +25,9 @@ pub(crate) struct Transfer {
     pub(super) unlinked: Pieces,
     /// When the first piece left.
     pub(super) began: Option<Instant>,
+    /// The offset that the peer has last reported, and since when. Before its first report: zero, and when the first piece left. Unlike
+    /// `received`, this outlasts a restart after timeouts.
+    pub(super) reported: Option<(u64, Instant)>,
     /// The peer has no room for the snapshot: nothing is sent before this time.
     pub(super) paused_until: Option<Instant>,
     /// How often the peer had no room for this snapshot or for earlier ones, up to [`DOUBLINGS_MAX`].
@@ -41,6 +44,7 @@ impl Transfer {
             waits_since: None,
             unlinked: Pieces::default(),
             began: None,
+            reported: None,
             paused_until: None,
             refusals: 0,
         }
@@ -48,7 +52,8 @@ impl Transfer {
 
     /// Restarts the transfer, with the same snapshot or a newer one. The number of refusals stays.
     pub(crate) fn restart(&mut self, snapshot: SnapshotMeta) {
-        *self = Transfer { refusals: self.refusals, ..Transfer::new(snapshot) };
+        let reported = self.reported.filter(|_| self.snapshot.same_content(&snapshot));
+        *self = Transfer { refusals: self.refusals, reported, ..Transfer::new(snapshot) };
     }
 
     /// Goes back to what the peer has, and asks it first.
@@ -103,7 +108,7 @@ impl Transfer {
         let wait = Span(election_timeout.0 << self.refusals).max(tried);
         self.restart(self.snapshot.clone());
         self.refusals = (self.refusals + 1).min(DOUBLINGS_MAX);
-        self.paused_until = Some(now.plus(wait));
+        (self.paused_until, self.reported) = (Some(now.plus(wait)), None);
     }
 
     /// When the peer is asked what it has. If that is all, it answers once it has installed the snapshot.

@@ -6,7 +6,7 @@ use super::applier::{Applied, Rules};
 use super::command::Origin;
 use super::tickets::{ForwardState, Waiting};
 use super::{Outcome, OutcomeOf, Replica, StateMachine, StopReason};
-use crate::entry::Entry;
+use crate::entry::{Entry, Payload};
 use crate::types::{Index, LogId};
 
 impl<S: StateMachine> Replica<S> {
@@ -53,6 +53,9 @@ impl<S: StateMachine> Replica<S> {
             self.answer_waiter(entry, origin, outcome);
         }
         self.end_displaced(id);
+        if matches!(entry.payload, Payload::Noop) {
+            self.end_cut_off(id); // Each term begins with such an entry.
+        }
         digest.map_or(Ok(()), |digest| self.take_digest(digest))
     }
 
@@ -85,6 +88,16 @@ impl<S: StateMachine> Replica<S> {
             };
             // Term and index match, but the command is not ours: the leader's answer named a wrong entry.
             self.end(ticket, if lost { Outcome::Lost } else { Outcome::Unknown });
+        }
+    }
+
+    /// The state is applied through this entry. Ends the accepted forwards of earlier terms: their entries would have to follow it, and
+    /// terms never fall within a log.
+    pub(super) fn end_cut_off(&mut self, applied: LogId) {
+        for ticket in self.tickets.accepted_through(Index(u64::MAX)) {
+            if matches!(self.tickets.get(ticket), Some(Waiting::Forwarded(it)) if it.term < applied.term) {
+                self.end(ticket, Outcome::Lost);
+            }
         }
     }
 

@@ -133,8 +133,11 @@ impl<S: StateMachine> Replica<S> {
                 if id.index <= self.unseen_through {
                     // The entry came in a snapshot, which does not contain the origins of commands.
                     self.end(ticket, Outcome::Unknown);
-                } else if id.index <= self.applied {
-                    // Our entry would have ended this ticket when it was applied. So another entry is at this index.
+                } else if id.index <= self.applied
+                    || self.raft.id_at(self.applied).is_some_and(|at| id.term < at.term)
+                {
+                    // Our entry would have ended this ticket when it was applied. So another entry is at this index, or an entry of a
+                    // later term is before it.
                     self.end(ticket, Outcome::Lost);
                 } else {
                     self.tickets.accept(ticket, *id);

@@ -63,6 +63,19 @@ impl<S: StateMachine> Replica<S> {
         self.raft.handle_leader_gone(now, leader);
     }
 
+    /// The host has found that this voter can reach more voters than this node can. The report expires, so the host repeats it.
+    #[doc(hidden)]
+    pub fn handle_outreached(&mut self, now: Instant, voter: Member) {
+        self.advance(now);
+        self.raft.handle_outreached(now, voter);
+    }
+
+    /// Whether the host calls [`handle_disk_low`](Replica::handle_disk_low) only because of the disks of other voters.
+    #[doc(hidden)]
+    pub fn handle_voters_low(&mut self, are_low: bool) {
+        self.raft.handle_voters_low(are_low);
+    }
+
     /// Wakes a quiet cluster. See [`Raft::wake`](crate::Raft::wake).
     pub fn wake(&mut self, now: Instant) {
         self.advance(now);

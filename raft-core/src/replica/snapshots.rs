@@ -319,6 +319,7 @@ impl<S: StateMachine> Replica<S> {
         for ticket in self.tickets.accepted_through(self.applied) {
             self.end(ticket, Outcome::Unknown);
         }
+        self.end_cut_off(last);
         self.forget_own_digests();
         digest.map_or(Ok(()), |digest| self.take_digest(digest))?;
         self.raft.handle_applied(self.applied);

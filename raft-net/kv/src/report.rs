@@ -64,6 +64,9 @@ pub(crate) struct StateReport {
     /// A setting that does not fit the deployment. Usually none.
     #[serde(default)]
     pub(crate) advice: Option<AdviceReport>,
+    /// Why it last stopped leading, if it has since it started.
+    #[serde(default)]
+    pub(crate) last_leadership: Option<LeadershipReport>,
     /// Why it stopped itself, if it did.
     pub(crate) stopped: Option<String>,
     /// The time since the process started.
@@ -160,6 +163,17 @@ pub(crate) struct SafetyReport {
     pub(crate) count: u64,
     /// The cure.
     pub(crate) hint: String,
+}
+
+/// The end of a node's leadership.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LeadershipReport {
+    /// The term that it has led.
+    pub(crate) term: u64,
+    /// The reason, in words for people.
+    pub(crate) ended_because: String,
+    /// The node that it has asked to take over, if any.
+    pub(crate) successor: Option<u64>,
 }
 
 /// A setting that does not fit the deployment.

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use raft_core::replica::erased::Erased;
 use raft_core::replica::{ActionOf, Outcome, ReplicaAction, Ticket};
-use raft_core::{FeatureLevel, Index, Instant, Member, RoleChange, RoleName, Span};
+use raft_core::{FeatureLevel, Index, Instant, Member, RoleChange, RoleName, Span, Term};
 use raft_node::{Action, Call, Node, Readings, Space, Unchanged, outcome_name};
 use tokio::sync::watch;
 
@@ -71,6 +71,8 @@ pub(super) struct Engine {
     feeds: Feeds,
     votes: Votes,
     elections: u64,
+    /// The last term whose end as the leader was logged.
+    last_led: Term,
     leader: Option<Member>,
     disk: DiskFigures,
     durable: Index,
@@ -129,6 +131,7 @@ impl Engine {
             feeds: Feeds::default(),
             votes: Votes::default(),
             elections: 0,
+            last_led: Term(0),
             leader: None,
             disk: DiskFigures::default(),
             durable,
@@ -347,6 +350,11 @@ impl Engine {
             self.elections += 1;
         }
         self.leader = leader.or(self.leader);
+        let end = self.node.replica().raft().last_leadership_end();
+        if let Some(end) = end.filter(|end| std::mem::replace(&mut self.last_led, end.term) < end.term) {
+            let successor = end.successor.map(|member| member.id.0);
+            tracing::info!(term = end.term.0, successor, "no longer leads, because {}", end.reason);
+        }
         match role {
             RoleName::Leader => tracing::info!(term = term.0, "became leader"),
             RoleName::Follower => match leader {

@@ -5,7 +5,9 @@ use std::time::{Duration, Instant};
 
 use raft_core::replica::erased::{AnyAnswer, AnyCommand, AnyQuery, AnyResponse, Erased};
 use raft_core::replica::{Outcome, OutcomeOf, SessionId, SessionRequest};
-use raft_core::{Advice, ChangeOutcome, Configuration, FeatureLevel, Index, NodeId, Refused, Target};
+use raft_core::{
+    Advice, ChangeOutcome, Configuration, FeatureLevel, Index, LeadershipEnd, NodeId, Refused, Target,
+};
 use raft_node::{Amendment, Bound, ClientId, Unamended, Unanswered};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
@@ -89,6 +91,9 @@ pub(crate) enum Request {
     },
     Advice {
         reply: Reply<Option<Advice>>,
+    },
+    LeadershipEnd {
+        reply: Reply<Option<LeadershipEnd>>,
     },
     CancelChange {
         newcomer: NodeId,
@@ -177,6 +182,7 @@ impl Request {
             | Request::Record { .. }
             | Request::FeatureLevels { .. }
             | Request::Advice { .. }
+            | Request::LeadershipEnd { .. }
             | Request::Ignore { .. }
             | Request::SetAddress { .. }
             | Request::ExpectLoss { .. }

@@ -89,6 +89,22 @@ async fn a_feed_at_a_removed_member_ends() {
 }
 
 #[tokio::test]
+async fn a_feed_ends_at_a_member_that_was_down_during_its_removal() {
+    let mut cluster = Cluster::started(3).await;
+    let leader = cluster.settled().await;
+    let leaving = cluster.followers(leader)[0];
+    cluster.nodes.remove(&leaving).unwrap().shutdown().await;
+    cluster.nodes[&leader].remove_member(leaving).await.unwrap();
+    // By then the leader has stopped sending it the log, so only the answers to its pre-votes tell it.
+    until("the leader has dropped it", async || cluster.nodes[&leader].status().raft.progress.len() < 2)
+        .await;
+    cluster.start(leaving).await;
+    let mut feed = cluster.nodes[&leaving].feed(Index(1));
+    assert_eq!(next(&mut feed).await, Err(FeedError::Removed));
+    until("its status says so", async || cluster.nodes[&leaving].status().is_removed).await;
+}
+
+#[tokio::test]
 async fn a_long_write_is_read_once() {
     let mut cluster = Cluster::started_with(1, |config| config.replica.raft.cache_bytes_max = 0).await;
     let node = &cluster.nodes[&cluster.settled().await];

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use raft_net::{Leaders, Leadership};
+use raft_net::{Leaders, Leadership, LeaveReason};
 use raft_net_support::nodes::Cluster;
+use raft_net_support::waiting::until;
 
 async fn next(leaders: &mut Leaders) -> Option<Leadership> {
     tokio::time::timeout(Duration::from_secs(30), leaders.next()).await.expect("a change within 30 s")
@@ -36,4 +37,30 @@ async fn each_change_is_told_once_and_a_stop_ends_the_office() {
     cluster.stop_all().await;
     assert_eq!(next(&mut leaders).await.map(|last| (last.leader, last.is_here)), Some((None, false)));
     assert_eq!(next(&mut leaders).await, None);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_former_leader_says_why_it_has_handed_over() {
+    let cluster = Cluster::started(3).await;
+    // On a busy machine, the leadership may also move for other reasons.
+    until("a transfer is reported", async || {
+        let leader = cluster.settled().await;
+        let (node, successor) = (&cluster.nodes[&leader], cluster.followers(leader)[0]);
+        let _ = node.transfer_leadership(Some(successor)).await;
+        let end = node.last_leadership_end().await.unwrap();
+        end.map(|end| (end.reason, end.successor))
+            == Some((LeaveReason::Requested, Some(cluster.member(successor))))
+    })
+    .await;
+}
+
+/// A survey of the links takes 2.4 seconds.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_does_not_hand_over_to_reach_a_member_that_it_ignores() {
+    let cluster = Cluster::started(3).await;
+    let leader = cluster.settled().await;
+    let node = &cluster.nodes[&leader];
+    node.ignore(cluster.followers(leader)[0]).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(4)).await;
+    assert_ne!(node.last_leadership_end().await.unwrap().map(|end| end.reason), Some(LeaveReason::CutLink));
 }

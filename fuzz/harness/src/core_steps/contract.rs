@@ -245,8 +245,9 @@ impl Contract {
                 let status = raft.status();
                 let there = raft.id_at(id.index);
                 let is_other = there.map_or(id.index < status.log_start, |there| there.term != id.term);
+                let is_cut_off = raft.id_at(status.commit).is_some_and(|committed| committed.term > id.term);
                 assert!(
-                    status.commit >= id.index && is_other,
+                    if status.commit >= id.index { is_other } else { is_cut_off },
                     "{id} is not lost: {there:?} is there, and {} is committed",
                     status.commit
                 );

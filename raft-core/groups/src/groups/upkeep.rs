@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use raft_core::replica::StateMachine;
-use raft_core::{Advice, Instant, NodeId, Span};
+use raft_core::{Advice, Instant, Span};
 
 use super::Groups;
 use crate::action::GroupId;
@@ -143,11 +143,10 @@ impl<S: StateMachine> Groups<S> {
             upkeep.balanced = (upkeep.balanced + 1) % self.groups.len();
             let group = &mut self.groups[upkeep.balanced];
             let Some(raft) = group.replica().map(|replica| replica.raft()) else { continue };
-            let can_take = |id: NodeId| {
-                raft.configuration().voters.iter().any(|it| it.id == id && raft.can_hand_over_to(it))
-            };
-            let able = takers.iter_mut().filter(|(id, theirs)| gives(own, *theirs) && can_take(*id));
-            if let Some((to, theirs)) = able.min_by_key(|(_, theirs)| *theirs)
+            let load =
+                |id| takers.iter().find(|it| it.0 == id && gives(own, it.1)).map(|(_, theirs)| *theirs);
+            let successor = raft.successor_for(&load, is_draining).map(|voter| voter.id);
+            if let Some((to, theirs)) = takers.iter_mut().find(|(id, _)| Some(*id) == successor)
                 && group
                     .wake(node)
                     .is_some_and(|running| running.replica.transfer_leadership(node.now, Some(*to)).is_ok())

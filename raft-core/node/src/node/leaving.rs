@@ -1,17 +1,11 @@
-//! A leader that is to stop hands over first.
-//!
-//! Members often stop together, and the core counts on a voter for an election timeout after its last word. So the leader pings its voters, and
-//! chooses among those that answer. If they are no majority, a successor would be of no use.
+//! A leader that is to stop hands over first. The core picks the successor, and this decides how long the stop waits for it.
 
-use alloc::vec::Vec;
-
-use raft_core::{FeatureLevel, Instant, Member, NodeId, Refused, Span, Term};
+use raft_core::{Instant, NodeId, Refused, Span, Term};
 
 use super::Node;
 
 /// A leader waits for its successor for an election timeout, and at most so long.
 const HANDOVER_MAX: Span = Span::from_millis(2_000);
-const PINGS: u64 = 4;
 
 pub(super) struct Leaving {
     patience: Span,
@@ -22,11 +16,10 @@ pub(super) struct Leaving {
 
 enum Stage {
     Stays,
-    /// So many pings were sent, and these voters have answered.
-    Pings {
-        count: u64,
-        due: Instant,
-        present: Vec<Member>,
+    /// Members often stop together. If no successor has answered by `answer_by`, there is no reason to wait until `end`.
+    Asks {
+        answer_by: Instant,
+        end: Instant,
     },
     /// For a successor, until this time.
     Waits(Instant),
@@ -48,7 +41,7 @@ impl Leaving {
 
     pub(super) fn next_tick(&self) -> Option<Instant> {
         match self.stage {
-            Stage::Pings { due, .. } | Stage::Waits(due) => Some(due),
+            Stage::Asks { answer_by: due, .. } | Stage::Waits(due) => Some(due),
             Stage::Stays | Stage::Left => None,
         }
     }
@@ -73,53 +66,26 @@ impl Node {
             Stage::Waits(now)
         } else if now < end && (term == raft.term() || !raft.is_leader()) {
             Stage::Waits(end)
-        } else if raft.is_leader() && raft.feature_level() >= FeatureLevel::ECHOES {
-            Stage::Pings { count: 0, due: now, present: Vec::new() }
+        } else if raft.is_leader() && self.replica.step_down(now).is_ok() {
+            let round_trip = self.links.figures().map(|(_, link)| link.round_trip.0).max().unwrap_or(0);
+            let end = now.plus(self.leaving.patience);
+            Stage::Asks {
+                answer_by: now.plus(Span(self.leaving.patience.0 / 3 + 2 * round_trip)).min(end),
+                end,
+            }
         } else {
-            self.step_down(now)
+            Stage::Waits(now)
         };
     }
 
-    fn step_down(&mut self, now: Instant) -> Stage {
-        let has_begun = self.replica.raft().is_leader() && self.replica.step_down(now).is_ok();
-        Stage::Waits(if has_begun { now.plus(self.leaving.patience) } else { now })
-    }
-
     pub(super) fn tick_leaving(&mut self, now: Instant) {
-        let Stage::Pings { count, due, present } = &mut self.leaving.stage else { return };
-        if now < *due {
+        let (Stage::Asks { answer_by, end }, raft) = (&self.leaving.stage, self.replica.raft()) else {
             return;
-        }
-        let (raft, members) = (self.replica.raft(), self.replica.raft().configuration());
-        if *count == PINGS {
-            // None of them is fit, or they are too few.
-            let are_enough = members.is_quorum(|member| present.contains(&member));
-            self.leaving.stage = if are_enough { self.step_down(now) } else { Stage::Waits(now) };
-            return;
-        }
-        let round_trip = self.links.figures().map(|(_, link)| link.round_trip.0).max().unwrap_or(0);
-        let patience = self.leaving.patience.0;
-        (*count, *due) = (*count + 1, now.plus(Span((patience / 3 + 2 * round_trip).min(patience) / PINGS)));
-        let is_asked = |member: &Member| members.is_voter(*member) && *member != raft.identity().member;
-        for voter in members.members().filter(is_asked).collect::<Vec<_>>() {
-            self.ping(now, voter);
-        }
-    }
-
-    /// A voter has answered. Of any majority, one has all committed entries.
-    pub(super) fn note_present(&mut self, now: Instant, from: Member) {
-        let Stage::Pings { present, .. } = &mut self.leaving.stage else { return };
-        present.extend((!present.contains(&from)).then_some(from));
-        if !self.replica.raft().configuration().is_quorum(|member| present.contains(&member)) {
-            return;
-        }
-        let mut peers = self.replica.status().progress;
-        peers.retain(|peer| present.contains(&peer.member));
-        while let Some(best) = (0..peers.len()).max_by_key(|place| peers[*place].matched) {
-            if self.replica.transfer_leadership(now, Some(peers.swap_remove(best).member.id)).is_ok() {
-                self.leaving.stage = Stage::Waits(now.plus(self.leaving.patience));
-                return;
-            }
+        };
+        if !raft.is_leader() || raft.handover().is_some() {
+            self.leaving.stage = Stage::Waits(*end);
+        } else if *answer_by <= now {
+            self.leaving.stage = Stage::Waits(now);
         }
     }
 

@@ -48,6 +48,7 @@ impl Node {
     /// Then call [`take_message`](Node::take_message) until there is none.
     pub fn handle_payload(&mut self, now: Instant, from: Member, payload: &[u8]) -> bool {
         self.pings.note_heard(now, from);
+        self.silence.note_heard(from);
         if let [NOTE, text @ ..] = payload {
             return self.handle_note(now, from, text).is_some();
         }
@@ -69,12 +70,12 @@ impl Node {
         })
     }
 
-    /// Takes the message of an action.
+    /// Takes the message of an action. Most messages to a peer that has long been silent are dropped.
     ///
     /// # Errors
     /// It is too long.
     pub fn send(&mut self, now: Instant, envelope: &Envelope) -> Result<(), WireError> {
-        self.links.send(now, envelope)
+        if self.silence.admit(now, envelope.to) { self.links.send(now, envelope) } else { Ok(()) }
     }
 
     /// The next payload for a peer. There is none once the replica has stopped.
@@ -104,7 +105,6 @@ impl Node {
     fn handle_message(&mut self, now: Instant, envelope: Envelope) -> Received {
         self.room.note_heard(now, envelope.from);
         self.changes.note_heard(now, envelope.from);
-        self.reach.note_message(now, &envelope.message);
         if !self.has_room_for(&envelope.message) {
             return Received { is_message: true, dropped: Some("no_room"), ..Received::default() };
         }
@@ -153,12 +153,15 @@ impl Node {
             self.send_note(to, WHO.as_bytes());
         }
         let update = self.peers.update(now, self.replica.raft());
-        if !core::mem::replace(&mut self.is_removed, self.peers.is_removed()) && self.is_removed {
+        if !core::mem::replace(&mut self.is_removed, self.peers.is_removed(self.replica.raft()))
+            && self.is_removed
+        {
             self.notify(Notice::Removed);
         }
         self.links.handle_feature_level(self.replica.raft().feature_level());
         let Some(table) = update else { return };
         self.links.retain_peers(&|member| self.peers.has(member));
+        self.silence.retain(&|member| self.peers.has(member));
         self.out.extend(self.peers.unreachable().map(|member| Action::Notice(Notice::Unreachable(member))));
         self.out.push_back(Action::SetPeers(table));
     }

@@ -1,4 +1,4 @@
-//! Pings: those of a [`Detector`] to its leader, and those of a leader that [leaves](super::leaving) to its voters.
+//! The pings of a [`Detector`] to its leader.
 
 use raft_core::{FeatureLevel, Instant, Member, Span, Term};
 use serde::{Deserialize, Serialize};
@@ -22,7 +22,7 @@ enum Note {
         term: Term,
         has_leases: bool,
     },
-    /// That of any other node, unless it leaves.
+    /// That of any other node, unless it leaves. A leader of release 0.1.2 needs it to pick its successor when it stops.
     Present,
 }
 
@@ -75,7 +75,7 @@ impl Node {
         let (leader, _) = detector.of;
         match detector.tick(now, raft.is_quiet()) {
             Some(Step::Probe) => self.out.push_back(Action::Probe(leader)),
-            Some(Step::Ping) => self.ping(now, leader),
+            Some(Step::Ping) => self.send_ping(leader, &Note::Ping { sent: now }),
             Some(Step::Gone) => {
                 self.replica.handle_leader_gone(now, leader);
                 self.notify(Notice::LeaderGone(leader));
@@ -97,14 +97,9 @@ impl Node {
                 detector.note_pong(now, sent, has_leases);
             }
             (Note::Ping { .. }, _) if !self.leaving.has_begun() => self.send_ping(from, &Note::Present),
-            (Note::Present, _) => self.note_present(now, from),
-            (Note::Ping { .. } | Note::Pong { .. }, _) => {}
+            (Note::Ping { .. } | Note::Pong { .. } | Note::Present, _) => {}
         }
         Some(())
-    }
-
-    pub(super) fn ping(&mut self, now: Instant, to: Member) {
-        self.send_ping(to, &Note::Ping { sent: now });
     }
 
     fn send_ping(&mut self, to: Member, note: &Note) {

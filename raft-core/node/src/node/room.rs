@@ -22,35 +22,25 @@ impl Node {
         let (own, leader) = (raft.identity().member, raft.leader());
         let needs_low_peer = self.room.needs_low_peer(now, own, raft.configuration()) && raft.is_leader();
         let refuses = is_low || needs_low_peer;
-        if core::mem::replace(&mut self.room.refuses, refuses) != refuses {
+        if core::mem::replace(&mut self.room.refuses, refuses) != refuses || is_low != was_low {
             self.replica.handle_disk_low(refuses);
+            self.replica.handle_voters_low(refuses && !is_low);
             if refuses && !is_low {
                 self.notify(Notice::VotersLow);
+            }
+            // A quiet leader would hand over only after the next request, which would have to wait.
+            if is_low && leader == Some(own) {
+                self.replica.wake(now);
             }
         }
         if self.room.is_snapshot_due(now, used) {
             self.replica.take_snapshot();
         }
-        match leader {
-            Some(leader) if leader == own => self.hand_over_for_room(now),
-            Some(leader) if self.has_further_notes() && self.room.is_report_due(now) => {
-                self.send_note(leader, LOW.as_bytes());
-            }
-            Some(_) | None => {}
-        }
-    }
-
-    /// A leader whose disk is low hands over to a voter that has room.
-    fn hand_over_for_room(&mut self, now: Instant) {
-        if !self.room.is_handover_due(now) {
-            return;
-        }
-        let voters = &self.replica.raft().configuration().voters;
-        let peers = self.replica.status().progress.into_iter();
-        let roomy = peers.filter(|peer| voters.contains(peer.member) && self.room.has_room(now, peer.member));
-        if let Some(successor) = roomy.max_by_key(|peer| peer.matched) {
-            // If it is refused, nothing is lost.
-            let _ = self.replica.transfer_leadership(now, Some(successor.member.id));
+        if let Some(leader) = leader.filter(|leader| *leader != own)
+            && self.has_further_notes()
+            && self.room.is_report_due(now)
+        {
+            self.send_note(leader, LOW.as_bytes());
         }
     }
 

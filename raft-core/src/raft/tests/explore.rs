@@ -406,7 +406,8 @@ fn hash(raft: &Raft, may_ask: bool) -> u64 {
             (candidate.election_deadline, candidate.asked, candidate.needs) = (None, None, WriteNumber(0));
         }
         Role::Leader(leader) => {
-            (leader.heartbeat_due, leader.quorum_heard, leader.relief_due) = (NOW, NOW, NOW);
+            (leader.heartbeat_due, leader.quorum_heard, leader.since) = (NOW, NOW, NOW);
+            leader.timed = Default::default();
             for (_, peer) in &mut leader.peers {
                 (peer.round_trip, peer.unlinked, peer.advanced) = Default::default();
                 peer.heard = NOW;

@@ -256,7 +256,11 @@ impl World {
                 Action::Lost(proposed) => {
                     self.end(id, proposed, Ending::Lost);
                     let other = self.committed.get(&proposed.index);
-                    assert!(other.is_some_and(|entry| entry.term != proposed.term), "{proposed} is not lost");
+                    let is_cut_off = || self.committed.values().any(|entry| entry.term > proposed.term);
+                    assert!(
+                        other.map_or_else(is_cut_off, |entry| entry.term != proposed.term),
+                        "{proposed} is not lost"
+                    );
                 }
                 Action::Unknown(proposed) => self.end(id, proposed, Ending::Unknown),
                 Action::ReadReady(read, index, _) => {

@@ -117,21 +117,6 @@ fn a_transfer_pins_its_snapshot_up_to_a_bound() {
     let mut cluster = one_behind();
     cluster.cut.clear();
     // The pieces are lost; everything else arrives.
-    let lose_chunks = |cluster: &mut Cluster, span: u64| {
-        for _ in 0..span / 5 {
-            cluster.now = cluster.now.plus(Span::from_millis(5));
-            for node in 1..=3 {
-                let now = cluster.now;
-                cluster.raft(node).tick(now);
-                cluster.drain(node);
-            }
-            while let Some(envelope) = cluster.network.pop_front() {
-                if !matches!(envelope.message, Message::SnapshotChunk(_)) {
-                    cluster.deliver(envelope);
-                }
-            }
-        }
-    };
     lose_chunks(&mut cluster, 300);
     assert!(cluster.raft(1).is_snapshot_pinned());
     cluster.propose(1, "y");
@@ -165,6 +150,54 @@ fn requests_pin_a_snapshot_that_is_sent_for_the_log() {
     }
     assert!(cluster.raft(1).is_snapshot_pinned());
     lose_contact(&mut cluster, 3);
+    assert!(!cluster.raft(1).is_snapshot_pinned());
+}
+
+/// Runs the cluster, and loses all pieces of snapshots.
+fn lose_chunks(cluster: &mut Cluster, span: u64) {
+    for _ in 0..span / 5 {
+        cluster.now = cluster.now.plus(Span::from_millis(5));
+        for node in 1..=3 {
+            let now = cluster.now;
+            cluster.raft(node).tick(now);
+            cluster.drain(node);
+        }
+        while let Some(envelope) = cluster.network.pop_front() {
+            if !matches!(envelope.message, Message::SnapshotChunk(_)) {
+                cluster.deliver(envelope);
+            }
+        }
+    }
+}
+
+/// Node 3 has received a part of the snapshot, and all later pieces are lost.
+fn one_that_has_received_a_part() -> Cluster {
+    let mut cluster = one_behind();
+    alloc::sync::Arc::make_mut(&mut cluster.raft(1).node.config).chunk_bytes_max = 4;
+    cluster.cut.clear();
+    let answer =
+        catch(&mut cluster, |it| matches!(&it.message, Message::SnapshotChunkAnswer(m) if m.received > 0));
+    cluster.deliver(answer);
+    lose_chunks(&mut cluster, 10);
+    cluster
+}
+
+#[test]
+fn a_transfer_outlasts_a_short_silence_of_its_receiver_but_no_long_one() {
+    let mut cluster = one_that_has_received_a_part();
+    cluster.cut_off(3);
+    cluster.run(Span::from_millis(4_000));
+    assert!(cluster.raft(1).is_snapshot_pinned());
+    cluster.run(Span::from_millis(1_000));
+    assert!(!cluster.raft(1).is_snapshot_pinned());
+}
+
+#[test]
+fn a_transfer_that_gets_no_further_pins_nothing_in_the_end_though_its_receiver_answers() {
+    let mut cluster = one_that_has_received_a_part();
+    lose_chunks(&mut cluster, 30_000);
+    assert!(cluster.raft(1).is_snapshot_pinned());
+    lose_chunks(&mut cluster, 10_000);
     assert!(!cluster.raft(1).is_snapshot_pinned());
 }
 
@@ -425,7 +458,11 @@ fn a_leader_waits_longer_each_time_that_a_follower_has_no_room() {
     assert_eq!(waits(&mut cluster), [300, 600]);
     assert!(cluster.raft(1).is_leader() && cluster.raft(3).status().snapshot == LogId::default());
 
-    cluster.cut_off(3); // Else nothing newer takes the place of a snapshot that somebody receives.
+    assert!(
+        !cluster.raft(1).is_snapshot_pinned(),
+        "a follower without room would hold back all later snapshots"
+    );
+    cluster.cut_off(3);
     cluster.run(Span::from_millis(500));
     cluster.propose(1, "y");
     cluster.settle();

@@ -38,6 +38,19 @@ impl<S: StateMachine> Recorder<S> {
         self.replica.handle_link(now, peer, room);
     }
 
+    #[doc(hidden)]
+    pub fn handle_outreached(&mut self, now: Instant, voter: Member) {
+        self.note(now, || Further::Outreached.into());
+        self.note(now, || Event::LeaderGone(voter));
+        self.replica.handle_outreached(now, voter);
+    }
+
+    #[doc(hidden)]
+    pub fn handle_voters_low(&mut self, are_low: bool) {
+        self.note(self.replica.reading, || Further::VotersLow(are_low).into());
+        self.replica.handle_voters_low(are_low);
+    }
+
     /// See [`Replica::tick`](crate::replica::Replica::tick).
     pub fn tick(&mut self, now: Instant) {
         self.note(now, || Event::Tick);

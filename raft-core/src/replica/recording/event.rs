@@ -104,12 +104,19 @@ pub enum Further {
     Link(Option<u64>),
     /// No call: the command of the next event is not held behind a burst.
     AtOnce,
+    /// The host has found a voter that reaches more voters. The next event names it, as after [`Further::Link`].
+    Outreached,
+    /// The host has said whether it refuses commands only because the disks of other voters are low.
+    VotersLow(bool),
 }
 
 /// Further calls are [`Event::NoRoom`] with this number and above.
 const FURTHER: u64 = 1 << 63;
 /// The first number after those of [`Further::Worked`].
 const AT_ONCE: u64 = 2 + (1 << 32);
+const OUTREACHED: u64 = AT_ONCE + 1;
+const VOTERS_HAVE_ROOM: u64 = AT_ONCE + 2;
+const VOTERS_LOW: u64 = AT_ONCE + 3;
 /// The repairs of each kind of file have so many numbers.
 const FILES: u64 = 1 << 61;
 /// A larger room of a link makes no difference.
@@ -124,6 +131,8 @@ impl Event<'_> {
             0 => Some(Further::Work),
             1 => Some(Further::ApplierFailed),
             AT_ONCE => Some(Further::AtOnce),
+            OUTREACHED => Some(Further::Outreached),
+            low @ (VOTERS_HAVE_ROOM | VOTERS_LOW) => Some(Further::VotersLow(low == VOTERS_LOW)),
             file if file / FILES == 1 => Some(Further::RepairSegment(file % FILES)),
             file if file / FILES == 2 => Some(Further::RepairSnapshot(file % FILES)),
             link if link / FILES == 3 && link % FILES <= ROOMS => {
@@ -141,6 +150,8 @@ impl From<Further> for Event<'_> {
             Further::ApplierFailed => FURTHER + 1,
             Further::Worked(steps) => FURTHER + 2 + u64::from(steps),
             Further::AtOnce => FURTHER + AT_ONCE,
+            Further::Outreached => FURTHER + OUTREACHED,
+            Further::VotersLow(are_low) => FURTHER + VOTERS_HAVE_ROOM + u64::from(are_low),
             Further::RepairSegment(number) => FURTHER + FILES + number % FILES,
             Further::RepairSnapshot(serial) => FURTHER + 2 * FILES + serial % FILES,
             Further::Link(room) => FURTHER + 3 * FILES + room.map_or(0, |room| 1 + room.min(ROOMS - 1)),
@@ -202,7 +213,12 @@ mod tests {
         for further in ends
             .chain([Further::Work, Further::ApplierFailed, Further::Worked(0), Further::Worked(u32::MAX)])
             .chain([None, Some(0), Some(ROOMS - 1)].map(Further::Link))
-            .chain([Further::AtOnce])
+            .chain([
+                Further::AtOnce,
+                Further::Outreached,
+                Further::VotersLow(false),
+                Further::VotersLow(true),
+            ])
         {
             assert_eq!(Event::from(further).further(), Some(further));
         }

@@ -22,8 +22,8 @@ use crate::write::Identity;
 pub struct Player<S: StateMachine> {
     replica: Replica<S>,
     outputs: Outputs,
-    /// The room of a link, until the next event names its peer.
-    room: Option<Option<u64>>,
+    /// A call about a peer, until the next event names that peer.
+    about_peer: Option<Further>,
     /// Whether the next command may be held.
     may_wait: bool,
     /// The work that the applier of a detached replica has. It is done when its result is due.
@@ -50,7 +50,7 @@ impl<S: StateMachine> fmt::Debug for Player<S> {
 
 impl<S: StateMachine<Query = ()>> Player<S> {
     pub(super) fn new(replica: Replica<S>) -> Player<S> {
-        Player { replica, outputs: Outputs::default(), room: None, may_wait: true, work: None }
+        Player { replica, outputs: Outputs::default(), about_peer: None, may_wait: true, work: None }
     }
 
     /// Makes the call of an event. `restored` is the state that came with it. Polls and checkpoints are left to the caller.
@@ -112,8 +112,9 @@ impl<S: StateMachine<Query = ()>> Player<S> {
             }
             Event::StepDown => drop(replica.step_down(now)),
             Event::ChangeFeatureLevel(level) => drop(replica.change_feature_level(now, level)),
-            Event::LeaderGone(member) => match self.room.take() {
-                Some(room) => replica.handle_link(now, member, room),
+            Event::LeaderGone(member) => match self.about_peer.take() {
+                Some(Further::Link(room)) => replica.handle_link(now, member, room),
+                Some(_) => replica.handle_outreached(now, member),
                 None => replica.handle_leader_gone(now, member),
             },
             Event::Wake => replica.wake(now),
@@ -144,7 +145,8 @@ impl<S: StateMachine<Query = ()>> Player<S> {
                 drop(run(u32::MAX));
                 self.replica.handle_applier_failed(now, StoreError::new("so the recording says"));
             }
-            Further::Link(room) => self.room = Some(room),
+            Further::Link(_) | Further::Outreached => self.about_peer = Some(further),
+            Further::VotersLow(are_low) => self.replica.handle_voters_low(are_low),
             Further::AtOnce => self.may_wait = false,
             Further::RepairSegment(number) => self.replica.repair_file(LogFile::Segment(number)),
             Further::RepairSnapshot(serial) => self.replica.repair_file(LogFile::Snapshot(serial)),

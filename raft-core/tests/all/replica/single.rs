@@ -150,11 +150,30 @@ fn a_proposal_is_lost_when_another_terms_entry_takes_its_place() {
     let ticket = world.propose(1, None, 5);
     world.settle();
     let entries = vec![entry(2, 1, Payload::Noop), entry(2, 2, add(7, None))];
-    hear_from(&mut world, 2, append(2, LogId::default(), entries, 1));
+    hear_from(&mut world, 2, append(2, LogId::default(), entries, 0));
     assert_eq!(world.reply(1, ticket), None, "deposition alone decides nothing");
     hear_from(&mut world, 2, append(2, id(2, 2), Vec::new(), 2));
     assert_eq!(world.reply(1, ticket), Some(Outcome::Lost));
     assert_eq!(world.at(1).state().sum, 7);
+}
+
+/// No later write would ever reach the index of the forward. Its acceptance may also arrive after the new leader's entry.
+#[test]
+fn an_accepted_forward_is_lost_once_an_entry_of_a_later_term_is_applied_before_it() {
+    for is_accepted_late in [false, true] {
+        let mut world = alone();
+        hear_from(&mut world, 2, heartbeat(1));
+        let ticket = world.propose(1, None, 5);
+        world.settle();
+        let request = sent_forward(&world).request;
+        let mut messages = [
+            (2, answer(1, request, ForwardOutcome::Accepted(id(1, 7)))),
+            (3, append(2, LogId::default(), vec![entry(2, 1, Payload::Noop)], 1)),
+        ];
+        messages.rotate_left(is_accepted_late.into());
+        messages.into_iter().for_each(|(from, message)| hear_from(&mut world, from, message));
+        assert_eq!(world.reply(1, ticket), Some(Outcome::Lost));
+    }
 }
 
 #[test]

@@ -11,7 +11,9 @@ use raft_net::{LogLine, SafetyProof};
 use super::Service;
 use super::elections::unix_ms;
 use crate::failure::{Failure, Kind};
-use crate::report::{ConnectionReport, DiskReport, LogEntryReport, PeerReport, SafetyReport, StateReport};
+use crate::report::{
+    ConnectionReport, DiskReport, LeadershipReport, LogEntryReport, PeerReport, SafetyReport, StateReport,
+};
 use crate::store::{Answer, Command, Query};
 
 /// What keeps a removed node from making progress, and the cure.
@@ -32,6 +34,12 @@ impl Service {
             Err(_) => (0, String::from("unknown"), self.node.status()),
         };
         let advice = self.node.advice().await.ok().flatten();
+        let last_leadership =
+            self.node.last_leadership_end().await.ok().flatten().map(|end| LeadershipReport {
+                term: end.term.0,
+                ended_because: end.reason.to_string(),
+                successor: end.successor.map(|member| member.id.0),
+            });
         let raft = &node.raft;
         let ids = |members: &[Member]| members.iter().map(|member| member.id.0).collect();
         let role = match (&node.stopped, raft.role) {
@@ -85,6 +93,7 @@ impl Service {
             digest,
             safety_broken: node.safety_broken.iter().map(safety).collect(),
             advice: advice.map(super::advice::report),
+            last_leadership,
             stopped: node.stopped.as_ref().map(ToString::to_string),
             uptime_ms: u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX),
             pid: std::process::id(),

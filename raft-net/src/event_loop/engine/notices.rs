@@ -49,7 +49,7 @@ impl Engine {
             Notice::Outreached { successor, cut_off } => tracing::warn!(
                 %successor,
                 %cut_off,
-                "this leader hands over: it does not reach a voter that its successor does; check the link to that voter"
+                "this leader does not reach a voter that another one does, and hands over to that one if it is fit; check the link to that voter"
             ),
             Notice::VotersLow => tracing::warn!(
                 "too many disks of the voters are nearly full: the leader takes no new commands but those that free room"

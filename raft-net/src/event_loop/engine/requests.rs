@@ -82,6 +82,9 @@ impl Engine {
                 let (in_force, needed) = (raft.feature_level(), raft.needed_feature_level());
                 let _ = reply.send(FeatureLevels { in_force, known: self.known_level, needed });
             }
+            Request::LeadershipEnd { reply } => {
+                _ = reply.send(self.node.replica().raft().last_leadership_end());
+            }
             Request::Advice { reply } => drop(reply.send(self.node.replica().advice())),
             Request::CancelChange { newcomer, reply } => {
                 drop(reply.send(self.node.cancel_change(now, newcomer).map_err(ChangeError::Refused)))

@@ -39,19 +39,19 @@ impl Matters {
             | ("Durability", "next" | "completions" | "last_took")
             | ("Unsynced", "completions")
             | ("Loads", "last_number")
-            // Only for advice, for servers with a priority (here none has one), and to leave out a campaign on long links.
-            | ("Node", "pre_votes" | "leaderships_lost")
+            // Only for advice, and to put off a campaign or a proposal.
+            | ("Node", "pre_votes" | "usual_deadline")
             | ("PreCandidate", "rivalry")
-            | ("Leader", "overtaken" | "claimant") => false,
+            | ("Leader", "overtaken" | "timed") => false,
             ("Heard", "term" | "acknowledged" | "voted") | ("Promises", "has_news") => self.promises,
             ("RoundTrip", "heartbeats") => self.links,
-            ("Node" | "Heard", "nonce")
+            ("Node" | "Heard", "nonce" | "policy")
             | ("RoundTrip", "smoothed" | "variation" | "late")
             | ("LocalReads", "answers")
             | ("Pace", "halved_at")
             | ("Sent", "at" | "first_at")
             | ("Window", "repeated")
-            | ("Progress", "advanced") => self.rest,
+            | ("Progress" | "Transfer", "advanced" | "reported") => self.rest,
             _ => true,
         }
     }

@@ -1,11 +1,12 @@
 //! Priorities: where all is healthy, a voter with the highest priority leads. A follower with a priority above its leader's asks for the
 //! leadership again and again, and a leader hands over to a voter that has all committed entries.
 //!
-//! **The bound.** Such a follower asks every [`CLAIM_TIMEOUTS`], and each leadership that it has lost doubles that time. One request may
-//! come too early, and one transfer may fail, so each step to a higher priority takes at most three such times.
+//! **The bound.** Such a follower asks every [`CLAIM_TIMEOUTS`]. One request may come too early, and one transfer may fail, so each step
+//! to a higher priority takes at most three such times. A transfer that fails before the successor is asked leaves no trace, so the
+//! bound includes one probation. A run does not wait for a voter that has lost a leadership, or to which a transfer may have failed.
 
 use raft_core::message::{Envelope, Message};
-use raft_core::{Member, RoleName};
+use raft_core::{LeaveReason, Member, RoleName};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::phase::Leadership;
@@ -16,38 +17,38 @@ use crate::swarm::Spec;
 
 /// A follower asks for the leadership this often, in election timeouts.
 const CLAIM_TIMEOUTS: u64 = 8;
-/// A run does not wait for a follower that has lost more leaderships than this: it asks too rarely.
-const LOST_MAX: u32 = 2;
+/// The first probation, in election timeouts.
+const PROBATION_TIMEOUTS: u64 = 100;
+/// A transfer has failed if the successor does not lead this many election timeouts after it was asked.
+const TRANSFER_TIMEOUTS: u64 = 4;
 /// Requests until the leadership has moved.
 const CLAIMS: u64 = 3;
 
-/// How many leaderships each process has lost.
+/// From when on each node may be on probation.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Priorities {
-    lost: ByNode<u32>,
-    /// The member whose claim a node has just handled, and the event.
-    claim: Option<(Member, u64)>,
+    doubted_from: ByNode<Option<u64>>,
 }
 
 impl Priorities {
     #[inline(always)]
     pub(in crate::rules) fn see(&mut self, fact: Fact<'_>, scene: Scene<'_>) -> Result<(), Breach> {
+        let (now, nodes) = (scene.env.now, &scene.cluster.nodes);
         match fact {
-            Fact::Started { node, .. } => self.lost[node] = 0,
-            Fact::RoleAnnounced { node, change } => {
-                let has_led = scene.cluster.nodes[node].running().is_some_and(|running| running.leads);
-                self.lost[node] += u32::from(has_led && change.role != RoleName::Leader);
+            Fact::RoleAnnounced { node, change } if change.role == RoleName::Leader => {
+                self.doubted_from[node].take_if(|from| now < *from);
             }
-            Fact::Took { envelope: Envelope { from, message: Message::Claim(claim), .. }, .. }
-                if claim.priority > 0 =>
-            {
-                self.claim = Some((*from, scene.env.events))
+            Fact::RoleAnnounced { node, .. } if nodes[node].running().is_some_and(|it| it.leads) => {
+                self.doubted_from[node] = Some(now)
             }
-            // After a pause, the timer of another transfer may be due too.
-            Fact::Sent { node, envelope: Envelope { to, message: Message::TimeoutNow(_), .. } }
-                if self.claim == Some((*to, scene.env.events)) && scene.env.waking_until(node).is_none() =>
-            {
-                check_preferred(scene, node, *to)?
+            Fact::HandsOver { .. } => (0..nodes.len()).for_each(|node| self.doubted_from[node] = Some(now)),
+            Fact::Sent { node, envelope: Envelope { to, message: Message::TimeoutNow(_), .. } } => {
+                let fails_at = now + TRANSFER_TIMEOUTS * scene.longest_timeout();
+                self.doubted_from[to.id.0 as usize - 1].get_or_insert(fails_at);
+                let handover = nodes[node].running().and_then(|it| it.replica.raft().handover());
+                if handover == Some((*to, LeaveReason::Priority)) {
+                    check_preferred(scene, node, *to)?
+                }
             }
             _ => {}
         }
@@ -56,21 +57,23 @@ impl Priorities {
 
     /// How long the leadership may stay where it is although voters with a higher priority follow; none if there are none.
     pub(crate) fn claims_within(&self, scene: Scene<'_>, members: u16, leader: usize) -> Option<u64> {
-        let configuration = scene.cluster.configuration_of(members);
-        let claims = |node: &usize| {
-            configuration.is_voter(scene.cluster.members[*node])
-                && scene.priority(*node) > scene.priority(leader)
-        };
-        let lost = |node: usize| scene.cluster.nodes[node].running().map(|_| self.lost[node]);
-        let least = nodes_of(members).filter(claims).filter_map(lost).min()?;
-        Some((CLAIMS * CLAIM_TIMEOUTS * scene.longest_timeout()) << least.min(LOST_MAX + 1))
+        let within = (CLAIMS * CLAIM_TIMEOUTS + PROBATION_TIMEOUTS) * scene.longest_timeout();
+        claimants(scene, members, leader).next().map(|_| within)
     }
 
-    /// Whether it takes too long until a voter with a higher priority asks.
+    /// Whether all voters with a higher priority may be on probation.
     pub(crate) fn claims_are_rare(&self, scene: Scene<'_>, members: u16, leader: usize) -> bool {
-        let most = (CLAIMS * CLAIM_TIMEOUTS * scene.longest_timeout()) << LOST_MAX;
-        self.claims_within(scene, members, leader).is_some_and(|within| within > most)
+        let is_doubted = |node: usize| self.doubted_from[node].is_some_and(|from| from <= scene.env.now);
+        claimants(scene, members, leader).map(is_doubted).min() == Some(true)
     }
+}
+
+fn claimants(scene: Scene<'_>, members: u16, leader: usize) -> impl Iterator<Item = usize> {
+    nodes_of(members).filter(move |node| {
+        scene.cluster.configuration_of(members).is_voter(scene.cluster.members[*node])
+            && scene.priority(*node) > scene.priority(leader)
+            && scene.cluster.nodes[*node].running().is_some()
+    })
 }
 
 /// A leader asks a node to succeed it, and only a priority is the reason. The node must be able to win: otherwise each request costs
@@ -82,8 +85,7 @@ pub(crate) fn check_preferred(scene: Scene<'_>, leader: usize, to: Member) -> Re
     };
     match scene.cluster.members.iter().position(|member| *member == to).filter(is_apart) {
         Some(node) if far_distance > scene.longest_timeout() => {
-            let what =
-                format!("n{} hands over to n{}, which is {far_distance} us away", leader + 1, node + 1);
+            let what = format!("n{} hands over to n{}, {far_distance} us away", leader + 1, node + 1);
             Err(Breach::new(FailureKind::Liveness, "advice", what))
         }
         Some(_) | None => Ok(()),
