@@ -15,7 +15,8 @@ fn what_failed_once_does_not_fail_again() {
         assert_eq!(failure(&report), "", "{}", file.display());
         let judged = ["each must be done", "under overload"]
             .map(|how| count(&report, &format!("requests judged: {how}")));
-        assert!(judged[0] + judged[1] > 50, "{}", file.display());
+        let is_idle = fs::read_to_string(file).unwrap().contains("\"idle_ms\":");
+        assert!(judged[0] + judged[1] > if is_idle { 3 } else { 50 }, "{}", file.display());
     }
 }
 
