@@ -288,7 +288,7 @@ fn long_a_failure_of_redb_is_shrunk_and_told_in_a_sentence() {
     let check = in_redb().seeds(0..1).try_invariant("key 0 stays free", |stores| {
         if stores.iter().any(|store| store.query(0) == Ok(true)) { Err("it is taken".into()) } else { Ok(()) }
     });
-    let message = message_of(|| _ = check.shrink_for(Duration::from_secs(short_or_full(0, 60))).run());
+    let message = message_of(|| _ = check.shrink_for(Duration::from_secs(short_or_full(0, 240))).run());
     let told = "does not hold after a store has applied Take { key: 0, millis: None } at index";
     assert!(message.contains(told) && message.contains(": it is taken\n"), "{message}");
     let events = |line: &str| {

@@ -5,11 +5,14 @@ use std::fs;
 use std::path::Path;
 
 /// What raft-net calls and the simulated host need not, with the reason.
-const EXCEPTIONS: [&str; 4] = [
+const EXCEPTIONS: [&str; 6] = [
     // Ends the recording of a replica, and tells the replica nothing.
     "end",
     // The state machine has panicked, which fails a run; or its store fails in a stale query, which no client here sends.
     "handle_applier_failed",
+    // Only raft-node knows who reaches whom, and whose disks are low. The simulation of the whole node makes both calls.
+    "handle_outreached",
+    "handle_voters_low",
     // The state machine's `write` gives different bytes for one image: no state machine here does.
     "handle_snapshot_failed",
     // For the pipelined writes of raft-kv. It is what `propose` does at a replica without links.

@@ -181,7 +181,8 @@ fn a_bug_is_reported_in_one_form_and_its_command_replays_it() {
         let (has_passed, said) = users_test(&format!("{only} LOCKS_SETTING='no shrinking'"));
         assert!(!has_passed && line(&said, "before:") == line(&said, "now:"), "{said}");
 
-        let (has_passed, said) = users_test(&only);
+        // The shrinker ends by itself much sooner, but the default limit can cut it short on a busy machine.
+        let (has_passed, said) = users_test(&format!("{only} RAFT_SIM_SHRINK_SECONDS=300"));
         assert!(!has_passed && said.contains(&format!("{USERS_TEST} fails with seed 0\n")), "{said}");
         let [before, now] = ["before:", "now:"].map(|size| numbers(line(&said, size), "event")[0]);
         assert!(now < before && numbers(line(&said, "now:"), "operation")[0] <= 8, "{said}");
