@@ -38,7 +38,7 @@ pub(super) struct Requester {
 
 impl Raft {
     /// The host's state machine is damaged, and the log on the disk is whole. A snapshot of the leader replaces the state: it comes as
-    /// [`Action::Restore`], and then the entries after it. No entry is handed out before, and none twice. If a snapshot replaces the state
+    /// [`Action::Restore`](crate::Action::Restore), and then the entries after it. No entry is handed out before, and none twice. If a snapshot replaces the state
     /// already, no other one is requested. The host still confirms what it was handed before, with [`Raft::handle_applied`].
     ///
     /// The request lasts until it is fulfilled or the node restarts, whoever leads meanwhile. If this node becomes the leader, it hands
