@@ -66,6 +66,13 @@ impl Raft {
         matches!(&self.role, Role::Leader(leader) if leader.has_silent_voter(&self.node))
     }
 
+    /// Whether this node leads, and a member acknowledges its entries within an election timeout beside their round trip.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_prompt(&self, member: Member) -> bool {
+        matches!(&self.role, Role::Leader(leader) if leader.is_prompt(&self.node, member))
+    }
+
     /// What the leader has committed, as far as this node knows.
     pub(crate) fn leader_commit(&self) -> Index {
         if let Role::Follower(follower) = &self.role { follower.leader_commit } else { self.node.commit }

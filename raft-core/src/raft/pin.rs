@@ -82,8 +82,8 @@ impl Progress {
         self.heard.plus(Span(SILENCE_TIMEOUTS * node.config.election_timeout.0))
     }
 
-    /// A transfer that is paused because its receiver has no room begins anew anyway, so it pins nothing. Neither does
-    /// one to a silent receiver that has nothing to lose.
+    /// Until when a transfer pins the snapshot. A transfer that is paused because the receiver's disk is full restarts from the
+    /// beginning, so it pins nothing. A silent receiver keeps its pin for longer only if it has already received a part.
     fn transfer_pins_until(&self, node: &Node) -> Option<Instant> {
         let Mode::Snapshot(transfer) = &self.mode else { return None };
         let (received, since) = transfer.reported.unwrap_or((0, node.now));
