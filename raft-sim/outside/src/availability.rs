@@ -211,6 +211,22 @@ impl World<'_> {
         self.judge_change();
         self.judge_service();
         self.judge_calm();
+        self.judge_repairs();
+    }
+
+    /// A serving majority replaces the damaged state of a sound voter, also over links that drop out briefly.
+    fn judge_repairs(&mut self) {
+        let since = self.health.changed.max(self.operator.acted);
+        let is_overdue = |at: &usize| {
+            self.machines()[*at].awaits_repair
+                && self.health.is_sound_since(*at, since)
+                && self.now > since + CALM + BOUND + self.health.allowance(*at, self.plan)
+        };
+        let Some(at) = machines_of(self.operator.voters).find(is_overdue) else { return };
+        let serving = self.serving(since + CALM);
+        if !serving.is_empty() && self.has_only_short_gaps() && self.availability.is_light_since(since) {
+            self.break_rule(&serving, Some(at), &format!("n{} still waits for a new state", at + 1));
+        }
     }
 
     fn judge_requests(&mut self) {

@@ -15,7 +15,7 @@ const WRITTEN_MAX: u64 = 400 * MB;
 /// In an eighth of the seeds, a real byte stands for so many.
 const WEIGHT: u64 = 16;
 /// The first faults and tasks come after this time.
-const QUIET_MS: u64 = 14_000;
+pub(crate) const QUIET_MS: u64 = 14_000;
 /// And the last ones within so much more.
 const BUSY_MS: u64 = 40_000;
 
@@ -46,7 +46,7 @@ impl Plan {
         if plan.byte_weight == 1 && draw.below(6) == 0 {
             make_idle(draw, &mut plan);
         }
-        plan.with_imperfections()
+        plan.with_coincidence().with_imperfections()
     }
 
     /// Adds clocks that drift, datagrams that arrive again and syncs that fail, each to some of the seeds.
@@ -162,7 +162,7 @@ fn strike_twice(draw: &mut Draw<'_>, plan: &mut Plan) {
 
 /// Requests are seconds apart, so no later one helps a request that is stuck. Some come just before each fault of the leader: long
 /// commands that keep its line busy, and short ones at all voters that wait behind them.
-fn make_idle(draw: &mut Draw<'_>, plan: &mut Plan) {
+pub(crate) fn make_idle(draw: &mut Draw<'_>, plan: &mut Plan) {
     (plan.load.idle_ms, plan.has_readers) = (Some(draw.log_uniform(2_000, 30_000)), false);
     let (at_ms, what) =
         (QUIET_MS + draw.below(BUSY_MS), pick(draw, &[Trouble::Kill, Trouble::Cut(Links::All)]));
@@ -251,6 +251,8 @@ impl Network {
         duplicate_ppm: 0,
         old_ppm: 0,
         is_stream: false,
+        far_us: 0,
+        send_buffer_bytes: None,
     };
 }
 

@@ -1,6 +1,7 @@
 //! Faults begin and end by the plan. Nothing else ends one.
 
 use raft_sim_world::schedule::Shape;
+use raft_sim_world::subject::Request;
 use raft_sim_world::subject::driven::Crash;
 use raft_sim_world::trace::What;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -92,6 +93,11 @@ impl World<'_> {
                 self.machine(machine).has_lost_power = true;
                 self.kill(machine);
             }
+            Trouble::StateDamaged => {
+                self.request(machine, Request::FetchSnapshot);
+                self.health.note_newcomer(machine);
+                self.note_health();
+            }
             Trouble::Pause => self.env().record(Some(machine), || What::Paused { until }),
             Trouble::Cut(_) => self.flap(number, true),
             Trouble::Flap(..) => self.flap(number, false),
@@ -132,7 +138,8 @@ impl World<'_> {
                 Trouble::Delay(_, ms) => (0..MACHINES_MAX)
                     .for_each(|from| machines_of(pairs[from]).for_each(|to| delays[from][to] += ms * 1_000)),
                 _ if struck != machine => {}
-                Trouble::Kill | Trouble::PowerLoss | Trouble::Stop => own.is_down = true,
+                Trouble::Kill | Trouble::Stop => own.is_down = true,
+                Trouble::PowerLoss => (own.is_down, own.is_powerless) = (true, true),
                 Trouble::Pause => own.paused_until = own.paused_until.max(Some(until)),
                 Trouble::DiskFull(spare) => own.disk_bytes = Some(used_bytes.saturating_add(spare)),
                 Trouble::DiskSlow(factor) => own.disk_factor = Some(factor),
@@ -141,7 +148,7 @@ impl World<'_> {
                 Trouble::SyncsFail => own.fails_syncs = true,
                 Trouble::StoreSlow(factor) => own.store_factor = Some(factor),
                 Trouble::StoreHung => own.store_hung_until = own.store_hung_until.max(Some(until)),
-                Trouble::Cut(_) | Trouble::Flap(..) => {}
+                Trouble::Cut(_) | Trouble::Flap(..) | Trouble::StateDamaged => {}
             }
         }
         let (env, rig) = self.cluster.parts::<Rig>();
@@ -153,8 +160,10 @@ impl World<'_> {
         self.note_health();
     }
 
-    pub(crate) fn has_power(&self, machine: usize) -> bool {
-        !self.faults.iter().any(|it| it.machine == machine && it.what == Trouble::PowerLoss)
+    /// Whether each link works for at least four fifths of the time, and is never out for more than a second.
+    pub(crate) fn has_only_short_gaps(&self) -> bool {
+        let is_short = |what| matches!(what, Trouble::Flap(_, up, down) if down <= 1_000 && up >= 4 * down);
+        self.faults.iter().all(|it| it.what.links().is_none() || is_short(it.what))
     }
 
     pub(crate) fn has_only_cuts(&self) -> bool {
@@ -201,6 +210,7 @@ fn name_of(trouble: Trouble) -> &'static str {
         Trouble::SyncsFail => "faults: failing syncs",
         Trouble::StoreSlow(_) => "faults: slow store",
         Trouble::StoreHung => "faults: hung store",
+        Trouble::StateDamaged => "faults: damaged state",
         Trouble::Cut(_) => "faults: cut links",
         Trouble::Flap(..) => "faults: flapping links",
         Trouble::Delay(..) => "faults: late links",

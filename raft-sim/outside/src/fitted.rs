@@ -97,6 +97,7 @@ impl Plan {
             | Trouble::DiskHung
             | Trouble::SyncsFail
             | Trouble::StoreSlow(_)
+            | Trouble::StateDamaged
             | Trouble::StoreHung => has(Hardship::BadDisks),
         });
         plan

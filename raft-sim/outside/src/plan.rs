@@ -88,6 +88,12 @@ pub struct Network {
     pub old_ppm: u32,
     /// Each pair has a stream, which loses and doubles nothing, and keeps the order. Its sender buffers 4 MiB.
     pub is_stream: bool,
+    /// The links of the first machine take this much longer each way, because it is at another site. That is not a fault.
+    #[serde(default)]
+    pub far_us: u64,
+    /// The size of the send buffer that all datagrams of a machine share. Those for a machine without power stay in it for seconds.
+    #[serde(default)]
+    pub send_buffer_bytes: Option<u64>,
 }
 
 /// The disk and the state machine.
@@ -208,6 +214,8 @@ pub enum Trouble {
     StoreSlow(u64),
     /// No call of it returns.
     StoreHung,
+    /// The process finds its state damaged, and asks for a snapshot to replace it. This happens once, whatever the length of the fault.
+    StateDamaged,
     /// These links lose everything.
     Cut(Links),
     /// They work for so many milliseconds, then lose everything for so many, and so on.
@@ -377,6 +385,7 @@ impl Plan {
             ("bytes_per_second", network.bytes_per_second, 1_000, 1 << 40),
             ("queue_ms", network.queue_ms, 0, DAY_MS),
             ("latency_us", network.latency_us, 0, 60_000_000),
+            ("far_us", network.far_us, 0, 60_000_000),
             ("loss_ppm", network.loss_ppm.into(), 0, 1_000_000),
             ("disk_bytes_per_second", hardware.disk_bytes_per_second, 1_000, 1 << 40),
             ("install_bytes_per_second", hardware.install_bytes_per_second, 1_000, 1 << 40),
@@ -413,6 +422,7 @@ impl Plan {
                 | Trouble::DiskHung
                 | Trouble::SyncsFail
                 | Trouble::StoreHung
+                | Trouble::StateDamaged
                 | Trouble::Cut(_) => {}
             }
         }

@@ -59,6 +59,8 @@ pub(crate) struct Machine {
     pub(crate) slowed_until: u64,
     /// No process has asked for it yet.
     pub(crate) has_lost_power: bool,
+    /// Its process waits for a snapshot to replace its damaged state.
+    pub(crate) awaits_repair: bool,
     /// The next empty job of its disk reads so many bytes.
     pub(crate) reads: u64,
     /// The datagrams that were sent to it during the present pause.
@@ -71,6 +73,7 @@ pub(crate) struct Machine {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Condition {
     pub(crate) is_down: bool,
+    pub(crate) is_powerless: bool,
     pub(crate) paused_until: Option<u64>,
     pub(crate) disk_bytes: Option<u64>,
     pub(crate) disk_factor: Option<u64>,
@@ -145,6 +148,16 @@ impl driven::Rig for Rig {
         let receiver = self.machines.get_mut(to)?;
         receiver.unread = if receiver.condition.paused_until.is_some() { receiver.unread + 1 } else { 0 };
         let is_full = receiver.unread > SOCKET_DATAGRAMS_MAX;
+        if !self.lines.pass_socket(
+            &self.plan,
+            env.now,
+            (from, to),
+            bytes as u64,
+            receiver.condition.is_powerless,
+        ) {
+            self.count("datagrams that met a full send buffer");
+            return None;
+        }
         self.lines.departure(&self.plan, env.now, (from, to), bytes as u64).filter(|_| !is_full)
     }
 
@@ -186,6 +199,7 @@ impl driven::Rig for Rig {
                 Event::Applied(index, content.to_vec())
             }
             Deed::Fact(Fact::Restored { index, .. }) => {
+                self.machines[node].awaits_repair = false;
                 return self.story.push((env.now, format!("n{} has the state of index {index}", node + 1)));
             }
             Deed::Fact(_) => return,

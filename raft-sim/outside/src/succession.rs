@@ -5,12 +5,18 @@ use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_world::subject::Request;
 
 use crate::faults::is_whole;
-use crate::plan::{Plan, Signs, Trouble};
+use crate::load::cost;
+use crate::plan::{Plan, Signs, Surge, Trouble};
 use crate::world::{Call, World};
 use crate::{SECOND, machines_of, seconds};
 
 /// Less than the default election timeout without one heartbeat.
 const VACANCY_MAX: u64 = 240_000;
+/// With a far voter, a succession may also take this many of its round trips: half of one for the leader's last message, one for the
+/// sign, two to confirm it, one and a half for the pre-vote, and one for the vote.
+const FAR_ROUND_TRIPS: u64 = 6;
+/// A surge of one request that costs at most this many microseconds excuses no vacancy.
+const SLIGHT_COST: u64 = 5_000;
 /// The first election is over by then.
 const FOUNDED: u64 = 3 * SECOND;
 
@@ -25,8 +31,9 @@ impl World<'_> {
 
     /// A process asks the network whether another one listens.
     pub(crate) fn probe(&mut self, from: usize, to: usize) {
+        let machine = &self.machines()[to];
         let is_closed =
-            !self.machines()[to].is_running && self.has_power(to) && is_whole(&self.faults, from, to);
+            !machine.is_running && !machine.condition.is_powerless && is_whole(&self.faults, from, to);
         if self.plan.signs == Signs::Forged || (self.plan.signs == Signs::True && is_closed) {
             self.sign(from, to);
         }
@@ -35,7 +42,8 @@ impl World<'_> {
     fn sign(&mut self, at: usize, about: usize) {
         self.count(if self.machines()[about].is_running { "signs: forged" } else { "signs: true" });
         let sign = Request::Sign { machine: about as u64 + 1 };
-        self.plan_call(self.now + 2 * self.plan.network.latency_us, at, Call::Request(sign));
+        let way = self.plan.network.latency_us + self.plan.network.detour(at, about);
+        self.plan_call(self.now + 2 * way, at, Call::Request(sign));
     }
 
     /// A fault is about to strike a machine or its links. It excuses a vacancy that has begun before, even in the same microsecond.
@@ -46,11 +54,14 @@ impl World<'_> {
             || (what == Trouble::Kill && *signs != Signs::None && *has_default_settings);
         let is_quick = network.latency_us <= 2_000 && network.loss_ppm == 0 && hardware.sync_us <= 5_000;
         let (voters, since) = (self.operator.voters, self.now.saturating_sub(SECOND));
+        let is_slight = |Surge { for_ms, requests, .. }: &Surge| {
+            for_ms * requests.per_second <= 1 && cost(self.plan, requests.bytes) <= SLIGHT_COST
+        };
         let is_calm = machines_of(voters).all(|at| self.health.is_healthy_since(at, since))
             && self.health.are_linked_since(voters, since)
             && self.operator.change.is_none()
             && self.operator.acted <= since
-            && load.surges.iter().all(|surge| surge.at_ms * 1_000 > self.now + VACANCY_MAX);
+            && load.surges.iter().all(|it| is_slight(it) || it.at_ms * 1_000 > self.now + VACANCY_MAX);
         let is_leader = self.cluster.leader() == Some(machine) && voters.count_ones() >= 3;
         self.vacant_since = (is_noticed && is_quick && is_calm && is_leader).then_some(self.now);
     }
@@ -101,11 +112,12 @@ impl World<'_> {
 
     fn judge_vacancy(&mut self) {
         self.vacant_since.take_if(|since| self.health.changed.max(self.operator.acted) > *since);
-        if let Some(since) = self.vacant_since.filter(|since| since + VACANCY_MAX < self.now) {
+        let longest = VACANCY_MAX + FAR_ROUND_TRIPS * 2 * self.plan.network.far_us;
+        if let Some(since) = self.vacant_since.filter(|since| since + longest < self.now) {
             let what = format!(
                 "the leader has ended at {}, and {} ms later nobody leads",
                 seconds(since),
-                VACANCY_MAX / 1_000
+                longest / 1_000
             );
             self.break_succession(what);
         }

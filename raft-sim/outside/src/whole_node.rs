@@ -432,6 +432,9 @@ impl Subject for WholeNode<'_> {
             Request::GiveUp { id } => _ = self.given_up.insert(id),
             Request::Transfer { to } => _ = node.transfer_leadership(now, Some(member(io, to).id)),
             Request::HandOver => _ = node.transfer_leadership(now, None),
+            Request::FetchSnapshot => {
+                machine(io).awaits_repair |= node.replica_mut().request_snapshot(now).is_ok()
+            }
             Request::Snapshot => node.replica_mut().take_snapshot(),
             _ => {}
         }

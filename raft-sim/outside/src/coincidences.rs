@@ -1,0 +1,98 @@
+//! Combinations of circumstances that independent draws would bring together only once in hundreds or thousands of seeds.
+
+use raft_sim_world::choices::{Choices, Draw};
+
+use crate::draw::{QUIET_MS, cost_in, make_idle};
+use crate::plan::{Fault, Links, Plan, Requests, Signs, Surge, Target, Task, Trouble, Work};
+
+/// Each combination is in one of this many seeds.
+const ONE_IN: u64 = 24;
+/// The largest send buffer that Linux grants with the usual `net.core.wmem_max`.
+const SEND_BUFFER_BYTES: u64 = 425_984;
+
+impl Plan {
+    /// Adds the send buffer, and one of the combinations to some of the seeds.
+    pub(crate) fn with_coincidence(mut self) -> Plan {
+        let mut choices = Choices::seeded(self.seed);
+        let stream = choices.stream("plan", 4, 0);
+        let draw = &mut Draw::new(&mut choices, stream);
+        self.network.send_buffer_bytes = Some(SEND_BUFFER_BYTES);
+        let all = [
+            lose_rack,
+            kill_beside_far_voter,
+            repair_over_flapping_link,
+            repair_beside_full_disk,
+            spoil_successors,
+            kill_idle_leaders,
+        ];
+        if let Some(combine) = all.get(draw.below(ONE_IN) as usize).filter(|_| self.byte_weight == 1) {
+            (self.faults, self.tasks, self.load.surges, self.load.idle_ms) = Default::default();
+            (self.voters, self.load.steady.bytes) = (self.voters.max(3), 200);
+            combine(draw, &mut self);
+            let light = crate::SECOND * 2 / 5 / cost_in(&self, self.load.steady.bytes);
+            self.load.steady.per_second = self.load.steady.per_second.min(light);
+        }
+        self
+    }
+
+    fn add_lasting(&mut self, at_ms: u64, target: Target, what: Trouble) {
+        self.faults.push(Fault { at_ms, for_ms: None, target, what });
+    }
+}
+
+/// Three of seven voters lose power, while clients read much.
+fn lose_rack(draw: &mut Draw<'_>, plan: &mut Plan) {
+    (plan.voters, plan.seconds, plan.load.steady.per_second) = (7, 60, draw.between(100, 300));
+    (0..3).for_each(|place| plan.add_lasting(QUIET_MS, Target::Follower(place), Trouble::PowerLoss));
+}
+
+/// One voter is at another site. Each leader in turn is killed while a long command is on its way, so the logs of its followers differ.
+fn kill_beside_far_voter(draw: &mut Draw<'_>, plan: &mut Plan) {
+    (plan.voters, plan.signs, plan.network.far_us) = (3, Signs::True, draw.between(5_000, 25_000));
+    (plan.has_default_settings, plan.has_mixed_settings) = (true, false);
+    for at_ms in (QUIET_MS..60_000).step_by(8_000) {
+        let requests = Requests { per_second: 1, reads_percent: 0, bytes: draw.log_uniform(10_000, 100_000) };
+        plan.load.surges.push(Surge {
+            at_ms,
+            for_ms: 1,
+            requests,
+            target: Some(Target::Leader),
+            is_once: true,
+        });
+        let at_ms = at_ms + draw.between(2, 10);
+        plan.faults.push(Fault { at_ms, for_ms: Some(1_000), target: Target::Leader, what: Trouble::Kill });
+    }
+}
+
+/// A follower needs a snapshot whose transfer takes longer than its links stay up.
+fn repair_over_flapping_link(draw: &mut Draw<'_>, plan: &mut Plan) {
+    plan.network.bytes_per_second = draw.between(1_250_000, 2_500_000);
+    plan.hardware.state_bytes = plan.network.bytes_per_second * draw.between(4, 8);
+    let flap = Trouble::Flap(Links::All, draw.between(3_000, 5_000), draw.between(200, 700));
+    plan.add_lasting(QUIET_MS, Target::Follower(0), flap);
+    plan.add_lasting(QUIET_MS, Target::Follower(0), Trouble::StateDamaged);
+}
+
+/// A follower needs a new snapshot while the leader offers an older one to a new member that has no space for it.
+fn repair_beside_full_disk(draw: &mut Draw<'_>, plan: &mut Plan) {
+    (plan.load.past, plan.hardware.state_bytes) = (1_200, draw.between(2_000_000, 8_000_000));
+    plan.tasks.push(Task { at_ms: QUIET_MS, what: Work::AddAndPromote });
+    plan.add_lasting(QUIET_MS + 1, Target::Newest, Trouble::DiskFull(1_000_000));
+    plan.add_lasting(QUIET_MS + draw.between(1_000, 10_000), Target::Follower(0), Trouble::StateDamaged);
+}
+
+/// The leader's disk runs low, and its first and last followers would be bad successors. Rankings tend to break ties towards these two.
+fn spoil_successors(draw: &mut Draw<'_>, plan: &mut Plan) {
+    (plan.voters, plan.seconds) = (7, 50);
+    let what = if draw.below(3) == 0 { Trouble::StoreHung } else { Trouble::Cut(Links::Followers) };
+    [0, 5].into_iter().for_each(|place| plan.add_lasting(QUIET_MS, Target::Follower(place), what));
+    plan.add_lasting(QUIET_MS + draw.below(10_000), Target::Leader, Trouble::DiskFull(100_000_000));
+}
+
+/// The leaders of a nearly idle cluster are killed in turn, each with commands that its slow line has not carried yet.
+fn kill_idle_leaders(draw: &mut Draw<'_>, plan: &mut Plan) {
+    plan.network.bytes_per_second = draw.between(2_000_000, 20_000_000);
+    let kill = |at_ms| Fault { at_ms, for_ms: Some(1_000), target: Target::Leader, what: Trouble::Kill };
+    plan.faults.extend((QUIET_MS..80_000).step_by(15_000).map(kill));
+    make_idle(draw, plan);
+}
