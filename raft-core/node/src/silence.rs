@@ -31,6 +31,12 @@ struct Unanswered {
     next_at: Instant,
 }
 
+impl Unanswered {
+    fn is_silent(&self, now: Instant) -> bool {
+        self.silent_from.is_some_and(|from| from <= now)
+    }
+}
+
 impl Silence {
     pub(crate) fn new(election_timeout: Span) -> Silence {
         Silence { election_timeout, peers: Vec::new() }
@@ -44,11 +50,14 @@ impl Silence {
         self.peers.retain(|it| is_kept(it.peer));
     }
 
+    pub(crate) fn is_silent(&self, now: Instant, peer: Member) -> bool {
+        self.peers.iter().any(|it| it.peer == peer && it.is_silent(now))
+    }
+
     /// Counts a message to a peer, and returns whether it may be sent. A silent peer gets two in each election timeout at most, which
     /// keeps it from campaigning if only its answers are lost.
     pub(crate) fn admit(&mut self, now: Instant, peer: Member) -> bool {
-        let is_silent = |it: &Unanswered| it.silent_from.is_some_and(|from| from <= now);
-        let silent = self.peers.iter().filter(|it| is_silent(it)).count() as u64;
+        let silent = self.peers.iter().filter(|it| it.is_silent(now)).count() as u64;
         let Some(unanswered) = self.peers.iter_mut().find(|it| it.peer == peer) else {
             self.peers.push(Unanswered { peer, count: 1, silent_from: None, next_at: now });
             return true;
@@ -58,7 +67,7 @@ impl Silence {
             unanswered.silent_from = Some(now.plus(self.election_timeout));
         }
         let pause = Span((self.election_timeout.0 / 2).max(silent * SHARED_PAUSE.0));
-        !is_silent(unanswered) || is_due(&mut unanswered.next_at, now, pause)
+        !unanswered.is_silent(now) || is_due(&mut unanswered.next_at, now, pause)
     }
 }
 

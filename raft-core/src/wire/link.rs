@@ -74,6 +74,9 @@ pub(super) enum Origin {
     New,
     /// One that has ended: the packet is late.
     Former,
+    /// The present one, but the packet is old and is dropped. Late duplicates of a dead leader's heartbeats would otherwise keep its
+    /// followers from voting.
+    Stale,
 }
 
 /// Both directions between this node and one peer.
@@ -221,6 +224,9 @@ impl Link {
         arrived: &mut dyn FnMut(&[u8]),
     ) -> Origin {
         let Header { link, number, oldest, ask } = packet.header;
+        if self.heard.is_some_and(|(id, _)| id == link) && self.receipts.is_stale(now, number) {
+            return Origin::Stale;
+        }
         let acknowledgement = packet.acknowledgement.filter(|it| it.link == self.id as u32);
         let is_fresh = acknowledgement.is_some_and(|it| it.newest >= self.first_since_change);
         if !is_fresh && self.is_late(now, packet.header) {

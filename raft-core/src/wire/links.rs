@@ -56,6 +56,7 @@ pub struct Links {
     /// At most [`LINKS_MAX`].
     peers: Vec<Peer>,
     is_offering: bool,
+    stale_packets: u64,
     /// The highest term of a message that was sent.
     term: Term,
     arrived: VecDeque<Envelope>,
@@ -97,6 +98,7 @@ impl Links {
             decoder: Decoder::new(config),
             peers: Vec::new(),
             is_offering: true,
+            stale_packets: 0,
             term: Term(0),
             arrived: VecDeque::new(),
             unlinked: VecDeque::new(),
@@ -220,11 +222,19 @@ impl Links {
             }
             other => result = result.and(other.map(drop)),
         });
-        if origin != Origin::Former {
+        self.stale_packets += u64::from(origin == Origin::Stale);
+        if matches!(origin, Origin::Same | Origin::New) {
             peer.boot = boot.or(peer.boot.filter(|_| origin == Origin::Same));
             (peer.unlinked_messages, peer.offer_at) = (0, now);
         }
         result
+    }
+
+    /// How many packets were dropped as late duplicates. Such a packet does not show that its sender is alive.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stale_packets(&self) -> u64 {
+        self.stale_packets
     }
 
     /// News for the core: the bytes that the link to a peer has room for, or none if that peer has no link any more.

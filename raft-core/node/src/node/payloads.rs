@@ -47,17 +47,25 @@ impl Node {
     ///
     /// Then call [`take_message`](Node::take_message) until there is none.
     pub fn handle_payload(&mut self, now: Instant, from: Member, payload: &[u8]) -> bool {
-        self.pings.note_heard(now, from);
-        self.silence.note_heard(from);
         if let [NOTE, text @ ..] = payload {
+            self.note_alive(now, from);
             return self.handle_note(now, from, text).is_some();
         }
+        let stale_before = self.links.stale_packets();
         let result = self.links.handle_datagram(now, from, payload);
+        if self.links.stale_packets() == stale_before {
+            self.note_alive(now, from);
+        }
         if result == Err(WireError::TooLarge) && is_due(&mut self.complain_at, now, COMPLAIN_EVERY) {
             self.notify(Notice::MessageTooLong(from));
         }
         self.follow_links(now);
         result.is_ok()
+    }
+
+    fn note_alive(&mut self, now: Instant, peer: Member) {
+        self.pings.note_heard(now, peer);
+        self.silence.note_heard(peer);
     }
 
     /// Handles the next message that the last payload has completed. The transport may know the boot of its sender.

@@ -70,7 +70,10 @@ impl Node {
                 .filter(|it| *it != origin && !self.peers.is_ignored(*it))
                 .collect();
             for (&via, &to) in others.iter().flat_map(|via| others.iter().map(move |to| (via, to))) {
-                self.pass_on(Echo { origin, via, to, sent: now, hops: 0, declines: false });
+                // Datagrams for a dead machine take space in the send buffer.
+                if via == to || !self.silence.is_silent(now, via) {
+                    self.pass_on(Echo { origin, via, to, sent: now, hops: 0, declines: false });
+                }
             }
         }
     }

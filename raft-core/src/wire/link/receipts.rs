@@ -12,6 +12,8 @@ use crate::types::{Instant, Span};
 pub(super) const ACKNOWLEDGE_WITHIN: Span = Span::from_millis(10);
 /// It waits only so long after a packet that is out of order, so that a repair begins soon.
 const REPORT_GAP_WITHIN: Span = Span::from_millis(1);
+/// A packet is stale if a later one has arrived this long before it.
+const STALE_AFTER: Span = Span::from_millis(100);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Receipts {
@@ -42,6 +44,14 @@ impl Receipts {
             Ask::Never => return,
         };
         self.due_at = Some(self.due_at.map_or(now.plus(wait), |at| at.min(now.plus(wait))));
+    }
+
+    /// Whether a packet arrives well after the newest one, and fills no gap. It is a duplicate, or its sender counts it as lost.
+    pub(super) fn is_stale(&self, now: Instant, number: u64) -> bool {
+        now.since(self.newest_at) > STALE_AFTER
+            && self.ranges.front().is_some_and(|first| {
+                number < first.start || self.ranges.iter().any(|range| range.contains(&number))
+            })
     }
 
     fn insert(&mut self, number: u64) {

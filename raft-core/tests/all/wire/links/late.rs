@@ -76,3 +76,17 @@ fn such_a_packet_loses_no_message_that_its_receiver_sends_after_it() {
     pair.run(1_000);
     assert!(pair.arrived == sent, "{} have arrived", pair.arrived.len());
 }
+
+#[test]
+fn a_late_duplicate_of_a_heartbeat_is_dropped_and_a_heartbeat_that_is_only_late_is_not() {
+    let mut pair = Pair::new(2);
+    let packets =
+        [1, 2, 3].map(|round| transmitted(&mut pair.links[0], pair.now, &heartbeat(round)).remove(0));
+    let mut arrives = |after_ms, place: usize| {
+        let now = pair.now.plus(Span::from_millis(after_ms));
+        pair.links[1].handle_datagram(now, member(0), &packets[place]).unwrap();
+        pair.links[1].poll_message().is_some()
+    };
+    assert!(arrives(0, 0) && arrives(0, 2));
+    assert_eq!([0, 1, 2].map(|place| arrives(1_000, place)), [false, true, false]);
+}
