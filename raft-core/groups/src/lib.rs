@@ -15,6 +15,7 @@ mod memory;
 mod options;
 mod peers;
 mod record;
+mod transfers;
 mod turns;
 
 #[doc(hidden)]

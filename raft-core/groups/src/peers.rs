@@ -31,6 +31,9 @@ const CONTROL: usize = 2;
 const BUNDLE_BYTES: usize = 16 << 10;
 /// What each direction of a link holds, beside four of the longest messages.
 const LINK_BYTES: usize = 32 << 20;
+/// On average, one ping leaves in this time for all silent peers together. The kernel keeps the datagrams for a dead machine in the socket's
+/// send buffer for seconds, so pings to a dozen of them would leave no space for the healthy peers.
+const SILENT_PING_EVERY: Span = Span::from_millis(25);
 
 /// What a node tells each other one in each heartbeat interval.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,6 +73,8 @@ struct Peer {
     link: SharedLink,
     bundles: [Vec<u8>; SharedLink::LANES],
     heard: Option<Instant>,
+    /// While it is silent, it gets no ping before this time. A peer that starts pings first, and is answered at once.
+    ping_at: Instant,
     /// Its last ping, and the last one to it.
     said: Ping,
     told: Ping,
@@ -119,8 +124,19 @@ impl Peers {
                 let longest = self.message_bytes_max;
                 let link =
                     SharedLink::new(draw(), self.datagram_bytes_max, longest, LINK_BYTES + 4 * longest);
-                let (bundles, heard, said, told, is_present, pushed, mark) = Default::default();
-                self.peers.push(Peer { id, link, bundles, heard, said, told, is_present, pushed, mark });
+                let (bundles, heard, ping_at, said, told, is_present, pushed, mark) = Default::default();
+                self.peers.push(Peer {
+                    id,
+                    link,
+                    bundles,
+                    heard,
+                    ping_at,
+                    said,
+                    told,
+                    is_present,
+                    pushed,
+                    mark,
+                });
             }
         }
     }
@@ -128,7 +144,12 @@ impl Peers {
     /// Pings all peers, and forgets those that are silent.
     pub(crate) fn ping(&mut self, now: Instant, own: Ping) {
         (self.own, self.is_congested) = (own, false);
+        let silent = self.peers.iter().filter(|peer| peer.heard.is_none()).count() as u64;
         for peer in &mut self.peers {
+            if peer.heard.is_none() && now < peer.ping_at {
+                continue;
+            }
+            peer.ping_at = now.plus(Span(silent * SILENT_PING_EVERY.0));
             peer.heard.take_if(|heard| now.since(*heard) >= self.timeout);
             let is_congested = peer.review_backlog(now, self.timeout.0 / 3);
             self.is_congested |= peer.is_present && (is_congested || peer.said.is_congested);

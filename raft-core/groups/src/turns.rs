@@ -92,6 +92,14 @@ impl Turns {
             .clamp(1, most);
     }
 
+    /// Sets the number of turns, and ends those beyond it.
+    pub(crate) fn limit(&mut self, most: usize) {
+        self.most = most;
+        while self.holders.len() > most {
+            self.holders.pop_last();
+        }
+    }
+
     pub(crate) fn expire(&mut self, now: Instant) {
         self.holders.retain(|group, asked| now.since(*asked) < self.lasts || self.kept.contains_key(group));
     }

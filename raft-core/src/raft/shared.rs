@@ -74,8 +74,16 @@ impl Raft {
 
     #[must_use]
     pub fn is_sending_snapshot(&self) -> bool {
-        let gets_one = |peer: &Progress| matches!(peer.mode, Mode::Snapshot(_));
-        matches!(&self.role, Role::Leader(leader) if leader.receivers().any(gets_one))
+        self.snapshot_receiver().is_some()
+    }
+
+    /// The first member to which this node is sending its snapshot.
+    #[must_use]
+    pub fn snapshot_receiver(&self) -> Option<Member> {
+        let Role::Leader(leader) = &self.role else { return None };
+        let peers = leader.peers.iter().map(|(member, peer)| (*member, peer));
+        let mut all = peers.chain(leader.requesters.iter().map(|it| (it.member, &it.progress)));
+        all.find(|(_, peer)| matches!(peer.mode, Mode::Snapshot(_))).map(|(member, _)| member)
     }
 
     #[must_use]

@@ -194,7 +194,7 @@ impl<S: StateMachine> Group<S> {
         match action {
             ReplicaAction::Send(envelope) => match (&envelope.message, self.phase.running()) {
                 (Message::SnapshotChunk(chunk), Some(running))
-                    if !chunk.bytes.is_empty() && !node.sending.take(node.now, id) =>
+                    if !chunk.bytes.is_empty() && !node.take_turn_to_send(running.replica.raft()) =>
                 {
                     running.late_chunks.push(envelope)
                 }
@@ -238,7 +238,8 @@ impl<S: StateMachine> Group<S> {
                 && ((is_idle && mem::take(&mut running.has_loaded))
                     || (loads.is_empty() && !running.has_loaded))
         });
-        let may_send = running.chunks.len() + running.late_chunks.len() > 0 && node.sending.take(now, id);
+        let may_send = running.chunks.len() + running.late_chunks.len() > 0
+            && node.take_turn_to_send(running.replica.raft());
         if may_send {
             mem::take(&mut running.late_chunks).iter().for_each(|envelope| node.send(envelope));
         }

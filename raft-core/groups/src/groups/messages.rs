@@ -87,7 +87,7 @@ impl<S: StateMachine> Group<S> {
         let before = self.held;
         if self.replica().is_none() {
             self.wake(node);
-        } else if self.has_room(node, &envelope.message) {
+        } else if self.has_room(node, &envelope) {
             self.inbox.bytes += self.held - before;
             self.inbox.envelopes.push(envelope);
             self.touch(node);
@@ -96,16 +96,19 @@ impl<S: StateMachine> Group<S> {
 
     /// A message without room is lost, and its sender repeats it.
     #[allow(clippy::wildcard_enum_match_arm, reason = "all others are short")]
-    fn has_room(&mut self, node: &mut Node<S>, message: &Message) -> bool {
-        match message {
+    fn has_room(&mut self, node: &mut Node<S>, envelope: &Envelope) -> bool {
+        let (now, group, from) = (node.now, self.seat.group, envelope.from.id);
+        match &envelope.message {
             Message::Append(m) => {
                 node.memory.take(Use::Replication, &mut self.held, m.entries.iter().map(Entry::size).sum())
             }
             Message::Forward(m) => node.memory.take(Use::Forward, &mut self.held, m.command.len() as u64),
             // It only asks what has arrived. If that renewed the turn, a transfer that stands still would keep it for ever.
-            Message::SnapshotChunk(m) if m.bytes.is_empty() => node.receiving.is_open_to(self.seat.group),
+            Message::SnapshotChunk(m) if m.bytes.is_empty() => {
+                node.receiving.ask(now, from, &|turns| turns.is_open_to(group))
+            }
             Message::SnapshotChunk(m) => {
-                node.receiving.try_take(node.now, self.seat.group)
+                node.receiving.ask(now, from, &|turns| turns.try_take(now, group))
                     && node.memory.take(Use::Replication, &mut self.held, m.bytes.len() as u64)
             }
             _ => true,

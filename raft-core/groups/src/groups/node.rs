@@ -7,7 +7,7 @@ use core::cmp::Reverse;
 
 use raft_core::message::Envelope;
 use raft_core::replica::{ReplicaConfig, StateMachine};
-use raft_core::{Config, FeatureLevel, Instant, NodeId, Span};
+use raft_core::{Config, FeatureLevel, Instant, NodeId, Raft, Span};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::writes::Writes;
@@ -17,6 +17,7 @@ use crate::log::Log;
 use crate::memory::Memory;
 use crate::options::Options;
 use crate::peers::{Arrival, Peers};
+use crate::transfers::Transfers;
 use crate::turns::Turns;
 
 /// Timers are rounded up to this part of a heartbeat interval, so that the heartbeats of many groups share datagrams.
@@ -54,8 +55,8 @@ pub(super) struct Node<S: StateMachine> {
     pub(super) loading: Turns,
     /// For snapshots.
     pub(super) writing: Turns,
-    pub(super) sending: Turns,
-    pub(super) receiving: Turns,
+    pub(super) sending: Transfers,
+    pub(super) receiving: Transfers,
     pub(super) leaders: usize,
     /// See [`Groups::set_feature_level`](super::Groups::set_feature_level).
     pub(super) feature_level: Option<FeatureLevel>,
@@ -87,8 +88,8 @@ impl<S: StateMachine> Node<S> {
             electing: Turns::new(options.wakes_max, turn),
             loading: Turns::new(1, options.replica.raft.election_timeout),
             writing: Turns::new(options.copies_max, turn),
-            sending: Turns::new(options.copies_max, turn),
-            receiving: Turns::new(options.copies_max, turn),
+            sending: Transfers::new(options.copies_max, turn),
+            receiving: Transfers::new(options.copies_max, turn),
             leaders: 0,
             feature_level: None,
             is_set_back: false,
@@ -161,29 +162,30 @@ impl<S: StateMachine> Node<S> {
 
     /// Groups with an event go before those that have waited for a turn.
     pub(super) fn poll_ready(&mut self) -> Option<GroupId> {
-        let turns =
-            [&mut self.waking, &mut self.electing, &mut self.writing, &mut self.sending, &mut self.loading];
-        let next =
-            self.ready.pop_front().or_else(|| turns.into_iter().find_map(|turns| turns.poll(self.now)));
+        let now = self.now;
+        let next = self.ready.pop_front().or_else(|| self.turns().find_map(|turns| turns.poll(now)));
         if next != self.streak.0 {
             self.streak = (next, 0);
         }
         next
     }
 
-    pub(super) fn turns(&mut self) -> [&mut Turns; 6] {
-        [
-            &mut self.waking,
-            &mut self.electing,
-            &mut self.writing,
-            &mut self.sending,
-            &mut self.receiving,
-            &mut self.loading,
-        ]
+    pub(super) fn turns(&mut self) -> impl Iterator<Item = &mut Turns> {
+        let plain = [&mut self.waking, &mut self.electing, &mut self.writing, &mut self.loading];
+        plain.into_iter().chain(self.sending.turns()).chain(self.receiving.turns())
+    }
+
+    /// Returns whether a group may send pieces of its snapshot now. Otherwise it waits in line. If it has several receivers, the turn is
+    /// charged to the first one.
+    pub(super) fn take_turn_to_send(&mut self, raft: &Raft) -> bool {
+        let (now, group) = (self.now, raft.identity().cluster);
+        // The reads of a transfer that has ended must still be answered.
+        raft.snapshot_receiver()
+            .is_none_or(|to| self.sending.ask(now, to.id, &|turns| turns.take(now, group)))
     }
 
     pub(super) fn end_turns(&mut self, group: GroupId) {
-        self.turns().into_iter().for_each(|turns| turns.end_if(group, || true));
+        self.turns().for_each(|turns| turns.end_if(group, || true));
     }
 }
 

@@ -63,7 +63,9 @@ impl<S: StateMachine> Groups<S> {
         if self.node.has_failed {
             return;
         }
-        self.node.turns().into_iter().for_each(|turns| turns.expire(now));
+        self.node.turns().for_each(|turns| turns.expire(now));
+        self.node.sending.divide(now);
+        self.node.receiving.divide(now);
         if upkeep.round_due <= now {
             (upkeep.round_due, upkeep.is_collection_put_off) = (now.plus(self.node.timeout()), false);
             upkeep.rounds += 1;

@@ -120,6 +120,8 @@ pub(crate) struct Machine {
     pub(crate) slowness: u64,
     /// The same for a datagram.
     pub(crate) delay: u64,
+    /// How many datagrams it has sent.
+    pub(crate) datagrams: u64,
     pub(crate) events: Vec<(GroupId, Event)>,
     pub(crate) replies: BTreeMap<(GroupId, Ticket), OutcomeOf<Sum>>,
     batch: Option<(u64, Batch)>,
@@ -307,6 +309,7 @@ impl Machine {
             }
         }
         while let Some((to, datagram)) = groups.poll_transmit(now) {
+            self.datagrams += 1;
             let free = self.sent.back().map_or(0, |(at, ..)| *at).max(now.0 + 250 + self.delay);
             self.sent.push_back((
                 free + (datagram.len() as u64 * (1 + 125 * self.slowness)).div_ceil(125),

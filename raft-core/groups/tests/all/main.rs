@@ -4,6 +4,7 @@ mod calls;
 mod cluster;
 mod disks;
 mod leases;
+mod peers;
 mod scale;
 mod stored;
 mod wire;
