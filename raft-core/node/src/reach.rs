@@ -70,6 +70,8 @@ impl Survey {
         let is_good = now.since(echo.sent) < self.every && !echo.declines;
         let bit = u64::from(is_good) << (echo.sent.since(self.began).0 / self.every.0.max(1)).min(63);
         match self.returned.iter_mut().find(|(pair, _)| *pair == (echo.via, echo.to)) {
+            // It may have led during the earlier rounds, and have given up since.
+            Some((_, rounds)) if echo.declines => *rounds = 0,
             Some((_, rounds)) => *rounds |= bit,
             None => self.returned.push(((echo.via, echo.to), bit)),
         }

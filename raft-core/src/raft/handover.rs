@@ -123,6 +123,7 @@ impl Raft {
     pub(super) fn handle_timeout_now(&mut self, from: Sender) -> Result<(), Violation> {
         self.follow(from)?;
         if self.node.may_campaign() && !self.node.applying.is_damaged() {
+            self.node.forget_reach_of(from.member);
             self.start_election(true);
         }
         Ok(())

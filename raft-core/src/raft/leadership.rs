@@ -96,6 +96,11 @@ pub(super) enum Health {
 }
 
 impl LeaveReason {
+    /// Whether the same would probably happen if the node led again. A removed node campaigns only if nobody else can be elected.
+    fn is_own_weakness(self) -> bool {
+        self == Self::CutLink || (self.health() < Health::Fit && self != Self::Removed)
+    }
+
     /// The health of a leader that leaves for this reason.
     pub(super) fn health(self) -> Health {
         match self {
@@ -139,6 +144,10 @@ impl Raft {
     pub(crate) fn handle_outreached(&mut self, now: Instant, voter: Member) {
         self.node.advance(now);
         let (now, until) = (self.node.now, self.node.after_timeouts(OUTREACHED_TIMEOUTS));
+        // If it has lost an election before, that was with other links.
+        if self.node.outreached_by().all(|known| known != voter) {
+            self.node.end_probation(voter);
+        }
         let verdicts = &mut self.node.policy.get_or_insert_default().outreached_by;
         verdicts.retain(|(member, until)| *member != voter && now < *until);
         verdicts.push((voter, until));
@@ -155,7 +164,8 @@ impl Raft {
     #[doc(hidden)]
     #[must_use]
     pub fn is_on_probation(&self) -> bool {
-        !self.is_leader() && self.node.is_on_probation()
+        let has_given_up = self.last_leadership_end().is_some_and(|end| end.reason.is_own_weakness());
+        !self.is_leader() && has_given_up && self.node.is_on_probation()
     }
 }
 
@@ -215,9 +225,14 @@ impl Node {
         self.policy.get_or_insert_default().probations.begin(member, self.now, self.config.election_timeout);
     }
 
-    /// Another member leads, so it can be elected.
-    pub(super) fn end_probation(&mut self, leader: Member) {
-        self.policy.iter_mut().for_each(|policy| policy.probations.end(leader));
+    /// Another member has shown that it can be elected.
+    pub(super) fn end_probation(&mut self, member: Member) {
+        self.policy.iter_mut().for_each(|policy| policy.probations.end(member));
+    }
+
+    /// A leader hands over to this node, so its reach is no reason to give the leadership straight back.
+    pub(super) fn forget_reach_of(&mut self, leader: Member) {
+        self.policy.iter_mut().for_each(|policy| policy.outreached_by.retain(|(voter, _)| *voter != leader));
     }
 
     /// When a member's probation ends, if it lasts for at most `timeouts_max` election timeouts. The present time if it has none.
@@ -259,9 +274,7 @@ impl Node {
         self.policy.get_or_insert_default().last_end = Some(end);
         let Some(successor) = end.successor else { return };
         self.begin_probation(successor);
-        // A leader that was removed campaigns only if nobody else can be elected.
-        let is_unwell = end.reason.health() < Health::Fit && end.reason != LeaveReason::Removed;
-        if is_unwell || end.reason == LeaveReason::CutLink {
+        if end.reason.is_own_weakness() {
             self.begin_probation(self.identity.member);
             self.put_off_campaigns();
         }

@@ -17,7 +17,6 @@ pub struct KnownDefect {
 /// All of them, the narrowest first.
 pub const KNOWN_DEFECTS: &[KnownDefect] = &[
     KnownDefect { name: "slow-leader", needs: &[without_slow_disks, without_newcomers] },
-    KnownDefect { name: "slow-hub", needs: &[without_slow_disks, without_faults_of_single_links] },
     KnownDefect { name: "out-of-reach", needs: &[without_faults_of_single_links] },
     KnownDefect { name: "no-link", needs: &[|plan| plan.without_links = 0] },
 ];
