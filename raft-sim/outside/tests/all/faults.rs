@@ -100,7 +100,10 @@ fn an_idle_cluster_gets_few_requests_and_must_do_them() {
 
 #[test]
 fn seeds_draw_each_hardship_and_a_plan_without_its_key_has_none() {
-    let has: [fn(&Plan) -> bool; 7] = [
+    let has: [fn(&Plan) -> bool; 10] = [
+        |plan| plan.network.far_us > 0,
+        |plan| plan.network.send_buffer_bytes.is_some(),
+        |plan| plan.faults.iter().any(|fault| fault.what == Trouble::StateDamaged),
         |plan| plan.clock_ppm.iter().any(|ppm| *ppm != 0),
         |plan| plan.network.duplicate_ppm > 0,
         |plan| plan.network.old_ppm > 0,
@@ -176,4 +179,29 @@ fn all_faults_end_for_the_closing_operations() {
     let (plan, deaf) = (Plan { seconds: 1, ..plain() }, flawed(|_, _| None, |_, _| None));
     let (_, report) = run_recorded(&plan, &deaf, Some(&mut ReadsAtTheEnd::default()), false);
     assert!(failure(&report).contains("a closing operation has no answer"), "{}", failure(&report));
+}
+
+#[test]
+fn only_datagrams_for_a_machine_without_power_fill_the_send_buffer() {
+    let dropped = [Trouble::Kill, Trouble::PowerLoss].map(|what| {
+        let mut plan =
+            Plan { seconds: 8, faults: vec![lasting(2_000, Target::Follower(0), what)], ..plain() };
+        plan.network.send_buffer_bytes = Some(10_000);
+        count(&run_node(&plan), "datagrams that met a full send buffer")
+    });
+    assert!(dropped[0] == 0 && dropped[1] > 0, "{dropped:?}");
+}
+
+#[test]
+fn a_damaged_state_is_replaced_and_the_rule_fires_if_it_is_not() {
+    let faults = [Trouble::Flap(Links::All, 4_000, 100), Trouble::StateDamaged];
+    let mut plan =
+        Plan { faults: faults.map(|what| lasting(2_000, Target::Follower(0), what)).into(), ..plain() };
+    plan.hardware.state_bytes = 100_000;
+    let report = run_node(&plan);
+    assert_eq!((failure(&report), count(&report, "states installed")), (String::new(), 1));
+    let loses_snapshots =
+        flawed(|_, request| Some(request), |_, bytes| (bytes.len() > 1_000).then_some(u64::MAX));
+    let found = failure(&run(&plan, &loses_snapshots));
+    assert!(found.contains("still waits for a new state"), "{found}");
 }
