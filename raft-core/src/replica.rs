@@ -405,9 +405,7 @@ impl<S: StateMachine> Replica<S> {
             if let Some(batch) = self.journal.poll_batch() {
                 return Some(ReplicaAction::Disk(batch));
             }
-            if !self.raft.is_receiving() {
-                self.journal.drop_incoming(self.raft.is_loading());
-            }
+            self.journal.remove_unused_snapshots(&self.raft);
             if let Some(job) = self.journal.poll_receive() {
                 if !job.ops.is_empty() {
                     return Some(ReplicaAction::Receive(job));

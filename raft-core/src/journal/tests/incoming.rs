@@ -14,6 +14,7 @@ use super::snapshots::{Node, chunks, content, id, meta};
 use crate::journal::DiskOp;
 use crate::snapshot::{Chunk, Discard, SnapshotMeta};
 use crate::write::Write;
+use crate::{Config, Instant, Raft};
 
 /// What a job beside the batches does, for tests that look.
 fn job_of(node: &mut Node) -> Vec<DiskOp> {
@@ -184,4 +185,23 @@ fn two_attempts_without_room_leave_no_file() {
     }
     node.settle();
     assert_eq!(snapshot_files(&node), Vec::<String>::new());
+}
+
+/// The core has got the entries by other means, so it neither installs the snapshot nor receives the rest of it.
+#[test]
+fn a_host_without_a_replica_can_remove_snapshots_that_the_core_does_not_need() {
+    let content = content(9_000, 7);
+    for arrived in [1, 2] {
+        let mut node = Node::start(Disk::initialised());
+        let restored = node.disk.clone().restart().1;
+        let raft = Raft::new(Config::default(), restored, Instant(0), 0).expect("the settings are valid");
+        for piece in &chunks(&meta(id(1, 5), &content), &content, 5_000)[..arrived] {
+            node.journal.receive(piece);
+        }
+        node.settle();
+        assert_eq!(snapshot_files(&node).len(), 1);
+        node.journal.remove_unused_snapshots(&raft);
+        node.settle();
+        assert_eq!(snapshot_files(&node), Vec::<String>::new());
+    }
 }
