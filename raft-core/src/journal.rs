@@ -58,6 +58,9 @@ pub(crate) use found_anew::Founding;
 pub use found_anew::{FoundAnewError, FoundedAnew, found_anew};
 pub use identity::initialise;
 pub use index::LoadPlan;
+#[cfg(feature = "groups")]
+#[doc(hidden)]
+pub use possible::{are_possible, is_possible_base};
 pub use queue::Journal;
 #[cfg(feature = "groups")]
 #[doc(hidden)]
@@ -193,7 +196,8 @@ pub struct Batch {
 /// The error for an intact file that another version wrote. `what` is the part that this one can't read.
 fn unknown_format(file: &str, what: &str) -> RestoreError {
     let what = alloc::format!(
-        "{what} is not known to this version; the data is intact: start the version that wrote it, or a later one"
+        "{what} is not known to this version; the data is intact: start the version that wrote it, or a later one; \
+         if no later version has used this directory, replace this member"
     );
     RestoreError::Unsupported { file: file.into(), what }
 }

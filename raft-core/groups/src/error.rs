@@ -31,7 +31,7 @@ pub enum OpenError {
         /// What shows that.
         what: String,
     },
-    /// An intact file is of a later version.
+    /// An intact file is of a later version, or has a record that no correct node writes.
     #[non_exhaustive]
     Unsupported {
         /// The file.
@@ -62,7 +62,8 @@ impl fmt::Display for OpenError {
             }
             OpenError::Unsupported { file, what } => write!(
                 f,
-                "{file}: {what} is not known to this version; the data is intact: start the version that wrote it"
+                "{file}: {what} is not known to this version; the data is intact: start the version that wrote it; \
+                 if no later version has used this directory, move it aside, and join the groups again"
             ),
             OpenError::Unreadable { file, what } => {
                 write!(f, "{file} can't be read ({what}); check the disk and the permissions")

@@ -15,6 +15,7 @@
 mod collection;
 mod frames;
 mod layout;
+mod possible;
 mod reading;
 mod recovery;
 mod stream;

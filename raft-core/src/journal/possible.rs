@@ -9,7 +9,10 @@ use super::segment::{Base, BatchHeader, SegmentHeader};
 use crate::error::RestoreError;
 use crate::types::LogId;
 
-fn are_possible(numbers: &[u64]) -> bool {
+/// Whether all of these stored counters are within their bound.
+#[must_use]
+#[cfg_attr(not(feature = "groups"), expect(unreachable_pub, reason = "only raft-groups imports it"))]
+pub fn are_possible(numbers: &[u64]) -> bool {
     numbers.iter().all(|number| *number < 1 << 63)
 }
 
@@ -55,6 +58,14 @@ impl Base {
     fn is_possible(self) -> bool {
         self.file <= FILE_NUMBER_MAX && self.last.is_possible() && self.through.is_possible()
     }
+}
+
+/// Whether a log can begin after `through`, with a snapshot that ends at `last` in this file. Without a snapshot, all numbers are zero.
+#[cfg(feature = "groups")]
+#[must_use]
+pub fn is_possible_base(file: u64, last: LogId, through: LogId) -> bool {
+    let is_covered = through == last || (through.index < last.index && through.term <= last.term);
+    Base { file, last, through }.is_possible() && is_covered && (file > 0) == (last.index.0 > 0)
 }
 
 impl BatchHeader {

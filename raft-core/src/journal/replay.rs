@@ -272,7 +272,7 @@ fn read_segment(
 fn unknown(header: &SegmentHeader, offset: usize, number: u64) -> RestoreError {
     let what = format!(
         "batch {number} at byte {offset} holds a record or an entry that this version does not know; \
-         it is never skipped: start a version that knows it"
+         it is never skipped: start a version that knows it; if no later version has used this directory, replace this member"
     );
     RestoreError::Unsupported { file: segment::file_name(header.number), what }
 }

@@ -13,6 +13,7 @@ use raft_core::{
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::possible::is_possible;
 use crate::record;
 
 pub(super) const MAGIC: &[u8; 8] = b"RAFTgrps";
@@ -114,8 +115,11 @@ impl Run {
     pub(super) fn split(body: &[u8]) -> Option<(Slot, Run, &[u8])> {
         let ((slot, run), payloads): ((Slot, Run), _) = postcard::take_from_bytes(body).ok()?;
         let Run { previous, last } = run;
-        (previous.index < last.index && previous.term <= last.term && last.term <= Term::MAX)
-            .then_some((slot, run, payloads))
+        (previous.index < last.index
+            && previous.term <= last.term
+            && last.term <= Term::MAX
+            && is_possible(last))
+        .then_some((slot, run, payloads))
     }
 
     /// Calls `take` for each entry. None if the bytes are anything else.

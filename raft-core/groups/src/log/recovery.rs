@@ -13,6 +13,7 @@ use raft_core::{Member, Payload};
 
 use super::frames::{Frames, Record, SECTOR, Sector, bytes_of};
 use super::layout::{Head, Manifest, Name, Run, Slot, kind, segment_file, segment_seed, table_files};
+use super::possible::is_possible;
 use super::stream::{Extent, Place, Stream};
 use super::table::{self, Rows, Table};
 use super::{Log, read_file};
@@ -148,7 +149,7 @@ impl Log {
     fn take_of_tail(&mut self, record: &Record<'_>, tail: &mut Tail) -> Option<()> {
         if record.kind == kind::HEAD {
             let (slot, head): (Slot, Head) = record::decode(record.body)?;
-            self.streams.get_mut(&slot)?.row.head = head;
+            self.streams.get_mut(&slot)?.row.head = is_possible(head.last).then_some(head)?;
             tail.slots.entry(slot).or_default().1 = record.batch.end;
         } else {
             for slot in record::decode::<Vec<Slot>>(record.body)? {
@@ -180,6 +181,9 @@ impl Recovered {
         let frames = Frames::read(segment_seed(manifest.owner, number), 0, &bytes);
         if is_open {
             let last = frames.last_batch().filter(|last| last.start >= sealed).unwrap_or(sealed..sealed);
+            if last.end > segment.sectors {
+                return Err(OpenError::Unsupported { file, what: "a batch longer than its segment".into() });
+            }
             // Each batch has two sectors at least. With an unwritten one, it was not synced.
             let is_damaged = |sector| sector < segment.sectors && *frames.sector(sector) == Sector::Damaged;
             // No crash shortens a file, so the zeros before such an end prove nothing.

@@ -159,5 +159,7 @@ fn replay(frames: &Frames, end: u32) -> Option<(Manifest, Rows)> {
             _ => return None,
         }
     }
-    Some((manifest?, rows))
+    let manifest = manifest.filter(Manifest::is_possible)?;
+    let are_possible = rows.iter().all(|(slot, row)| *slot <= manifest.last_slot && row.is_possible());
+    are_possible.then_some((manifest, rows))
 }

@@ -3,6 +3,7 @@
 mod calls;
 mod cluster;
 mod disks;
+mod impossible;
 mod leases;
 mod peers;
 mod scale;

@@ -11,7 +11,7 @@ use crate::calls::small;
 use crate::cluster::{Cluster, MS, owner};
 
 /// Three sole voters with the sums 9,005, 5 and 0. The first has a snapshot, the last batch is not sealed, and a fourth group was removed.
-fn version_1() -> Files {
+pub(crate) fn version_1() -> Files {
     stored("tests/version-1")
 }
 
