@@ -126,6 +126,23 @@ fn write_snapshot(world: &mut World, id: u64, job: &SnapshotJob<Counter>) {
     node.replica.handle_snapshot_written(now, &written.expect("the disk is whole"));
 }
 
+/// A leader should slow its clients down when its log has grown far beyond `snapshot_after_bytes`. Today only a low disk does that.
+#[test]
+fn known_defect_the_log_grows_without_a_bound_while_a_snapshot_is_written() {
+    let mut world = compacting();
+    let leader = world.elect();
+    world.propose(leader, None, 1);
+    world.pass(SHORT);
+    world.at(leader).take_snapshot();
+    let _unfinished = poll_snapshot(&mut world, leader).expect("there is something to cover");
+    for _ in 0..1_000 {
+        world.propose(leader, None, 1);
+        world.pass(Span::from_millis(1));
+    }
+    let grown = world.at(leader).raft().applied_since_snapshot();
+    assert!(grown > 20 * world.config.snapshot_after_bytes, "only {grown} bytes: is the defect fixed?");
+}
+
 /// The first snapshot lacks what was applied while it was written. Who asks for another one then gets it.
 #[test]
 fn a_snapshot_that_is_asked_for_while_one_is_written_is_taken_afterwards() {

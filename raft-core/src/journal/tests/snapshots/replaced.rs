@@ -105,3 +105,20 @@ fn random_truncations_installs_and_repairs_survive_crashes() {
     }
     assert!(cuts > 10);
 }
+
+/// The header of the last segment says that it was begun after entry 36. In this format, that is all that tells a start whether the
+/// segments before it were discarded or lost.
+#[test]
+fn segments_of_replaced_entries_stay_until_a_later_header_proves_that_they_are_discarded() {
+    let mut node = with_replaced_segments();
+    let snapshot = |last| vec![Step::Own { last, content: content(100, 1), through: last }];
+    carry_out(&mut node, snapshot(id(2, 2)), &mut |_, _, _| {});
+    assert_eq!(segments(&node), 7);
+    let mut files = node.disk.cache.clone();
+    (1..7).for_each(|number| _ = files.remove(&crate::journal::segment::file_name(number)));
+    assert!(matches!(Disk::of(&files).recover(OnDamage::Refuse), Err(RestoreError::Damaged { .. })));
+    node.append(2, 10);
+    node.settle();
+    carry_out(&mut node, snapshot(id(2, 3)), &mut |_, _, _| {});
+    assert_eq!(segments(&node), 1);
+}
