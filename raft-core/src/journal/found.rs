@@ -8,14 +8,20 @@ use super::hard_state::{self, HardStateRecord};
 use super::layout::Layout;
 use super::log_builder::Built;
 use super::replay::{self, Damage, Reading, Segments};
-use super::sector::identity_digest;
+use super::sector::{SECTOR, identity_digest};
 use super::snapshot::{self, Home, Unread};
-use super::{Directory, DiskOp, Files, ReadFailed, directory, identity, migration, segment};
+use super::{Directory, DiskOp, Files, ReadFailed, View, directory, identity, migration, segment};
+use crate::collections::inserted;
 use crate::error::RestoreError;
 use crate::membership::Configuration;
 use crate::snapshot::SnapshotMeta;
 use crate::types::{LogId, Span};
 use crate::write::Identity;
+
+/// An empty file that exists while a recovery repairs a copy of a record in place. If the sync of that repair fails, the copy looks intact
+/// as long as the page cache has it. So a recovery that finds this file writes all copies again. The file needs no sync, because a power
+/// loss empties the cache too.
+pub(super) const UNFINISHED_REPAIR: &str = "unfinished-repair";
 
 /// The content of a data directory.
 pub(super) struct Found {
@@ -36,6 +42,8 @@ pub(super) struct Found {
     pub(super) damage: Option<Damage>,
     /// The log has parts from behind that damage.
     pub(super) is_salvaged: bool,
+    /// Superseded segments that stay on the disk: see [`set_aside`](super::salvage::set_aside).
+    pub(super) set_aside: Vec<u64>,
     /// The operations that come before all others: they repair damaged copies of identity, founding set and
     /// hard state, or belong to a migration.
     pub(super) repairs: Vec<DiskOp>,
@@ -80,10 +88,13 @@ impl Found {
         let record = identity::read_identity(&files, &mut repairs)?;
         let founding = identity::read_founding(&files, &record, layout, &mut repairs)?;
         let copies_damaged = repairs.iter().filter(|op| matches!(op, DiskOp::Write { .. })).count() as u64;
-        repairs.splice(..0, resumed);
         let identity = record.identity;
         let both = hard_state::read(&files, identity_digest(identity))?;
         hard_state::repair_ops(&files, &both, &mut repairs);
+        if files.contains_key(UNFINISHED_REPAIR) {
+            write_copies_again(&files, &mut repairs);
+        }
+        repairs.splice(..0, resumed);
 
         let segments = replay::segments(directory, &names, identity)?;
         let mut reading =
@@ -103,6 +114,7 @@ impl Found {
             segments,
             damage: reading.damage.take().or(hole),
             is_salvaged: false,
+            set_aside: Vec::new(),
             reading,
             log,
             snapshot,
@@ -116,6 +128,23 @@ impl Found {
     pub(super) fn last(&self) -> LogId {
         let covered = self.snapshot.as_ref().map_or(LogId::default(), |(_, snapshot)| snapshot.last);
         if self.log.last.index >= covered.index { self.log.last } else { covered }
+    }
+}
+
+/// Adds the operations that write identity, founding configuration and hard state once more, as they are after `repairs`. A file may hold
+/// two copies, so its first half is synced before the second half is touched.
+fn write_copies_again(files: &View<'_>, repairs: &mut Vec<DiskOp>) {
+    let names = [identity::IDENTITY, identity::FOUNDING].into_iter().chain(hard_state::FILES);
+    let mut repaired: Files =
+        inserted(names.filter_map(|name| Some((name.to_owned(), files.get(name)?.to_vec()))));
+    directory::perform(&mut repaired, repairs);
+    for (file, bytes) in repaired {
+        let half = bytes.len() / (2 * SECTOR) * SECTOR;
+        for at in [0, half].into_iter().filter(|_| half > 0) {
+            let bytes = bytes[at..at + half].to_vec();
+            repairs.push(DiskOp::Write { file: file.clone(), offset: at as u64, bytes });
+            repairs.push(DiskOp::Sync { file: file.clone() });
+        }
     }
 }
 

@@ -72,6 +72,8 @@ pub struct Journal {
     payload: Vec<u8>,
     /// The segments that hold the log, oldest first; the last one is being written.
     segments: VecDeque<LiveSegment>,
+    /// Segments of a damaged log that stay for a forced bootstrap: see [`set_aside`](super::salvage::set_aside).
+    set_aside: Vec<u64>,
     index: LogIndex,
     base: Base,
     snapshots: SnapshotFiles,
@@ -134,6 +136,7 @@ impl Drained {
 #[derive(Clone, Debug, Default)]
 pub(super) struct LogFiles {
     pub(super) segments: VecDeque<LiveSegment>,
+    pub(super) set_aside: Vec<u64>,
     pub(super) index: LogIndex,
     pub(super) base: Base,
     pub(super) snapshots: SnapshotFiles,
@@ -179,6 +182,7 @@ impl Journal {
             is_poisoned: false,
             payload: Vec::new(),
             segments: files.segments,
+            set_aside: files.set_aside,
             index: files.index,
             base: files.base,
             snapshots: files.snapshots,
@@ -395,6 +399,8 @@ impl Journal {
         if let Some(base) = drained.base {
             let before = core::mem::replace(&mut self.base, base).file;
             self.remove_outdated(before, &mut ops);
+        } else if self.has_set_aside() && !self.newest.hard_state.abstaining {
+            self.remove_set_aside(&mut ops);
         }
         assert!(
             !self.queue.is_empty() || drained.last == self.last_index,

@@ -6,13 +6,13 @@ use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::found::Found;
+use super::found::{Found, UNFINISHED_REPAIR};
 use super::hard_state::{HardStateRecord, LogMark};
 use super::layout::Layout;
 use super::queue::{Journal, LiveSegment, LogFiles, Position};
 use super::replay::{self, Damage, Segment, Tail};
 use super::sector::{SECTOR, identity_digest};
-use super::segment::{self, Base, HEADER_BYTES, HeaderState, Place, SegmentHeader};
+use super::segment::{self, Base, HEADER_BYTES, HEADER_COPIES, HeaderState, Place, SegmentHeader};
 use super::snapshot::{Home, Incoming};
 use super::snapshot_files::SnapshotFiles;
 use super::{
@@ -45,7 +45,8 @@ use crate::write::{HardState, Identity, Restored};
 /// room](Directory::has_room), a snapshot that has arrived in part stays.
 ///
 /// With damage and [`OnDamage::Abstain`], an abstaining hard state is written first. If a whole snapshot, or the entries after one,
-/// reach beyond the damage, the log begins anew with them; up to 256 MiB of it are in memory meanwhile.
+/// reach beyond the damage, the log begins anew with them; up to 256 MiB of it are in memory meanwhile. Segments with further entries
+/// stay on the disk until the log is repaired, so that a forced bootstrap can still use them.
 ///
 /// The operations also migrate a directory of an earlier layout, and survive a crash there too: see
 /// `docs/upgrades.md`.
@@ -88,7 +89,7 @@ impl Recovery {
         if let Some(damage) = &found.damage {
             check_may_abstain(&found, damage, directory, on_damage)?;
             if found.reading.layout == Layout::Current {
-                match salvage::keep_more(&mut found, directory, &config) {
+                match salvage::keep_more(&mut found, directory, &config, salvage::Purpose::Start) {
                     Ok(is_salvaged) => found.is_salvaged = is_salvaged,
                     // The others have what is behind the damage, and this disk may never read it again.
                     Err(RestoreError::Unreadable { .. }) => {}
@@ -96,6 +97,7 @@ impl Recovery {
                 }
             }
         }
+        found.set_aside = salvage::set_aside(&found, directory);
         let resumed = find_transfer(&found, directory, &config);
         Recovery::of(config, found, None, resumed)
     }
@@ -161,6 +163,7 @@ impl Recovery {
         let (incoming, resumed) = resumed.unzip();
         let resumed_file = incoming.as_ref().map(|incoming| snapshot::file_name(incoming.serial));
         let mut repairs = work.map_or(Vec::new(), Unfinished::begin);
+        let repairs_from = repairs.len();
         repairs.append(&mut found.repairs);
         let mut plan = Plan::new(&found, repairs, incoming.as_ref().map(|incoming| incoming.serial));
         if let Some(damage) = &found.damage {
@@ -170,6 +173,7 @@ impl Recovery {
         }
         plan.make_room();
         plan.repair_headers();
+        plan.mark_repairs(repairs_from);
         let position = plan.copy_last_segment(&config);
         plan.write_hard_state(&position);
         plan.remove_superseded();
@@ -329,6 +333,7 @@ impl Plan<'_> {
             return;
         }
         let void = segments.iter().filter(|(_, segment)| matches!(segment.state, HeaderState::Void));
+        let void = void.filter(|(number, _)| !self.found.set_aside.contains(number));
         self.removed.extend(void.map(|(number, _)| segment::file_name(*number)));
         let is_orphan = |serial: &u64| !reading.log.has_named(*serial) && Some(*serial) != self.resumed;
         self.removed.extend(serials(names).filter(is_orphan).map(snapshot::file_name));
@@ -344,16 +349,31 @@ impl Plan<'_> {
     /// Repairs the damaged header copies of the segments that stay.
     fn repair_headers(&mut self) {
         for number in staying(self.found) {
-            let Some(HeaderState::Valid { header, bad_copy: Some(copy) }) =
+            let Some(HeaderState::Valid { header, bad_copy }) =
                 self.found.segments.get(number).map(|segment| &segment.state)
             else {
                 continue;
             };
             let file = segment::file_name(*number);
-            let bytes = header.encode()[..SECTOR].to_vec();
-            self.ops.push(DiskOp::Write { file: file.clone(), offset: (copy * SECTOR) as u64, bytes });
-            self.ops.push(DiskOp::Sync { file });
-            self.report.copies_repaired += 1;
+            let unsure = if self.repeats_repair() { 0..HEADER_COPIES } else { 0..0 };
+            for copy in bad_copy.iter().copied().chain(unsure) {
+                let bytes = header.encode()[..SECTOR].to_vec();
+                self.ops.push(DiskOp::Write { file: file.clone(), offset: (copy * SECTOR) as u64, bytes });
+                self.ops.push(DiskOp::Sync { file: file.clone() });
+            }
+            self.report.copies_repaired += u64::from(bad_copy.is_some());
+        }
+    }
+
+    fn repeats_repair(&self) -> bool {
+        self.found.names.iter().any(|name| name == UNFINISHED_REPAIR)
+    }
+
+    /// Makes [`UNFINISHED_REPAIR`] exist during the operations from this position on, if they repair a copy.
+    fn mark_repairs(&mut self, from: usize) {
+        if self.repeats_repair() || self.report.copies_repaired + self.report.hard_state_copies_damaged > 0 {
+            self.ops.insert(from, DiskOp::Create { file: UNFINISHED_REPAIR.to_owned(), bytes: 0 });
+            self.remove(UNFINISHED_REPAIR.to_owned());
         }
     }
 
@@ -425,12 +445,14 @@ impl Plan<'_> {
         newest
     }
 
-    /// Removes every segment but those that stay, and every snapshot but the current one and the incoming one.
+    /// Removes every segment but those that stay or are set aside, and every snapshot but the current one and the incoming one.
     fn remove_superseded(&mut self) {
         let Found { names, segments, snapshot, .. } = self.found;
         let before = self.ops.len();
         for number in segments.keys().filter(|number| !staying(self.found).contains(number)) {
-            self.remove(segment::file_name(*number));
+            if !self.found.set_aside.contains(number) {
+                self.remove(segment::file_name(*number));
+            }
         }
         let kept = [snapshot.as_ref().map(|(file, _)| *file), self.resumed];
         for serial in serials(names).filter(|serial| !kept.contains(&Some(*serial))) {
@@ -491,5 +513,5 @@ fn log_files(found: &Found, position: &Position, incoming: Option<Incoming>) -> 
     if let Some((file, snapshot)) = snapshot {
         snapshots.complete.insert(*file, snapshot.clone().into());
     }
-    LogFiles { segments: live, index, base: base(found), snapshots }
+    LogFiles { segments: live, set_aside: found.set_aside.clone(), index, base: base(found), snapshots }
 }

@@ -9,10 +9,13 @@
 //!  kept                        ├───────────────────┤
 //! ```
 //!
-//! Entries after a hole are not kept: they were applied to a state that can't be made again.
+//! Entries after a hole are left out of the log, because the state to which they apply can't be rebuilt. An ordinary start does not
+//! know whether a store covers the hole, so it [sets their segments aside](set_aside) for a forced bootstrap.
 //!
 //! As in a [migration](super::migration), the log goes into the fresh segment of the recovery. Until that has its header, no file
 //! with a part of the log is changed.
+
+mod remains;
 
 use alloc::borrow::ToOwned;
 use alloc::string::{String, ToString};
@@ -20,17 +23,18 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::convert::Infallible;
 
+use self::remains::{Remains, intact_batches, read_remains};
 use super::found::Found;
 use super::hard_state::{self, HardStateRecord, LogMark};
 use super::index::Sample;
 use super::layout::Layout;
 use super::record::Record;
 use super::replay::{Damage, Segment};
-use super::sector::{self, SECTOR, identity_digest};
-use super::segment::{self, Base, HEADER_BYTES, HeaderState, Parsed, Place};
+use super::sector::identity_digest;
+use super::segment::{Base, HeaderState};
 use super::snapshot::{self, Home, SnapshotPlan, Unread};
 use super::{Directory, DiskOp, Files, JournalConfig, ReadFailed, directory, identity, migration, perform};
-use crate::entry::{Entry, Payload};
+use crate::entry::Entry;
 use crate::error::RestoreError;
 use crate::heard::Knowledge;
 use crate::membership::Configuration;
@@ -41,8 +45,17 @@ use crate::write::HardState;
 /// Lost hard-state records may have had later boots than the newest one that is left.
 const SKIPPED_BOOTS: u64 = 1 << 10;
 
-/// An ordinary start holds no longer log in memory. Of such a one it keeps only a snapshot, or the part before the damage.
+/// An ordinary start does not read a longer log into memory. It uses the snapshot or the part before the damage, and sets the rest aside.
 const START_BYTES_MAX: u64 = 256 << 20;
+
+/// Why a damaged log is read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// The other members can repair the log, so the start skips what it can't read or prove.
+    Start,
+    /// Whatever is left out is lost.
+    Bootstrap,
+}
 
 /// As [`Found::read`]. A lost term or vote is no error, since those of the old epoch count no more.
 pub(super) fn read(directory: &dyn Directory, config: &JournalConfig) -> Result<Found, RestoreError> {
@@ -117,7 +130,7 @@ pub(super) fn keep_what_is_whole(
     config: &JournalConfig,
     store: Option<LogId>,
 ) -> Result<(), RestoreError> {
-    let remains = read_remains(found, directory)?;
+    let remains = read_remains(found, directory, Purpose::Bootstrap)?;
     let start = Start::find(found, directory, &remains, store)?;
     let commit = begin_anew(found, directory, start, &remains, config)?;
     set_knowledge(found, Knowledge { commit, ..Knowledge::default() });
@@ -127,18 +140,23 @@ pub(super) fn keep_what_is_whole(
     Ok(())
 }
 
-/// The same for an ordinary start, if that keeps more than a cut at the damage. Returns whether it does.
+/// The same without a store, and only if that keeps more than a cut at the damage. Returns whether it does.
 pub(super) fn keep_more(
     found: &mut Found,
     directory: &dyn Directory,
     config: &JournalConfig,
+    purpose: Purpose,
 ) -> Result<bool, RestoreError> {
     let headers = found.segments.values().filter_map(Segment::header);
     let fits = headers.fold(0, |bytes: u64, header| bytes.saturating_add(header.bytes)) <= START_BYTES_MAX;
-    let remains = if fits { read_remains(found, directory)? } else { Remains::default() };
+    let remains = if fits || purpose == Purpose::Bootstrap {
+        read_remains(found, directory, purpose)?
+    } else {
+        Remains::default()
+    };
     let start = Start::find(found, directory, &remains, None)?;
     let last = remains.after(start.last()).0.last().map_or(start.last(), Entry::id);
-    if last.index > found.last().index || last > found.last() {
+    if is_beyond(last, found) {
         let knowledge = found.reading.log.knowledge().clone();
         // The entries may be older than that knowledge, and a snapshot that is lost may have replaced some.
         let commit = begin_anew(found, directory, start, &remains, config)?;
@@ -156,13 +174,46 @@ pub(super) fn keep_void_end(
 ) -> Result<(), RestoreError> {
     let last = found.segments.last_key_value().filter(|(_, segment)| segment.state == HeaderState::Void);
     let Some((&number, _)) = last else { return Ok(()) };
-    match keep_more(found, directory, config) {
+    if has_later_entries(found, directory, number) != Ok(true) {
+        // No record names the segment, so none of its entries was acknowledged unless the undamaged log has it too.
+        return Ok(());
+    }
+    match keep_more(found, directory, config, Purpose::Bootstrap) {
         Ok(true) => found.damage = Some(Damage::at(number, 0, "the segment has no header")),
         // The log needs no file that can't be read.
         Ok(false) | Err(RestoreError::Unreadable { .. }) => {}
         Err(error) => return Err(error),
     }
     Ok(())
+}
+
+/// The superseded segments that a start leaves on the disk, because they may hold entries beyond the end of its log. If the other members
+/// turn out to be lost, a forced bootstrap reads them. The journal removes them when the abstention ends, or with the next snapshot.
+pub(super) fn set_aside(found: &Found, directory: &dyn Directory) -> Vec<u64> {
+    let is_damaged = found.damage.is_some();
+    if found.reading.layout != Layout::Current || !(is_damaged || found.hard_state.hard_state.abstaining) {
+        return Vec::new();
+    }
+    let live = &found.reading.live;
+    let is_superseded = |number: &u64| match live.last() {
+        Some(tail) if number >= tail => is_damaged,
+        Some(_) | None => !live.contains(number),
+    };
+    let may_add = |number: &u64| has_later_entries(found, directory, *number) != Ok(false);
+    let mut superseded: Vec<u64> = found.segments.keys().copied().filter(is_superseded).collect();
+    superseded.retain(|number| found.segments[number].state != HeaderState::Void || may_add(number));
+    // They stay together, since one of them may truncate the entries of another.
+    if superseded.iter().any(may_add) { superseded } else { Vec::new() }
+}
+
+fn has_later_entries(found: &Found, directory: &dyn Directory, segment: u64) -> Result<bool, RestoreError> {
+    let is_later = |entry: &Entry| is_beyond(entry.id(), found);
+    let mut records = intact_batches(found, directory, segment)?.into_iter().flat_map(|(_, records)| records);
+    Ok(records.any(|record| matches!(record, Record::Append { entries } if entries.iter().any(is_later))))
+}
+
+fn is_beyond(entry: LogId, found: &Found) -> bool {
+    entry.index > found.last().index || entry > found.last()
 }
 
 fn set_knowledge(found: &mut Found, knowledge: Knowledge) {
@@ -238,7 +289,7 @@ fn begin_anew(
     };
     let file = found.snapshot.as_ref().map_or(0, |(file, _)| *file);
     let (entries, commit) = remains.after(last);
-    migration::copy_log(found, entries, Base { file, last, through: last }, config);
+    migration::copy_log(found, &entries, Base { file, last, through: last }, config);
     Ok(commit)
 }
 
@@ -296,192 +347,5 @@ fn write_checkpoint(
         Err(error) => {
             Err(RestoreError::Unsupported { file: snapshot::file_name(serial), what: error.to_string() })
         }
-    }
-}
-
-/// Reads all intact batches that count. A void segment that adds nothing is removed: an earlier attempt has left it, and it may be what
-/// fills the disk.
-fn read_remains(found: &mut Found, directory: &dyn Directory) -> Result<Remains, RestoreError> {
-    let (mut batches, mut unproven) = (Vec::new(), Vec::new());
-    // From the end: later segments supersede the segments above `through`, and the batches from `below` on.
-    let (mut through, mut below) = (u64::MAX, u64::MAX);
-    for (number, segment) in found.segments.iter().rev() {
-        let is_unnamed = through == u64::MAX && *number > found.hard_state.mark.segment;
-        if *number <= through {
-            let place = Place { identity_digest: identity_digest(found.identity), segment: *number };
-            let is_void = segment.state == HeaderState::Void;
-            let mut intact = match intact_batches(directory, place) {
-                // That may be why it was never finished.
-                Err(RestoreError::Unreadable { .. }) if is_void && is_unnamed => Vec::new(),
-                read => read?,
-            };
-            // It may be a copy of the segment before it that was never finished, so it supersedes nothing.
-            if is_unnamed && (is_void || segment.header().is_none() && found.hard_state.mark.segment > 0) {
-                unproven.push((*number, is_void, intact));
-                continue;
-            }
-            intact.retain(|(batch, _)| *batch < below);
-            below = intact.first().map_or(below, |(batch, _)| *batch);
-            // The log ended there when the segment was begun. The record that has cut it may be removed.
-            if let (Some(header), Some((_, records))) = (segment.header(), intact.first_mut()) {
-                records.insert(0, Record::Truncate { from: header.first_index });
-            }
-            batches.extend(intact.into_iter().rev());
-            if let Some(header) = segment.header() {
-                (through, below) = (header.previous, header.first_batch);
-            }
-        }
-    }
-    let mut remains = Remains::default();
-    batches.into_iter().rev().for_each(|(number, records)| remains.take_batch(number, records));
-    for (number, is_void, intact) in unproven.into_iter().rev() {
-        if !remains.take_unproven(intact) && is_void {
-            found.segments.remove(&number);
-            found
-                .repairs
-                .extend([DiskOp::Remove { file: segment::file_name(number) }, DiskOp::SyncDirectory]);
-        }
-    }
-    Ok(remains)
-}
-
-/// The intact batches of a segment, with their numbers. Their checksums need no header of the segment.
-fn intact_batches(directory: &dyn Directory, place: Place) -> Result<Vec<(u64, Vec<Record>)>, RestoreError> {
-    let name = segment::file_name(place.segment);
-    let file = directory::read(directory, &name, 0, u64::MAX)?;
-    let (mut batches, mut scratch) = (Vec::new(), Vec::new());
-    for offset in (HEADER_BYTES..file.len()).step_by(SECTOR) {
-        let header =
-            sector::sector(&file, offset).and_then(|first| segment::batch_header(first, place, offset));
-        let parsed =
-            header.map(|header| segment::parse(&file, file.len() as u64, place, offset, header.number));
-        if let Some(Parsed::Batch(header, bytes)) = parsed {
-            let records = Layout::Current.records(segment::payload(header, bytes, &mut scratch));
-            batches.push((header.number, records.ok_or_else(|| super::unknown_format(&name, "a record"))?));
-        }
-    }
-    Ok(batches)
-}
-
-/// What the intact batches say.
-#[derive(Default)]
-struct Remains {
-    /// In the order of their indexes.
-    runs: Vec<Run>,
-    /// The snapshots that records name, whether or not their files are whole.
-    snapshots: Vec<SnapshotMeta>,
-    last_batch: u64,
-}
-
-/// Consecutive entries that were in the log at one time.
-struct Run {
-    /// Invariant: not empty.
-    entries: Vec<Entry>,
-    /// A later batch is lost, which may have replaced some of the entries.
-    is_doubtful: bool,
-    commit: Index,
-}
-
-impl Remains {
-    fn take_batch(&mut self, number: u64, records: Vec<Record>) {
-        if number != self.last_batch.saturating_add(1) {
-            self.doubt();
-        }
-        self.last_batch = number;
-        for record in records {
-            match record {
-                Record::Truncate { from } => self.truncate(from),
-                Record::Append { entries } => entries.into_iter().for_each(|entry| self.append(entry)),
-                Record::Install { snapshot, .. } => {
-                    self.truncate(Index(snapshot.last.index.0.saturating_add(1)));
-                    self.doubt();
-                    self.snapshots.push(*snapshot);
-                }
-                Record::Discard { discard, .. } => self.snapshots.push(discard.snapshot),
-                Record::Knowledge { knowledge } => {
-                    if let Some(run) = self.runs.last_mut().filter(|run| !run.is_doubtful) {
-                        run.commit = knowledge.commit;
-                    }
-                }
-                Record::Seal => {}
-            }
-        }
-    }
-
-    /// Takes the batches of what may be an unfinished copy. Returns whether they add anything.
-    fn take_unproven(&mut self, batches: Vec<(u64, Vec<Record>)>) -> bool {
-        let (mut adds, last) = (false, self.last_batch);
-        for (number, mut records) in batches.into_iter().filter(|(number, _)| *number > last) {
-            // In a torn copy of the whole log, an entry that is here would cut off those after it.
-            if let [Record::Append { entries }] = &mut records[..] {
-                entries.drain(..entries.iter().take_while(|entry| self.has(entry.id())).count());
-                if entries.is_empty() {
-                    records.clear();
-                }
-            }
-            adds |= !records.is_empty();
-            self.take_batch(number, records);
-        }
-        if !adds {
-            self.last_batch = last;
-        }
-        adds
-    }
-
-    fn has(&self, id: LogId) -> bool {
-        self.runs.iter().any(|run| run.entries.binary_search_by_key(&id, Entry::id).is_ok())
-    }
-
-    fn doubt(&mut self) {
-        self.runs.iter_mut().for_each(|run| run.is_doubtful = true);
-    }
-
-    fn truncate(&mut self, from: Index) {
-        while self.runs.pop_if(|run| run.entries[0].index >= from).is_some() {}
-        if let Some(run) = self.runs.last_mut() {
-            while run.entries.pop_if(|entry| entry.index >= from).is_some() {}
-        }
-    }
-
-    fn append(&mut self, entry: Entry) {
-        self.truncate(entry.index);
-        // Two neighbours of one term are from one leader, so the logs before them are the same (Raft §5.3).
-        let follows = |run: &&mut Run| {
-            run.entries.last().is_some_and(|last| {
-                last.index == entry.index.previous() && (!run.is_doubtful || last.term == entry.term)
-            })
-        };
-        let rises = |run: &&mut Run| run.entries.last().is_some_and(|last| last.term <= entry.term);
-        match self.runs.last_mut().filter(follows).filter(rises) {
-            Some(run) => {
-                run.entries.push(entry);
-                run.is_doubtful = false;
-            }
-            None => self.runs.push(Run { entries: vec![entry], is_doubtful: false, commit: Index(0) }),
-        }
-    }
-
-    /// The entries that follow a committed one, and through which index they are known to be committed.
-    fn after(&self, last: LogId) -> (&[Entry], Index) {
-        for run in &self.runs {
-            let (before, after) =
-                run.entries.split_at(run.entries.partition_point(|entry| entry.index <= last.index));
-            let follows = |next: &Entry| next.index.previous() == last.index && next.term >= last.term;
-            if after.first().is_some_and(follows) && before.last().is_none_or(|entry| entry.id() == last) {
-                return (after, run.commit);
-            }
-        }
-        (&[], Index(0))
-    }
-
-    /// The last configuration that is left from before or at this index.
-    fn configuration_at(&self, index: Index) -> Option<&Configuration> {
-        let logged = self.runs.iter().flat_map(|run| &run.entries).filter_map(|entry| match &entry.payload {
-            Payload::Configuration(configuration) => Some((entry.index, &**configuration)),
-            Payload::Noop | Payload::Command(_) => None,
-        });
-        let all = logged
-            .chain(self.snapshots.iter().map(|snapshot| (snapshot.last.index, &snapshot.configuration)));
-        all.filter(|(at, _)| *at <= index).max_by_key(|(at, _)| *at).map(|(_, configuration)| configuration)
     }
 }

@@ -14,6 +14,10 @@ impl Journal {
             matches!(ops.last(), Some(DiskOp::Sync { .. })),
             "a file goes after the record that replaces it is synced"
         );
+        // They go first: once the header that skips them is gone, they would look like a part of the log.
+        if self.has_set_aside() {
+            self.remove_set_aside(ops);
+        }
         let before = ops.len();
         let may_be_first = |segment: &LiveSegment| segment.first_index.previous() <= self.base.through.index;
         let outdated = self.segments.iter().rposition(may_be_first).unwrap_or(0);
@@ -38,6 +42,18 @@ impl Journal {
             ops.extend(cut_off);
             ops.push(DiskOp::SyncDirectory);
         }
+    }
+
+    /// Whether segments of a damaged log are kept for a forced bootstrap. The next snapshot removes them.
+    pub(crate) fn has_set_aside(&self) -> bool {
+        !self.set_aside.is_empty()
+    }
+
+    pub(super) fn remove_set_aside(&mut self, ops: &mut Vec<DiskOp>) {
+        ops.extend(
+            self.set_aside.drain(..).map(|number| DiskOp::Remove { file: segment::file_name(number) }),
+        );
+        ops.push(DiskOp::SyncDirectory);
     }
 
     /// Adds nothing more to a segment. Returns the index through which the log must be discarded, so that the segment is removed; none

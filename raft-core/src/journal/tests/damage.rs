@@ -483,3 +483,28 @@ fn a_crash_while_a_cluster_is_founded_anew_leaves_no_entry_beyond_the_term() {
         assert!(after.hard_state.term >= after.last().term && !after.hard_state.abstaining, "after {op:?}");
     }
 }
+
+/// After the failed sync, the page cache shows a repaired copy that the disk does not have.
+#[test]
+fn a_repair_whose_sync_has_failed_is_repeated_by_the_next_start() {
+    use crate::journal::{DiskOp, segment};
+    let intact = lived_in().disk.cache;
+    for name in ["hard-state-a", "hard-state-b", "identity", "founding", &segment::file_name(1)] {
+        for sector in 0..2 {
+            let mut files = intact.clone();
+            files.get_mut(name).expect("it exists")[sector * SECTOR + 20] ^= 1;
+            let mut disk = Disk::of(&files);
+            let first = disk.recover(OnDamage::Refuse).expect("the other copy is intact");
+            let sync = DiskOp::Sync { file: name.into() };
+            first.ops().iter().take_while(|op| **op != sync).for_each(|op| disk.perform(op));
+            let mut failed = disk.fail_sync();
+            for op in disk.recover(OnDamage::Refuse).expect("it looks intact").ops() {
+                failed.note(op);
+                disk.perform(op);
+            }
+            assert_eq!(disk.cache.len(), intact.len(), "no further file stays");
+            let report = failed.power_loss(&disk).restart().2;
+            assert_eq!(report.copies_repaired + report.hard_state_copies_damaged, 0, "{name}, {sector}");
+        }
+    }
+}

@@ -2,6 +2,8 @@
 
 extern crate std;
 
+mod holes;
+
 use std::boxed::Box;
 use std::string::String;
 use std::vec::Vec;
@@ -9,7 +11,7 @@ use std::vec::Vec;
 use super::disk::{Disk, Node, SECTOR, config, entry, founding, voted};
 use crate::entry::Entry;
 use crate::error::RestoreError;
-use crate::journal::{Directory, DiskOp, OnDamage, Recovery, found_anew};
+use crate::journal::{Directory, DiskOp, Files, OnDamage, ReadFailed, Recovery, found_anew};
 use crate::load::{LoadRequest, Loaded, Wanted};
 use crate::snapshot::Discard;
 use crate::types::Index;
@@ -312,23 +314,25 @@ fn a_torn_copy_of_the_whole_log_cuts_off_no_whole_entries() {
     assert!(kept.starts_with(&log[..3]), "{} entries are kept", kept.len());
 }
 
+/// The disk can read only the headers of the last segment.
+struct BadSector(Files);
+
+impl Directory for BadSector {
+    fn names(&self) -> Result<Vec<String>, ReadFailed> {
+        self.0.names()
+    }
+    fn read(&self, file: &str, offset: u64, bytes: u64) -> Result<Vec<u8>, ReadFailed> {
+        if self.0.keys().rfind(|name| name.starts_with("segment-")).is_some_and(|last| last == file)
+            && offset.saturating_add(bytes) > 2 * SECTOR as u64
+        {
+            return Err(ReadFailed::Failed("input/output error".into()));
+        }
+        self.0.read(file, offset, bytes)
+    }
+}
+
 #[test]
 fn an_unfinished_copy_that_is_unreadable_costs_nothing() {
-    use crate::journal::{Files, ReadFailed};
-    struct BadSector(Files);
-    impl Directory for BadSector {
-        fn names(&self) -> Result<Vec<String>, ReadFailed> {
-            self.0.names()
-        }
-        fn read(&self, file: &str, offset: u64, bytes: u64) -> Result<Vec<u8>, ReadFailed> {
-            if self.0.keys().rfind(|name| name.starts_with("segment-")).is_some_and(|last| last == file)
-                && offset.saturating_add(bytes) > 2 * SECTOR as u64
-            {
-                return Err(ReadFailed::Failed("input/output error".into()));
-            }
-            self.0.read(file, offset, bytes)
-        }
-    }
     let (Node { mut disk, .. }, places) = survivor();
     let start = disk.recover(OnDamage::Refuse).expect("it is whole");
     perform_until_header(&mut disk, start.ops());

@@ -79,8 +79,7 @@ impl Spare<'_> {
         self.fail_syncs();
         self.damage(|file| file.starts_with(SEGMENTS) || file.starts_with(SNAPSHOTS));
         let Ok((before, _)) = self.start(OnDamage::Abstain) else { return Ok(()) };
-        // As after a crash, a copy of a record may have been intact only in the page cache, so repairs are not counted.
-        let after = self.start_again().map(|(after, _)| (after, 0));
+        let after = self.start_again();
         self.check_commit(&after)?;
         self.compare(&before, &after, Harm::default())
     }
@@ -223,8 +222,7 @@ impl Spare<'_> {
     /// Up to two recoveries end early, and one completes. Returns what the start after that finds.
     fn start_with_crashes(&mut self, may_abstain: bool) -> Start {
         let on_damage = if may_abstain { OnDamage::Abstain } else { OnDamage::Refuse };
-        let crashes = self.d.below(3);
-        for _ in 0..crashes {
+        for _ in 0..self.d.below(3) {
             let recovery = self.plan_recovery(on_damage)?;
             let (done, rest) = recovery.ops().split_at(self.d.place(recovery.ops().len()));
             self.perform(done);
@@ -240,8 +238,7 @@ impl Spare<'_> {
         }
         let recovery = self.plan_recovery(on_damage)?;
         self.perform(recovery.ops());
-        // After a crash, a copy of a record that was repaired only in the page cache looks intact.
-        self.start_again().map(|(restored, repaired)| (restored, if crashes > 0 { 0 } else { repaired }))
+        self.start_again()
     }
 
     /// The power fails after a recovery.

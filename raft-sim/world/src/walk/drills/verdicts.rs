@@ -1,8 +1,8 @@
 //! What a drill demands. A node that starts from a damaged disk has all that it had, or abstains. It keeps its term and its vote, and its
 //! repair lasts. Each function returns the mistake in words, if there is one.
 //!
-//! A log without entries may forget its commit index and what it has heard of its peers. Damaged copies of a record must be repaired only
-//! after a power loss, and only if no recovery has crashed.
+//! A log without entries may forget its commit index and what it has heard of its peers. Damaged copies of a record must be repaired
+//! durably, also if earlier recoveries have crashed.
 
 use raft_core::journal::read::{dump, durable_log};
 use raft_core::journal::{JournalConfig, OnDamage, Recovery};

@@ -1,0 +1,162 @@
+//! Logs with a hole, which a store covers or an unfinished copy fills.
+
+use super::*;
+use crate::journal::segment::{self, HeaderState, SegmentHeader};
+use crate::types::LogId;
+
+/// Damages a batch of a log that [`of_terms`] has written: each batch takes one sector, and a segment holds six.
+fn damage_batch(files: &mut Files, batch: usize) {
+    let file = segment::file_name(1 + (batch as u64 - 1) / 6);
+    files.get_mut(&file).expect("the log has it")[(2 + (batch - 1) % 6) * SECTOR + 60] ^= 1;
+}
+
+fn segments(disk: &Disk) -> usize {
+    disk.cache.keys().filter(|name| name.starts_with("segment-")).count()
+}
+
+fn start(disk: &mut Disk) {
+    let start = disk.recover(OnDamage::Abstain).expect("it has other voters");
+    disk.perform_all(start.ops());
+}
+
+fn salvaged(disk: &Disk, store: Option<LogId>) -> Vec<(u64, u64)> {
+    let recovery = Recovery::salvage_with(config(), &disk.cache, store, None).expect("it has its identity");
+    ids(recovery.restored().entries())
+}
+
+/// Makes the log count as longer than a start holds in memory, by the length in the header of its first segment.
+fn inflate(files: &mut Files) {
+    let (_, file) = files.iter_mut().find(|(name, _)| name.starts_with("segment-")).expect("there is a log");
+    let HeaderState::Valid { header, .. } = segment::read_header(file) else { panic!("it is intact") };
+    file[..2 * SECTOR].copy_from_slice(&SegmentHeader { bytes: 300 << 20, ..header }.encode());
+}
+
+#[test]
+fn starts_do_not_lose_the_entries_after_a_hole_that_the_store_covers() {
+    let node = of_terms([[1; 6], [2; 6], [3; 6]].concat());
+    for hole in 1..=17 {
+        let mut files = node.disk.cache.clone();
+        damage_batch(&mut files, hole);
+        let mut disk = Disk::of(&files);
+        for starts in 0..4 {
+            for stored in hole..=17 {
+                let kept = salvaged(&disk, Some(node.log[stored - 1].id()));
+                assert_eq!(kept, ids(&node.log[stored..]), "hole {hole}, {starts} starts");
+            }
+            assert_eq!(salvaged(&disk, None), ids(&node.log[..hole - 1]));
+            assert!(segments(&disk) <= 4, "restarts add no files");
+            start(&mut disk);
+        }
+    }
+}
+
+#[test]
+fn an_interrupted_start_does_not_lose_the_entries_after_a_hole() {
+    let node = of_terms([[1; 6], [2; 6], [3; 6]].concat());
+    let mut files = node.disk.cache.clone();
+    damage_batch(&mut files, 3);
+    let mut disk = Disk::of(&files);
+    for op in disk.recover(OnDamage::Abstain).expect("it has other voters").ops() {
+        disk.perform(op);
+        for is_written in [false, true] {
+            let mut left = disk.power_loss(&mut || is_written);
+            for _ in 0..2 {
+                assert_eq!(salvaged(&left, Some(node.log[3].id())), ids(&node.log[4..]), "after {op:?}");
+                start(&mut left);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_start_does_not_lose_the_entries_of_a_log_that_is_too_long_for_its_memory() {
+    let (node, places) = survivor();
+    let mut files = node.disk.cache.clone();
+    let (file, at) = &places[COVERED - 1][0];
+    files.get_mut(file).expect("it has a later entry too")[at + 60] ^= 1;
+    inflate(&mut files);
+    let mut disk = Disk::of(&files);
+    start(&mut disk);
+    assert_eq!(ids(&commands(&bootstrapped(disk))), ids(&node.log[COVERED..]));
+}
+
+#[test]
+fn entries_from_a_leader_win_over_those_set_aside_and_the_repair_removes_the_files() {
+    let mut files = of_terms([1; 18]).disk.cache;
+    damage_batch(&mut files, 3);
+    let mut disk = Disk::of(&files);
+    start(&mut disk);
+    let mut node = Node::start(disk);
+    for _ in 0..2 {
+        node.append(2, 10);
+        node.settle();
+        assert_eq!(salvaged(&node.disk, None), ids(&node.log));
+    }
+    assert_eq!(segments(&node.disk), 4);
+    node.submit(Write { hard_state: Some(voted(4)), ..Write::default() });
+    node.settle();
+    assert_eq!(segments(&node.disk), 1);
+}
+
+/// Checks what a forced bootstrap keeps, also if it is killed after any operation and repeated.
+fn assert_bootstrap_keeps(files: &Files, log: &[Entry]) {
+    let mut disk = Disk::of(files);
+    for op in ops(&disk) {
+        disk.perform(&op);
+        assert_eq!(ids(&commands(&bootstrapped(disk.clone()))), ids(log));
+    }
+}
+
+#[test]
+fn the_unfinished_copy_of_a_start_fills_a_hole() {
+    let mut node = of_terms([1, 1]);
+    node.submit(Write {
+        truncate_from: Some(Index(2)),
+        append: [entry(2, 2, 10)].into(),
+        ..Write::default()
+    });
+    for term in [3, 4] {
+        node.settle();
+        node.append(term, 10);
+    }
+    node.settle();
+    let start = node.disk.recover(OnDamage::Refuse).expect("it is intact");
+    perform_until_header(&mut node.disk, start.ops());
+    for hole in 1..=5 {
+        let mut files = node.disk.cache.clone();
+        damage_batch(&mut files, hole);
+        assert_bootstrap_keeps(&files, &node.log);
+    }
+}
+
+#[test]
+fn the_unfinished_copy_of_a_bootstrap_fills_a_hole_between_two_terms() {
+    let mut node = of_terms([1, 1, 2, 3, 3, 3]);
+    damage_batch(&mut node.disk.cache, 6);
+    let bootstrap = ops(&node.disk);
+    perform_until_header(&mut node.disk, &bootstrap);
+    for hole in 1..=5 {
+        let mut files = node.disk.cache.clone();
+        damage_batch(&mut files, hole);
+        assert_bootstrap_keeps(&files, &node.log[..5]);
+    }
+}
+
+#[test]
+fn a_bootstrap_keeps_the_end_of_a_long_log_from_a_segment_without_headers() {
+    let (mut disk, log, _) = with_void_end();
+    inflate(&mut disk.cache);
+    assert_eq!(salvaged(&disk, None), ids(&log));
+}
+
+#[test]
+fn an_unreadable_copy_that_may_fill_a_hole_is_not_removed() {
+    let mut disk = of_terms([1; 4]).disk;
+    let start = disk.recover(OnDamage::Refuse).expect("it is intact");
+    perform_until_header(&mut disk, start.ops());
+    damage_batch(&mut disk.cache, 2);
+    let directory = BadSector(disk.cache.clone());
+    assert!(matches!(Recovery::salvage(config(), &directory), Err(RestoreError::Unreadable { .. })));
+    disk.perform_all(Recovery::start(config(), &directory, OnDamage::Abstain).expect("it abstains").ops());
+    assert_eq!(salvaged(&disk, None).len(), 4);
+}
