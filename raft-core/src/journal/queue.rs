@@ -384,6 +384,9 @@ impl Journal {
         let mut ops = Vec::new();
         let queued = self.queued_snapshots();
         let drained = self.drain(&mut payload);
+        if !self.set_aside.is_empty() && (drained.base.is_some() || !self.newest.hard_state.abstaining) {
+            self.remove_set_aside(&mut ops);
+        }
         let snapshots = queued - self.queued_snapshots();
         let mut attests = self.attested;
         let is_rolled = !payload.is_empty() && self.roll(segment::batch_bytes(payload.len()), &mut ops);
@@ -399,8 +402,6 @@ impl Journal {
         if let Some(base) = drained.base {
             let before = core::mem::replace(&mut self.base, base).file;
             self.remove_outdated(before, &mut ops);
-        } else if self.has_set_aside() && !self.newest.hard_state.abstaining {
-            self.remove_set_aside(&mut ops);
         }
         assert!(
             !self.queue.is_empty() || drained.last == self.last_index,

@@ -45,7 +45,7 @@ use crate::write::HardState;
 /// Lost hard-state records may have had later boots than the newest one that is left.
 const SKIPPED_BOOTS: u64 = 1 << 10;
 
-/// An ordinary start does not read a longer log into memory. It uses the snapshot or the part before the damage, and sets the rest aside.
+/// An ordinary start does not read a longer log with a hole into memory. It uses the snapshot or the part before the damage, and sets the rest aside.
 const START_BYTES_MAX: u64 = 256 << 20;
 
 /// Why a damaged log is read.
@@ -149,11 +149,13 @@ pub(super) fn keep_more(
 ) -> Result<bool, RestoreError> {
     let headers = found.segments.values().filter_map(Segment::header);
     let fits = headers.fold(0, |bytes: u64, header| bytes.saturating_add(header.bytes)) <= START_BYTES_MAX;
-    let remains = if fits || purpose == Purpose::Bootstrap {
-        read_remains(found, directory, purpose)?
-    } else {
-        Remains::default()
-    };
+    // If the damage has taken no entry, the member could take a snapshot on its own, which would remove the segments that are set aside.
+    let is_next = |entry: &Entry| entry.index == found.last().index.next();
+    let has_next = |number: &u64| has_entry(found, directory, *number, &is_next) == Ok(true);
+    let reads_all = fits
+        || purpose == Purpose::Bootstrap
+        || (found.reading.tail.is_some() && found.segments.keys().any(has_next));
+    let remains = if reads_all { read_remains(found, directory, purpose)? } else { Remains::default() };
     let start = Start::find(found, directory, &remains, None)?;
     let last = remains.after(start.last()).0.last().map_or(start.last(), Entry::id);
     if is_beyond(last, found) {
@@ -174,7 +176,7 @@ pub(super) fn keep_void_end(
 ) -> Result<(), RestoreError> {
     let last = found.segments.last_key_value().filter(|(_, segment)| segment.state == HeaderState::Void);
     let Some((&number, _)) = last else { return Ok(()) };
-    if has_later_entries(found, directory, number) != Ok(true) {
+    if has_entry(found, directory, number, &|entry| is_beyond(entry.id(), found)) != Ok(true) {
         // No record names the segment, so none of its entries was acknowledged unless the undamaged log has it too.
         return Ok(());
     }
@@ -187,7 +189,7 @@ pub(super) fn keep_void_end(
     Ok(())
 }
 
-/// The superseded segments that a start leaves on the disk, because they may hold entries beyond the end of its log. If the other members
+/// The superseded segments that a start leaves on the disk, because they may hold entries that its log lacks. If the other members
 /// turn out to be lost, a forced bootstrap reads them. The journal removes them when the abstention ends, or with the next snapshot.
 pub(super) fn set_aside(found: &Found, directory: &dyn Directory) -> Vec<u64> {
     let is_damaged = found.damage.is_some();
@@ -199,17 +201,29 @@ pub(super) fn set_aside(found: &Found, directory: &dyn Directory) -> Vec<u64> {
         Some(tail) if number >= tail => is_damaged,
         Some(_) | None => !live.contains(number),
     };
-    let may_add = |number: &u64| has_later_entries(found, directory, *number) != Ok(false);
+    let has_checkpoint = found.snapshot.as_ref().is_some_and(|(_, snapshot)| snapshot.length == 0);
+    let may_add = |number: &u64| {
+        // The entries before a checkpoint can rebuild a lost store. An unfinished copy only repeats them.
+        let needs_older = has_checkpoint && *number <= found.hard_state.mark.segment;
+        let is_missing = |entry: &Entry| {
+            is_beyond(entry.id(), found) || (needs_older && entry.index <= found.log.base.index)
+        };
+        has_entry(found, directory, *number, &is_missing) != Ok(false)
+    };
     let mut superseded: Vec<u64> = found.segments.keys().copied().filter(is_superseded).collect();
     superseded.retain(|number| found.segments[number].state != HeaderState::Void || may_add(number));
     // They stay together, since one of them may truncate the entries of another.
     if superseded.iter().any(may_add) { superseded } else { Vec::new() }
 }
 
-fn has_later_entries(found: &Found, directory: &dyn Directory, segment: u64) -> Result<bool, RestoreError> {
-    let is_later = |entry: &Entry| is_beyond(entry.id(), found);
+fn has_entry(
+    found: &Found,
+    directory: &dyn Directory,
+    segment: u64,
+    is_wanted: &dyn Fn(&Entry) -> bool,
+) -> Result<bool, RestoreError> {
     let mut records = intact_batches(found, directory, segment)?.into_iter().flat_map(|(_, records)| records);
-    Ok(records.any(|record| matches!(record, Record::Append { entries } if entries.iter().any(is_later))))
+    Ok(records.any(|record| matches!(record, Record::Append { entries } if entries.iter().any(is_wanted))))
 }
 
 fn is_beyond(entry: LogId, found: &Found) -> bool {

@@ -53,7 +53,7 @@ pub(super) struct DueSnapshot {
 impl<S: StateMachine> Replica<S> {
     /// Requests a snapshot, even if the policy does not require one yet. The replica takes it as soon as there is something
     /// new to cover, no snapshot is being written or restored, no follower is receiving the current one, and a slow disk
-    /// has not kept two earlier ones from being recorded or removed. After a start with a damaged log, it may also wait for a leader.
+    /// has not kept two earlier ones from being recorded or removed.
     pub fn take_snapshot(&mut self) {
         self.snapshot_wanted = true;
         self.put_off = None;
@@ -125,8 +125,6 @@ impl<S: StateMachine> Replica<S> {
             || self.raft.must_snapshot_wait(form == Form::Copy)
             || self.journal.unrecorded_snapshots() >= UNRECORDED_MAX
             || self.journal.is_removal_late()
-            // Without a leader, these segments may hold the last copy of their entries.
-            || (self.journal.has_set_aside() && self.raft.leader().is_none())
         {
             return None;
         }

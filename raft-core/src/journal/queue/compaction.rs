@@ -14,10 +14,6 @@ impl Journal {
             matches!(ops.last(), Some(DiskOp::Sync { .. })),
             "a file goes after the record that replaces it is synced"
         );
-        // They go first: once the header that skips them is gone, they would look like a part of the log.
-        if self.has_set_aside() {
-            self.remove_set_aside(ops);
-        }
         let before = ops.len();
         let may_be_first = |segment: &LiveSegment| segment.first_index.previous() <= self.base.through.index;
         let outdated = self.segments.iter().rposition(may_be_first).unwrap_or(0);
@@ -44,11 +40,8 @@ impl Journal {
         }
     }
 
-    /// Whether segments of a damaged log are kept for a forced bootstrap. The next snapshot removes them.
-    pub(crate) fn has_set_aside(&self) -> bool {
-        !self.set_aside.is_empty()
-    }
-
+    /// Removes the segments that a start has set aside. This must precede a compaction: once the header that skips them is gone, they would
+    /// look like a part of the log.
     pub(super) fn remove_set_aside(&mut self, ops: &mut Vec<DiskOp>) {
         ops.extend(
             self.set_aside.drain(..).map(|number| DiskOp::Remove { file: segment::file_name(number) }),

@@ -110,6 +110,9 @@ impl Cluster<'_> {
             && survivor.store.is_none()
             && before.as_ref().is_some_and(|it| !it.hard_state().abstaining);
 
+        if !damaged.is_empty() {
+            self.try_start_first(node, &survivor)?;
+        }
         self.try_wrong_store(node, &survivor)?;
         let mut ahead = Index(self.dice.pick(&[AHEAD_LEAST.0, 1 << 52, 1 << 61, u64::MAX / 2, u64::MAX]));
         let (random, takes_log) = (self.dice.below(1 << 32), is_plain && ahead <= Index(1 << 52));
@@ -165,6 +168,25 @@ impl Cluster<'_> {
         );
         let due = self.rules.requests.state_at(last.index).filter(|_| is_committed);
         self.begin_cluster(node, survivor, due, lost_time, ahead)
+    }
+
+    /// A supervisor may start a damaged member before anybody knows that it is the last one. That must cost no committed entry.
+    fn try_start_first(&self, node: usize, survivor: &Survivor) -> Verdict {
+        let Ok(start) = Recovery::start(self.settings.journal.clone(), &survivor.disk, OnDamage::Abstain)
+        else {
+            return Ok(());
+        };
+        let mut started = survivor.clone();
+        start.ops().iter().for_each(|op| _ = perform(&mut started.disk, op));
+        let way = WayBack::Disk { ahead: AHEAD_LEAST, lost_time: Duration::ZERO, random: 0 };
+        let [direct, later] = [survivor.clone(), started].map(|mut copy| {
+            copy.attempt(way, &self.settings, NO_FUSES).ok().and(copy.kept).unwrap_or_default().0
+        });
+        if later.index < direct.index && self.rules.is_committed(direct) {
+            let what = format!("keeps its log through {later} after a start, and through {direct} without");
+            return broken("restore", node, format_args!("{what}"));
+        }
+        Ok(())
     }
 
     /// The operator takes the store of the next node for that of this one, or a store whose notes are damaged, or none.

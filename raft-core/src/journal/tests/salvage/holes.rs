@@ -81,6 +81,38 @@ fn a_start_does_not_lose_the_entries_of_a_log_that_is_too_long_for_its_memory() 
 }
 
 #[test]
+fn a_start_keeps_all_of_a_long_log_that_has_lost_only_the_headers_of_a_segment() {
+    let node = of_terms([[1; 6], [2; 6], [3; 6]].concat());
+    let mut files = node.disk.cache;
+    files.get_mut(&segment::file_name(2)).expect("the log has it")[..2 * SECTOR].fill(0);
+    inflate(&mut files);
+    let mut disk = Disk::of(&files);
+    start(&mut disk);
+    assert_eq!(Node::start(disk).log, node.log);
+}
+
+#[test]
+fn starts_do_not_lose_the_entries_before_a_checkpoint_that_rebuild_a_lost_store() {
+    let mut node = of_terms([1; 5]);
+    let mut perform = |op| {
+        node.disk.perform(&op);
+        Ok::<(), ()>(())
+    };
+    let last = node.log[2].id();
+    let written = node.journal.plan_snapshot().write(last, &founding(), &|_| (), &mut perform).unwrap();
+    node.journal.handle_snapshot_written(&written);
+    let discard = Discard { snapshot: written.meta().clone(), through: last };
+    node.submit(Write { discard_through: Some(Box::new(discard)), ..Write::default() });
+    node.settle();
+    node.disk.cache.retain(|name, _| !name.starts_with("snapshot-"));
+    let mut disk = Disk::of(&node.disk.cache);
+    for _ in 0..3 {
+        assert_eq!(salvaged(&disk, Some(LogId::default())), ids(&node.log));
+        start(&mut disk);
+    }
+}
+
+#[test]
 fn entries_from_a_leader_win_over_those_set_aside_and_the_repair_removes_the_files() {
     let mut files = of_terms([1; 18]).disk.cache;
     damage_batch(&mut files, 3);
