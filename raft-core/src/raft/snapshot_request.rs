@@ -151,14 +151,13 @@ impl Leader {
         peers.chain(self.requesters.iter().map(|requester| &requester.progress))
     }
 
-    /// Forgets a follower that answers but no longer asks, since it has its snapshot. A follower that is silent keeps its transfer for as
-    /// long as any receiver does.
+    /// Forgets a follower that was removed, or that answers but no longer asks because it has its snapshot. A follower that is silent
+    /// keeps its transfer for as long as any receiver does.
     pub(super) fn drop_silent_requesters(&mut self, node: &Node) {
         let Leader { peers, requesters, .. } = self;
         requesters.retain(|Requester { member, progress, .. }| {
-            let answered =
-                peers.iter().find(|(peer, _)| peer == member).map_or(node.now, |(_, peer)| peer.heard);
-            answered.since(progress.heard) < node.config.election_timeout
+            let Some((_, peer)) = peers.iter().find(|(peer, _)| peer == member) else { return false };
+            peer.heard.since(progress.heard) < node.config.election_timeout
                 && node.now < progress.given_up_at(node)
         });
     }
