@@ -1,12 +1,14 @@
-//! A short absence costs no copy of a large state on disk. The leader keeps the log for a follower that is behind, heard or not, as long
-//! as that log is cheaper than a copy.
+//! A short absence costs no copy of a state on disk. The leader keeps the log for a follower that is behind, heard or not, up to
+//! `pinned_bytes_max` or the size of a copy, whichever is larger. A host that lowers `trailing_entries` asks for a short log, and then
+//! a small state is copied sooner.
 
 use super::progress::Mode;
 use super::role::Role;
 use super::{Node, Raft};
+use crate::config::Config;
 use crate::types::Index;
 
-/// A smaller state is quickly copied.
+/// For a state above this size, the log is kept however low `trailing_entries` is.
 const LARGE_BYTES: u64 = 64 << 20;
 /// What `trailing_entries` may keep for each entry.
 const ENTRY_BYTES: u64 = 8 << 10;
@@ -42,6 +44,9 @@ impl Raft {
 impl Node {
     /// How long the log may be that is kept for a follower who lacks so many entries.
     fn kept_bytes_max(&self, entries: u64) -> u64 {
+        if self.config.trailing_entries >= Config::default().trailing_entries {
+            return self.pinned_bytes_max();
+        }
         let trailing = Some(self.config.trailing_entries).filter(|most| entries <= *most).unwrap_or(0);
         let by_settings = trailing.saturating_mul(ENTRY_BYTES).min(self.config.pinned_bytes_max);
         Some(self.last_copy_bytes()).filter(|copy| *copy > LARGE_BYTES).unwrap_or(0).max(by_settings)

@@ -3,6 +3,7 @@
 // A test that looks for one kind of message says nothing of the others.
 #![allow(clippy::wildcard_enum_match_arm)]
 
+mod absence;
 mod abstention;
 mod clock;
 mod cluster;
