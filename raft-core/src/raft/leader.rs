@@ -66,6 +66,9 @@ pub(super) struct Leader {
     pub(super) overtaken: Option<Member>,
     /// Bytes of the entries before the current snapshot that are kept for followers: see `absence.rs`.
     pub(super) kept_bytes: u64,
+    /// The base of the log and the first entry of each term, from before this leader's first compaction. A follower may acknowledge an
+    /// entry that was compacted after it was sent, and rollback detection needs the term of that entry.
+    terms: Box<[LogId]>,
 }
 
 impl Leader {
@@ -85,6 +88,7 @@ impl Leader {
         let mut leader = Leader {
             peers,
             term_start: next,
+            terms: Box::default(),
             round: Round(1),
             heartbeat_due: node.now.plus(node.config.heartbeat_interval),
             quiet_from: None,
@@ -224,28 +228,39 @@ impl Leader {
         from: Sender,
         m: &AppendAcknowledgement,
     ) -> Result<(), Violation> {
-        // The log may have been cut behind the entry since it was sent.
-        let own =
-            (m.matched >= self.term_start).then_some(LogId { term: node.hard_state.term, index: m.matched });
         let Some(peer) = self.peer_answered(node, from, m.round) else { return Ok(()) };
         if m.matched > node.log.last().index {
             return Err(Violation::AcknowledgedBeyondLog(from.member));
         }
         peer.note_level_and_grant(m.round, m.feature_level);
         let is_news = peer.acknowledge(m.matched, node.now);
-        if is_news && let Some(entry) = node.log.id_at(m.matched).or(own) {
-            node.note_acknowledged(from.member, entry);
-        }
         if let Mode::Snapshot(transfer) = &peer.mode
             && peer.matched >= node.log.base().index.min(transfer.snapshot.last.index)
         {
             peer.finish_snapshot();
+        }
+        if is_news && let Some(entry) = node.log.id_at(m.matched).or_else(|| self.compacted_id(m.matched)) {
+            node.note_acknowledged(from.member, entry);
         }
         if is_news && node.commit < node.log.last().index {
             self.advance_commit(node);
         }
         self.confirm_reads(node);
         Ok(())
+    }
+
+    /// The log is about to be compacted. Only the first call matters, because all later entries have this leader's term.
+    pub(super) fn remember_terms(&mut self, node: &Node) {
+        if self.terms.is_empty() {
+            let base = node.log.base();
+            self.terms =
+                [base].into_iter().chain(node.log.term_starts_between(base.index, self.term_start)).collect();
+        }
+    }
+
+    /// The id of an entry that this leader has compacted.
+    fn compacted_id(&self, index: Index) -> Option<LogId> {
+        self.terms.iter().rfind(|start| start.index <= index).map(|start| LogId { index, ..*start })
     }
 
     pub(super) fn handle_rejection(&mut self, node: &mut Node, from: Sender, m: &AppendRejection) {

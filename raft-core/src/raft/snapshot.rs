@@ -36,10 +36,11 @@ impl Raft {
         let needed = kept.or_else(|| self.note_replacement());
         let needed = needed.into_iter().chain(absent).min();
         let is_same = snapshot.last == self.snapshot_last() && !self.node.has_checkpoint();
-        if let Role::Leader(leader) = &mut self.role
-            && (self.node.is_checkpoint(&snapshot) || is_same)
-        {
-            leader.end_transfers();
+        if let Role::Leader(leader) = &mut self.role {
+            leader.remember_terms(&self.node);
+            if self.node.is_checkpoint(&snapshot) || is_same {
+                leader.end_transfers();
+            }
         }
         self.node.compact(snapshot, needed);
         self.rouse(false); // The time of a write is measured, and that of a quiet node stands still.

@@ -118,20 +118,22 @@ fn a_change_is_done_if_its_last_entry_commits_during_a_handover() {
 
 #[test]
 fn a_follower_that_lost_an_entry_is_told_although_the_leader_had_compacted_it() {
-    let mut node = Solo::leader_with_config(3, 2, &[1], Config { trailing_entries: 0, ..steady() });
-    let last = node.propose("x").expect("it leads");
-    node.hear(3, acknowledgement(2, 1, 3));
-    let configuration = node.raft.configuration().clone();
-    let snapshot = SnapshotMeta { last, configuration, length: 1, digest: 0 };
-    node.disk.own_snapshots.push((snapshot.clone(), "x".into()));
-    node.raft.offer_snapshot(node.now, snapshot).expect("all is applied");
-    assert_eq!(node.raft.id_at(Index(2)), None);
-    node.hear(2, acknowledgement(2, 1, 2));
-    node.boots.insert(2, 2); // It starts from an older copy of its disk.
-    node.hear(2, Message::Recall(Recall { term: Term(2), nonce: Nonce(1) }));
-    let told = node.sent_to(2).into_iter().find_map(|message| match message {
-        Message::RecallAnswer(answer) => Some(answer.heard.acknowledged),
-        _ => None,
-    });
-    assert_eq!(told, Some(id(2, 2)));
+    for entry in [id(1, 1), id(1, 2), id(2, 3), id(3, 4)] {
+        let mut node = Solo::leader_with_config(3, 3, &[1, 1, 2], Config { trailing_entries: 0, ..steady() });
+        let last = node.propose("x").expect("it leads");
+        node.hear(3, acknowledgement(3, 1, last.index.0));
+        let configuration = node.raft.configuration().clone();
+        let snapshot = SnapshotMeta { last, configuration, length: 1, digest: 0 };
+        node.disk.own_snapshots.push((snapshot.clone(), "x".into()));
+        node.raft.offer_snapshot(node.now, snapshot).expect("all is applied");
+        assert_eq!(node.raft.id_at(entry.index), None);
+        node.hear(2, acknowledgement(3, 1, entry.index.0));
+        node.boots.insert(2, 2); // It starts from an older copy of its disk.
+        node.hear(2, Message::Recall(Recall { term: Term(3), nonce: Nonce(1) }));
+        let told = node.sent_to(2).into_iter().find_map(|message| match message {
+            Message::RecallAnswer(answer) => Some(answer.heard.acknowledged),
+            _ => None,
+        });
+        assert_eq!(told, Some(entry));
+    }
 }

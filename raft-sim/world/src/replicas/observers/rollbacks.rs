@@ -67,6 +67,8 @@ pub(super) struct Rollbacks {
     shortened: ByNode<bool>,
     /// Clones of nodes, each the last one of its node.
     twins: Vec<Twin>,
+    /// The term in which it was last elected, and the index of the base of its log at that time.
+    pub(super) elected_with: ByNode<LogId>,
 }
 
 impl Rollbacks {

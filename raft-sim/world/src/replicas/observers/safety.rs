@@ -58,6 +58,12 @@ impl Audit<'_, '_> {
             Fact::Configured { node, is_other: true } => {
                 oracles.keeps_only(self.cluster.members[node], &self.cluster.roll.latest[node].1)
             }
+            Fact::Elected { node, term } => {
+                if let Some(running) = self.cluster.nodes[node].running() {
+                    let index = running.replica.raft().standing().log_start.previous();
+                    self.rollbacks.elected_with[node] = LogId { term, index };
+                }
+            }
             Fact::Crashed { node } => oracles.crashed(node),
             Fact::Damaged { node, .. } => oracles.rotted(node),
             Fact::Replaced { node } => oracles.replaced(node, self.cluster.members[node]),
@@ -108,8 +114,9 @@ impl Audit<'_, '_> {
             && let Some(raft) = self.cluster.nodes[to].running().map(|running| running.replica.raft())
             && (raft.is_leader(), raft.term()) == (true, answer.term)
             && !self.rollbacks.goes_on(from)
-            // An entry that the leader has compacted was committed without this acknowledgement.
-            && raft.id_at(answer.matched).is_some()
+            // A leader does not know the term of an entry that it had compacted before its election.
+            && let LogId { term, index: base } = self.rollbacks.elected_with[to]
+            && (raft.id_at(answer.matched).is_some() || (term == answer.term && base <= answer.matched))
         {
             let acknowledged = LogId { term: answer.term, index: answer.matched };
             self.cluster.oracles.took(self.cluster.members[to], envelope.from, acknowledged);
