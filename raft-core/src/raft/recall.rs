@@ -55,6 +55,8 @@ pub(super) struct Recalling {
     /// Those of them that have spoken after their time, each with its last boot. Each one is waited for only once, since a link may work in
     /// one direction alone.
     met: Vec<Sender>,
+    /// The members that have begun or prolonged the present wait by speaking late, and those that answers have named since.
+    awaited: Vec<Member>,
     /// The node had gone on before the present wait. That wait only keeps it out of elections.
     waits_again: bool,
     /// No further member is asked before it is heard: somebody has answered, or this node has led or followed since its start.
@@ -99,6 +101,7 @@ impl Recalling {
         if is_new {
             self.asked.push(member);
             self.pending.push(member);
+            self.awaited.push(member);
             self.to_ask.push(member);
         }
         is_new
@@ -166,6 +169,7 @@ impl Node {
             asked: others.clone(),
             pending: others.clone(),
             met: Vec::new(),
+            awaited: Vec::new(),
             waits_again: false,
             is_settled: false,
             known: others.len(),
@@ -246,7 +250,11 @@ impl Node {
             recall.waits_again || recall.until.is_some_and(|until| until <= recall.ask_again.max(self.now));
         if is_late && recall.pending.contains(&sender.member) && !recall.met.contains(&sender) {
             if may_vote && recall.met.iter().all(|met| met.member != sender.member) {
-                recall.waits_again |= recall.is_over(self.now);
+                if recall.is_over(self.now) {
+                    recall.waits_again = true;
+                    recall.awaited.clear();
+                }
+                recall.awaited.push(sender.member);
                 recall.wait(self.now, self.longest_recall(recall.timeout));
             }
             recall.met.retain(|met| met.member != sender.member);
@@ -446,6 +454,11 @@ impl Raft {
                 recall.ask(named);
             }
             recall.pending.retain(|member| *member != from.member);
+            recall.awaited.retain(|member| *member != from.member);
+            // The cluster has no leader while a successor waits, so it gives no further time to members that have stayed silent.
+            if recall.waits_again && recall.awaited.is_empty() && matches!(self.role, Role::Candidate(_)) {
+                recall.until = Some(now);
+            }
             if recall.pending.is_empty() {
                 self.node.recall = None;
             }

@@ -522,3 +522,18 @@ fn a_successor_takes_office_only_after_the_wait_for_a_voter_that_has_not_answere
     cluster.run(Span::from_millis(50));
     assert_eq!((cluster.leader(), cluster.raft(2).term()), (Some(2), term.next()));
 }
+
+/// Server 3 answers as soon as it is asked again. Server 4 is down, and would not have delayed the successor by itself.
+#[test]
+fn a_successor_does_not_wait_for_a_server_that_stays_silent() {
+    let mut cluster = cluster(4);
+    cluster.nodes.remove(&4);
+    cluster.cut = alloc::vec![(3, 2)];
+    cluster.restart(2);
+    cluster.run(Span::from_millis(500));
+    cluster.cut.clear();
+    let (now, term) = (cluster.now, cluster.raft(1).term());
+    cluster.raft(1).transfer_leadership(now, Some(NodeId(2))).expect("it follows");
+    cluster.settle();
+    assert_eq!((cluster.leader(), cluster.raft(2).term()), (Some(2), term.next()));
+}

@@ -305,10 +305,6 @@ impl Cluster<'_> {
                 "hands over to a voter whose disk is low",
             );
         }
-        // A successor that resumes its rollback check also waits for servers that are gone.
-        if self.rules.recalls > recalls && self.leader().is_none() {
-            self.wait(self.settings.replica.raft.recall_timeout.0.div_ceil(HEARTBEAT))?;
-        }
         let has_taken_over = self.leader() == Some(node) && self.at(node).raft().term() == term.next();
         demand(result.is_ok(), "transfer", leader, "refuses to hand over")?;
         demand(has_taken_over, "transfer", leader, "does not hand over at once")?;
