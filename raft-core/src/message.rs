@@ -76,7 +76,7 @@ pub enum Message {
     SnapshotChunkAnswer(SnapshotChunkAnswer),
     /// The leader asks its successor to campaign at once (thesis §3.10).
     TimeoutNow(TimeoutNow),
-    /// The answer to a pre-vote of a server that was removed and does not know it.
+    /// The answer to a pre-vote or a [`Wake`] of a server that was removed and does not know it.
     NotMember(NotMember),
     /// A follower with a higher priority asks its leader for the leadership. With priority 0 it says that it can't serve now.
     Claim(Claim),
@@ -375,9 +375,9 @@ pub struct TimeoutNow {
 pub struct NotMember {
     /// The answering node's term.
     pub term: Term,
-    /// The round of the question.
+    /// The round of the pre-vote, or 0 in the answer to a [`Wake`].
     pub round: Round,
-    /// A committed entry that the sender of the pre-vote lacks. The configuration as of this entry does not name that server.
+    /// A committed entry that the sender of the question lacks. The configuration as of this entry does not name that server.
     pub committed: LogId,
 }
 

@@ -260,10 +260,13 @@ impl Raft {
             return Ok(());
         }
         let from = Sender { member: envelope.from, boot: envelope.from_boot };
-        if self.node.is_quiet && self.is_news(from, &envelope.message) {
-            if matches!(envelope.message, Message::Wake(_)) && !self.node.configuration().names(from.member) {
+        if matches!(envelope.message, Message::Wake(_)) && !self.node.configuration().names(from.member) {
+            self.refuse_wake(from);
+            if self.node.is_quiet {
                 return Ok(());
             }
+        }
+        if self.node.is_quiet && self.is_news(from, &envelope.message) {
             let is_led = envelope.message.class() == MessageClass::Replication
                 && envelope.message.term() >= self.node.hard_state.term;
             self.rouse(is_led);

@@ -176,7 +176,7 @@ impl Raft {
             own.note_rival(&self.node, from.member, m.last);
         }
         let answer = PreVoteAnswer { term: self.node.hard_state.term, round: m.round, decision };
-        let not_member = self.node.not_member(from.member, m).filter(|_| !decision.is_granted());
+        let not_member = self.node.not_member(from.member, m.round).filter(|_| !decision.is_granted());
         self.node.has_newer_log |= is_free && not_member.is_none() && m.last < self.node.log.last();
         let answer = not_member.unwrap_or(Message::PreVoteAnswer(answer));
         self.node.hold(self.node.durability.term_write(), &from, answer);

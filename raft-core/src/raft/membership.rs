@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::leader::Leader;
 use super::progress::Progress;
+use super::quiescence::WAKE_ROUND;
 use super::role::Role;
 use super::{Node, Raft};
 use crate::action::{Action, ChangeOutcome};
@@ -24,7 +25,7 @@ use crate::entry::Payload;
 use crate::error::{MembershipRefused, Refused};
 use crate::invariant::{Checked, check};
 use crate::membership::{Configuration, MemberSet, Target};
-use crate::message::{Message, NotMember, PreVote, VoteDecision};
+use crate::message::{Message, NotMember, VoteDecision};
 use crate::types::{ChangeId, FeatureLevel, Index, Instant, LogId, Member, Round};
 
 /// A change that this leader accepted.
@@ -153,7 +154,7 @@ impl Raft {
         }
     }
 
-    /// Another member refuses a vote because this node was removed. If the answer has a higher term, it has ended the campaign already,
+    /// Another member refuses a vote or a `Wake` because this node was removed. If the answer has a higher term, it has ended the campaign already,
     /// and this node follows nobody.
     pub(super) fn handle_not_member(&mut self, m: &NotMember) {
         let waits = match &self.role {
@@ -161,8 +162,10 @@ impl Raft {
             Role::Follower(follower) => follower.leader.is_none(),
             Role::Candidate(_) | Role::Leader(_) => false,
         };
+        // A node that abstains may have lost a later entry that added it, so it must go on calling.
+        let answers_wake = m.round == WAKE_ROUND && !self.node.hard_state.abstaining;
         // From far away, each answer comes after the next question has left.
-        if !waits || !self.node.pre_votes.has(m.round) {
+        if !waits || !(answers_wake || self.node.pre_votes.has(m.round)) {
             return;
         }
         self.node.note_committed(m.committed);
@@ -514,14 +517,14 @@ impl Node {
         self.removed_as_of.is_some_and(|committed| self.log.last() < committed)
     }
 
-    /// The answer to a pre-vote of a server that the committed configuration does not name, in place of a refusal. Without it, a
+    /// The answer to a pre-vote or a `Wake` of a server that the committed configuration does not name. Without it, a
     /// server that was down during its removal would campaign for ever. A server that was added lately learns nothing new from it.
-    pub(super) fn not_member(&self, from: Member, m: &PreVote) -> Option<Message> {
+    pub(super) fn not_member(&self, from: Member, round: Round) -> Option<Message> {
         let committed = self.log.id_at(self.commit).filter(|committed| committed.index > Index(0))?;
         let members = self.live_configurations().next()?;
         // A server that joined may not know a configuration yet.
         let is_removed = !members.voters.is_empty() && !members.names(from);
-        let answer = NotMember { term: self.hard_state.term, round: m.round, committed };
+        let answer = NotMember { term: self.hard_state.term, round, committed };
         is_removed.then_some(Message::NotMember(answer))
     }
 

@@ -8,7 +8,7 @@
 //! 4. Whatever is news wakes a node: a request of its host, a question, a restart of a member. A leader that wakes begins a round of
 //!    heartbeats, and that wakes its followers. A follower that wakes tells its leader ([`Message::Wake`]). If the leader stays silent, the
 //!    follower starts a pre-vote, which wakes the others. If it can't campaign, for example as a learner, it tells them to wake. A learner or a node
-//!    that abstains repeats that until it hears a leader. It may never learn of its removal, so only members are listened to.
+//!    that abstains repeats that until it hears a leader. A removed server wakes nobody, and is told of its removal.
 //!
 //! So a cluster that is quiet does not notice that its leader is gone, until somebody wants something from it. A host that knows it says
 //! so: [`Raft::handle_leader_gone`].
@@ -24,7 +24,10 @@ use super::role::Role;
 use super::{Node, Raft, Sender};
 use crate::entry::last_id;
 use crate::message::{Append, Heartbeat, Message, Wake};
-use crate::types::{Boot, FeatureLevel, Instant, Member};
+use crate::types::{Boot, FeatureLevel, Instant, Member, Round};
+
+/// The round of a [`Message::NotMember`] that answers a [`Message::Wake`]. No pre-vote has it, so older versions ignore that answer.
+pub(super) const WAKE_ROUND: Round = Round(0);
 
 impl Raft {
     /// Whether this node is quiet: it sends nothing, and needs no tick until something happens.
@@ -71,6 +74,13 @@ impl Raft {
             if let Role::Follower(follower) = &mut self.role {
                 follower.election_deadline = self.node.random_deadline();
             }
+        }
+    }
+
+    /// Tells a server that it was removed. A learner sends no pre-votes, so it has no other way to find out.
+    pub(super) fn refuse_wake(&mut self, from: Sender) {
+        if let Some(answer) = self.node.not_member(from.member, WAKE_ROUND).filter(|_| !self.is_silent()) {
+            self.node.hold(self.node.durability.term_write(), &from, answer);
         }
     }
 
@@ -151,8 +161,9 @@ impl Follower {
 impl Node {
     /// Whether the silence of its leader makes this node wake the others, if it can't campaign. The questions of a rollback check do so too.
     pub(super) fn must_wake_others(&self) -> bool {
-        let depends =
-            || self.hard_state.abstaining || self.configuration().learners.contains(self.identity.member);
+        let is_learner =
+            || self.configuration().learners.contains(self.identity.member) && !self.is_outside();
+        let depends = || self.hard_state.abstaining || is_learner();
         (self.is_wanted || (self.config.quiescence && depends())) && !self.is_recalling()
     }
 
