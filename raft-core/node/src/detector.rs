@@ -25,6 +25,8 @@ pub(crate) struct Detector {
     pub(crate) of: (Member, Term),
     heartbeat: Span,
     round_trip: Span,
+    /// When to measure the round trip again. None once two answers in a row have taken about the same time.
+    measure_at: Option<Instant>,
     heard: Instant,
     stage: Stage,
     /// None while the cluster is quiet, and its leader with it.
@@ -43,11 +45,22 @@ enum Stage {
 
 impl Detector {
     pub(crate) fn new(now: Instant, of: (Member, Term), heartbeat: Span) -> Detector {
-        Detector { of, heartbeat, round_trip: Span(0), heard: now, stage: Stage::New, due: Some(now) }
+        Detector {
+            of,
+            heartbeat,
+            round_trip: Span(0),
+            measure_at: None,
+            heard: now,
+            stage: Stage::New,
+            due: Some(now),
+        }
     }
 
     pub(crate) fn note_pong(&mut self, now: Instant, sent: Instant, has_leases: bool) {
-        self.round_trip = now.since(sent);
+        let before = core::mem::replace(&mut self.round_trip, now.since(sent));
+        let tolerance = (self.heartbeat.0 / 8).max(before.0 / 4);
+        let is_doubtful = before.0.abs_diff(self.round_trip.0) > tolerance && !has_leases;
+        self.measure_at = is_doubtful.then(|| now.plus(self.heartbeat));
         self.stage = if has_leases { Stage::HasLeases } else { Stage::Trusted };
         self.note_heard(now);
     }
@@ -70,12 +83,20 @@ impl Detector {
     }
 
     pub(crate) fn next_tick(&self) -> Option<Instant> {
-        self.due.filter(|_| self.stage != Stage::HasLeases)
+        let due = self.due.filter(|_| self.stage != Stage::HasLeases)?;
+        Some(self.measure_at.map_or(due, |at| at.min(due)))
     }
 
     pub(crate) fn tick(&mut self, now: Instant, is_quiet: bool) -> Option<Step> {
         let rests = is_quiet && !matches!(self.stage, Stage::Suspected(_));
         self.due = (!rests).then(|| self.due.unwrap_or(self.overdue(now).plus(self.round_trip)));
+        if !rests && self.measure_at.is_some_and(|at| at <= now) {
+            self.measure_at = Some(now.plus(self.round_trip).plus(self.heartbeat));
+            // A step that is due too goes first, so that no timer stays in the past.
+            if self.due > Some(now) {
+                return Some(Step::Ping);
+            }
+        }
         self.due.filter(|due| *due <= now)?;
         let (step, stage, wait) = match self.stage {
             Stage::HasLeases => return None,
@@ -132,6 +153,25 @@ mod tests {
             [(130, Probe), (140, Ping), (150, Ping), (160, Ping), (170, Ping), (200, Gone)]
         );
         assert_eq!(steps(Some(false), false, 20, 0).last(), Some(&(190, Gone)));
+    }
+
+    /// The first answer takes 300 and later ones take 2. The leader dies at 1,000.
+    #[test]
+    fn one_late_answer_does_not_delay_the_verdict() {
+        let leader = Member { id: NodeId(1), incarnation: Incarnation(1) };
+        let mut detector = Detector::new(Instant(0), (leader, Term(1)), Span(80));
+        detector.note_pong(Instant(300), Instant(0), false);
+        let mut pings = 0;
+        for now in (300..=1_000).step_by(10) {
+            detector.note_heard(Instant(now));
+            if detector.tick(Instant(now), false) == Some(Ping) {
+                detector.note_pong(Instant(now + 2), Instant(now), false);
+                pings += 1;
+            }
+        }
+        detector.note_sign();
+        let gone = (1_000..2_000).find(|now| detector.tick(Instant(*now), false) == Some(Gone));
+        assert_eq!((gone, pings), (Some(1_164), 2));
     }
 
     #[test]
