@@ -1,6 +1,6 @@
 //! Changes of the members and of the feature level, at the leader.
 //!
-//! An amendment whose caller has left gives way to the next change, if its newcomer is silent too, or is to be removed.
+//! An amendment whose caller has left gives way to the next change. It does so sooner if its newcomer is silent too, or is to be removed.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -122,9 +122,12 @@ impl Node {
     /// Another change is wanted, which may remove a member. *Silent* is whoever was not heard for a third of a caller's patience.
     pub(super) fn make_way(&mut self, now: Instant, leaving: Option<NodeId>) {
         let is_silent = |heard: Instant| now.since(heard).0 >= self.patience.0 / 3;
+        // By then even a caller that is only cut off has given up.
+        let is_abandoned = now.since(self.amendments.wanted_at()) >= self.patience;
         for (id, change) in &mut self.changes.begun {
             let is_left = matches!(change.asker, Asker::Member(_)) && is_silent(self.amendments.wanted_at());
-            let is_in_vain = |newcomer: &Member| is_silent(change.heard) || leaving == Some(newcomer.id);
+            let is_in_vain =
+                |newcomer: &Member| is_abandoned || is_silent(change.heard) || leaving == Some(newcomer.id);
             if is_left && !change.gives_way && change.newcomers.iter().any(is_in_vain) {
                 change.gives_way = self.replica.cancel_change(now, *id).is_ok();
             }

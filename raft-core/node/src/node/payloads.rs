@@ -139,6 +139,10 @@ impl Node {
         if text == LOW {
             self.room.note_low(now, from);
         } else if text == WHO {
+            // A member that has lost its log may know nobody to call, and a quiescent leader would never repair it.
+            if self.replica.raft().is_quiet() && self.replica.raft().configuration().names(from) {
+                self.replica.wake(now);
+            }
             self.peers
                 .records()
                 .iter()

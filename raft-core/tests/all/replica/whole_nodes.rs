@@ -1,4 +1,4 @@
-//! Calls that were left, and limits that differ, among whole nodes. Payloads go by address, as they do in raft-net.
+//! Abandoned calls, restarts, and limits that differ, among whole nodes. Payloads go by address, as they do in raft-net.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -9,8 +9,10 @@ use raft_core::replica::erased::{AnyApplier, AnyMachine};
 use raft_core::replica::recording::Recorder;
 use raft_core::replica::{ReplicaAction, ReplicaConfig};
 use raft_core::wire::{Encoder, WireConfig};
-use raft_core::{Boot, Configuration, Epoch, Instant, NodeId, Target, Term};
-use raft_node::{Action, Amendment, Call, Contact, Limits, Node, Notice, Peer, Readings, Record, Space};
+use raft_core::{Boot, Configuration, Epoch, Index, Instant, NodeId, Target, Term};
+use raft_node::{
+    Action, Amendment, Call, Contact, Fed, Limits, Node, Notice, Peer, Readings, Record, Space, Unfed,
+};
 
 use super::world::{Counter, identity, member};
 
@@ -52,12 +54,17 @@ struct Cluster {
     payloads: Vec<(u64, u64, Vec<u8>)>,
     /// What this machine sends waits, as in a stream whose link is cut.
     held: Option<u64>,
+    settings: ReplicaConfig,
 }
 
 impl Cluster {
     /// Three voters. Returns the leader, too.
     fn new() -> (Cluster, u64) {
-        let mut cluster = Cluster::default();
+        Cluster::with_settings(ReplicaConfig::default())
+    }
+
+    fn with_settings(settings: ReplicaConfig) -> (Cluster, u64) {
+        let mut cluster = Cluster { settings, ..Cluster::default() };
         (1..=3).for_each(|id| cluster.start(id));
         cluster.pass(3_000);
         let leader = (1..=3).find(|id| cluster.at(*id).node.replica().raft().is_leader()).unwrap();
@@ -73,10 +80,14 @@ impl Cluster {
             if id <= 3 { Configuration::of_voters((1..=3).map(member)) } else { Configuration::default() };
         let mut files = Files::default();
         perform(&mut files, &initialise(identity(id), &founding));
+        self.start_with(id, files);
+    }
+
+    fn start_with(&mut self, id: u64, mut files: Files) {
         let journal = JournalConfig { segment_bytes: 1 << 20, ..JournalConfig::default() };
-        let recovery = Recovery::start(journal, &files, OnDamage::Refuse).unwrap();
+        let recovery = Recovery::start(journal, &files, OnDamage::Abstain).unwrap();
         perform(&mut files, recovery.ops());
-        let ((journal, disk), settings) = (recovery.finish(), ReplicaConfig::default());
+        let ((journal, disk), settings) = (recovery.finish(), self.settings.clone());
         let record = |id| Record {
             member: member(id),
             key: format!("key{id}"),
@@ -138,6 +149,13 @@ impl Cluster {
                             perform(files, &batch.ops);
                             node.handle_batch_done(now);
                         }
+                        Action::Replica(ReplicaAction::TakeSnapshot(job)) => {
+                            let written = job.write(&mut |op| {
+                                perform(files, &[op]);
+                                Ok::<(), String>(())
+                            });
+                            node.handle_snapshot_written(now, &written.unwrap());
+                        }
                         Action::Send(to, payload) => send(to.id.0, &payload),
                         Action::SetPeers(table) => *peers = table,
                         Action::Amended(call, result) => _ = ended.insert(call, format!("{result:?}")),
@@ -148,7 +166,7 @@ impl Cluster {
                 if !*is_hung && let Some(work) = node.replica_mut().poll_work() {
                     let read = &mut |file: &str, offset, bytes| files.read(file, offset, bytes);
                     let worked = applier.run(work, read, &mut || false);
-                    node.replica_mut().handle_worked(now, worked);
+                    node.handle_worked(now, worked);
                 }
             }
         }
@@ -229,6 +247,18 @@ fn a_left_call_whose_newcomer_has_a_hung_state_machine_holds_no_removal_back() {
 }
 
 #[test]
+fn an_abandoned_call_gives_way_although_its_newcomer_answers() {
+    let (mut cluster, leader) = Cluster::new();
+    (4..=5).for_each(|id| cluster.start(id));
+    cluster.at(4).is_hung = true;
+    cluster.call_and_leave(leader, add(4, 1));
+    let call = cluster.call(leader, add(5, 1));
+    let (result, seconds) = cluster.wait(leader, call);
+    assert!(result == "Ok(())" && (9..15).contains(&seconds), "{result} after {seconds} s");
+    assert_eq!(cluster.voters(leader), [1, 2, 3, 5]);
+}
+
+#[test]
 fn a_call_that_has_ended_does_not_bring_back_a_member_that_was_removed_since() {
     let (mut cluster, leader) = Cluster::new();
     let caller = leader % 3 + 1;
@@ -268,4 +298,47 @@ fn a_node_tells_once_a_minute_that_the_messages_of_a_peer_are_above_its_limit() 
         std::iter::from_fn(|| node.poll_action(now)).filter(is_notice).count()
     });
     assert_eq!(told, [1, 0, 1]);
+}
+
+/// The log keeps entries from before the snapshot, but a restarted member can't tell which of their commands were applied.
+#[test]
+fn the_feed_names_its_first_index_only_after_the_snapshot_is_restored() {
+    let mut settings = ReplicaConfig::default();
+    settings.raft.trailing_entries = 5;
+    let (mut cluster, leader) = Cluster::with_settings(settings);
+    let (follower, now) = (leader % 3 + 1, Instant(cluster.now));
+    (0..20).for_each(|_| _ = cluster.at(leader).node.replica_mut().open_session(now));
+    cluster.pass(500);
+    cluster.at(follower).node.replica_mut().take_snapshot();
+    cluster.pass(500);
+    let Machine { node, files, .. } = cluster.machines.remove(&follower).unwrap();
+    let first = node.replica().raft().snapshot_last().index.next();
+
+    cluster.start_with(follower, files);
+    assert!(cluster.at(follower).node.feed(Index(1)).is_none());
+    cluster.pass(500);
+    let answer = cluster.at(follower).node.feed(Index(1));
+    assert!(matches!(answer, Some(Fed::Now(Err(Unfed::Gone(named)))) if named == first));
+}
+
+/// A member that has joined knows the others only from its log, so its core has nobody to call.
+#[test]
+fn a_member_that_has_lost_its_whole_log_wakes_a_quiescent_cluster() {
+    let mut settings = ReplicaConfig::default();
+    settings.raft.quiescence = true;
+    let (mut cluster, leader) = Cluster::with_settings(settings);
+    cluster.start(4);
+    let call = cluster.call(leader, add(4, 1));
+    assert_eq!(cluster.wait(leader, call).0, "Ok(())");
+    cluster.pass(5_000);
+    assert!(cluster.at(leader).node.replica().raft().is_quiet());
+
+    let mut files = cluster.machines.remove(&4).unwrap().files;
+    files.retain(|name, _| !name.starts_with("segment-"));
+    cluster.start_with(4, files);
+    assert!(cluster.voters(4).is_empty());
+    cluster.pass(5_000);
+    assert_eq!(cluster.voters(4), [1, 2, 3, 4]);
+    let raft = cluster.at(4).node.replica().raft();
+    assert!(!raft.status().abstaining && raft.is_quiet());
 }
