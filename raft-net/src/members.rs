@@ -100,7 +100,8 @@ where
     /// [`directory::prepare`](crate::directory::prepare): it receives the log before it votes. A learner becomes a voter.
     ///
     /// Any member takes this call. It passes it to the leader, and to the next one if the leader changes. Dropping the future does not end
-    /// a change that has begun. It gives way to a later call if its newcomer is silent, or if that call removes the newcomer.
+    /// a change that has begun. But a later call cancels it if its newcomer has not caught up within a client's timeout after the drop,
+    /// and sooner if the newcomer is silent or that call removes it.
     ///
     /// The next leader does not know whether the last one has made the change, and makes it again. So do not begin the opposite change
     /// of a member while a call is open.
