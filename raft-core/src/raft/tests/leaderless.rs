@@ -90,33 +90,39 @@ fn a_voter_that_abstains_repeats_its_call_to_wake() {
 }
 
 /// The last voter has a damaged state, which a restart would rebuild, and four times the election timeout. All others have lost their stores.
-/// Two of those take turns as leaders: a known defect.
-#[test]
-fn one_member_without_a_store_leaves_the_leadership_to_one_that_a_restart_cures() {
+/// Returns whether the last voter gets its turn to lead and to stop.
+fn is_last_voter_restarted(last: u64) -> bool {
     let start_without_store = |cluster: &mut Cluster, id| {
         cluster.restart(id);
         cluster.damage(id).expect("it follows");
         cluster.raft(id).put_off_campaign();
     };
-    for last in [2, 3] {
-        let mut cluster = led_by_one(last as usize, recalling());
-        cluster.config.election_timeout.0 *= 4;
-        cluster.restart(last);
-        cluster.config = recalling();
-        cluster.run(Span::from_millis(500));
-        (1..last).for_each(|id| start_without_store(&mut cluster, id));
-        cluster.damage(last).expect("it follows");
-        cluster.settle();
-        cluster.elect_node(1);
-        let stops = (0..3_000).any(|_| {
-            cluster.run(Span::from_millis(10));
-            for id in 1..last {
-                if cluster.raft(id).stopped().is_some() {
-                    start_without_store(&mut cluster, id);
-                }
+    let mut cluster = led_by_one(last as usize, recalling());
+    cluster.config.election_timeout.0 *= 4;
+    cluster.restart(last);
+    cluster.config = recalling();
+    cluster.run(Span::from_millis(500));
+    (1..last).for_each(|id| start_without_store(&mut cluster, id));
+    cluster.damage(last).expect("it follows");
+    cluster.settle();
+    cluster.elect_node(1);
+    (0..3_000).any(|_| {
+        cluster.run(Span::from_millis(10));
+        for id in 1..last {
+            if cluster.raft(id).stopped().is_some() {
+                start_without_store(&mut cluster, id);
             }
-            cluster.raft(last).stopped().is_some() || !cluster.nodes[&last].is_damaged
-        });
-        assert_eq!(stops, last == 2, "{last} voters, in {}", cluster.raft(last).term());
-    }
+        }
+        cluster.raft(last).stopped().is_some() || !cluster.nodes[&last].is_damaged
+    })
+}
+
+#[test]
+fn one_member_without_a_store_leaves_the_leadership_to_one_that_a_restart_cures() {
+    assert!(is_last_voter_restarted(2));
+}
+
+#[test]
+fn known_defect_two_members_without_stores_lead_in_turn() {
+    assert!(!is_last_voter_restarted(3), "remove the defect from docs/limits.md");
 }

@@ -223,3 +223,37 @@ fn say(cluster: &mut Cluster, from_boot: Boot, message: Message) {
     let now = cluster.now;
     cluster.raft(1).handle_message(now, envelope).expect("the message is lawful");
 }
+
+/// Each outage is longer than an election timeout, and only a few pieces arrive between two of them. The host replaces its snapshot
+/// whenever the core lets it, as that of a state on disk does.
+#[test]
+fn a_requested_snapshot_arrives_over_a_link_with_repeated_outages() {
+    let mut cluster = three();
+    cluster.damage(3).expect("another node leads");
+    let mut outages = 0;
+    while cluster.nodes[&3].is_damaged {
+        assert!(outages < 20, "the transfer starts again after each outage");
+        cluster.cut.clear();
+        for _ in 0..100 {
+            cluster.now = cluster.now.plus(Span::from_millis(5));
+            for id in 1..=3 {
+                let now = cluster.now;
+                cluster.raft(id).tick(now);
+                cluster.drain(id);
+            }
+            while let Some(envelope) = cluster.network.pop_front() {
+                let is_beyond_budget =
+                    matches!(&envelope.message, Message::SnapshotChunk(m) if m.offset > 20 * outages);
+                if !is_beyond_budget {
+                    cluster.deliver(envelope);
+                }
+            }
+        }
+        cluster.cut_off(3);
+        cluster.propose(1, "y");
+        cluster.run(Span::from_millis(400));
+        assert!(!cluster.snapshot(1) || !cluster.nodes[&3].is_damaged, "the transfer has lost its snapshot");
+        outages += 1;
+    }
+    assert!(outages > 2, "the transfer must span several outages");
+}
