@@ -71,7 +71,6 @@ use self::detached::Backlog;
 use self::digests::Digests;
 use self::expiry::Expiry;
 use self::forward::dedup::ForwardDedup;
-use self::forward::intake::Intake;
 use self::sessions::Sessions;
 use self::snapshots::Form;
 use self::store::Misfit;
@@ -115,7 +114,6 @@ pub struct Replica<S: StateMachine> {
     journal: Journal,
     tickets: Tickets<S::Query>,
     admission: Admission,
-    intake: Intake,
     dedup: ForwardDedup,
     digests: Digests,
     /// Actions that are ready to be polled. One event adds a limited number of them; a host that polls keeps the queue empty.
@@ -212,8 +210,7 @@ impl<S: StateMachine> Replica<S> {
             raft,
             journal,
             tickets: Tickets::new(config.tickets_max),
-            admission: Admission::new(),
-            intake: Intake::default(),
+            admission: Admission::default(),
             dedup: ForwardDedup::default(),
             digests,
             out: VecDeque::new(),
@@ -301,8 +298,13 @@ impl<S: StateMachine> Replica<S> {
         if self.stopped.is_some() {
             return None;
         }
-        let own =
-            self.tickets.next_timer().into_iter().chain(self.next_wake()).chain(self.intake_deadline()).min();
+        let own = self
+            .tickets
+            .next_timer()
+            .into_iter()
+            .chain(self.next_wake())
+            .chain(self.admission.deadline())
+            .min();
         let own = own.map(|timer| self.reading.plus(timer.since(self.now)));
         self.raft.next_tick().into_iter().chain(own).min()
     }
@@ -380,9 +382,7 @@ impl<S: StateMachine> Replica<S> {
             if self.stopped.is_some() {
                 return None;
             }
-            if (self.admission.has_held() && self.admit_held())
-                || (!self.intake.is_empty() && self.poll_intake())
-            {
+            if self.admission.needs_poll() && self.poll_admission() {
                 continue;
             }
             if self.tickets.has_sends()
@@ -534,7 +534,7 @@ impl<S: StateMachine> Replica<S> {
     }
 
     fn reply(&mut self, ticket: Ticket, outcome: OutcomeOf<S>) {
-        if !self.admission.is_empty() {
+        if self.admission.has_open_own() {
             self.note_ended(ticket, matches!(outcome, Outcome::Done(_)));
         }
         self.out.push_back(ReplicaAction::Reply(ticket, outcome));

@@ -1,30 +1,41 @@
-//! How many bytes of its own clients' commands a replica with links has under way.
+//! Admission control: whether a new command would end within `proposal_timeout`.
 //!
-//! A command that is in a log, or on its way to one, has an unknown outcome if it does not end in time. So a replica admits only as many
-//! bytes as have lately been done in a fraction of that time (Little's law), whatever the bottleneck is: a link, a disk or the leader. The
-//! others are held here, in order. One that is held for long is refused, and that is certain.
+//! A command that is in a log, or on its way to one, has an unknown outcome if it times out. A refusal is better for its client, because it is
+//! certain. So a replica with links admits only as many bytes as it has recently completed in a fraction of the timeout (Little's law),
+//! whether the bottleneck is a link, a disk or the leader. Other commands wait in one queue, and are refused if they wait too long. At a leader,
+//! its own clients' commands and forwarded ones share that queue and that budget, because they share its line.
+//!
+//! The budget measures the pace of a majority in bytes. [`Replica::check_pace`] covers the two backlogs that this does not show.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
+use core::cmp::Ordering;
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::command::ReplicaCommand;
-use super::tickets::Tickets;
-use super::tickets::{FifoMap, Waiting};
+use super::forward::dedup;
+use super::tickets::{FifoMap, Tickets, Waiting};
 use super::{Outcome, Replica, SessionId, SessionRequest, StateMachine, Ticket};
 use crate::error::{Limit, Refused};
-use crate::invariant::{Checked, check};
-use crate::types::{Instant, Span};
+use crate::invariant::{Checked, check, is_ascending};
+use crate::types::{Index, Instant, Member, Span};
 
-/// So many bytes may always be under way, and one command of any length.
+/// The budget of a replica that has completed nothing recently. A single command is admitted whatever its length.
 const OPEN_BYTES_MIN: u64 = 256 << 10;
-/// What was done counts for one to two periods. A period is `proposal_timeout` divided by this.
+/// `proposal_timeout` is divided into this many periods. Completed bytes count in their period and in the next one.
 const PERIODS: u64 = 16;
-/// A command is held for at most so many periods.
-const HELD_PERIODS: u64 = 4;
-/// At most so many times `uncommitted_bytes_max` is held.
+/// How long a command of this replica's clients waits at most.
+const OWN_HELD_PERIODS: u64 = 4;
+/// A forward may wait a little longer, since a retry would have to cross the network again.
+const FORWARD_HELD_PERIODS: u64 = 5;
+/// A follower must get the entry within this time after its forward has arrived. The rest of its timeout is for the way to the leader.
+const FORWARD_DONE_PERIODS: u64 = 14;
+/// The queue holds this multiple of `uncommitted_bytes_max`.
 const HELD_SHARES: u64 = 4;
+/// The memory of a held forward beside its command. Own commands need no such charge, because the tickets bound their number.
+const FORWARD_OVERHEAD_BYTES: u64 = 128;
 
 /// What a client expects to take effect in the order of its calls.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -48,58 +59,52 @@ impl Request {
     }
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Admission {
-    /// The oldest first, with their bytes. Each one is [`Waiting::Held`].
-    held: VecDeque<(Ticket, u64)>,
+    /// Ordered by deadline, so that under overload no source starves another. The commands of each source keep their order.
+    held: VecDeque<Held>,
     held_bytes: u64,
-    /// The commands of this term that were admitted and have not ended, with their bytes.
-    open: FifoMap<Ticket, u64>,
-    budget: Budget,
-}
-
-impl Admission {
-    pub(super) fn new() -> Admission {
-        Admission { held: VecDeque::new(), held_bytes: 0, open: FifoMap::new(), budget: Budget::default() }
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        self.held.is_empty() && self.open.len() == 0
-    }
-
-    pub(super) fn has_held(&self) -> bool {
-        !self.held.is_empty()
-    }
-
-    pub(super) fn check_invariants<Q>(&self, tickets: &Tickets<Q>) -> Checked {
-        let held = tickets.iter().filter_map(|(ticket, waiting)| {
-            if let Waiting::Held { request, .. } = waiting { Some((*ticket, request.bytes())) } else { None }
-        });
-        check(held.eq(self.held.iter().copied()), "each held command has its place in the queue")?;
-        check(
-            self.held.iter().map(|(_, bytes)| bytes).sum::<u64>() == self.held_bytes,
-            "the held bytes are those of the held commands",
-        )?;
-        let is_under_way =
-            |ticket| matches!(tickets.get(ticket), Some(Waiting::Logged(_) | Waiting::Forwarded(_)));
-        check(
-            self.open.iter().all(|(ticket, _)| is_under_way(*ticket)),
-            "only a command that is under way takes of the budget",
-        )?;
-        self.budget.check_invariants(self.open.iter().map(|(_, bytes)| bytes).sum())
-    }
-}
-
-/// The bytes of commands that are under way, and those that may be.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Budget {
-    open: u64,
-    /// The bytes that were done in a period and in the one before it, and its number.
+    /// The lengths of the commands that were admitted in this term and have not ended.
+    open_own: FifoMap<Ticket, u64>,
+    open_forwards: VecDeque<(Index, u64)>,
+    open_bytes: u64,
+    /// The bytes that were completed in the period with the number `period`, and in the one before it.
     done: [u64; 2],
     period: u64,
 }
 
-impl Budget {
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Held {
+    source: Source,
+    bytes: u64,
+    deadline: Instant,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+enum Source {
+    /// The ticket is [`Waiting::Held`], and has the command. If the ticket ends first, its place is dropped at the head of the queue.
+    Own(Ticket),
+    Forward {
+        request: dedup::Request,
+        command: Bytes,
+        arrived: Instant,
+    },
+}
+
+impl Admission {
+    pub(super) fn has_open_own(&self) -> bool {
+        self.open_own.len() > 0
+    }
+
+    pub(super) fn needs_poll(&self) -> bool {
+        !self.held.is_empty() || !self.open_forwards.is_empty()
+    }
+
+    /// When the command at the head of the queue is refused.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.held.front().map(|held| held.deadline)
+    }
+
     fn done_at(&self, period: u64) -> [u64; 2] {
         match period.wrapping_sub(self.period) {
             0 => self.done,
@@ -108,40 +113,66 @@ impl Budget {
         }
     }
 
-    pub(super) fn has_room(&self, period: u64, bytes: u64) -> bool {
-        let [now, before] = self.done_at(period);
-        self.open == 0 || bytes == 0 || self.open + bytes <= OPEN_BYTES_MIN + now + before
-    }
-
-    pub(super) fn open(&mut self, bytes: u64) {
-        self.open += bytes;
-    }
-
-    pub(super) fn end(&mut self, period: u64, bytes: u64, is_done: bool) {
-        (self.open, self.done, self.period) = (self.open - bytes, self.done_at(period), period);
+    fn close(&mut self, period: u64, bytes: u64, is_done: bool) {
+        self.open_bytes -= bytes;
+        (self.done, self.period) = (self.done_at(period), period);
         self.done[0] += if is_done { bytes } else { 0 };
     }
 
-    pub(super) fn forget_open(&mut self) {
-        self.open = 0;
+    fn hold_own(&mut self, ticket: Ticket, bytes: u64, deadline: Instant) {
+        let stays_ahead = |held: &Held| held.deadline <= deadline || matches!(held.source, Source::Own(_));
+        let place = self.held.iter().rposition(stays_ahead).map_or(0, |ahead| ahead + 1);
+        self.held.insert(place, Held { source: Source::Own(ticket), bytes, deadline });
+        self.held_bytes += bytes;
     }
 
-    /// The commands under way have so many bytes.
-    pub(super) fn check_invariants(&self, open: u64) -> Checked {
-        check(self.open == open, "a budget counts the commands that are under way")
+    /// A follower retransmits a forward until it has an answer, so this one may be held already, or may belong before later ones.
+    fn hold_forward(&mut self, request: dedup::Request, command: Bytes, now: Instant, wait: Span) {
+        let order = |it: dedup::Request| (it.term, it.boot, it.number);
+        let (mut place, mut deadline) = (self.held.len(), now.plus(wait));
+        for (at, held) in self.held.iter().enumerate().rev() {
+            if let Source::Forward { request: other, .. } = held.source
+                && other.from == request.from
+            {
+                match order(other).cmp(&order(request)) {
+                    Ordering::Greater => (place, deadline) = (at, held.deadline),
+                    Ordering::Equal => return,
+                    Ordering::Less => break,
+                }
+            }
+        }
+        let bytes = command.len() as u64 + FORWARD_OVERHEAD_BYTES;
+        let source = Source::Forward { request, command, arrived: now };
+        self.held.insert(place, Held { source, bytes, deadline });
+        self.held_bytes += bytes;
+    }
+
+    fn held_tickets(&self) -> impl Iterator<Item = Ticket> {
+        self.held.iter().filter_map(|held| if let Source::Own(it) = held.source { Some(it) } else { None })
+    }
+
+    pub(super) fn check_invariants<Q>(&self, tickets: &Tickets<Q>) -> Checked {
+        let held = tickets.iter().filter(|(_, waiting)| matches!(waiting, Waiting::Held { .. }));
+        let queued = self.held_tickets().filter(|ticket| tickets.get(*ticket).is_some());
+        check(held.map(|(ticket, _)| *ticket).eq(queued), "each held command has its place in the queue")?;
+        let held_bytes: u64 = self.held.iter().map(|held| held.bytes).sum();
+        check(held_bytes == self.held_bytes, "the held bytes are those of the held commands")?;
+        let is_under_way =
+            |ticket| matches!(tickets.get(ticket), Some(Waiting::Logged(_) | Waiting::Forwarded(_)));
+        check(
+            self.open_own.iter().all(|(ticket, _)| is_under_way(*ticket)),
+            "only a command that is under way takes of the budget",
+        )?;
+        let indexes = self.open_forwards.iter().map(|(index, _)| *index);
+        check(is_ascending(indexes), "the accepted forwards are in the order of the log")?;
+        let own: u64 = self.open_own.iter().map(|(_, bytes)| bytes).sum();
+        let forwards: u64 = self.open_forwards.iter().map(|(_, bytes)| bytes).sum();
+        check(own + forwards == self.open_bytes, "the budget counts the commands that are under way")
     }
 }
 
 impl<S: StateMachine> Replica<S> {
-    fn period(&self) -> Span {
-        Span((self.config.raft.proposal_timeout.0 / PERIODS).max(1))
-    }
-
-    pub(super) fn period_now(&self) -> u64 {
-        self.now.0 / self.period().0
-    }
-
-    /// Submits a command, or holds it if it `may_wait`. `Err` means neither, and no effect.
+    /// Submits a command of this replica's clients, or holds it if it `may_wait`. `Err` means neither, and no effect.
     pub(super) fn admit(
         &mut self,
         now: Instant,
@@ -149,75 +180,143 @@ impl<S: StateMachine> Replica<S> {
         request: Request,
         may_wait: bool,
     ) -> Result<(), Refused> {
-        if !self.raft.has_links() && !self.admission.has_held() {
+        let is_first = self.admission.held.is_empty();
+        // Commands that can't wait stay outside the budget. Otherwise they could use all of it, and starve the queue.
+        if !may_wait || (is_first && !self.raft.has_links()) {
             return self.submit(now, ticket, &request.command());
         }
         self.advance(now);
-        let (bytes, raft) = (request.bytes(), &self.config.raft);
-        let is_hopeless = self.raft.leader().is_none() || bytes > raft.command_bytes_max;
-        let has_room = !self.admission.has_held() && self.admission.budget.has_room(self.period_now(), bytes);
-        if is_hopeless || !may_wait || has_room {
+        let bytes = request.bytes();
+        let is_hopeless = self.raft.leader().is_none() || bytes > self.config.raft.command_bytes_max;
+        if is_hopeless || (is_first && self.has_budget_for(bytes)) {
             return self.submit_admitted(ticket, &request);
         }
         self.check_room()?;
-        if self.admission.held_bytes >= raft.uncommitted_bytes_max.saturating_mul(HELD_SHARES) {
+        if self.is_queue_full() {
             return Err(Refused::Busy(Limit::UncommittedBytes));
         }
-        let deadline = self.now.plus(Span(HELD_PERIODS * self.period().0));
+        let deadline = self.now.plus(self.periods(OWN_HELD_PERIODS));
         // The copy has no spare capacity.
         self.tickets.insert(ticket, Waiting::Held { request: request.clone(), deadline });
-        self.admission.held.push_back((ticket, bytes));
-        self.admission.held_bytes += bytes;
+        self.admission.hold_own(ticket, bytes, deadline);
         Ok(())
+    }
+
+    /// Answers a forward, or holds it.
+    pub(super) fn admit_forward(&mut self, request: dedup::Request, command: &Bytes) {
+        let is_next = self.admission.held.is_empty() && self.has_budget_for(command.len() as u64);
+        if is_next || !self.is_undecided(request) {
+            return self.answer_forward(request, command, Some(Span(0)));
+        }
+        let wait = self.periods(FORWARD_HELD_PERIODS);
+        self.admission.hold_forward(request, command.clone(), self.now, wait);
+        while self.is_queue_full() && self.admission.held.len() > 1 {
+            self.release_head(false);
+        }
+    }
+
+    /// Admits the command at the head of the queue if the budget allows, or refuses it if it is late. Returns whether it did either.
+    pub(super) fn poll_admission(&mut self) -> bool {
+        while let Some(&(index, bytes)) = self.admission.open_forwards.front()
+            && index <= self.applied
+        {
+            self.admission.open_forwards.pop_front();
+            self.admission.close(self.period_now(), bytes, true);
+        }
+        let Some(head) = self.admission.held.front() else { return false };
+        let is_waiting = match head.source {
+            Source::Own(ticket) => self.tickets.get(ticket).is_some(),
+            Source::Forward { request, .. } => self.is_undecided(request),
+        };
+        let is_late = head.deadline <= self.now;
+        let is_due = is_late || !is_waiting || self.has_budget_for(head.bytes);
+        if is_due {
+            self.release_head(!is_late);
+        }
+        is_due
+    }
+
+    fn release_head(&mut self, is_admitted: bool) {
+        let Some(Held { source, bytes, .. }) = self.admission.held.pop_front() else { return };
+        self.admission.held_bytes -= bytes;
+        if self.admission.held.is_empty() {
+            self.admission.held.shrink_to_fit();
+        }
+        match source {
+            Source::Own(ticket) if is_admitted => {
+                if let Some(Waiting::Held { request, .. }) = self.tickets.close(ticket)
+                    && let Err(refused) = self.submit_admitted(ticket, &request)
+                {
+                    self.reply(ticket, Outcome::Refused(refused));
+                }
+            }
+            Source::Own(ticket) => self.give_up(ticket, Refused::Busy(Limit::Proposals)),
+            Source::Forward { request, command, arrived } => {
+                self.answer_forward(request, &command, is_admitted.then(|| self.now.since(arrived)));
+            }
+        }
+    }
+
+    /// Refuses a command that would wait too long for the state machine, or for the follower that has forwarded it to catch up.
+    /// `forward` names that follower, and how long the command was held here.
+    pub(super) fn check_pace(&self, forward: Option<(Member, Span)>) -> Result<(), Refused> {
+        // Queries wait behind the same commands, and their timeout is shorter.
+        let for_queries = self.tickets.has_ready().then_some(Span(self.config.raft.read_timeout.0 / 3 * 2));
+        let apply_wait_max = for_queries.map_or(self.wait_max(), |most| most.min(self.wait_max()));
+        let is_sender_late = forward.is_some_and(|(sender, held)| {
+            self.raft.time_for_next_entry(sender).0
+                > self.periods(FORWARD_DONE_PERIODS).0.saturating_sub(held.0)
+        });
+        let is_late = is_sender_late || self.apply_wait() > apply_wait_max;
+        if is_late { Err(Refused::Busy(Limit::Proposals)) } else { Ok(()) }
     }
 
     fn submit_admitted(&mut self, ticket: Ticket, request: &Request) -> Result<(), Refused> {
         self.submit(self.reading, ticket, &request.command())?;
-        self.admission.open.insert(ticket, request.bytes());
-        self.admission.budget.open(request.bytes());
+        self.admission.open_own.insert(ticket, request.bytes());
+        self.admission.open_bytes += request.bytes();
         Ok(())
     }
 
-    /// Submits the oldest held command, if there is room for it now. Returns whether there was.
-    pub(super) fn admit_held(&mut self) -> bool {
-        let (period, admission) = (self.period_now(), &mut self.admission);
-        let Some((ticket, bytes)) =
-            admission.held.front().copied().filter(|(_, bytes)| admission.budget.has_room(period, *bytes))
-        else {
-            return false;
-        };
-        // Room may come before a late tick, and must not give the command a whole timeout more.
-        if matches!(self.tickets.get(ticket), Some(Waiting::Held { deadline, .. }) if *deadline < self.now) {
-            self.give_up(ticket, Refused::Busy(Limit::Proposals));
-            return true;
+    /// A forward has entered the log at `index`.
+    pub(super) fn note_accepted(&mut self, index: Index, bytes: u64) {
+        if self.raft.has_links() {
+            self.admission.open_forwards.push_back((index, bytes));
+            self.admission.open_bytes += bytes;
         }
-        admission.held.pop_front();
-        admission.held_bytes -= bytes;
-        if let Some(Waiting::Held { request, .. }) = self.tickets.close(ticket)
-            && let Err(refused) = self.submit_admitted(ticket, &request)
-        {
-            self.reply(ticket, Outcome::Refused(refused));
-        }
-        true
     }
 
-    /// A request has ended.
+    /// A request of this replica's clients has ended.
     pub(super) fn note_ended(&mut self, ticket: Ticket, is_done: bool) {
-        let (period, admission) = (self.period_now(), &mut self.admission);
-        if let Some(bytes) = admission.open.remove(&ticket) {
-            admission.budget.end(period, bytes, is_done);
-        } else if let Ok(place) = admission.held.binary_search_by_key(&ticket, |(held, _)| *held) {
-            admission.held_bytes -= admission.held.remove(place).map_or(0, |(_, bytes)| bytes);
+        if let Some(bytes) = self.admission.open_own.remove(&ticket) {
+            self.admission.close(self.period_now(), bytes, is_done);
         }
     }
 
     /// There is a new term. Commands that an earlier leader has may take long to end, and must not hold back others. Those that are held
-    /// must not take effect without them: a client may rely on their order.
+    /// must not take effect without them, because a client may rely on their order. Held forwards are refused at the next poll.
     pub(super) fn refuse_held(&mut self) {
-        while let Some((ticket, _)) = self.admission.held.front() {
-            self.give_up(*ticket, Refused::LeaderChanged);
+        for ticket in self.admission.held_tickets().collect::<Vec<_>>() {
+            self.give_up(ticket, Refused::LeaderChanged);
         }
-        self.admission.open = FifoMap::new();
-        self.admission.budget.forget_open();
+        let admission = &mut self.admission;
+        (admission.open_own, admission.open_forwards, admission.open_bytes) = Default::default();
+    }
+
+    fn has_budget_for(&self, bytes: u64) -> bool {
+        let (open, [now, before]) = (self.admission.open_bytes, self.admission.done_at(self.period_now()));
+        open == 0 || bytes == 0 || open + bytes <= OPEN_BYTES_MIN + now + before
+    }
+
+    fn is_queue_full(&self) -> bool {
+        self.admission.held_bytes >= self.config.raft.uncommitted_bytes_max.saturating_mul(HELD_SHARES)
+    }
+
+    fn periods(&self, count: u64) -> Span {
+        Span((self.config.raft.proposal_timeout.0 / PERIODS).max(1) * count)
+    }
+
+    fn period_now(&self) -> u64 {
+        self.now.0 / self.periods(1).0
     }
 }

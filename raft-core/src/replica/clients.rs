@@ -77,7 +77,7 @@ impl<S: StateMachine> Replica<S> {
         }
         if self.raft.is_leader() {
             let bytes = self.encode(command)?;
-            self.check_pace()?;
+            self.check_pace(None)?;
             let id = self.propose_to_core(now, bytes)?;
             self.tickets.insert(ticket, Waiting::Logged(id));
             return Ok(());
@@ -86,7 +86,7 @@ impl<S: StateMachine> Replica<S> {
         let other = leader.filter(|leader| *leader != self.raft.identity().member);
         match other {
             Some(to) if self.config.forwarding => {
-                self.check_pace().and_then(|()| self.check_disk_for(command))?;
+                self.check_pace(None).and_then(|()| self.check_disk_for(command))?;
                 self.forward(self.now, ticket, to, command)
             }
             Some(_) | None => {

@@ -335,7 +335,7 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// The longest wait for the state machine that a new command is expected to have.
-    fn wait_max(&self) -> Span {
+    pub(super) fn wait_max(&self) -> Span {
         Span(self.config.raft.proposal_timeout.0 / 2)
     }
 
@@ -387,13 +387,5 @@ impl<S: StateMachine> Replica<S> {
         let is_new = backlog.first_commit.is_none_or(|first| self.applied < first)
             && !raft.configuration().is_voter(raft.identity().member);
         self.raft.note_lag(self.wait_after(Span(self.wait_max().0 / 16)), busy, is_new);
-    }
-
-    /// Back-pressure: whether the state machine keeps up.
-    pub(super) fn check_pace(&self) -> Result<(), Refused> {
-        // Queries wait behind the same commands, and their time is shorter.
-        let for_queries = self.tickets.has_ready().then_some(Span(self.config.raft.read_timeout.0 / 3 * 2));
-        let most = for_queries.map_or(self.wait_max(), |most| most.min(self.wait_max()));
-        if self.apply_wait() > most { Err(Refused::Busy(Limit::Proposals)) } else { Ok(()) }
     }
 }

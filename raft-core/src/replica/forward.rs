@@ -1,7 +1,6 @@
 //! Forwarding of commands to the leader: the follower's side and the leader's side.
 
 pub(super) mod dedup;
-pub(super) mod intake;
 
 use bytes::Bytes;
 
@@ -75,7 +74,6 @@ impl<S: StateMachine> Replica<S> {
         }
         self.term = term;
         self.refuse_held();
-        self.intake.forget_open();
         let wait = self.config.raft.heartbeat_interval;
         for ticket in self.tickets.unanswered() {
             if self.tickets.ask_deposed(ticket, self.now.plus(wait)) {
@@ -173,16 +171,21 @@ impl<S: StateMachine> Replica<S> {
         if forward.term > self.raft.term() {
             return; // This member can't be the leader of a term that it has not reached.
         }
-        self.take_in(request, &forward.command);
+        self.admit_forward(request, &forward.command);
     }
 
-    /// Without room, a request that is not decided yet is refused.
-    fn answer_forward(&mut self, request: Request, command: &Bytes, has_room: bool) {
+    /// Whether a request could still enter the log.
+    pub(super) fn is_undecided(&self, request: Request) -> bool {
+        self.raft.is_leader() && self.raft.term() == request.term && self.dedup.lookup(request) == Known::New
+    }
+
+    /// `admitted_after` is how long the request was held. If it was not admitted, and is not decided yet, it is refused.
+    pub(super) fn answer_forward(&mut self, request: Request, command: &Bytes, admitted_after: Option<Span>) {
         let decision = match self.dedup.lookup(request) {
             Known::Forgotten => return,
             Known::Decided(decision) => decision,
             Known::New => {
-                let Some(decision) = self.decide(request, command, has_room) else { return };
+                let Some(decision) = self.decide(request, command, admitted_after) else { return };
                 self.dedup.record(request, decision);
                 decision
             }
@@ -198,7 +201,12 @@ impl<S: StateMachine> Replica<S> {
 
     /// Decides whether the first copy of a request enters the log. None if this member may have accepted the
     /// request in an earlier boot.
-    fn decide(&mut self, request: Request, command: &Bytes, has_room: bool) -> Option<Decision> {
+    fn decide(
+        &mut self,
+        request: Request,
+        command: &Bytes,
+        admitted_after: Option<Span>,
+    ) -> Option<Decision> {
         if !self.raft.is_leader() || self.raft.term() != request.term {
             // The sender followed this member in that term. If this boot did not lead it, an earlier one did, and may have accepted
             // the request. The term on the disk does not tell: the disk may have been set back.
@@ -208,11 +216,10 @@ impl<S: StateMachine> Replica<S> {
         if let Err(refusal) = self.check_forwarded(request, command) {
             return Some(Decision::Refused(refusal));
         }
-        if !has_room {
-            return Some(Decision::Refused(ForwardRefusal::Busy));
-        }
+        let Some(held) = admitted_after else { return Some(Decision::Refused(ForwardRefusal::Busy)) };
+        let pace = self.check_pace(Some((request.from, held)));
         let (bytes, command) = (command.len() as u64, for_level(command, self.raft.feature_level()));
-        Some(match self.check_pace().and_then(|()| self.propose_to_core(self.reading, command)) {
+        Some(match pace.and_then(|()| self.propose_to_core(self.reading, command)) {
             Ok(id) => {
                 assert!(id.term == request.term, "a forward enters the log only in the term that it names");
                 self.note_accepted(id.index, bytes);

@@ -21,7 +21,6 @@ impl<S: StateMachine> Replica<S> {
     fn check_parts(&self) -> Checked {
         self.tickets.check_invariants()?;
         self.admission.check_invariants(&self.tickets)?;
-        self.intake.check_invariants()?;
         self.dedup.check_invariants(self.raft.term())?;
         self.digests.check_invariants()?;
         check(

@@ -15,7 +15,6 @@ use crate::replica::detached::Backlog;
 use crate::replica::digests::Digests;
 use crate::replica::expiry::Expiry;
 use crate::replica::forward::dedup::ForwardDedup;
-use crate::replica::forward::intake::Intake;
 use crate::replica::snapshots::{Form, RestoredState, TooLong};
 use crate::replica::store::Owner;
 use crate::replica::tickets::Tickets;
@@ -35,7 +34,6 @@ pub(super) struct Image {
     journal: Journal,
     tickets: Tickets<()>,
     admission: Admission,
-    intake: Intake,
     dedup: ForwardDedup,
     digests: Digests,
     applied: Index,
@@ -75,7 +73,6 @@ impl Image {
             journal: replica.journal.clone(),
             tickets: replica.tickets.without_queries(),
             admission: replica.admission.clone(),
-            intake: replica.intake.clone(),
             dedup: replica.dedup.clone(),
             digests: replica.digests.clone(),
             applied: replica.applied,
@@ -128,7 +125,6 @@ impl Image {
             journal: self.journal,
             tickets: self.tickets,
             admission: self.admission,
-            intake: self.intake,
             dedup: self.dedup,
             digests: self.digests,
             out: VecDeque::new(),

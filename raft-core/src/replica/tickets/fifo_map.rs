@@ -96,6 +96,12 @@ impl<K: Ord + Copy, V> FifoMap<K, V> {
     }
 }
 
+impl<K: Ord + Copy, V> Default for FifoMap<K, V> {
+    fn default() -> FifoMap<K, V> {
+        FifoMap::new()
+    }
+}
+
 impl<K: Ord + Copy, V> FromIterator<(K, V)> for FifoMap<K, V> {
     fn from_iter<I: IntoIterator<Item = (K, V)>>(items: I) -> FifoMap<K, V> {
         FifoMap { tree: inserted(items), queue: VecDeque::new(), peak: 0 }
