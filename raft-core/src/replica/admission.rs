@@ -24,6 +24,9 @@ use crate::types::{Index, Instant, Member, Span};
 
 /// The budget of a replica that has completed nothing recently. A single command is admitted whatever its length.
 const OPEN_BYTES_MIN: u64 = 256 << 10;
+/// The same during an overload. A slow line may need most of the timeout for [`OPEN_BYTES_MIN`], which is only a guess for a quick start.
+/// So that guess is then limited to this plus the completed bytes.
+const OVERLOADED_BYTES_MIN: u64 = 32 << 10;
 /// `proposal_timeout` is divided into this many periods. Completed bytes count in their period and in the next one.
 const PERIODS: u64 = 16;
 /// How long a command of this replica's clients waits at most.
@@ -64,6 +67,8 @@ pub(super) struct Admission {
     /// Ordered by deadline, so that under overload no source starves another. The commands of each source keep their order.
     held: VecDeque<Held>,
     held_bytes: u64,
+    /// Whether a command has reached its deadline since the queue was last empty.
+    is_overloaded: bool,
     /// The lengths of the commands that were admitted in this term and have not ended.
     open_own: FifoMap<Ticket, u64>,
     open_forwards: VecDeque<(Index, u64)>,
@@ -231,6 +236,7 @@ impl<S: StateMachine> Replica<S> {
         let is_late = head.deadline <= self.now;
         let is_due = is_late || !is_waiting || self.has_budget_for(head.bytes);
         if is_due {
+            self.admission.is_overloaded |= is_late;
             self.release_head(!is_late);
         }
         is_due
@@ -241,6 +247,7 @@ impl<S: StateMachine> Replica<S> {
         self.admission.held_bytes -= bytes;
         if self.admission.held.is_empty() {
             self.admission.held.shrink_to_fit();
+            self.admission.is_overloaded = false;
         }
         match source {
             Source::Own(ticket) if is_admitted => {
@@ -305,7 +312,9 @@ impl<S: StateMachine> Replica<S> {
 
     fn has_budget_for(&self, bytes: u64) -> bool {
         let (open, [now, before]) = (self.admission.open_bytes, self.admission.done_at(self.period_now()));
-        open == 0 || bytes == 0 || open + bytes <= OPEN_BYTES_MIN + now + before
+        let done = now + before;
+        let spare = if self.admission.is_overloaded { OVERLOADED_BYTES_MIN + done } else { OPEN_BYTES_MIN };
+        open == 0 || bytes == 0 || open + bytes <= done + spare.min(OPEN_BYTES_MIN)
     }
 
     fn is_queue_full(&self) -> bool {

@@ -17,7 +17,7 @@ use super::store::{Misfit, StoreError, Stored};
 use super::work::{Done, Task, Work, Worked};
 use super::{Outcome, Replica, ReplicaConfig, RestoreJob, StateMachine, StopReason, Ticket};
 use crate::entry::Entry;
-use crate::error::{Limit, Refused, RestoreError};
+use crate::error::RestoreError;
 use crate::invariant::check;
 use crate::journal::Journal;
 use crate::types::{Index, Instant, LogId, Span};
