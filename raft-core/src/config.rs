@@ -52,7 +52,7 @@ pub struct Config {
     pub unsynced_bytes_max: u64,
     /// Bytes of entries handed out to apply and not yet confirmed by `handle_applied`; above it, no more are handed out.
     pub apply_bytes_max: u64,
-    /// Bytes of the reorder buffer, which keeps appends that arrive without a link, before their predecessors. 0 keeps none. It should
+    /// Bytes of the reorder buffer, which keeps appends that arrive before their predecessors. 0 keeps none. It should
     /// hold a whole window: what finds no room counts as lost, and the leader slows down.
     pub reorder_bytes_max: u64,
     /// Bytes of entries that stay in memory after they are durable and applied. Evicted entries are read back from the disk

@@ -181,9 +181,10 @@ impl Follower {
     }
 
     /// Reports the gap before the appends in the reorder buffer, or the appends for which the buffer had no room. The leader can
-    /// then send the missing entries before its timer ends or another append is refused.
+    /// then send the missing entries before its timer ends or another append is refused. A leader with a link is not reminded: it has
+    /// gone back at the first rejection, and would do so again at each further one.
     fn name_gap(&mut self, node: &Node) {
-        if let Some(refused) = self.reordered.lacks_through() {
+        if let Some(refused) = self.reordered.lacks_through().filter(|_| !self.has_link(node)) {
             self.rejection_owed = Some(Box::new(Rejection { refused, hint: node.log.last() }));
         }
     }
@@ -194,7 +195,7 @@ impl Follower {
         let below = LogId { term: previous.term, index: previous.index.previous() };
         // `previous` is above the commit index, and so above the base. The logs always agree on the base.
         let hint = node.log.agreement_hint(below).unwrap_or(node.log.base());
-        if previous.index > node.log.last().index && !self.has_link(node) {
+        if previous.index > node.log.last().index && node.keeps_early_appends() {
             self.reordered.put(previous, entries, node.config.reorder_bytes_max);
         }
         // The leader need not repeat the appends in the reorder buffer: the reported gap ends where the buffer begins.

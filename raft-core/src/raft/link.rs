@@ -6,7 +6,6 @@
 //!
 //! `unlinked.rs` has what a leader does for a peer without a link.
 
-use super::reorder::ReorderBuffer;
 use super::role::Role;
 use super::{Node, Raft};
 use crate::config::Config;
@@ -22,15 +21,9 @@ impl Raft {
         self.node.advance(now);
         self.node.links.retain(|(member, _)| *member != peer);
         self.node.links.extend(room.map(|room| (peer, room)));
-        match &mut self.role {
-            Role::Leader(leader) => {
-                leader.peer_mut(peer).into_iter().for_each(|progress| progress.handle_link(room));
-                leader.requester_mut(peer).into_iter().for_each(|progress| progress.handle_link(room));
-            }
-            Role::Follower(follower) if follower.has_link(&self.node) => {
-                follower.reordered = ReorderBuffer::default()
-            }
-            Role::Follower(_) | Role::PreCandidate(_) | Role::Candidate(_) => {}
+        if let Role::Leader(leader) = &mut self.role {
+            leader.peer_mut(peer).into_iter().for_each(|progress| progress.handle_link(room));
+            leader.requester_mut(peer).into_iter().for_each(|progress| progress.handle_link(room));
         }
     }
 
@@ -44,6 +37,15 @@ impl Raft {
 }
 
 impl Node {
+    /// Groups share one memory budget. Early appends could use it up, and leave none for the append that they wait for.
+    pub(super) fn keeps_early_appends(&self) -> bool {
+        #[cfg(feature = "groups")]
+        if self.present.is_some() {
+            return false;
+        }
+        true
+    }
+
     /// The room of the link to a peer, if it has one.
     pub(super) fn room(&self, peer: Member) -> Option<u64> {
         #[cfg(feature = "groups")]

@@ -29,7 +29,6 @@ fn check_follower(follower: &Follower, node: &Node) -> Checked {
         "a follower answers only rounds that have come",
     )?;
     let is_buffering = follower.reordered.lacks_through().is_some();
-    check(!is_buffering || !follower.has_link(node), "a link needs no reorder buffer")?;
     match follower.leader {
         Some(leader) => check(leader.member != node.identity.member, "nobody follows itself"),
         None => {

@@ -355,3 +355,15 @@ fn a_follower_with_a_link_that_answers_after_a_long_silence_is_probed_again_at_o
     node.hear(2, heartbeat_answer(2, 1));
     assert_eq!(probes(&mut node), 1);
 }
+
+#[test]
+fn a_follower_with_a_link_keeps_appends_that_come_early_and_reports_their_gap_once() {
+    let mut node = Solo::new(3, 2, &[1]);
+    node.raft.handle_link(node.now, member(2), Some(1 << 20));
+    node.hear(2, append(2, id(2, 3), &[2], 0));
+    assert!(node.names_to(2).contains(&"AppendRejection"));
+    node.hear(2, append(2, id(1, 1), &[2], 0));
+    assert!(!node.names_to(2).contains(&"AppendRejection"));
+    node.hear(2, append(2, id(2, 2), &[2], 0));
+    assert_eq!(node.acknowledged_to(2), Some(4));
+}

@@ -300,12 +300,7 @@ impl Inputs {
                 self.due.push_back((node, input));
             }
             let place = if self.is_shuffled { d.place(self.due.len()) } else { 0 };
-            // Only a delay reorders entries. A leader with a link goes back at each gap, and would hardly get on in a random order.
-            let is_append = matches!(
-                self.due.get(place)?.1,
-                Input::Message(Envelope { message: Message::Append(_), .. })
-            );
-            let (node, input) = self.due.remove(if is_append { 0 } else { place })?;
+            let (node, input) = self.due.remove(place)?;
             if self.pauses[node] <= self.turn {
                 self.turn += 1;
                 return Some((node, input));
