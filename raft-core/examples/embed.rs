@@ -1,6 +1,7 @@
 //! Three members in one process: how a host drives the core. Run it with `cargo run -p raft-core --example embed`.
 //!
 //! A real host replaces three things: the map of files, the queue of messages and the counter that stands for a clock.
+//! On a network, it sends the messages through `wire::Links` for congestion control, as `replica.rs` shows.
 //!
 //! The contract: **every action may be performed the moment it is seen.** A message that depends on a write comes out
 //! only after `handle_durable` was told of that write, so no order of sends and syncs is wrong.

@@ -4,6 +4,8 @@
 //!
 //! A change is one call: the members that the cluster should have. New voters receive the log first, and every change of the voters
 //! goes through a joint configuration; the core does both.
+//!
+//! Messages travel in a queue here. A host on a network sends them through `wire::Links`, as `replica.rs` shows.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::error::Error;

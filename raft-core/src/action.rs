@@ -19,7 +19,8 @@ use crate::write::Persist;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use]
 pub enum Action {
-    /// Send the message. It may be lost, duplicated or reordered.
+    /// Send the message. It may be lost, duplicated or reordered. On a network, give it to [`Links`](crate::wire::Links), because
+    /// the core has no congestion control of its own.
     Send(Envelope),
     /// Perform the write, sync it, and pass its [`durable`](Persist::durable) to `handle_durable`.
     Persist(Persist),

@@ -10,7 +10,7 @@
 //! - [`Raft`] is the core without sessions and forwarding, for another kind of state machine. It starts from this crate's
 //!   [`journal`] too.
 //! - [`journal`] turns writes into operations on files, and recovers from a data directory.
-//! - [`wire`] turns messages into datagrams.
+//! - [`wire`] turns messages into datagrams. Send them through [`wire::Links`], which repairs losses and controls congestion.
 //!
 //! # A member that counts
 //!

@@ -94,6 +94,9 @@ impl WireConfig {
 /// number) identifies such a message for ever. The same message gets the same number again, so the receiver joins the datagrams of
 /// all its copies. A megabyte hardly ever crosses a lossy link whole, but each of its datagrams does within a few tries.
 ///
+/// **A new host should use [`Links`] instead.** An encoder has no congestion control, so a follower that catches up over a slow line can
+/// delay heartbeats until the leader is deposed.
+///
 /// # Example
 /// ```
 /// use raft_core::message::{Envelope, Heartbeat, Message};

@@ -14,7 +14,7 @@ use crate::types::ChangeId;
 #[derive(Clone, Debug)]
 #[must_use]
 pub enum ReplicaAction<R, A, I> {
-    /// Send the message.
+    /// Send the message. On a network, give it to [`Links`](crate::wire::Links), which repairs losses and controls congestion.
     Send(Envelope),
     /// Perform the batch. Then call `handle_batch_done` or `handle_disk_failed`.
     Disk(Batch),

@@ -1,4 +1,6 @@
 //! The host of `raft-core/examples/replica.rs` as a subject, with a framing of its own, and with the mistakes that hosts make.
+//!
+//! Its framing has no congestion control. A host for a real network should use `wire::Links`, as that example does.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::error::Error;
