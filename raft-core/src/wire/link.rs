@@ -12,13 +12,14 @@
 //! its state at any time. That loses messages, which Raft repairs.
 //!
 //! Architecture Invariant: only an acknowledgement of a later packet causes a repair, and no timer does. So a stream, which loses
-//! nothing, carries each byte once.
+//! nothing, carries each byte of a lane once.
 
 mod congestion;
 mod delay;
 mod flight;
 mod incoming;
 mod outgoing;
+mod pacer;
 mod packet;
 mod receipts;
 
@@ -188,6 +189,16 @@ impl Link {
         self.congestion.share_line(line);
     }
 
+    /// The leader sends an append with this commit index, whose entries follow `previous`. That is also its name in the lane.
+    ///
+    /// The peer is falling behind if committed entries still wait here. A peer whose appends were committed from the start is catching up
+    /// after an absence. That can take long, and must not take the line from the majority.
+    pub(super) fn note_append(&mut self, previous: u64, commit: u64) {
+        let has_committed = self.outgoing.next_name(Lane::Entries).is_some_and(|name| name < commit);
+        self.congestion.is_peer_behind =
+            has_committed && (commit <= previous || self.congestion.is_peer_behind);
+    }
+
     /// Asks the peer for a packet.
     pub(super) fn offer(&mut self) {
         self.is_probe_due = true;
@@ -338,8 +349,10 @@ impl Link {
     /// Appends the next packet to `out`, which may grow to `bytes_max`. Returns false if none is due.
     pub(super) fn poll_packet(&mut self, now: Instant, out: &mut Vec<u8>, bytes_max: usize) -> bool {
         self.run_timers(now);
-        let has_bulk =
-            self.outgoing.has_bulk() && self.congestion.may_send(now, self.flight.bytes(), &self.delay);
+        if self.outgoing.has_bulk() {
+            self.congestion.note_demand(now, self.flight.bytes(), &self.delay);
+        }
+        let has_bulk = self.outgoing.has_bulk() && self.congestion.may_send(self.flight.bytes());
         if !(has_bulk || self.outgoing.has_urgent() || self.is_probe_due || self.receipts.is_due(now)) {
             return false;
         }
@@ -350,6 +363,9 @@ impl Link {
         }
         let (mut pieces, empty) = (Vec::new(), out.len());
         self.outgoing.write_urgent(out, bytes_max, &mut pieces);
+        if has_bulk {
+            self.outgoing.write_heartbeat_copy(out, bytes_max);
+        }
         let urgent = out.len();
         if has_bulk {
             let bytes_max = bytes_max.min(urgent + self.congestion.packet_bytes_max());

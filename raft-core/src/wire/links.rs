@@ -137,9 +137,15 @@ impl Links {
         let peer = self.place_of(envelope.to).map(|place| &mut self.peers[place]);
         match peer {
             Some(peer) if peer.link.is_up() => {
-                let name = if let Message::Forward(forward) = message { Some(forward.request) } else { None };
-                if name.is_some_and(|name| peer.link.outgoing().has(Lane::Others, name)) {
-                    return Ok(());
+                let mut name = None;
+                if let Message::Append(append) = message {
+                    peer.link.note_append(append.previous.index.0, append.commit.0);
+                    name = Some(append.previous.index.0);
+                } else if let Message::Forward(forward) = message {
+                    if peer.link.outgoing().has(Lane::Others, forward.request) {
+                        return Ok(());
+                    }
+                    name = Some(forward.request);
                 }
                 let mut bytes = Vec::with_capacity(length_hint(message).min(message_bytes_max));
                 if !canonical::append(envelope, &mut bytes, message_bytes_max) {
@@ -150,7 +156,7 @@ impl Links {
                 peer.link.outgoing().push(bytes, delivery_of(message), name, room);
                 // The peer may read no packets any more. An election would come before the link is given up.
                 let is_in_doubt = peer.unlinked_messages >= DOUBT_MESSAGES || peer.link.is_in_doubt(now);
-                if !is_in_doubt || !matches!(delivery_of(message), Delivery::Urgent) {
+                if !is_in_doubt || !matches!(delivery_of(message), Delivery::Urgent | Delivery::Heartbeat) {
                     return Ok(());
                 }
             }
@@ -373,6 +379,7 @@ fn delivery_of(message: &Message) -> Delivery {
         Message::Append(_) => Delivery::InLane(Lane::Entries),
         Message::SnapshotChunk(_) => Delivery::InLane(Lane::Snapshot),
         Message::Forward(_) => Delivery::InLane(Lane::Others),
+        Message::Heartbeat(_) => Delivery::Heartbeat,
         // A client waits for these, and they do no harm if they are late.
         Message::AppendAcknowledgement(_)
         | Message::AppendRejection(_)
@@ -385,7 +392,6 @@ fn delivery_of(message: &Message) -> Delivery {
         | Message::PreVoteAnswer(_)
         | Message::RequestVote(_)
         | Message::VoteAnswer(_)
-        | Message::Heartbeat(_)
         | Message::HeartbeatAnswer(_)
         | Message::StaleTerm(_)
         | Message::Abstention(_)

@@ -10,13 +10,14 @@
 
 use super::delay::{Delay, News, PERIOD};
 use super::flight::Sent;
+use super::pacer::Pacer;
 use crate::invariant::{Checked, check};
 use crate::types::{Instant, Span};
 
 /// The unit of the window, whatever the size of a datagram.
 const PACKET: u64 = 1_200;
 /// As in RFC 6928.
-const FIRST: u64 = 10 * PACKET;
+pub(super) const FIRST: u64 = 10 * PACKET;
 /// The first windows of the links of a node that begin together. They may share a slow line, in which heartbeats wait behind them.
 const ALL_FIRST: u64 = 16 * PACKET;
 /// No loss cuts the window below this. A long queue does, down to a link's share of it: on a slow line more would keep that queue long,
@@ -25,6 +26,13 @@ const LEAST: u64 = 4 * PACKET;
 /// Smaller shares of those two would be mostly headers.
 const SHARES_MAX: u64 = 8;
 const MOST: u64 = 16 << 20;
+/// A cut leaves this much of the window: beta in RFC 9438.
+const CUT_PERCENT: u64 = 70;
+/// What a long queue leaves of the window of a link whose peer is falling behind. With equal shares of a saturated line, that peer would
+/// stay behind for ever, and its clients would be refused.
+const CUT_PERCENT_BEHIND: u64 = 95;
+/// With such cuts, a window that grows by this much of a packet in each round trip is as fast as TCP Reno: alpha in RFC 9438.
+const RENO_GROWTH_PERCENT: u64 = 53;
 /// CUBIC's constant, in bytes for each second to the third power.
 const CUBIC: u64 = PACKET * 4 / 10;
 /// A path that loses more than this, beside what the host expects, is full.
@@ -34,8 +42,6 @@ const LOSSY_FROM: u64 = 250;
 const CHANCE_PACKETS: u64 = 4_096;
 /// The share of losses is judged after a round trip, and so many packets at least.
 const JUDGED_PACKETS: u64 = 64;
-/// A burst has what is due in this time, since timers are not more precise.
-const BURST: Span = Span::from_millis(2);
 /// A link lets its queue run empty for as long as that may be, and so much more: other links measure only with their heartbeats.
 const DRAIN: Span = Span::from_millis(100);
 /// After so many cuts, all links on a line have shortened their queues.
@@ -53,24 +59,39 @@ pub(super) struct Congestion {
     curve: Option<Curve>,
     /// What was sent before this time cuts the window no more.
     cut_at: Instant,
-    /// While the round trip is too long: what it and the window were at first, and the cuts since.
-    before_cuts: Option<(u64, u64, u64)>,
+    /// Present while the round trip is too long.
+    long_queue: Option<LongQueue>,
     /// When the path was last full.
     queue_at: Instant,
-    /// When half of the window was last in use.
+    /// When half of the window was last in use. None while the window is a share of the first one.
     used_at: Option<Instant>,
-    /// The window is no larger than this until then.
-    drain: (u64, Instant),
+    drain: Option<Drain>,
     /// Packets that have arrived, packets that were lost, and since when.
     tally: (u64, u64, Instant),
     chance: Chance,
     /// That of all links of the node.
     chance_of_all: Chance,
-    /// The bytes that pacing allows, and when that was so. A packet may overdraw them.
-    credit: (i64, Instant),
+    pacer: Pacer,
     /// Bytes since the peer was last asked for an acknowledgement at once.
     unasked: u64,
     pub(super) expected_loss_percent: u8,
+    /// Whether the peer is falling behind the majority.
+    pub(super) is_peer_behind: bool,
+}
+
+/// The round trip and the window at the moment when the round trip became too long, and the number of cuts since.
+#[derive(Clone, Copy, Debug)]
+struct LongQueue {
+    round_trip: u64,
+    window: u64,
+    cuts: u64,
+}
+
+/// A temporary limit of the window. It empties the link's own queue, so that the base round trip can be measured.
+#[derive(Clone, Copy, Debug)]
+struct Drain {
+    window: u64,
+    until: Instant,
 }
 
 /// The window grows along a cubic curve, which is flat where the last cut was.
@@ -104,16 +125,17 @@ impl Default for Congestion {
             shares: 2,
             curve: None,
             cut_at: Instant(0),
-            before_cuts: None,
+            long_queue: None,
             queue_at: Instant(0),
             used_at: None,
-            drain: (0, Instant(0)),
+            drain: None,
             tally: (0, 0, Instant(0)),
             chance: Chance::default(),
             chance_of_all: Chance::default(),
-            credit: (FIRST as i64, Instant(0)),
+            pacer: Pacer::new(),
             unasked: 0,
             expected_loss_percent: 0,
+            is_peer_behind: false,
         }
     }
 }
@@ -149,21 +171,29 @@ impl Congestion {
     }
 
     /// A round trip was measured.
-    pub(super) fn handle_delay(&mut self, now: Instant, delay: &Delay, news: News) {
-        if news != News::None {
-            // An old window says nothing of the path, and the links on one line would all use theirs at once.
-            if self.used_at.is_none_or(|at| now.since(at) > PERIOD.max(Span(2 * delay.usual().0))) {
-                (self.window, self.curve) = ((self.window / 2).max(FIRST.min(self.window)), None);
-            }
-            if news == News::LongerPath {
-                self.curve = None;
-            }
-            if let Some(window) = delay.window_without_queue(self.window) {
-                self.drain = (
-                    (window * 3 / 4).max((2 * LEAST / self.shares).min(self.window)),
-                    now.plus(DRAIN).plus(Span(delay.queue_max())),
-                );
-            }
+    pub(super) fn handle_delay(&mut self, now: Instant, delay: &mut Delay, news: News) {
+        let unused_for = self.used_at.map_or(u64::MAX, |at| now.since(at).0);
+        let is_unused = unused_for > 2 * delay.usual().0;
+        if is_unused {
+            delay.note_unloaded();
+        }
+        // After a pause, the links that begin together share a first window again.
+        if is_unused && unused_for > PERIOD.0 / 2 && self.window <= FIRST {
+            self.used_at = None;
+        }
+        if news == News::None {
+            return;
+        }
+        // An old window says nothing of the path, and the links on one line would all use theirs at once.
+        if is_unused && unused_for > PERIOD.0 {
+            (self.window, self.curve) = ((self.window / 2).max(FIRST.min(self.window)), None);
+        }
+        if news == News::LongerPath {
+            self.curve = None;
+        }
+        if let Some(window) = delay.window_without_queue(self.window) {
+            let window = (window * 3 / 4).max((2 * LEAST / self.shares).min(self.window));
+            self.drain = Some(Drain { window, until: now.plus(DRAIN).plus(Span(delay.queue_max())) });
         }
     }
 
@@ -180,13 +210,14 @@ impl Congestion {
         if delay.recent() > delay.accepted() {
             return self.shorten_queue(now, delay);
         }
-        self.before_cuts = None;
+        self.long_queue = None;
         if delay.has_queue() {
             self.queue_at = now;
             self.curve.get_or_insert(Curve { top: self.window, top_at: now, reno: self.window << 10 });
         }
         // On a slow line, a queue would double several times before it counts as the recent round trip.
-        let may_grow = now >= self.drain.1 && delay.latest().0 <= delay.accepted() + delay.on_way_back();
+        let is_draining = self.drain.is_some_and(|drain| now < drain.until);
+        let may_grow = !is_draining && delay.latest().0 <= delay.accepted() + delay.on_way_back();
         if may_grow && self.used_at.is_some_and(|at| at >= sent.at) {
             self.window = (self.window + self.growth(now, sent.bytes, delay)).min(MOST);
         }
@@ -194,19 +225,25 @@ impl Congestion {
 
     /// Cuts shorten our own queue at once. If the delay stays, it is that of other senders or of a longer route.
     fn shorten_queue(&mut self, now: Instant, delay: &mut Delay) {
-        let (round_trip, window, cuts) = self.before_cuts.unwrap_or((delay.recent(), self.window, 0));
-        if cuts >= CUTS_IN_VAIN && delay.recent() >= round_trip * 7 / 8 {
+        let recent = delay.recent();
+        let first = self.long_queue.unwrap_or(LongQueue { round_trip: recent, window: self.window, cuts: 0 });
+        if first.cuts >= CUTS_IN_VAIN && recent >= first.round_trip * 7 / 8 {
+            // A delay that has not grown either is a longer route, so a slow start resumes from half the former window. The cuts may have left a
+            // hundredth of that, and each doubling now takes a long round trip.
+            let is_steady = recent <= first.round_trip * 9 / 8;
+            let window = (2 * self.window).clamp(if is_steady { first.window / 2 } else { 0 }, first.window);
             delay.raise_base();
-            (self.window, self.curve, self.before_cuts) = (window.min(2 * self.window), None, None);
+            (self.window, self.curve, self.long_queue) = (window, None, None);
         } else {
-            self.cut(now, self.window * delay.accepted() / delay.recent(), LEAST / self.shares);
-            self.before_cuts = Some((round_trip, window, cuts + 1));
+            let percent = if self.is_peer_behind { CUT_PERCENT_BEHIND } else { CUT_PERCENT };
+            self.cut(now, self.window * delay.accepted() / recent, percent, LEAST / self.shares);
+            self.long_queue = Some(LongQueue { cuts: first.cuts + 1, ..first });
         }
     }
 
     fn growth(&mut self, now: Instant, bytes: u64, delay: &Delay) -> u64 {
         let Some(curve) = &mut self.curve else { return bytes };
-        curve.reno += (bytes << 10) * PACKET * 53 / 100 / self.window;
+        curve.reno += (bytes << 10) * PACKET * RENO_GROWTH_PERCENT / 100 / self.window;
         let goal = curve.at(now.plus(delay.usual())).max(curve.reno >> 10).min(self.window * 3 / 2);
         let is_calm = now.since(self.queue_at).0 / CALM_ROUND_TRIPS >= delay.usual().0;
         (goal.saturating_sub(self.window) * bytes / self.window).max(if is_calm { bytes / 8 } else { 0 })
@@ -223,7 +260,7 @@ impl Congestion {
         let is_usual = self.chance.explains(lost, packets)
             || (self.chance.packets < 3 * LOSSY_FROM && self.chance_of_all.explains(lost, packets));
         if delay.has_queue() && !is_usual {
-            self.cut(now, self.window, LEAST);
+            self.cut(now, self.window, CUT_PERCENT, LEAST);
         }
         self.judge_losses(now, delay);
     }
@@ -233,15 +270,15 @@ impl Congestion {
         if arrived + lost >= JUDGED_PACKETS && now.since(since) >= delay.usual() {
             self.tally = (0, 0, now);
             if lost * 100 > (arrived + lost) * (HEAVY_LOSS_PERCENT + u64::from(self.expected_loss_percent)) {
-                self.cut(now, self.window, LEAST);
+                self.cut(now, self.window, CUT_PERCENT, LEAST);
             }
         }
     }
 
-    /// The path has carried no more than `top`.
-    fn cut(&mut self, now: Instant, top: u64, least: u64) {
+    /// The path has carried no more than `top`. The window falls to `percent` of that, but not below `least`.
+    fn cut(&mut self, now: Instant, top: u64, percent: u64, least: u64) {
         (self.window, self.cut_at, self.tally) =
-            ((top * 7 / 10).max(least.min(self.window)), now, (0, 0, now));
+            ((top * percent / 100).max(least.min(self.window)), now, (0, 0, now));
         self.queue_at = now;
         let millis = cube_root(top.saturating_sub(self.window) * 1_000_000_000 / CUBIC);
         self.curve =
@@ -254,38 +291,34 @@ impl Congestion {
         (window * 1_000_000 / delay.usual().0).max(1)
     }
 
-    /// Whether a packet may follow so many bytes now.
-    pub(super) fn may_send(&mut self, now: Instant, in_flight: u64, delay: &Delay) -> bool {
-        let rate = self.rate(delay);
-        let burst = (rate * BURST.0 / 1_000_000).max(FIRST);
-        let earned = (u128::from(rate) * u128::from(now.since(self.credit.1).0) / 1_000_000)
-            .min(u128::from(2 * burst));
-        if earned > 0 || now < self.credit.1 {
-            self.credit = ((self.credit.0 + earned as i64).min(burst as i64), now);
-        }
+    /// Bulk waits to be sent behind `in_flight` bytes. Brings all that depends on the time up to date.
+    pub(super) fn note_demand(&mut self, now: Instant, in_flight: u64, delay: &Delay) {
+        self.pacer.refill(now, self.rate(delay));
         if in_flight + PACKET >= self.window / 2 {
             self.used_at = Some(now);
         }
-        if now >= self.drain.1 || self.drain.1.since(now) > Span(DRAIN.0 + delay.queue_max()) {
-            self.drain.0 = 0;
-        }
-        in_flight < self.allowed() && self.credit.0 > 0
+        // A drain also ends if the queue for which it was planned is no longer allowed.
+        let longest = Span(DRAIN.0 + delay.queue_max());
+        self.drain.take_if(|drain| now >= drain.until || drain.until.since(now) > longest);
+    }
+
+    /// Whether a packet may follow `in_flight` bytes.
+    pub(super) fn may_send(&self, in_flight: u64) -> bool {
+        in_flight < self.allowed() && self.pacer.has_credit()
     }
 
     fn allowed(&self) -> u64 {
-        if self.drain.0 == 0 { self.window } else { self.window.min(self.drain.0) }
+        self.drain.map_or(self.window, |drain| drain.window.min(self.window))
     }
 
-    /// When a packet may follow so many bytes; none if that takes an acknowledgement.
+    /// When a packet may follow `in_flight` bytes; none if that takes an acknowledgement.
     pub(super) fn sends_at(&self, in_flight: u64, delay: &Delay) -> Option<Instant> {
-        let lacking = (1 - self.credit.0).max(1) as u64;
-        (in_flight < self.allowed())
-            .then(|| self.credit.1.plus(Span((lacking * 1_000_000).div_ceil(self.rate(delay)))))
+        (in_flight < self.allowed()).then(|| self.pacer.credit_at(self.rate(delay)))
     }
 
     /// A packet follows so many bytes. Returns whether the window needs its acknowledgement at once.
     pub(super) fn note_sent(&mut self, bytes: u64, in_flight: u64) -> bool {
-        self.credit.0 -= bytes as i64;
+        self.pacer.spend(bytes);
         self.unasked = self.unasked.min(in_flight) + bytes;
         let is_pressing = self.unasked >= (self.allowed() / 4).min(32 * PACKET);
         if is_pressing {

@@ -93,6 +93,8 @@ pub(super) struct Delay {
     jitter_samples: u64,
     least: u64,
     raised: u64,
+    /// The round trip when the link last had little to send, or a shorter one since.
+    unloaded: u64,
     period: u64,
     round_trips: Shortest,
     /// The way there, and its latest time. Only their differences mean something.
@@ -119,6 +121,7 @@ impl Delay {
         self.variation = (3 * self.variation + took.abs_diff(self.smoothed)) / 4;
         (self.smoothed, self.latest) = ((7 * self.smoothed + took) / 8, took);
         (self.least, self.raised) = (self.least.min(took), self.raised.min(took));
+        self.unloaded = self.unloaded.min(took);
         let is_new_group = self.group.0 >= GROUP_SAMPLES && now.since(self.group.1).0 >= self.smoothed / 8;
         self.group = if is_new_group { (1, now) } else { (self.group.0.saturating_add(1), self.group.1) };
         let (is_new_period, before) =
@@ -151,6 +154,12 @@ impl Delay {
     /// The recent round trip seems to have no queue of ours. It counts as the base until a shorter one is measured.
     pub(super) fn raise_base(&mut self) {
         self.raised = self.recent();
+    }
+
+    /// The link has little to send, so the recent round trip is that of the path, even if the base is still that of a shorter route. This
+    /// does not change [`accepted`](Delay::accepted), because the delay may also be the queue of another link on the same line.
+    pub(super) fn note_unloaded(&mut self) {
+        self.unloaded = self.recent();
     }
 
     pub(super) fn measured(&self) -> Option<Span> {
@@ -199,7 +208,7 @@ impl Delay {
     }
 
     pub(super) fn has_queue(&self) -> bool {
-        self.recent() > self.without_queue()
+        self.recent() > self.without_queue().max(with_noise(self.unloaded))
     }
 
     /// How long a queue the link may keep. Where others keep a long one, a short one would leave it no share of the path.

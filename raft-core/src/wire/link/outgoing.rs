@@ -11,6 +11,11 @@ use crate::invariant::{Checked, check};
 pub(super) const LANES: usize = 3;
 /// An urgent message is sent again so often. After that, the core's own timer is as quick.
 const REPAIRS_MAX: u8 = 3;
+/// After a heartbeat, every fourth packet with bulk carries a copy of it, up to three times. That takes about one percent of those packets.
+const PACKETS_PER_COPY: u8 = 4;
+const COPIES_MAX: u8 = 3;
+/// A link with fewer bytes in its lanes will hardly send the packets for a copy, so it keeps none.
+const COPY_FROM_BYTES: usize = 12_000;
 /// Bytes of the urgent messages that wait. They wait only for the next poll.
 const URGENT_BYTES_MAX: usize = 4 << 20;
 /// What a message costs beside its bytes while it waits.
@@ -30,6 +35,9 @@ pub(in crate::wire) enum Lane {
 pub(in crate::wire) enum Delivery {
     /// At once, and once.
     Urgent,
+    /// At once, and again with some of the next packets of a busy link. A full queue can drop several heartbeats in a row, while each loss
+    /// also holds up the entries behind it. Without the copies, a follower that gets most packets could time out.
+    Heartbeat,
     /// At once, and again if it is lost.
     Repaired,
     /// As the window allows.
@@ -57,6 +65,8 @@ pub(in crate::wire) struct Outgoing {
     /// Each with how often it may be sent again.
     urgent: VecDeque<(Vec<u8>, u8)>,
     urgent_bytes: usize,
+    /// The last heartbeat, and the number of packets until its last copy.
+    heartbeat: Option<(Vec<u8>, u8)>,
     lanes: [Queue; LANES],
     /// The lane that has the next turn.
     turn: usize,
@@ -88,8 +98,8 @@ struct Message {
 
 impl Outgoing {
     pub(super) fn new(bytes_max: usize) -> Outgoing {
-        let (urgent, lanes, repairs) = Default::default();
-        Outgoing { urgent, urgent_bytes: 0, lanes, turn: 0, repairs, bytes: 0, bytes_max }
+        let (urgent, heartbeat, lanes, repairs) = Default::default();
+        Outgoing { urgent, urgent_bytes: 0, heartbeat, lanes, turn: 0, repairs, bytes: 0, bytes_max }
     }
 
     /// Takes a message for packets of `packet_bytes_max`. Returns false if there is no room for it.
@@ -104,6 +114,11 @@ impl Outgoing {
             Delivery::InLane(lane) => lane,
             _ if bytes.len() + WHOLE_OVERHEAD_BYTES > packet_bytes_max => Lane::Others,
             Delivery::Urgent => return self.push_urgent(bytes, 0),
+            Delivery::Heartbeat => {
+                let is_busy = self.bytes >= COPY_FROM_BYTES;
+                self.heartbeat = is_busy.then(|| (bytes.clone(), COPIES_MAX * PACKETS_PER_COPY));
+                return self.push_urgent(bytes, 0);
+            }
             Delivery::Repaired => return self.push_urgent(bytes, REPAIRS_MAX),
         };
         let (queue, cost) = (&mut self.lanes[lane as usize], bytes.len() + MESSAGE_OVERHEAD_BYTES);
@@ -130,12 +145,19 @@ impl Outgoing {
         Some(name) <= queue.highest_name && queue.messages.iter().any(|message| message.name == Some(name))
     }
 
+    /// The name of the first message of a lane that was not sent in full.
+    pub(super) fn next_name(&self, lane: Lane) -> Option<u64> {
+        let queue = &self.lanes[lane as usize];
+        queue.messages.get(queue.unsent.0)?.name
+    }
+
     /// Drops the messages of a lane. The peer skips those that it lacks.
     pub(in crate::wire) fn clear_lane(&mut self, lane: Lane) {
         let queue = &mut self.lanes[lane as usize];
         self.bytes -= queue.messages.iter().map(|it| it.bytes.len() + MESSAGE_OVERHEAD_BYTES).sum::<usize>();
         *queue = Queue { oldest: queue.oldest + queue.messages.len() as u64, ..Queue::default() };
         self.repairs.retain(|place| place.lane != lane as usize);
+        self.heartbeat = None;
     }
 
     /// Drops the messages of all lanes.
@@ -162,6 +184,16 @@ impl Outgoing {
             pieces.extend(repairs.checked_sub(1).map(|left| Piece::Whole(message, left)));
         }
         shrink_if_empty(&mut self.urgent);
+    }
+
+    /// Adds a copy of the last heartbeat to a packet with bulk, if one is due.
+    pub(super) fn write_heartbeat_copy(&mut self, out: &mut Vec<u8>, bytes_max: usize) {
+        if let Some((heartbeat, packets_left @ 1..)) = &mut self.heartbeat {
+            *packets_left -= 1;
+            if packets_left.is_multiple_of(PACKETS_PER_COPY) {
+                packet::write_whole(out, bytes_max, heartbeat);
+            }
+        }
     }
 
     /// Fills a packet with repairs, and then with new parts.

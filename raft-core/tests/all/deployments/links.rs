@@ -117,17 +117,19 @@ fn restart_with(cluster: &mut Deployment, raft: Config) {
 }
 
 /// The line carries 1 Mbit/s, and its queue holds eight seconds. It takes 150 ms for the first windows of the links.
-/// The last two rows need a longer timeout than the default: that is a known defect.
 #[test]
 fn writes_on_a_very_slow_line_that_all_links_share_depose_nobody() {
-    for (voters, round_trip_ms, timeout_ms) in
-        [(3, 2, 300), (3, 120, 300), (4, 20, 300), (5, 2, 300), (5, 120, 300), (7, 2, 600), (9, 200, 600)]
+    let always_slow = [(3, 2), (3, 120), (4, 20), (5, 2), (5, 120), (7, 2), (7, 200), (9, 200)];
+    let once_fast = [(5, 200), (7, 20), (9, 2)].map(|row| (row, true));
+    for ((voters, round_trip_ms), was_fast) in
+        always_slow.map(|row| (row, false)).into_iter().chain(once_fast)
     {
         let mut cluster = Deployment::linked(voters, round_trip_ms);
-        restart_with(
-            &mut cluster,
-            Config { election_timeout: Span::from_millis(timeout_ms), ..Config::default() },
-        );
+        restart_with(&mut cluster, Config::default());
+        if was_fast {
+            cluster.propose(1, filler(200_000));
+            cluster.run(16_000);
+        }
         (cluster.rate_and_queue, cluster.has_one_line) = (Some((125, 1 << 20)), true);
         let term = cluster.at(1).raft().term();
         for pause_ms in [7_000].into_iter().chain([1_000; 20]) {
@@ -195,7 +197,7 @@ fn offer_at_all(cluster: &mut Deployment, pause_ms: u64, seconds: u64) -> Vec<u6
     done
 }
 
-/// More is offered than the leader's line carries. Its links get unequal shares of that, so one follower falls ever further behind.
+/// More is offered than the leader's line carries.
 #[test]
 fn lasting_overload_at_all_replicas_has_no_unknown_outcome() {
     for (voters, round_trip_ms, bytes_a_ms) in
@@ -205,6 +207,47 @@ fn lasting_overload_at_all_replicas_has_no_unknown_outcome() {
         (cluster.rate_and_queue, cluster.has_one_line) = (Some((bytes_a_ms, 1 << 20)), true);
         let done: u64 = offer_at_all(&mut cluster, 25_000 / bytes_a_ms, 40).iter().sum();
         assert!(done * 10_000 * (voters - 1) > 30_000 * bytes_a_ms, "{done} are done");
+    }
+}
+
+#[test]
+fn lasting_overload_of_one_line_starves_no_follower() {
+    for (voters, round_trip_ms) in [(5, 40), (7, 20)] {
+        let mut cluster = Deployment::linked(voters, round_trip_ms);
+        (cluster.rate_and_queue, cluster.has_one_line) = (Some((1_250, 1 << 20)), true);
+        for step in 0..1_600 {
+            if step == 1_000 {
+                cluster.processes.values_mut().for_each(|process| process.replies.clear());
+            }
+            (1..=voters).for_each(|id| _ = cluster.propose(id, filler(10_000)));
+            cluster.run(37);
+        }
+        for (id, process) in &cluster.processes {
+            assert!(process.replies.values().any(|it| matches!(it, Outcome::Done(_))), "{id} of {voters}");
+        }
+    }
+}
+
+/// The leader's line needs four seconds to carry 256 KiB to both followers.
+#[test]
+fn overload_of_a_very_slow_line_has_no_unknown_outcome() {
+    let mut cluster = Deployment::linked(3, 20);
+    (cluster.rate_and_queue, cluster.has_one_line) = (Some((131, 1 << 20)), true);
+    let done = offer_at_all(&mut cluster, 100, 30);
+    assert!(done.iter().sum::<u64>() > 150, "{done:?}");
+}
+
+#[test]
+fn a_burst_is_quick_just_after_the_route_has_become_a_little_longer() {
+    for (round_trip_ms, further_ms) in [(2, 20), (40, 15)] {
+        let mut cluster = Deployment::linked(3, round_trip_ms);
+        cluster.rate_and_queue = Some((12_500, 1 << 20));
+        cluster.far = Some((1, Span::from_millis(further_ms)));
+        cluster.run(600);
+        let [.., last] = [(); 4].map(|()| cluster.propose(1, filler(1_000_000)));
+        let took_ms = cluster.run_until(|cluster| cluster.processes[&1].replies.contains_key(&last));
+        assert!(took_ms < 1_400, "{took_ms} ms");
+        assert_eq!(cluster.outcome(1, last), Outcome::Done(String::new()));
     }
 }
 
@@ -371,7 +414,7 @@ fn jitter_is_not_taken_for_a_queue() {
 
 /// A link measures the jitter only while it carries little, and so takes this one for a queue.
 #[test]
-fn a_jitter_that_begins_under_load_leaves_a_fifth_of_the_path() {
+fn known_defect_a_jitter_that_begins_under_load_leaves_much_of_the_path_unused() {
     let mut cluster = Deployment::linked(3, 120);
     (cluster.datagram_loss_percent, cluster.rate_and_queue) = (Some(1), Some((2_500, 250_000)));
     let [_, percent] = [(4, 0), (20, 40)].map(|(seconds, jitter_ms)| {
@@ -384,6 +427,7 @@ fn a_jitter_that_begins_under_load_leaves_a_fifth_of_the_path() {
         100 * (cluster.at(2).applied().0 - before) / (250 * seconds)
     });
     assert!(percent >= 20, "{percent} %");
+    assert!(percent < 70, "{percent} %: if the defect is fixed, remove it from docs/limits.md");
 }
 
 /// Only the follower forgets its links, so the leader's core is told nothing. No further command follows.

@@ -231,6 +231,23 @@ fn a_heartbeat_waits_little_behind_a_deep_queue() {
     assert!(pair.figures().queue_bytes > 0);
 }
 
+/// A queue that another sender keeps full happens to drop each packet that leaves at the moment of a heartbeat.
+#[test]
+fn heartbeats_arrive_while_most_packets_of_a_busy_link_do() {
+    let mut pair = Pair::new(20);
+    pair.send_appends(1_000);
+    pair.run(500);
+    for round in 1..=6 {
+        pair.send(&heartbeat(round));
+        pair.loss_percent = 100;
+        pair.step();
+        pair.loss_percent = 0;
+        pair.run(50);
+    }
+    pair.run(100);
+    assert!((1..=6).all(|round| pair.arrived.contains(&heartbeat(round))));
+}
+
 /// The first node keeps a queue in its line. The way of the second one has no bottleneck, and loses packets by chance.
 #[test]
 fn the_queue_of_the_opposite_direction_slows_no_link() {
