@@ -25,7 +25,7 @@ use crate::types::{Index, Instant, Member, Span};
 /// The budget of a replica that has completed nothing recently. A single command is admitted whatever its length.
 const OPEN_BYTES_MIN: u64 = 256 << 10;
 /// The same during an overload. A slow line may need most of the timeout for [`OPEN_BYTES_MIN`], which is only a guess for a quick start.
-/// So that guess is then limited to this plus the completed bytes.
+/// So that guess is then limited to this plus half the completed bytes.
 const OVERLOADED_BYTES_MIN: u64 = 32 << 10;
 /// `proposal_timeout` is divided into this many periods. Completed bytes count in their period and in the next one.
 const PERIODS: u64 = 16;
@@ -313,7 +313,8 @@ impl<S: StateMachine> Replica<S> {
     fn has_budget_for(&self, bytes: u64) -> bool {
         let (open, [now, before]) = (self.admission.open_bytes, self.admission.done_at(self.period_now()));
         let done = now + before;
-        let spare = if self.admission.is_overloaded { OVERLOADED_BYTES_MIN + done } else { OPEN_BYTES_MIN };
+        let spare =
+            if self.admission.is_overloaded { OVERLOADED_BYTES_MIN + done / 2 } else { OPEN_BYTES_MIN };
         open == 0 || bytes == 0 || open + bytes <= done + spare.min(OPEN_BYTES_MIN)
     }
 
