@@ -108,7 +108,8 @@ fn matched_sum(raft: &Raft) -> u64 {
 
 impl Cluster<'_> {
     pub(super) fn new(mut dice: Dice, log: &mut Log) -> Cluster<'_> {
-        let (settings, mut inputs) = (Settings::draw(&mut dice), Inputs::new());
+        let settings = Settings::draw(&mut dice);
+        let mut inputs = Inputs::new(&settings.replica.raft);
         let member = |node| Member { id: NodeId(node as u64 + 1), incarnation: Incarnation(1) };
         let founders = settings.voters + settings.learners;
         let mut founding = Configuration::of_voters((0..settings.voters).map(member));

@@ -166,6 +166,8 @@ pub(super) struct Inputs {
     /// The weather has no effect.
     is_calm: bool,
     is_shuffled: bool,
+    /// Only a delay reorders appends. In a lasting random order, followers need a reorder buffer that holds a window, as its setting says.
+    keeps_append_order: bool,
     /// Other files often take the room that a snapshot needs.
     pub(super) is_cramped: bool,
     pub(super) focus: usize,
@@ -177,7 +179,7 @@ pub(super) struct Inputs {
 }
 
 impl Inputs {
-    pub(super) fn new() -> Inputs {
+    pub(super) fn new(config: &raft_core::Config) -> Inputs {
         let (due, delayed, turn, is_shuffled, is_cramped, focus, cuts, pauses) = Default::default();
         Inputs {
             due,
@@ -188,6 +190,7 @@ impl Inputs {
             kept: Vec::new(),
             chunks: Chunks::Intact,
             is_shuffled,
+            keeps_append_order: config.reorder_bytes_max < config.window_bytes_max,
             is_cramped,
             focus,
             cuts,
@@ -300,7 +303,12 @@ impl Inputs {
                 self.due.push_back((node, input));
             }
             let place = if self.is_shuffled { d.place(self.due.len()) } else { 0 };
-            let (node, input) = self.due.remove(place)?;
+            let is_append = matches!(
+                self.due.get(place)?.1,
+                Input::Message(Envelope { message: Message::Append(_), .. })
+            );
+            let (node, input) =
+                self.due.remove(if is_append && self.keeps_append_order { 0 } else { place })?;
             if self.pauses[node] <= self.turn {
                 self.turn += 1;
                 return Some((node, input));

@@ -176,6 +176,10 @@ impl Cluster<'_> {
         else {
             return Ok(());
         };
+        // Any start drops a snapshot that has arrived and is not installed yet. The member has never acknowledged it.
+        if start.report().damaged_at.is_none() && start.report().orphans > 0 {
+            return Ok(());
+        }
         let mut started = survivor.clone();
         start.ops().iter().for_each(|op| _ = perform(&mut started.disk, op));
         let way = WayBack::Disk { ahead: AHEAD_LEAST, lost_time: Duration::ZERO, random: 0 };
@@ -287,7 +291,7 @@ impl Cluster<'_> {
         self.log.note(node, &|| format!("begins a new cluster after {}", found.base()));
         self.log.now = self.log.now.max(ledger.time.unwrap_or_default().as_micros());
         (self.settings.epoch, self.oracles.0, self.inputs) =
-            (epoch_of(&found).unwrap_or_default(), None, Inputs::new());
+            (epoch_of(&found).unwrap_or_default(), None, Inputs::new(&self.settings.replica.raft));
         // The new cluster has the level of the last configuration that the disk has kept.
         self.settings.varies_sessions &= found.configuration().feature_level == self.settings.level;
         // After damage, the survivor's disk may fall back on a configuration of the old cluster, whose level may be higher.

@@ -32,7 +32,7 @@ pub(super) fn lose_quorum(
     leadership: Leadership,
 ) -> Result<Option<Stage>, Breach> {
     let Some(known @ LostQuorum { lost, back, .. }) = host.cluster().lost_quorum else {
-        let Some(left) = draw_survivor(host, members) else { return Ok(None) };
+        let Some(left) = draw_survivor(host, members, leadership.leader) else { return Ok(None) };
         found_anew(host, members, left)?;
         return Ok(Some(Stage::Asking { deadline: host.scene().bound() }));
     };
@@ -116,14 +116,17 @@ pub(super) fn disturb_regrowth(host: &mut Host<'_, '_>, members: u16) -> Result<
     Ok(())
 }
 
-/// The member that is left, if the run loses its quorum. Its disk is whole.
-fn draw_survivor(host: &mut Host<'_, '_>, members: u16) -> Option<usize> {
+/// The member that is left, if the run loses its quorum. Its disk is intact and has all entries, because this stage excuses no lost write.
+fn draw_survivor(host: &mut Host<'_, '_>, members: u16, leader: usize) -> Option<usize> {
     // Without the rollback check, those who come back may elect a leader before they ask anybody.
     let is_careful = host.config(0).raft.recall_timeout.0 == 0 && !host.env.setup.is_reckless;
     if !host.env.setup.loses_quorum || is_careful {
         return None;
     }
-    let whole: Vec<usize> = nodes_of(members).filter(|node| !host.cluster().nodes[*node].damaged).collect();
+    // Even without clients, the expiry of a session or a wake-up can add an entry.
+    let has_all = |node: &usize| host.scene().end_of(*node) == host.scene().end_of(leader);
+    let whole: Vec<usize> =
+        nodes_of(members).filter(has_all).filter(|node| !host.cluster().nodes[*node].damaged).collect();
     let which = host.env.choices.below(host.env.fault_stream, whole.len().max(1) as u64);
     whole.get(which as usize).copied()
 }
