@@ -35,7 +35,9 @@ pub(super) fn read_remains(
     while !unread.is_empty() {
         let older = Chain::read(found, directory, &mut unread, 0, purpose)?.into_remains(found);
         remains.spares.extend(older.runs.into_iter().chain(older.spares));
+        remains.spare_snapshots.extend(older.snapshots);
     }
+    remains.spare_snapshots.extend(found.snapshot.iter().map(|(_, snapshot)| snapshot.clone()));
     Ok(remains)
 }
 
@@ -170,6 +172,8 @@ pub(super) struct Remains {
     spares: Vec<Run>,
     /// The snapshots that records name, whether or not their files are whole.
     pub(super) snapshots: Vec<SnapshotMeta>,
+    /// The current snapshot, and those that superseded segments name. Only their configurations are used.
+    spare_snapshots: Vec<SnapshotMeta>,
     last_batch: u64,
 }
 
@@ -321,8 +325,8 @@ impl Remains {
                 Payload::Configuration(configuration) => Some((entry.index, &**configuration)),
                 Payload::Noop | Payload::Command(_) => None,
             });
-        let all = logged
-            .chain(self.snapshots.iter().map(|snapshot| (snapshot.last.index, &snapshot.configuration)));
+        let snapshots = self.spare_snapshots.iter().chain(&self.snapshots);
+        let all = logged.chain(snapshots.map(|snapshot| (snapshot.last.index, &snapshot.configuration)));
         all.filter(|(at, _)| *at <= index).max_by_key(|(at, _)| *at).map(|(_, configuration)| configuration)
     }
 }

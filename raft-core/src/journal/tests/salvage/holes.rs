@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::journal::segment::{self, HeaderState, SegmentHeader};
-use crate::types::LogId;
+use crate::types::{Incarnation, LogId, Member, NodeId};
 
 /// Damages a batch of a log that [`of_terms`] has written: each batch takes one sector, and a segment holds six.
 fn damage_batch(files: &mut Files, batch: usize) {
@@ -191,4 +191,33 @@ fn an_unreadable_copy_that_may_fill_a_hole_is_not_removed() {
     assert!(matches!(Recovery::salvage(config(), &directory), Err(RestoreError::Unreadable { .. })));
     disk.perform_all(Recovery::start(config(), &directory, OnDamage::Abstain).expect("it abstains").ops());
     assert_eq!(salvaged(&disk, None).len(), 4);
+}
+
+/// Once the entry of a membership change is compacted, only the checkpoint and its record have the members.
+#[test]
+fn starts_do_not_lose_the_members_of_a_checkpoint() {
+    let mut members = founding();
+    members.learners = [Member { id: NodeId(9), incarnation: Incarnation(9) }].into_iter().collect();
+    let mut node = of_terms([1; 5]);
+    let mut perform = |op| {
+        node.disk.perform(&op);
+        Ok::<(), ()>(())
+    };
+    let (last, store) = (node.log[1].id(), node.log[3].id());
+    let written = node.journal.plan_snapshot().write(last, &members, &|_| (), &mut perform).unwrap();
+    node.journal.handle_snapshot_written(&written);
+    let discard = Discard { snapshot: written.meta().clone(), through: last };
+    node.submit(Write { discard_through: Some(Box::new(discard)), ..Write::default() });
+    node.settle();
+    for hole in [4, 3, 2, 1] {
+        let mut files = node.disk.cache.clone();
+        damage_batch(&mut files, hole);
+        let mut disk = Disk::of(&files);
+        for starts in 0..3 {
+            let recovery = Recovery::salvage_with(config(), &disk.cache, Some(store), None).unwrap();
+            let kept = recovery.restored().snapshot().map(|snapshot| &snapshot.configuration);
+            assert_eq!(kept, Some(&members), "hole {hole}, {starts} starts");
+            start(&mut disk);
+        }
+    }
 }
