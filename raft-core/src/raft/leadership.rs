@@ -185,7 +185,7 @@ pub(super) struct Policy {
 /// A leader puts a successor on probation until it sees that successor lead. Otherwise it would choose a voter that can't be elected
 /// again and again. A node also puts itself on probation when it was asked to lead and is not elected, and when it gives up for its
 /// health or its links. Otherwise a voter whose disk is slow only under a leader's load would take the leadership back each time, from
-/// any leader.
+/// any leader. The same holds for a voter with a priority that loses the leadership without a handover.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Probations(Vec<Probation>);
 
@@ -272,7 +272,13 @@ impl Node {
     /// Records that this node stops leading. A leader that has left for its health or its links must not win the next election.
     pub(super) fn note_leadership_end(&mut self, end: LeadershipEnd) {
         self.policy.get_or_insert_default().last_end = Some(end);
-        let Some(successor) = end.successor else { return };
+        let Some(successor) = end.successor else {
+            // Its campaign is not delayed, because no other voter may have the log to be elected.
+            if end.reason.is_own_weakness() || self.config.priority > 0 {
+                self.begin_probation(self.identity.member);
+            }
+            return;
+        };
         self.begin_probation(successor);
         if end.reason.is_own_weakness() {
             self.begin_probation(self.identity.member);

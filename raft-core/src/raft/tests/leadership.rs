@@ -237,3 +237,31 @@ fn a_probation_does_not_prevent_a_transfer_to_a_named_voter() {
     cluster.run(Span::from_millis(20));
     assert_eq!(cluster.leader(), Some(1));
 }
+
+/// Each outage of a leader stops the cluster for an election timeout, while that of a follower costs nothing.
+#[test]
+fn a_voter_with_a_priority_that_keeps_dropping_out_leads_ever_more_rarely() {
+    let mut cluster = cluster_of(3);
+    give_priority(&mut cluster, 1, 9);
+    let mut outages = 0;
+    for _ in 0..20 {
+        outages += u32::from(cluster.leader() == Some(1));
+        cluster.cut_off(1);
+        cluster.run(seconds(1));
+        cluster.cut.clear();
+        cluster.run(seconds(4));
+    }
+    assert!(outages <= 4, "it was the leader in {outages} of its 20 outages");
+}
+
+#[test]
+fn a_leader_that_steps_down_without_asking_a_successor_is_on_probation() {
+    let mut cluster = cluster_of(3);
+    cluster.slow_disks = [2, 3].into();
+    cluster.propose(1, "x");
+    let now = cluster.now;
+    cluster.raft(1).step_down(now).expect("all voters answer");
+    cluster.run(Span::from_millis(310));
+    assert_eq!(last_end(&mut cluster, 1), Some((LeaveReason::SteppedDown, None)));
+    assert!(cluster.raft(1).is_on_probation());
+}
