@@ -393,13 +393,16 @@ impl Leader {
     /// The one ranking of successors. `cost` returns none for a voter that is out of the question. Otherwise it decides between voters
     /// that are equally good, and the lowest cost wins.
     pub(super) fn best_successor(&self, node: &Node, cost: &dyn Fn(Member) -> Option<u64>) -> Option<Member> {
+        // A leader does not know why its predecessors left. So weak leaders pass the leadership around a ring of all equal voters.
+        let is_weak = self.trouble(node).is_some() || self.is_stalled(node);
         let candidate = |voter: Member| {
             let peer = self.peer(voter).filter(|peer| !peer.is_under_repair())?;
             let cost = cost(voter).filter(|_| self.is_heard(node, voter) && !self.is_requester(voter))?;
             let rank = self.rank(node, voter);
             let is_there = (rank.health, self.has_answered(node, voter));
             let may_win = (Reverse(node.probation_end(voter, u64::MAX)), self.is_ready(node, voter));
-            Some((is_there, may_win, rank, Reverse(cost), peer.matched, voter))
+            let is_next = is_weak && voter < node.identity.member;
+            Some((is_there, may_win, rank, Reverse(cost), peer.matched, is_next, voter))
         };
         node.configuration().voters.iter().filter_map(candidate).max().map(|(.., voter)| voter)
     }

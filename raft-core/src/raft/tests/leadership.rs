@@ -254,6 +254,29 @@ fn a_voter_with_a_priority_that_keeps_dropping_out_leads_ever_more_rarely() {
     assert!(outages <= 4, "it was the leader in {outages} of its 20 outages");
 }
 
+/// The disks of nodes 2 and 3 stall only under a leader's load.
+#[test]
+fn two_weak_voters_do_not_take_turns_beside_a_healthy_one() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect_node(3);
+    let mut leaders = Vec::new();
+    for _ in 0..600 {
+        let (leader, now) = (cluster.leader(), cluster.now);
+        cluster.slow_disks = leader.into_iter().filter(|id| *id != 1).collect();
+        for id in 1..=3 {
+            if Some(id) == leader {
+                let _ = cluster.raft(id).propose(now, "x".into());
+            } else {
+                cluster.sync(id, usize::MAX);
+            }
+        }
+        cluster.run(Span::from_millis(50));
+        leaders.extend(leader);
+    }
+    leaders.dedup();
+    assert_eq!(leaders, [3, 2, 1]);
+}
+
 #[test]
 fn a_leader_that_steps_down_without_asking_a_successor_is_on_probation() {
     let mut cluster = cluster_of(3);
