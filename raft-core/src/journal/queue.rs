@@ -23,7 +23,6 @@ use super::{Batch, DiskOp, JournalConfig, ReceiveJob, Unfinished, record};
 use crate::entry::entries_size;
 use crate::heard::Knowledge;
 use crate::load::{LoadRequest, Wanted};
-use crate::raft::Raft;
 use crate::snapshot::{Chunk, Received, SnapshotMeta};
 use crate::types::{Boot, Index, Span};
 use crate::write::{Durable, Identity, Persist, image};
@@ -300,19 +299,11 @@ impl Journal {
         }
     }
 
-    /// Schedules the removal of snapshot files that the core no longer needs: a transfer that it has abandoned, or a snapshot that has arrived
-    /// after its entries. Without this call, such a file can stay until a later snapshot or the next start.
-    ///
-    /// Call it before [`poll_receive`](Journal::poll_receive), and only when [`Raft::poll_action`] has returned `None`, all writes are
-    /// submitted, and each written snapshot has been offered to the core. Otherwise it may remove a file that a write is about to name.
-    #[inline]
-    pub fn remove_unused_snapshots(&mut self, raft: &Raft) {
-        if raft.is_receiving() {
-            return;
-        }
+    /// The core receives no snapshot, and has submitted all its writes.
+    pub(crate) fn drop_incoming(&mut self, is_loading: bool) {
         self.snapshots.drop_incoming();
         // A load may read any file with the content that it wants.
-        if self.is_idle() && !raft.is_loading() {
+        if self.is_idle() && !is_loading {
             self.snapshots.keep_only(self.base.file);
         }
     }

@@ -6,6 +6,8 @@ use super::command::{ReplicaCommand, with_session_limit};
 use super::snapshots::Form;
 use super::{Applier, Replica, StateMachine};
 use crate::error::Refused;
+use crate::journal::Journal;
+use crate::raft::Raft;
 use crate::types::{Instant, LogId};
 
 /// The room that a replica takes on its disk, and will take. All in bytes.
@@ -73,6 +75,20 @@ impl<S: StateMachine> Replica<S> {
             // A session keeps its last response.
             ReplicaCommand::Close { .. } => true,
             ReplicaCommand::Command { body, .. } => (self.checks.frees_room)(body),
+        }
+    }
+}
+
+impl Journal {
+    /// Schedules the removal of snapshot files that the core no longer needs: a transfer that it has abandoned, or a snapshot that has arrived
+    /// after its entries. Without this call, such a file can stay until a later snapshot or the next start.
+    ///
+    /// Call it before [`poll_receive`](Journal::poll_receive), and only when [`Raft::poll_action`] has returned `None`, all writes are
+    /// submitted, and each written snapshot has been offered to the core. Otherwise it may remove a file that a write is about to name.
+    #[inline]
+    pub fn remove_unused_snapshots(&mut self, raft: &Raft) {
+        if !raft.is_receiving() {
+            self.drop_incoming(raft.is_loading());
         }
     }
 }
