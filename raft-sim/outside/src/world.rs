@@ -234,7 +234,7 @@ impl<'p> World<'p> {
     pub(crate) fn kill(&mut self, at: usize) {
         self.cluster.end(at, Crash::Kill { down: Some(0) });
         let machine = self.machine(at);
-        (machine.is_running, machine.stopping_since) = (false, None);
+        (machine.is_running, machine.stopping_since, machine.awaits_repair) = (false, None, false);
         machine.held.clear();
         self.follow_faults(at);
         self.health.note_end_of_process(at);

@@ -15,17 +15,17 @@ use crate::length::short_or_full;
 /// fingerprints change and why, since seeds in old reports then show other runs. A change that is not meant to (a
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
-    (0, 0xfc1f_3b9f_dc2a_e982, 0x86e4_758d_ca17_c923),
-    (1, 0xa3db_65f2_bfe8_d9c5, 0x1cf7_f960_1571_a346),
-    (2, 0x988c_b127_0aba_9b89, 0x73c4_7116_c2b8_e92c),
-    (3, 0xe535_305a_0031_f717, 0x1c66_768e_a353_0659),
-    (4, 0x6abc_e4d8_f542_bb73, 0x99eb_f057_b15d_f645),
-    (5, 0x1937_bbb8_0d5f_7bc1, 0x662b_30d2_887a_55d9),
-    (6, 0xa509_f10d_3f9c_30d9, 0xdc0d_6d70_6c90_604d),
-    (7, 0x5e90_63c6_3d9b_6302, 0x5177_9bf9_fb8a_c189),
+    (0, 0xfc1f_3b9f_dc2a_e982, 0x7ade_af69_14fd_00cf),
+    (1, 0xa3db_65f2_bfe8_d9c5, 0x3c58_b8b7_2016_f698),
+    (2, 0x988c_b127_0aba_9b89, 0xbd07_0b84_cab7_1277),
+    (3, 0xe535_305a_0031_f717, 0xe581_7dfe_c894_a23d),
+    (4, 0x6abc_e4d8_f542_bb73, 0xc4bc_09cf_7059_68cc),
+    (5, 0x1937_bbb8_0d5f_7bc1, 0x495b_2d97_e845_6372),
+    (6, 0xa509_f10d_3f9c_30d9, 0xafa9_c872_4c4f_27e2),
+    (7, 0x5e90_63c6_3d9b_6302, 0xb863_b23d_f499_72ee),
     (8, 0x4c0c_7bcd_c91e_7d9b, 0x63c4_9e84_9f02_b519),
-    (9, 0xe831_8139_68d5_e238, 0x93a8_1122_3d4a_4f05),
-    (1000003, 0x60ae_b0d1_fba4_1ec1, 0x2860_947c_e321_3e96),
+    (9, 0xe831_8139_68d5_e238, 0xebc7_47da_16e1_15d7),
+    (1000003, 0x60ae_b0d1_fba4_1ec1, 0x120f_ecb8_76d2_954a),
     (u64::MAX, 0xbf08_11c8_b4e3_6cac, 0x71bc_cead_877c_3afd),
 ];
 
