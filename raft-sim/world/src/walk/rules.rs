@@ -483,12 +483,11 @@ impl Rules {
             process.unanswered = Some((it.term, it.round));
         }
         match &envelope.message {
+            // The check does not wait for a member that this node, as the leader, has removed meanwhile.
+            Message::RecallAnswer(_) if raft.is_leader() && !raft.configuration().names(from) => {}
             // The disk may be from before these members joined.
             Message::RecallAnswer(it) if is_first && it.nonce.0 > 0 && !*was_rolled_back => {
-                // The check does not wait for a member that this node, as the leader, has removed meanwhile.
-                if !raft.is_leader() || raft.configuration().names(from) {
-                    process.must_ask |= others(&it.configuration, node);
-                }
+                process.must_ask |= others(&it.configuration, node);
             }
             message if message.term() != raft.term() || raft.stopped().is_some() => {}
             Message::HeartbeatAnswer(it) => process.quiet |= u8::from(it.is_quiet) << place_of(from),
