@@ -359,7 +359,7 @@ impl<S: StateMachine> Replica<S> {
     /// About how long a new command would wait for the state machine, at its present pace; at least as long as the present work has
     /// taken. It is zero until the state machine has had no rest for an eighth of `proposal_timeout`, so that a short stall refuses nothing.
     ///
-    /// Above half of `proposal_timeout`, commands are refused with [`Limit::Proposals`]; while a query waits for the state machine, also
+    /// Above half of `proposal_timeout`, commands are refused with [`Limit::Proposals`](crate::Limit::Proposals); while a query waits for the state machine, also
     /// above two thirds of `read_timeout`.
     #[must_use]
     pub fn apply_wait(&self) -> Span {
