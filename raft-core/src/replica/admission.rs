@@ -29,10 +29,9 @@ const OPEN_BYTES_MIN: u64 = 256 << 10;
 const OVERLOADED_BYTES_MIN: u64 = 32 << 10;
 /// `proposal_timeout` is divided into this many periods. Completed bytes count in their period and in the next one.
 const PERIODS: u64 = 16;
-/// How long a command of this replica's clients waits at most.
-const OWN_HELD_PERIODS: u64 = 4;
-/// A forward may wait a little longer, since a retry would have to cross the network again.
-const FORWARD_HELD_PERIODS: u64 = 5;
+/// How long a command waits in the queue at most. It may wait at a follower and again at the leader, and its refusal should still reach the
+/// client within half the timeout, which leaves time for a retry.
+const HELD_PERIODS: u64 = 3;
 /// A follower must get the entry within this time after its forward has arrived. The rest of its timeout is for the way to the leader.
 const FORWARD_DONE_PERIODS: u64 = 14;
 /// The queue holds this multiple of `uncommitted_bytes_max`.
@@ -125,9 +124,7 @@ impl Admission {
     }
 
     fn hold_own(&mut self, ticket: Ticket, bytes: u64, deadline: Instant) {
-        let stays_ahead = |held: &Held| held.deadline <= deadline || matches!(held.source, Source::Own(_));
-        let place = self.held.iter().rposition(stays_ahead).map_or(0, |ahead| ahead + 1);
-        self.held.insert(place, Held { source: Source::Own(ticket), bytes, deadline });
+        self.held.push_back(Held { source: Source::Own(ticket), bytes, deadline });
         self.held_bytes += bytes;
     }
 
@@ -200,7 +197,7 @@ impl<S: StateMachine> Replica<S> {
         if self.is_queue_full() {
             return Err(Refused::Busy(Limit::UncommittedBytes));
         }
-        let deadline = self.now.plus(self.periods(OWN_HELD_PERIODS));
+        let deadline = self.now.plus(self.periods(HELD_PERIODS));
         // The copy has no spare capacity.
         self.tickets.insert(ticket, Waiting::Held { request: request.clone(), deadline });
         self.admission.hold_own(ticket, bytes, deadline);
@@ -213,7 +210,7 @@ impl<S: StateMachine> Replica<S> {
         if is_next || !self.is_undecided(request) {
             return self.answer_forward(request, command, Some(Span(0)));
         }
-        let wait = self.periods(FORWARD_HELD_PERIODS);
+        let wait = self.periods(HELD_PERIODS);
         self.admission.hold_forward(request, command.clone(), self.now, wait);
         while self.is_queue_full() && self.admission.held.len() > 1 {
             self.release_head(false);
@@ -222,8 +219,10 @@ impl<S: StateMachine> Replica<S> {
 
     /// Admits the command at the head of the queue if the budget allows, or refuses it if it is late. Returns whether it did either.
     pub(super) fn poll_admission(&mut self) -> bool {
+        // A forward does not wait for the leader's state machine. If it counted until then, a slow one would throttle all clients, and so never
+        // fall far enough behind for a handover.
         while let Some(&(index, bytes)) = self.admission.open_forwards.front()
-            && index <= self.applied
+            && index <= self.raft.standing().commit
         {
             self.admission.open_forwards.pop_front();
             self.admission.close(self.period_now(), bytes, true);

@@ -3,7 +3,7 @@
 use raft_sim_world::choices::{Choices, Draw};
 
 use crate::draw::{QUIET_MS, cost_in, make_idle};
-use crate::plan::{Fault, Links, Plan, Requests, Signs, Surge, Target, Task, Trouble, Work};
+use crate::plan::{Fault, Links, Network, Plan, Requests, Signs, Surge, Target, Task, Trouble, Work};
 
 /// Each combination is in one of this many seeds.
 const ONE_IN: u64 = 24;
@@ -24,6 +24,9 @@ impl Plan {
             repair_beside_full_disk,
             spoil_successors,
             kill_idle_leaders,
+            remove_beside_unfit_voter,
+            miss_many_writes,
+            overload_deep_queue,
         ];
         if let Some(combine) = all.get(draw.below(ONE_IN) as usize).filter(|_| self.byte_weight == 1) {
             (self.faults, self.tasks, self.load.surges, self.load.idle_ms) = Default::default();
@@ -95,4 +98,29 @@ fn kill_idle_leaders(draw: &mut Draw<'_>, plan: &mut Plan) {
     let kill = |at_ms| Fault { at_ms, for_ms: Some(1_000), target: Target::Leader, what: Trouble::Kill };
     plan.faults.extend((QUIET_MS..80_000).step_by(15_000).map(kill));
     make_idle(draw, plan);
+}
+
+/// The operator removes one of two healthy voters, although the third one can't serve.
+fn remove_beside_unfit_voter(draw: &mut Draw<'_>, plan: &mut Plan) {
+    plan.voters = 3;
+    plan.add_lasting(QUIET_MS, Target::Follower(0), Trouble::DiskFull(100_000_000));
+    plan.tasks
+        .push(Task { at_ms: 2 * QUIET_MS + draw.below(5_000), what: Work::Remove(Target::Follower(1)) });
+}
+
+/// A follower misses hundreds of megabytes of writes, and a copy of its state would still take much longer than that log.
+fn miss_many_writes(draw: &mut Draw<'_>, plan: &mut Plan) {
+    (plan.byte_weight, plan.seconds, plan.network) = (16, 70, Network::FAST);
+    (plan.hardware.is_on_disk, plan.hardware.state_bytes) = (true, 1 << 30);
+    plan.hardware.install_bytes_per_second = 20_000_000;
+    plan.load.steady = Requests { per_second: 150, reads_percent: 10, bytes: 100_000 };
+    let for_ms = Some(draw.between(15_000, 25_000));
+    plan.faults.push(Fault { at_ms: QUIET_MS, for_ms, target: Target::Follower(0), what: Trouble::Kill });
+}
+
+/// Long commands overload a slow line whose queue holds seconds.
+fn overload_deep_queue(draw: &mut Draw<'_>, plan: &mut Plan) {
+    (plan.network.bytes_per_second, plan.network.queue_ms) = (draw.between(2_000_000, 4_000_000), 2_000);
+    let requests = Requests { per_second: 4, reads_percent: 0, bytes: 900_000 };
+    plan.load.surges.push(Surge { at_ms: QUIET_MS, for_ms: 30_000, requests, target: None, is_once: true });
 }
