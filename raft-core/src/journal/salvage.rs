@@ -45,7 +45,8 @@ use crate::write::HardState;
 /// Lost hard-state records may have had later boots than the newest one that is left.
 const SKIPPED_BOOTS: u64 = 1 << 10;
 
-/// An ordinary start does not read a longer log with a hole into memory. It uses the snapshot or the part before the damage, and sets the rest aside.
+/// An ordinary start reads a longer damaged log into memory only if some intact batch has the entry after the damage. Otherwise it uses the
+/// snapshot or the part before the damage, and sets the rest aside.
 const START_BYTES_MAX: u64 = 256 << 20;
 
 /// Why a damaged log is read.

@@ -66,8 +66,12 @@ impl Chain {
         let mut chain = Chain::default();
         // From the end: later segments supersede the segments above `through`, and the batches from `below` on.
         let (mut through, mut below) = (u64::MAX, u64::MAX);
-        for number in core::mem::take(unread).into_iter().rev() {
-            if number > through {
+        let is_spare = unread.len() < found.segments.len();
+        let candidates = core::mem::take(unread);
+        for &number in candidates.iter().rev() {
+            // A superseded chain ends where it has branched off the log. Earlier segments belong to a chain of their own.
+            let has_ended = is_spare && through != u64::MAX && !candidates.contains(&through);
+            if number > through || has_ended {
                 unread.insert(0, number);
                 continue;
             }
@@ -83,8 +87,12 @@ impl Chain {
                 chain.unproven.insert(0, (number, intact));
                 continue;
             }
-            // No header links to this segment. If an earlier start has set it aside, its batch numbers have been used again.
-            if number != through && purpose == Purpose::Start && found.hard_state.hard_state.abstaining {
+            // No header links to this segment. If an earlier start has set it aside, its batch numbers have been used again. A start always
+            // assumes that. A bootstrap would lose entries by a wrong guess, so it needs a missing segment or an overlap as evidence.
+            let is_reused = purpose == Purpose::Start
+                || !found.segments.contains_key(&through)
+                || intact.last().is_some_and(|(batch, _)| *batch >= below);
+            if number != through && is_reused && found.hard_state.hard_state.abstaining {
                 chain.breaks.push(below);
             }
             intact.retain(|(batch, _)| *batch < below);

@@ -130,6 +130,43 @@ fn entries_from_a_leader_win_over_those_set_aside_and_the_repair_removes_the_fil
     assert_eq!(segments(&node.disk), 1);
 }
 
+/// A start has set the log aside because of a damaged batch, and a leader has then sent entries of these terms, which fill more than one
+/// segment. Returns the node, and its last two segments.
+fn partly_repaired(entries: usize, hole: usize, terms: [u64; 7]) -> (Node, [String; 2]) {
+    let mut files = of_terms([1].repeat(entries)).disk.cache;
+    damage_batch(&mut files, hole);
+    let mut disk = Disk::of(&files);
+    start(&mut disk);
+    let mut node = Node::start(disk);
+    for term in terms {
+        node.append(term, 10);
+        node.settle();
+    }
+    let mut names = node.disk.cache.keys().rev().filter(|name| name.starts_with("segment-")).cloned();
+    let [last, before] = [(); 2].map(|()| names.next().expect("the repair has begun a segment"));
+    (node, [before, last])
+}
+
+#[test]
+fn a_second_damage_during_a_repair_does_not_lose_the_entries_that_were_set_aside() {
+    let (mut node, [_, last]) = partly_repaired(30, 2, [1; 7]);
+    node.disk.cache.get_mut(&last).expect("it exists")[2 * SECTOR + 60] ^= 1;
+    let mut disk = Disk::of(&node.disk.cache);
+    for starts in 0..3 {
+        assert_eq!(salvaged(&disk, None).len(), 30, "{starts} starts");
+        start(&mut disk);
+    }
+}
+
+#[test]
+fn a_bootstrap_does_not_join_replaced_entries_to_those_of_a_later_leader() {
+    let (mut node, [before, _]) = partly_repaired(18, 7, [1, 2, 2, 2, 2, 2, 2]);
+    node.disk.cache.remove(&before);
+    let kept = salvaged(&node.disk, Some(node.log[6].id()));
+    let terms: Vec<u64> = kept.iter().map(|(term, _)| *term).collect();
+    assert!(!(terms.contains(&1) && terms.contains(&2)), "no log has had {kept:?}");
+}
+
 /// Checks what a forced bootstrap keeps, also if it is killed after any operation and repeated.
 fn assert_bootstrap_keeps(files: &Files, log: &[Entry]) {
     let mut disk = Disk::of(files);
