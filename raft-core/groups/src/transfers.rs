@@ -34,7 +34,7 @@ impl Transfers {
     /// expires and passes on. Its transfer continues later from where it has stopped.
     pub(crate) fn divide(&mut self, now: Instant) {
         self.by_peer.retain(|_, (turns, wanted)| turns.has_line() || now.since(*wanted) < self.lasts);
-        let share = self.all.most().div_ceil(self.by_peer.len().max(1));
+        let share = (self.all.most() / self.by_peer.len().max(1)).max(1);
         self.by_peer.values_mut().for_each(|(turns, _)| turns.limit(share));
     }
 
@@ -46,5 +46,29 @@ impl Transfers {
     #[inline]
     pub(crate) fn end_if(&mut self, group: GroupId, is_over: impl Fn() -> bool) {
         self.turns().for_each(|turns| turns.end_if(group, &is_over));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use raft_core::ClusterId;
+
+    use super::*;
+
+    #[test]
+    fn two_busy_peers_leave_one_of_four_turns_to_a_third() {
+        let mut transfers = Transfers::new(4, Span(900));
+        let is_served = (0..10_000).step_by(100).map(Instant).any(|now| {
+            transfers.turns().for_each(|turns| turns.expire(now));
+            transfers.divide(now);
+            while transfers.turns().find_map(|turns| turns.poll(now)).is_some() {}
+            let mut ask =
+                |peer, group| transfers.ask(now, NodeId(peer), &|turns| turns.take(now, ClusterId(group)));
+            for (peer, group) in [(1, 10), (1, 11), (2, 20), (2, 21)] {
+                ask(peer, group);
+            }
+            now > Instant(1_000) && ask(3, 30)
+        });
+        assert!(is_served);
     }
 }
