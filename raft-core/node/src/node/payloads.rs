@@ -83,7 +83,13 @@ impl Node {
     /// # Errors
     /// It is too long.
     pub fn send(&mut self, now: Instant, envelope: &Envelope) -> Result<(), WireError> {
-        if self.silence.admit(now, envelope.to) { self.links.send(now, envelope) } else { Ok(()) }
+        // A dropped forward would be overtaken by later ones. Forwards go only to the leader, and the admission of commands limits them.
+        let is_forward = matches!(envelope.message, Message::Forward(_));
+        if is_forward || self.silence.admit(now, envelope.to) {
+            self.links.send(now, envelope)
+        } else {
+            Ok(())
+        }
     }
 
     /// The next payload for a peer. There is none once the replica has stopped.

@@ -5,16 +5,16 @@ use std::net::SocketAddr;
 
 use raft_core::journal::{Directory, Files, JournalConfig, OnDamage, Recovery, initialise, perform};
 use raft_core::message::{Envelope, Forward, Message};
-use raft_core::replica::erased::{AnyApplier, AnyMachine};
+use raft_core::replica::erased::{AnyApplier, AnyCommand, AnyMachine};
 use raft_core::replica::recording::Recorder;
-use raft_core::replica::{ReplicaAction, ReplicaConfig};
+use raft_core::replica::{Outcome, ReplicaAction, ReplicaConfig, Ticket};
 use raft_core::wire::{Encoder, WireConfig};
 use raft_core::{Boot, Configuration, Epoch, Index, Instant, NodeId, Target, Term};
 use raft_node::{
     Action, Amendment, Call, Contact, Fed, Limits, Node, Notice, Peer, Readings, Record, Space, Unfed,
 };
 
-use super::world::{Counter, identity, member};
+use super::world::{Command, Counter, identity, member};
 
 fn contact(id: u64, port: u16) -> Contact {
     Contact {
@@ -54,6 +54,10 @@ struct Cluster {
     payloads: Vec<(u64, u64, Vec<u8>)>,
     /// What this machine sends waits, as in a stream whose link is cut.
     held: Option<u64>,
+    /// The same for one link: from and to.
+    held_link: Option<(u64, u64)>,
+    /// The commands that are done, in the order of their replies.
+    done: Vec<Ticket>,
     settings: ReplicaConfig,
 }
 
@@ -118,7 +122,7 @@ impl Cluster {
             self.now += 5_000;
             let now = Instant(self.now);
             for (from, to, payload) in std::mem::take(&mut self.payloads) {
-                if self.held == Some(from) {
+                if self.held == Some(from) || self.held_link == Some((from, to)) {
                     self.payloads.push((from, to, payload));
                 } else if let Some(to) = self.machines.get_mut(&to)
                     && to.peers.iter().any(|peer| peer.member == member(from))
@@ -156,12 +160,20 @@ impl Cluster {
                             });
                             node.handle_snapshot_written(now, &written.unwrap());
                         }
+                        Action::Replica(ReplicaAction::Reply(ticket, Outcome::Done(_))) => {
+                            self.done.push(ticket)
+                        }
                         Action::Send(to, payload) => send(to.id.0, &payload),
                         Action::SetPeers(table) => *peers = table,
                         Action::Amended(call, result) => _ = ended.insert(call, format!("{result:?}")),
                         Action::Changed(call, result) => _ = ended.insert(call, format!("{result:?}")),
                         _ => {}
                     }
+                }
+                while let Some((to, payload)) = node.poll_transmit(now) {
+                    let is_known = |peer: &Peer| peer.member == to && peer.address.port() == 1;
+                    self.payloads
+                        .extend(peers.iter().any(is_known).then(|| (*id, to.id.0, payload.to_vec())));
                 }
                 if !*is_hung && let Some(work) = node.replica_mut().poll_work() {
                     let read = &mut |file: &str, offset, bytes| files.read(file, offset, bytes);
@@ -341,4 +353,22 @@ fn a_member_that_has_lost_its_whole_log_wakes_a_quiescent_cluster() {
     assert_eq!(cluster.voters(4), [1, 2, 3, 4]);
     let raft = cluster.at(4).node.replica().raft();
     assert!(!raft.status().abstaining && raft.is_quiet());
+}
+
+#[test]
+fn the_commands_of_a_follower_keep_their_order_while_its_leader_is_briefly_silent() {
+    for start in (0..600).step_by(50) {
+        let (mut cluster, leader) = Cluster::new();
+        let follower = leader % 3 + 1;
+        cluster.pass(start);
+        for step in 0..120 {
+            cluster.held_link = (10..50).contains(&step).then_some((leader, follower));
+            let now = Instant(cluster.now);
+            let command = AnyCommand::new::<Counter>(Command::Add(step));
+            cluster.at(follower).node.propose(now, None, &command).unwrap();
+            cluster.pass(10);
+        }
+        cluster.pass(2_000);
+        assert!(cluster.done.len() > 40 && cluster.done.is_sorted(), "{:?}", cluster.done);
+    }
 }
