@@ -7,7 +7,7 @@
 
 use alloc::vec::Vec;
 
-use raft_core::{Instant, Member, Span};
+use raft_core::{Configuration, Instant, Member, Span};
 use serde::{Deserialize, Serialize};
 
 /// A survey has so many rounds of echoes, one in each election timeout.
@@ -43,13 +43,26 @@ pub(crate) struct Survey {
     every: Span,
     rounds: u64,
     pub(crate) next_round: Instant,
-    /// `via` and `to` of the echoes that have come back, with a bit for each round in which one was prompt and did not decline.
-    returned: Vec<((Member, Member), u64)>,
+    /// The paths on which an echo has come back.
+    paths: Vec<Path>,
+}
+
+struct Path {
+    via: Member,
+    to: Member,
+    /// A bit for each round in which an echo was back in time.
+    prompt: u64,
+    /// The same, but only for the rounds since `via` last declined. It may have led before that, and have given up since.
+    willing: u64,
+}
+
+fn is_good(rounds: u64) -> bool {
+    rounds.count_ones() >= PROMPT_MIN
 }
 
 impl Survey {
     pub(crate) fn new(now: Instant, every: Span) -> Survey {
-        Survey { began: now, every, rounds: 0, next_round: now, returned: Vec::new() }
+        Survey { began: now, every, rounds: 0, next_round: now, paths: Vec::new() }
     }
 
     pub(crate) fn is_over(&self, now: Instant) -> bool {
@@ -67,31 +80,50 @@ impl Survey {
         if !(self.began..=now).contains(&echo.sent) {
             return;
         }
-        let is_good = now.since(echo.sent) < self.every && !echo.declines;
-        let bit = u64::from(is_good) << (echo.sent.since(self.began).0 / self.every.0.max(1)).min(63);
-        match self.returned.iter_mut().find(|(pair, _)| *pair == (echo.via, echo.to)) {
-            // It may have led during the earlier rounds, and have given up since.
-            Some((_, rounds)) if echo.declines => *rounds = 0,
-            Some((_, rounds)) => *rounds |= bit,
-            None => self.returned.push(((echo.via, echo.to), bit)),
-        }
+        let Echo { via, to, sent, declines, .. } = *echo;
+        let round = (sent.since(self.began).0 / self.every.0.max(1)).min(63);
+        let bit = u64::from(now.since(sent) < self.every) << round;
+        let place =
+            self.paths.iter().position(|path| (path.via, path.to) == (via, to)).unwrap_or_else(|| {
+                self.paths.push(Path { via, to, prompt: 0, willing: 0 });
+                self.paths.len() - 1
+            });
+        let path = &mut self.paths[place];
+        path.prompt |= bit;
+        path.willing = if declines { 0 } else { path.willing | bit };
     }
 
     /// Whether any echo has gone between these two; with one member twice, between it and this node.
     pub(crate) fn are_linked(&self, one: Member, other: Member) -> bool {
-        self.returned.iter().any(|(pair, _)| [(one, other), (other, one)].contains(pair))
+        self.paths.iter().any(|path| [(one, other), (other, one)].contains(&(path.via, path.to)))
     }
 
     /// The voters that have good links to more others than this node has links. Each comes with one that this node does not reach.
     pub(crate) fn better(&self) -> Vec<(Member, Member)> {
-        let good = || self.returned.iter().filter(|(_, rounds)| rounds.count_ones() >= PROMPT_MIN);
-        let own = self.returned.iter().filter(|((via, to), _)| via == to).count();
+        let good = || self.paths.iter().filter(|path| is_good(path.willing));
+        let own = self.paths.iter().filter(|path| path.via == path.to).count();
         // The direct echo to a voter shows its link to this node.
-        let is_better = |voter| good().filter(|((via, _), _)| *via == voter).count() > own;
-        good()
-            .map(|(pair, _)| *pair)
-            .filter(|(via, to)| !self.are_linked(*to, *to) && is_better(*via))
-            .collect()
+        let is_better = |voter| good().filter(|path| path.via == voter).count() > own;
+        self.detours(good().filter(|path| is_better(path.via)))
+    }
+
+    /// The same for a leader that can't commit with the voters that it reaches. Then any voter is better that may be able to, even if it
+    /// declines. The voters that the leader does not reach are taken to be usable.
+    pub(crate) fn able_to_commit(
+        &self,
+        (leader, voters): (Member, &Configuration),
+        is_usable: &dyn Fn(Member) -> bool,
+    ) -> Vec<(Member, Member)> {
+        let may_help = |member| is_usable(member) || !self.are_linked(member, member);
+        let good = || self.paths.iter().filter(|path| is_good(path.prompt) && may_help(path.to));
+        let reaches = |via, to| good().any(|path| (path.via, path.to) == (via, to));
+        let is_able = |via| is_usable(via) && voters.is_quorum(|to| to == leader || reaches(via, to));
+        self.detours(good().filter(|path| is_able(path.via)))
+    }
+
+    /// `via` and `to` of those paths that lead to a voter which this node does not reach directly.
+    fn detours<'s>(&self, paths: impl Iterator<Item = &'s Path>) -> Vec<(Member, Member)> {
+        paths.filter(|path| !self.are_linked(path.to, path.to)).map(|path| (path.via, path.to)).collect()
     }
 }
 
@@ -139,5 +171,23 @@ mod tests {
         );
         assert_eq!(better(&[two, three, (44, 8, 1)]), [], "2 reaches 3 in place of 4");
         assert_eq!(better(&[two, three, (44, 8, 1), (25, 8, 1)]), [23, 25]);
+    }
+
+    #[test]
+    fn a_leader_that_cannot_commit_takes_any_voter_that_may() {
+        let voters = Configuration::of_voters((1..=5).map(member));
+        // The leader reaches 2 and 3, and the disk of 3 is full. All voters decline.
+        let able = |paths: &[u64]| -> Vec<u64> {
+            let mut survey = Survey::new(Instant(0), Span(100));
+            for (path, sent) in paths.iter().flat_map(|path| (0..ROUNDS).map(|round| (*path, 100 * round))) {
+                survey.note_returned(Instant(sent + 1), &Echo { declines: true, ..echo(path, sent) });
+            }
+            assert_eq!(survey.better(), []);
+            let able = survey.able_to_commit((member(1), &voters), &|voter| voter.id.0 <= 2);
+            able.iter().map(|(via, to)| via.id.0 * 10 + to.id.0).collect()
+        };
+        assert_eq!(able(&[22, 33, 24]), [24]);
+        assert_eq!(able(&[22, 33, 23, 32]), [], "4 and 5 are down");
+        assert_eq!(able(&[22, 33, 34, 35]), [], "only the voter with the full disk reaches them");
     }
 }

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::follower::Follower;
 use super::leader::Leader;
+use super::progress::Progress;
 use super::role::Role;
 use super::{Node, Raft};
 use crate::message::{Claim, Message};
@@ -71,6 +72,20 @@ impl Raft {
     #[must_use]
     pub fn is_prompt(&self, member: Member) -> bool {
         matches!(&self.role, Role::Leader(leader) if leader.is_prompt(&self.node, member))
+    }
+
+    /// Whether this node leads, and a member can help it to commit: the member answers, is fit, and has a quick disk.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn can_count_on(&self, member: Member) -> bool {
+        let (Role::Leader(leader), node) = (&self.role, &self.node) else { return false };
+        // A hung disk acknowledges nothing, so the round trips that `is_prompt` goes by do not show it.
+        let is_recent = |at| node.now.since(at) < node.far();
+        let advances =
+            |peer: &Progress| peer.matched >= node.log.last().index || peer.advanced.is_some_and(is_recent);
+        let is_well =
+            leader.is_heard(node, member) && leader.is_fit(node, member) && leader.is_prompt(node, member);
+        is_well && leader.peer(member).is_none_or(advances)
     }
 
     /// What the leader has committed, as far as this node knows.

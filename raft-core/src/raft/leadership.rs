@@ -1,8 +1,8 @@
 //! The policy that decides who should lead. `handover.rs` carries its decisions out, and `docs/leadership.md` describes it for users.
 //!
 //! Each voter has a [`Rank`]. At each heartbeat, the leader hands over to the best voter if that voter ranks strictly higher than the
-//! leader itself. A strict order has no cycles, so the leadership stays in place while the ranks do. Ranks that keep changing, and
-//! successors that are not elected, are slowed down by one back-off: see [`Probations`].
+//! leader itself. A strict order has no cycles, so the leadership stays in place while the ranks do. One back-off, [`Probations`], slows
+//! down the retries of a failed handover and the return of a voter that has left. It never keeps a leader in bad health from leaving.
 //!
 //! A follower reports its own rank with a [`Claim`](crate::message::Claim) (see `fitness.rs`). The host adds facts that the core can't
 //! observe, such as a low disk or a cut link, but it never ranks successors.

@@ -26,6 +26,8 @@ const WRITES_FOR_ALL: u64 = 50;
 const PAUSE: (u64, u64) = (2 * SECOND, 10);
 /// The most terms in a time in which nothing changes.
 const TERMS_MAX: u64 = 4;
+/// The name of a count in a [`Report`](crate::Report).
+pub(crate) const OUTAGE: &str = "failures while no machine completed writes";
 
 /// What a client asks for. An answer of one kind makes up for none of another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -117,6 +119,10 @@ impl Availability {
         self.before_changes.clear();
     }
 
+    fn have_writes_paused(&self, now: u64) -> bool {
+        self.last_write.0 + PAUSE.0 <= now && self.last_write.1 >= PAUSE.1
+    }
+
     /// Whether the load has been below half since then. Clients repeat the requests of an overload for ten seconds.
     fn is_light_since(&self, since: u64) -> bool {
         self.overloaded.is_none_or(|at| at + CALM <= since)
@@ -170,6 +176,9 @@ impl World<'_> {
     }
 
     fn break_rule(&mut self, serving: &[u16], node: Option<usize>, what: &str) {
+        if self.availability.have_writes_paused(self.now) {
+            self.count(OUTAGE);
+        }
         let what = format!("{what}; healthy and connected: {}", words(serving));
         self.fail(Breach { node, ..Breach::new(FailureKind::Liveness, "availability", what) });
     }
@@ -183,8 +192,8 @@ impl World<'_> {
             own.waiting[kind as usize] = Default::default();
         }
         if is_done && kind == Kind::Write {
-            let (done, since) = std::mem::replace(&mut own.last_write, (self.now, 0));
-            own.paused = if done + PAUSE.0 <= self.now && since >= PAUSE.1 { self.now } else { own.paused };
+            own.paused = if own.have_writes_paused(self.now) { self.now } else { own.paused };
+            own.last_write = (self.now, 0);
         }
         let Some(Asked { at, machine, .. }) = own.tries.remove(&id) else { return };
         // A single try can't outlive the failure of another machine, or a change of the leader.

@@ -27,6 +27,7 @@ impl Plan {
             remove_beside_unfit_voter,
             miss_many_writes,
             overload_deep_queue,
+            confine_leader,
         ];
         if let Some(combine) = all.get(draw.below(ONE_IN) as usize).filter(|_| self.byte_weight == 1) {
             (self.faults, self.tasks, self.load.surges, self.load.idle_ms) = Default::default();
@@ -123,4 +124,13 @@ fn overload_deep_queue(draw: &mut Draw<'_>, plan: &mut Plan) {
     (plan.network.bytes_per_second, plan.network.queue_ms) = (draw.between(2_000_000, 4_000_000), 2_000);
     let requests = Requests { per_second: 4, reads_percent: 0, bytes: 900_000 };
     plan.load.surges.push(Surge { at_ms: QUIET_MS, for_ms: 30_000, requests, target: None, is_once: true });
+}
+
+/// The leader reaches a bare majority, in which one disk is low or hung. The only voter that reaches all has just left the leadership.
+fn confine_leader(draw: &mut Draw<'_>, plan: &mut Plan) {
+    let (low, at_ms) = (Trouble::DiskFull(100_000_000), QUIET_MS + draw.between(3_000, 10_000));
+    (plan.voters, plan.seconds) = (5, 50);
+    plan.faults.push(Fault { at_ms: QUIET_MS, for_ms: Some(1_000), target: Target::Leader, what: low });
+    plan.add_lasting(at_ms, Target::Follower(1), if draw.below(2) == 0 { low } else { Trouble::DiskHung });
+    (2..4).for_each(|place| plan.add_lasting(at_ms, Target::Leader, Trouble::Cut(Links::With(place))));
 }

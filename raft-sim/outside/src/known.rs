@@ -2,6 +2,7 @@
 //!
 //! A failure is put down to a defect if the same plan passes without any one of the circumstances that the defect needs.
 
+use crate::availability::OUTAGE;
 use crate::plan::{Links, Plan, Trouble, Work};
 use crate::run::{Report, Runner};
 
@@ -12,13 +13,15 @@ pub struct KnownDefect {
     pub name: &'static str,
     /// Each takes one of its circumstances out of a plan.
     needs: &'static [fn(&mut Plan)],
+    /// Whether it can stop the writes at all machines.
+    stops_all: bool,
 }
 
 /// All of them, the narrowest first.
 pub const KNOWN_DEFECTS: &[KnownDefect] = &[
-    KnownDefect { name: "slow-leader", needs: &[without_slow_disks, without_newcomers] },
-    KnownDefect { name: "out-of-reach", needs: &[without_faults_of_single_links] },
-    KnownDefect { name: "no-link", needs: &[|plan| plan.without_links = 0] },
+    KnownDefect { name: "slow-leader", needs: &[without_slow_disks, without_newcomers], stops_all: true },
+    KnownDefect { name: "out-of-reach", needs: &[without_faults_of_single_links], stops_all: false },
+    KnownDefect { name: "no-link", needs: &[|plan| plan.without_links = 0], stops_all: true },
 ];
 
 fn without_slow_disks(plan: &mut Plan) {
@@ -44,7 +47,8 @@ pub fn known_defect(plan: &Plan, report: &Report, run: &Runner<'_>) -> Option<&'
     let explains = |defect: &&KnownDefect| {
         let mut others = vec![plan.clone(); defect.needs.len()];
         others.iter_mut().zip(defect.needs).for_each(|(other, take_out)| take_out(other));
-        !others.contains(plan) && others.iter().all(|other| run(other).failure.is_none())
+        let fits = defect.stops_all || !report.counts.contains_key(OUTAGE);
+        fits && !others.contains(plan) && others.iter().all(|other| run(other).failure.is_none())
     };
     KNOWN_DEFECTS.iter().find(explains).map(|defect| defect.name)
 }

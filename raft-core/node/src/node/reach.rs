@@ -57,7 +57,7 @@ impl Node {
             return;
         }
         if let Some(survey) = self.reach.survey.take_if(|survey| survey.is_over(now)) {
-            self.report_better(now, &survey.better());
+            self.report_better(now, &self.better_voters(&survey));
         }
         let every = self.reach.election_timeout;
         if self.reach.survey.get_or_insert_with(|| Survey::new(now, every)).begins_round(now) {
@@ -76,6 +76,15 @@ impl Node {
                 }
             }
         }
+    }
+
+    fn better_voters(&self, survey: &Survey) -> Vec<(Member, Member)> {
+        let raft = self.replica.raft();
+        let (own, voters) = (raft.identity().member, raft.configuration());
+        let is_usable = |voter| voter == own || raft.can_count_on(voter);
+        let is_blocked = raft.is_leader() && !voters.is_quorum(is_usable);
+        let able = if is_blocked { survey.able_to_commit((own, voters), &is_usable) } else { Vec::new() };
+        if able.is_empty() { survey.better() } else { able }
     }
 
     /// Each of these voters reaches more voters than this node does, such as the member beside it.
