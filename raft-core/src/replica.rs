@@ -269,7 +269,7 @@ impl<S: StateMachine> Replica<S> {
     /// Takes what [`Links::poll_room`](crate::wire::Links::poll_room) has returned.
     ///
     /// While a peer has a link, a burst of commands is held here, and goes on as fast as the cluster takes it. A command that was held for
-    /// 3/16 of `proposal_timeout` is refused. Its own `proposal_timeout` begins when it goes on.
+    /// 3/16 of `proposal_timeout` is refused, and sooner during an overload. Its own `proposal_timeout` begins when it goes on.
     pub fn handle_link(&mut self, now: Instant, peer: Member, room: Option<u64>) {
         self.advance(now);
         self.raft.handle_link(now, peer, room);
@@ -298,13 +298,8 @@ impl<S: StateMachine> Replica<S> {
         if self.stopped.is_some() {
             return None;
         }
-        let own = self
-            .tickets
-            .next_timer()
-            .into_iter()
-            .chain(self.next_wake())
-            .chain(self.admission.deadline())
-            .min();
+        let own =
+            self.tickets.next_timer().into_iter().chain(self.next_wake()).chain(self.held_deadline()).min();
         let own = own.map(|timer| self.reading.plus(timer.since(self.now)));
         self.raft.next_tick().into_iter().chain(own).min()
     }

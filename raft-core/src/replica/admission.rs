@@ -29,9 +29,14 @@ const OPEN_BYTES_MIN: u64 = 256 << 10;
 const OVERLOADED_BYTES_MIN: u64 = 32 << 10;
 /// `proposal_timeout` is divided into this many periods. Completed bytes count in their period and in the next one.
 const PERIODS: u64 = 16;
-/// How long a command waits in the queue at most. It may wait at a follower and again at the leader, and its refusal should still reach the
-/// client within half the timeout, which leaves time for a retry.
-const HELD_PERIODS: u64 = 3;
+/// How long a command of this replica's clients waits at most.
+const OWN_HELD_PERIODS: u64 = 3;
+/// A forward may wait longer, since a retry would have to cross the network again.
+const FORWARD_HELD_PERIODS: u64 = 5;
+/// During an overload, a command may wait at a follower and again at the leader, and its refusal should still come early enough for a
+/// retry. So both waits are this much shorter for a `proposal_timeout` after a command has waited in vain, or after a forward has joined
+/// a queue that was not empty for this long.
+const OVERLOAD_CUT_PERIODS: u64 = 2;
 /// A follower must get the entry within this time after its forward has arrived. The rest of its timeout is for the way to the leader.
 const FORWARD_DONE_PERIODS: u64 = 14;
 /// The queue holds this multiple of `uncommitted_bytes_max`.
@@ -66,8 +71,12 @@ pub(super) struct Admission {
     /// Ordered by deadline, so that under overload no source starves another. The commands of each source keep their order.
     held: VecDeque<Held>,
     held_bytes: u64,
+    /// When the queue was last empty.
+    held_since: Instant,
     /// Whether a command has reached its deadline since the queue was last empty.
     is_overloaded: bool,
+    /// Until this time, the waits are shorter: see [`OVERLOAD_CUT_PERIODS`].
+    cut_until: Instant,
     /// The lengths of the commands that were admitted in this term and have not ended.
     open_own: FifoMap<Ticket, u64>,
     open_forwards: VecDeque<(Index, u64)>,
@@ -104,11 +113,6 @@ impl Admission {
         !self.held.is_empty() || !self.open_forwards.is_empty()
     }
 
-    /// When the command at the head of the queue is refused.
-    pub(super) fn deadline(&self) -> Option<Instant> {
-        self.held.front().map(|held| held.deadline)
-    }
-
     fn done_at(&self, period: u64) -> [u64; 2] {
         match period.wrapping_sub(self.period) {
             0 => self.done,
@@ -123,9 +127,18 @@ impl Admission {
         self.done[0] += if is_done { bytes } else { 0 };
     }
 
-    fn hold_own(&mut self, ticket: Ticket, bytes: u64, deadline: Instant) {
-        self.held.push_back(Held { source: Source::Own(ticket), bytes, deadline });
-        self.held_bytes += bytes;
+    fn insert(&mut self, place: usize, held: Held, now: Instant) {
+        if self.held.is_empty() {
+            self.held_since = now;
+        }
+        self.held_bytes += held.bytes;
+        self.held.insert(place, held);
+    }
+
+    fn hold_own(&mut self, ticket: Ticket, bytes: u64, now: Instant, deadline: Instant) {
+        let stays_ahead = |held: &Held| held.deadline <= deadline || matches!(held.source, Source::Own(_));
+        let place = self.held.iter().rposition(stays_ahead).map_or(0, |ahead| ahead + 1);
+        self.insert(place, Held { source: Source::Own(ticket), bytes, deadline }, now);
     }
 
     /// A follower retransmits a forward until it has an answer, so this one may be held already, or may belong before later ones.
@@ -145,8 +158,7 @@ impl Admission {
         }
         let bytes = command.len() as u64 + FORWARD_OVERHEAD_BYTES;
         let source = Source::Forward { request, command, arrived: now };
-        self.held.insert(place, Held { source, bytes, deadline });
-        self.held_bytes += bytes;
+        self.insert(place, Held { source, bytes, deadline }, now);
     }
 
     fn held_tickets(&self) -> impl Iterator<Item = Ticket> {
@@ -197,10 +209,10 @@ impl<S: StateMachine> Replica<S> {
         if self.is_queue_full() {
             return Err(Refused::Busy(Limit::UncommittedBytes));
         }
-        let deadline = self.now.plus(self.periods(HELD_PERIODS));
+        let deadline = self.now.plus(self.periods(OWN_HELD_PERIODS));
         // The copy has no spare capacity.
         self.tickets.insert(ticket, Waiting::Held { request: request.clone(), deadline });
-        self.admission.hold_own(ticket, bytes, deadline);
+        self.admission.hold_own(ticket, bytes, self.now, deadline);
         Ok(())
     }
 
@@ -210,11 +222,27 @@ impl<S: StateMachine> Replica<S> {
         if is_next || !self.is_undecided(request) {
             return self.answer_forward(request, command, Some(Span(0)));
         }
-        let wait = self.periods(HELD_PERIODS);
+        let wait = self.periods(FORWARD_HELD_PERIODS);
+        let before = self.admission.held.len();
         self.admission.hold_forward(request, command.clone(), self.now, wait);
+        let is_new = self.admission.held.len() > before;
+        if is_new && self.now.since(self.admission.held_since) >= self.periods(OVERLOAD_CUT_PERIODS) {
+            self.cut_waits();
+        }
         while self.is_queue_full() && self.admission.held.len() > 1 {
             self.release_head(false);
         }
+    }
+
+    fn cut_waits(&mut self) {
+        self.admission.cut_until = self.now.plus(self.config.raft.proposal_timeout);
+    }
+
+    /// When the command at the head of the queue is refused.
+    pub(super) fn held_deadline(&self) -> Option<Instant> {
+        let deadline = self.admission.held.front()?.deadline;
+        let cut = if self.now < self.admission.cut_until { OVERLOAD_CUT_PERIODS } else { 0 };
+        Some(Instant(deadline.0.saturating_sub(self.periods(cut).0)))
     }
 
     /// Admits the command at the head of the queue if the budget allows, or refuses it if it is late. Returns whether it did either.
@@ -232,10 +260,13 @@ impl<S: StateMachine> Replica<S> {
             Source::Own(ticket) => self.tickets.get(ticket).is_some(),
             Source::Forward { request, .. } => self.is_undecided(request),
         };
-        let is_late = head.deadline <= self.now;
+        let is_late = self.held_deadline().is_some_and(|deadline| deadline <= self.now);
         let is_due = is_late || !is_waiting || self.has_budget_for(head.bytes);
+        if is_late {
+            self.admission.is_overloaded = true;
+            self.cut_waits();
+        }
         if is_due {
-            self.admission.is_overloaded |= is_late;
             self.release_head(!is_late);
         }
         is_due
