@@ -106,7 +106,7 @@ pub struct Config {
     pub reads_max: usize,
     /// A read fails if it has no answer after this time.
     pub read_timeout: Span,
-    /// A proposal whose outcome is not known after this time is reported as unknown. A replica with links may hold it for up to a fifth
+    /// A proposal whose outcome is not known after this time is reported as unknown. A replica with links may hold it for a quarter
     /// of this time before.
     pub proposal_timeout: Span,
     /// Proposals of this node whose outcome is not known yet; above it, proposals are refused.

@@ -268,8 +268,9 @@ impl<S: StateMachine> Replica<S> {
 
     /// Takes what [`Links::poll_room`](crate::wire::Links::poll_room) has returned.
     ///
-    /// While a peer has a link, a burst of commands is held here, and goes on as fast as the cluster takes it. A command that was held for
-    /// 3/16 of `proposal_timeout` is refused, and sooner during an overload. Its own `proposal_timeout` begins when it goes on.
+    /// While a peer has a link, a burst of commands is held here, and goes on as fast as the cluster takes it. A command that was held for a
+    /// quarter of `proposal_timeout` is refused, and a little sooner at a follower or during an overload. Its own `proposal_timeout` begins
+    /// when it goes on.
     pub fn handle_link(&mut self, now: Instant, peer: Member, room: Option<u64>) {
         self.advance(now);
         self.raft.handle_link(now, peer, room);

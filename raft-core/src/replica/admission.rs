@@ -29,14 +29,15 @@ const OPEN_BYTES_MIN: u64 = 256 << 10;
 const OVERLOADED_BYTES_MIN: u64 = 32 << 10;
 /// `proposal_timeout` is divided into this many periods. Completed bytes count in their period and in the next one.
 const PERIODS: u64 = 16;
-/// How long a command of this replica's clients waits at most.
-const OWN_HELD_PERIODS: u64 = 3;
-/// A forward may wait longer, since a retry would have to cross the network again.
+/// How long a command of a leader's own clients waits at most.
+const LEADER_HELD_PERIODS: u64 = 4;
+/// The same at a follower. Its command may wait again at the leader, and a refusal should still come early enough for a retry.
+const FOLLOWER_HELD_PERIODS: u64 = 3;
+/// A forward may wait a little longer, since a retry would have to cross the network again.
 const FORWARD_HELD_PERIODS: u64 = 5;
-/// During an overload, a command may wait at a follower and again at the leader, and its refusal should still come early enough for a
-/// retry. So both waits are this much shorter for a `proposal_timeout` after a command has waited in vain, or after a forward has joined
-/// a queue that was not empty for this long.
-const OVERLOAD_CUT_PERIODS: u64 = 2;
+/// During an overload, all waits are one period shorter. That lasts for a `proposal_timeout` after a command has waited in vain, or after a
+/// forward has joined a queue that has not been empty for this long.
+const STANDING_QUEUE_PERIODS: u64 = 2;
 /// A follower must get the entry within this time after its forward has arrived. The rest of its timeout is for the way to the leader.
 const FORWARD_DONE_PERIODS: u64 = 14;
 /// The queue holds this multiple of `uncommitted_bytes_max`.
@@ -75,7 +76,7 @@ pub(super) struct Admission {
     held_since: Instant,
     /// Whether a command has reached its deadline since the queue was last empty.
     is_overloaded: bool,
-    /// Until this time, the waits are shorter: see [`OVERLOAD_CUT_PERIODS`].
+    /// Until this time, the waits are shorter: see [`STANDING_QUEUE_PERIODS`].
     cut_until: Instant,
     /// The lengths of the commands that were admitted in this term and have not ended.
     open_own: FifoMap<Ticket, u64>,
@@ -209,7 +210,8 @@ impl<S: StateMachine> Replica<S> {
         if self.is_queue_full() {
             return Err(Refused::Busy(Limit::UncommittedBytes));
         }
-        let deadline = self.now.plus(self.periods(OWN_HELD_PERIODS));
+        let periods = if self.raft.is_leader() { LEADER_HELD_PERIODS } else { FOLLOWER_HELD_PERIODS };
+        let deadline = self.now.plus(self.periods(periods));
         // The copy has no spare capacity.
         self.tickets.insert(ticket, Waiting::Held { request: request.clone(), deadline });
         self.admission.hold_own(ticket, bytes, self.now, deadline);
@@ -226,7 +228,7 @@ impl<S: StateMachine> Replica<S> {
         let before = self.admission.held.len();
         self.admission.hold_forward(request, command.clone(), self.now, wait);
         let is_new = self.admission.held.len() > before;
-        if is_new && self.now.since(self.admission.held_since) >= self.periods(OVERLOAD_CUT_PERIODS) {
+        if is_new && self.now.since(self.admission.held_since) >= self.periods(STANDING_QUEUE_PERIODS) {
             self.cut_waits();
         }
         while self.is_queue_full() && self.admission.held.len() > 1 {
@@ -241,7 +243,7 @@ impl<S: StateMachine> Replica<S> {
     /// When the command at the head of the queue is refused.
     pub(super) fn held_deadline(&self) -> Option<Instant> {
         let deadline = self.admission.held.front()?.deadline;
-        let cut = if self.now < self.admission.cut_until { OVERLOAD_CUT_PERIODS } else { 0 };
+        let cut = u64::from(self.now < self.admission.cut_until);
         Some(Instant(deadline.0.saturating_sub(self.periods(cut).0)))
     }
 

@@ -359,7 +359,7 @@ fn outcomes_tell_the_truth_under_loss_copies_delays_and_restarts() {
 #[test]
 fn a_held_command_is_refused_if_its_room_comes_after_its_time_and_before_a_tick() {
     for (waited, outcome) in
-        [(1_800, Outcome::Done(0)), (1_900, Outcome::Refused(Refused::Busy(Limit::Proposals)))]
+        [(2_400, Outcome::Done(0)), (2_600, Outcome::Refused(Refused::Busy(Limit::Proposals)))]
     {
         let mut world = World::new(1);
         let (id, now) = (world.elect(), world.now);
