@@ -45,8 +45,8 @@ use crate::write::{HardState, Identity, Restored};
 /// room](Directory::has_room), a snapshot that has arrived in part stays.
 ///
 /// With damage and [`OnDamage::Abstain`], an abstaining hard state is written first. If a whole snapshot, or the entries after one,
-/// reach beyond the damage, the log begins anew with them; they are in memory meanwhile. A log above 256 MiB is read in that way
-/// only if some intact batch has the entry after the damage.
+/// reach beyond the damage, recovery reads those entries into memory and writes a new log from them. For a log above 256 MiB, it reads
+/// the entries only if an intact batch contains the first entry after the damage.
 /// Segments with further entries stay on the disk until the log is repaired, so that a forced bootstrap can still use them.
 ///
 /// The operations also migrate a directory of an earlier layout, and survive a crash there too: see
