@@ -80,7 +80,7 @@ use crate::action::{Action, Status};
 use crate::config::ConfigError;
 use crate::error::{RestoreError, Violation};
 use crate::journal::Journal;
-use crate::message::{Envelope, Message};
+use crate::message::{Envelope, Message, RequestVote};
 use crate::raft::Raft;
 use crate::types::{Index, Instant, LogId, Member, Term};
 use crate::write::Restored;
@@ -242,6 +242,10 @@ impl<S: StateMachine> Replica<S> {
             return Ok(());
         }
         self.advance(now);
+        let is_handover = matches!(
+            envelope.message,
+            Message::TimeoutNow(_) | Message::RequestVote(RequestVote { transfer: true, .. })
+        );
         let result = if let Message::Forward(forward) = &envelope.message {
             self.raft.admit(&envelope).map(|admitted| {
                 if admitted && !self.raft.is_silent() {
@@ -261,7 +265,7 @@ impl<S: StateMachine> Replica<S> {
         } else {
             self.raft.handle_message(now, envelope)
         };
-        self.notice_term();
+        self.notice_term_after(is_handover);
         self.notice_stop();
         result
     }

@@ -152,7 +152,11 @@ impl Follower {
 impl Leader {
     pub(super) fn handle_claim(&mut self, node: &Node, from: Member, Claim { priority, .. }: &Claim) {
         let until = node.after_timeouts(if *priority == 0 { 1 } else { CLAIM_TIMEOUTS + 1 });
-        if let Some(peer) = self.peer_mut(from) {
+        // Reports have no order, so one with a priority may be a late copy. It must not make an unfit voter fit, even for a moment: that
+        // is enough for a membership change to make the voter necessary.
+        if (*priority == 0 || self.is_fit(node, from))
+            && let Some(peer) = self.peer_mut(from)
+        {
             peer.report = Report { priority: *priority, until };
         }
     }

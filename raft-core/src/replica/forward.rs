@@ -8,6 +8,7 @@ use self::dedup::{Decision, Known, Request};
 use super::command::{Origin, ReplicaCommand, for_level, session_limit};
 use super::tickets::{ForwardState, Forwarded, Waiting};
 use super::{Outcome, OutcomeOf, Replica, ReplicaAction, StateMachine, Ticket};
+use crate::config::Config;
 use crate::error::{Limit, Refused};
 use crate::message::{Envelope, Forward, ForwardAnswer, ForwardOutcome, ForwardRefusal, Message};
 use crate::types::{Boot, Index, Instant, Member, Span};
@@ -65,6 +66,12 @@ impl<S: StateMachine> Replica<S> {
     /// because the first one may have them in its log. It is asked for a moment, since it knows what it took, and answers if it has handed over.
     /// An accepted forward still waits for its entry.
     pub(super) fn notice_term(&mut self) {
+        self.notice_term_after(false);
+    }
+
+    /// After a handover the former leader is running, and its answers may take a long round trip. Otherwise it is probably dead, and
+    /// waiting for it would only delay the clients' retries.
+    pub(super) fn notice_term_after(&mut self, is_handover: bool) {
         let term = self.raft.term();
         if self.raft.is_leader() {
             self.first_led.get_or_insert(term);
@@ -74,10 +81,11 @@ impl<S: StateMachine> Replica<S> {
         }
         self.term = term;
         self.refuse_held();
-        let wait = self.config.raft.heartbeat_interval;
+        let Config { heartbeat_interval, election_timeout, .. } = self.config.raft;
+        let wait = if is_handover { election_timeout } else { heartbeat_interval };
         for ticket in self.tickets.unanswered() {
             if self.tickets.ask_deposed(ticket, self.now.plus(wait)) {
-                self.tickets.send_again(ticket, self.now, Span((wait.0 / 4).max(1)));
+                self.tickets.send_again(ticket, self.now, Span((heartbeat_interval.0 / 4).max(1)));
             } else {
                 self.give_up(ticket, Refused::LeaderChanged);
             }

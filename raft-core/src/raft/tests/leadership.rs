@@ -7,8 +7,9 @@ use super::solo::{Solo, acknowledgement, append, heartbeat_answer, id, pre_vote}
 use crate::action::{Action, RoleName};
 use crate::config::Config;
 use crate::error::{Limit, Refused};
+use crate::message::{Claim, Message};
 use crate::raft::LeaveReason;
-use crate::types::{NodeId, Span};
+use crate::types::{NodeId, Span, Term};
 
 fn seconds(count: u64) -> Span {
     Span::from_millis(1_000 * count)
@@ -222,6 +223,22 @@ fn a_leader_refuses_proposals_from_the_first_timeout_until_its_backlog_is_commit
         node.hear(2, acknowledgement(2, 1, matched));
     }
     assert!(node.propose("e").is_ok());
+}
+
+#[test]
+fn a_late_copy_of_a_priority_does_not_make_an_unfit_voter_fit() {
+    let mut node = Solo::leader(3, 2, &[1]);
+    let claim = |priority| Message::Claim(Claim { term: Term(2), priority });
+    node.hear(2, acknowledgement(2, 1, 2));
+    assert!(node.raft.can_count_on(member(2)));
+    node.hear(2, claim(0));
+    node.hear(2, claim(1));
+    assert!(!node.raft.can_count_on(member(2)));
+    for _ in 0..3 {
+        node.wait(Span::from_millis(100));
+        node.hear(2, heartbeat_answer(2, 1));
+    }
+    assert!(node.raft.can_count_on(member(2)));
 }
 
 /// The back-off is for the policy. An operator may try again at once.

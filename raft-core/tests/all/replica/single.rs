@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use raft_core::message::{
     Append, Envelope, Forward, ForwardAnswer, ForwardOutcome, ForwardRefusal, Heartbeat, Message,
-    PreVoteAnswer, ReadIndexAnswer, VoteAnswer, VoteDecision,
+    PreVoteAnswer, ReadIndexAnswer, RequestVote, VoteAnswer, VoteDecision,
 };
 use raft_core::replica::command::{Origin, ReplicaCommand};
 use raft_core::replica::{Outcome, ReplicaAction, ReplicaConfig, StopReason};
@@ -265,6 +265,23 @@ fn a_deposed_leader_is_asked_without_the_command() {
     // It has missed the first copy, and the new term too.
     hear_from(&mut world, 2, answer(1, first.request, ForwardOutcome::Refused(ForwardRefusal::Malformed)));
     assert_eq!(world.reply(1, ticket), Some(Outcome::Refused(Refused::LeaderChanged)));
+}
+
+/// The answer of a distant leader takes longer than a heartbeat interval.
+#[test]
+fn a_leader_that_has_handed_over_gets_more_time_to_answer_than_one_that_was_lost() {
+    for (transfer, outcome) in [(true, Outcome::Refused(Refused::LeaderChanged)), (false, Outcome::Unknown)] {
+        let mut world = alone();
+        hear_from(&mut world, 2, heartbeat(1));
+        let ticket = world.propose(1, None, 5);
+        hear_from(&mut world, 2, heartbeat(1));
+        let request = sent_forward(&world).request;
+        let campaign = RequestVote { term: Term(2), last: LogId::default(), transfer };
+        hear_from(&mut world, 3, if transfer { Message::RequestVote(campaign) } else { heartbeat(2) });
+        world.pass(Span::from_millis(200));
+        hear_from(&mut world, 2, answer(2, request, ForwardOutcome::Refused(ForwardRefusal::NotLeader)));
+        assert_eq!(world.reply(1, ticket), Some(outcome));
+    }
 }
 
 #[test]
