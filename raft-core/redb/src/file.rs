@@ -92,7 +92,7 @@ fn create(builder: &Builder, path: &Path) -> Result<backend::Opened, StoreError>
 
 fn lock(file: io::Result<File>) -> Result<Locked, StoreError> {
     let locked = file.map_err(Into::into).and_then(|file| {
-        let handle = Some(file.try_clone()?).filter(has_name);
+        let handle = Some(Handle::of(&file)?).filter(Handle::has_name);
         Ok::<_, redb::DatabaseError>(Locked { backend: FileBackend::new(file)?, handle })
     });
     locked.map_err(|error| {
@@ -102,15 +102,46 @@ fn lock(file: io::Result<File>) -> Result<Locked, StoreError> {
     })
 }
 
+/// A way to look at a file that redb owns.
+#[derive(Debug)]
+enum Handle {
+    /// The name of its descriptor in `/proc`. A node of many groups has thousands of stores, and can't spend two descriptors on each.
+    #[cfg(target_os = "linux")]
+    Link(String),
+    Clone(File),
+}
+
+impl Handle {
+    fn of(file: &File) -> io::Result<Handle> {
+        #[cfg(target_os = "linux")]
+        {
+            let link = format!("/proc/self/fd/{}", std::os::fd::AsRawFd::as_raw_fd(file));
+            if fs::metadata(&link).is_ok() {
+                return Ok(Handle::Link(link));
+            }
+        }
+        file.try_clone().map(Handle::Clone)
+    }
+
+    fn has_name(&self) -> bool {
+        let metadata = match self {
+            #[cfg(target_os = "linux")]
+            Handle::Link(link) => fs::metadata(link),
+            Handle::Clone(file) => file.metadata(),
+        };
+        !metadata.is_ok_and(|file| is_removed(&file))
+    }
+}
+
 #[cfg(unix)]
-fn has_name(file: &File) -> bool {
-    !file.metadata().is_ok_and(|file| file.nlink() == 0)
+fn is_removed(file: &fs::Metadata) -> bool {
+    file.nlink() == 0
 }
 
 /// Elsewhere, an open file can't be removed.
 #[cfg(not(unix))]
-fn has_name(_: &File) -> bool {
-    true
+fn is_removed(_: &fs::Metadata) -> bool {
+    false
 }
 
 /// A file whose syncs fail once it was removed. Otherwise the log would be cut behind a state that no start finds.
@@ -118,7 +149,7 @@ fn has_name(_: &File) -> bool {
 struct Locked {
     backend: FileBackend,
     /// None if the file system counts no names.
-    handle: Option<File>,
+    handle: Option<Handle>,
 }
 
 impl StorageBackend for Locked {
@@ -136,7 +167,7 @@ impl StorageBackend for Locked {
 
     fn sync_data(&self, is_eventual: bool) -> io::Result<()> {
         self.backend.sync_data(is_eventual)?;
-        if self.handle.as_ref().is_none_or(has_name) {
+        if self.handle.as_ref().is_none_or(Handle::has_name) {
             return Ok(());
         }
         Err(io::Error::other("the file of the store was removed or replaced while the node ran"))

@@ -109,6 +109,17 @@ fn only_its_owner_can_read_a_new_file_and_an_old_one_keeps_its_mode() {
     assert_eq!(mode_after_opening("interrupted"), 0o600);
 }
 
+#[cfg(target_os = "linux")]
+#[test]
+fn a_store_takes_one_descriptor() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().canonicalize().unwrap().join("state.redb");
+    let _store = Redb::open(&path, Shelf).unwrap();
+    let targets =
+        fs::read_dir("/proc/self/fd").unwrap().filter_map(|link| fs::read_link(link.ok()?.path()).ok());
+    assert_eq!(targets.filter(|target| *target == path).count(), 1);
+}
+
 #[cfg(unix)]
 #[test]
 fn a_store_whose_file_was_removed_or_replaced_is_not_synced() {
