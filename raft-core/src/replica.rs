@@ -29,6 +29,8 @@ mod scrub;
 pub mod sessions;
 #[cfg(feature = "groups")]
 mod shared;
+#[cfg(feature = "groups")]
+pub(crate) mod shared_bootstrap;
 #[cfg(doc)]
 mod snapshots;
 #[cfg(not(doc))] // For programs of b2acc02: see `compat`.

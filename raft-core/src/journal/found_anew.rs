@@ -63,7 +63,7 @@ impl fmt::Display for FoundedAnew {
         }
         write!(f, "members until now:")?;
         before.members().try_for_each(|member| write!(f, " {}", member.id.0))?;
-        write!(f, "; wipe the disks of the others, then add them as new members")
+        write!(f, "; add the others as new members, with new directories")
     }
 }
 

@@ -89,6 +89,10 @@ impl Node {
         copy.map_or(self.copy_bytes, |copy| copy.length)
     }
 
+    pub(super) fn waits_for_copy(&self, peer: &Progress) -> bool {
+        !peer.is_starting && !is_silent(self, peer) && self.lacks_entries_for(peer)
+    }
+
     fn lacks_entries_for(&self, peer: &Progress) -> bool {
         peer.wants(&self.config, self.log.last().index)
             .is_some_and(|want| want.first <= self.log.base().index)
@@ -99,9 +103,7 @@ impl Leader {
     /// The index of the current checkpoint, if a follower waits for a whole snapshot in its place.
     pub(super) fn whole_wanted(&self, node: &Node) -> Option<Index> {
         let checkpoint = node.snapshot.as_deref().filter(|snapshot| node.is_checkpoint(snapshot))?;
-        let waits =
-            |peer: &Progress| !peer.is_starting && !is_silent(node, peer) && node.lacks_entries_for(peer);
-        self.peers.iter().any(|(_, peer)| waits(peer)).then_some(checkpoint.last.index)
+        self.peers.iter().any(|(_, peer)| node.waits_for_copy(peer)).then_some(checkpoint.last.index)
     }
 
     /// A checkpoint or a repair replaces the snapshot that followers may be receiving.

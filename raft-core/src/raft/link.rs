@@ -28,7 +28,16 @@ impl Raft {
     }
 
     pub(crate) fn has_links(&self) -> bool {
-        !self.node.links.is_empty()
+        self.shares_links() || !self.node.links.is_empty()
+    }
+
+    /// Whether this is one of many groups, whose messages wait in the same queues.
+    pub(crate) fn shares_links(&self) -> bool {
+        #[cfg(feature = "groups")]
+        if self.node.present.is_some() {
+            return true;
+        }
+        false
     }
 
     pub(crate) fn nonce(&self) -> Nonce {

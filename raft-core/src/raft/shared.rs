@@ -72,18 +72,41 @@ impl Raft {
         leader.best_successor(node, &cost).filter(|_| leader.change.is_none() && leader.handover.is_none())
     }
 
+    /// Whether this node leads a configuration that is committed and not joint, and a majority has answered it since it last woke.
+    #[must_use]
+    pub fn leads_settled_members(&self) -> bool {
+        let (Role::Leader(leader), node) = (&self.role, &self.node) else { return false };
+        let (at, members) = node.configurations.latest();
+        node.commit >= leader.term_start.max(*at)
+            && !members.is_joint()
+            && !node.is_quiet
+            && members.is_quorum(|member| leader.has_answered(node, member))
+    }
+
+    /// A member that waits for a snapshot which this leader has not taken yet. Voters come first.
+    #[must_use]
+    pub fn snapshot_awaited_by(&self) -> Option<Member> {
+        let (Role::Leader(leader), node) = (&self.role, &self.node) else { return None };
+        let behind =
+            leader.peers.iter().filter(|(_, peer)| node.waits_for_copy(peer)).map(|(member, _)| *member);
+        let all = behind.chain(leader.requesters.iter().map(|requester| requester.member));
+        all.min_by_key(|member| !node.configuration().is_voter(*member))
+    }
+
     #[must_use]
     pub fn is_sending_snapshot(&self) -> bool {
         self.snapshot_receiver().is_some()
     }
 
-    /// The first member to which this node is sending its snapshot.
+    /// A member to which this node is sending its snapshot. Voters come first.
     #[must_use]
     pub fn snapshot_receiver(&self) -> Option<Member> {
         let Role::Leader(leader) = &self.role else { return None };
         let peers = leader.peers.iter().map(|(member, peer)| (*member, peer));
-        let mut all = peers.chain(leader.requesters.iter().map(|it| (it.member, &it.progress)));
-        all.find(|(_, peer)| matches!(peer.mode, Mode::Snapshot(_))).map(|(member, _)| member)
+        let all = peers.chain(leader.requesters.iter().map(|it| (it.member, &it.progress)));
+        let receivers =
+            all.filter(|(_, peer)| matches!(peer.mode, Mode::Snapshot(_))).map(|(member, _)| member);
+        receivers.min_by_key(|member| !self.configuration().is_voter(*member))
     }
 
     #[must_use]

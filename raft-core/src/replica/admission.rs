@@ -110,6 +110,19 @@ impl Admission {
         self.open_own.len() > 0
     }
 
+    #[cfg(feature = "groups")]
+    pub(super) fn held_bytes(&self) -> u64 {
+        self.held_bytes
+    }
+
+    #[cfg(feature = "groups")]
+    pub(super) fn shrink_to_fit(&mut self) {
+        if !self.has_open_own() {
+            self.open_own = FifoMap::new();
+        }
+        self.open_forwards.shrink_to_fit();
+    }
+
     pub(super) fn needs_poll(&self) -> bool {
         !self.held.is_empty() || !self.open_forwards.is_empty()
     }

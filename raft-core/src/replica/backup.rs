@@ -112,10 +112,24 @@ pub fn restore<S: StateMachine>(
         let what = "the directory is not marked for a restore; take a new one, and `Recovery::for_restore`";
         return Err(BootstrapError::State(what.into()));
     }
+    let (applier, last, by) = read_backup(restored, state, backup, (now, random))?;
+    leap(applier, (journal, restored), &Founding::first(restored, last.term), by, perform)?;
+    Ok(last)
+}
+
+/// The index after which a restored log goes on, and the time that its state has missed.
+pub(super) type Leap = (Index, Duration);
+
+/// Reads a backup into a state. Also returns the last entry of the backup.
+pub(super) fn read_backup<S: StateMachine>(
+    restored: &Restored,
+    state: S,
+    backup: &mut dyn Source,
+    (now, random): (Duration, u64),
+) -> Result<(Applier<S>, LogId, Leap), BootstrapError> {
     let (mut blocks, last, taken_at) = Reader::begin(backup).map_err(refused)?;
     let ahead = index_after_loss(last.index, now, random);
     check_index(ahead, last.index)?;
-    let founding = Founding::first(restored, last.term);
     let mut applier = open(state, restored, &ReplicaConfig::default())?;
     let read = match applier.state.store() {
         Some(store) => {
@@ -133,8 +147,7 @@ pub fn restore<S: StateMachine>(
     applier.sessions = Sessions::new(0, 0);
     let clocks = plausible_micros(now).zip(plausible_micros(taken_at));
     let lost_time = Duration::from_micros(clocks.map_or(0, |(now, then)| now.saturating_sub(then)));
-    leap(applier, (journal, restored), &founding, (ahead, lost_time), perform)?;
-    Ok(last)
+    Ok((applier, last, (ahead, lost_time)))
 }
 
 fn refused(error: SourceError) -> BootstrapError {

@@ -3,8 +3,9 @@
 use alloc::string::{String, ToString};
 
 use super::StateMachine;
-use super::bootstrap::{begin_log, check_index};
+use super::bootstrap::{begin_log, check_index, write_first};
 use crate::journal::{DiskOp, Founding, Journal, SnapshotWriteError};
+use crate::snapshot::Sink;
 use crate::types::{Index, LogId};
 use crate::write::Restored;
 
@@ -43,13 +44,9 @@ pub fn begin_with<S: StateMachine, E>(
     };
     check_index(ahead, Index(1))
         .and_then(|()| {
-            begin_log(
-                (journal, restored),
-                &founding,
-                ahead,
-                Some(&|out| S::try_write(&image, out)),
-                &mut perform,
-            )
+            let (mut journal, state) = (journal, &|out: &mut dyn Sink| S::try_write(&image, out));
+            let written = write_first(&mut journal, &founding, ahead, Some(state), &mut perform)?;
+            begin_log((journal, restored), &founding, &written, &mut perform)
         })
         .map_err(|error| {
             failure.map_or(SnapshotWriteError::Content(error.to_string()), SnapshotWriteError::Disk)

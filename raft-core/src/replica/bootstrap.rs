@@ -26,10 +26,11 @@ use super::store::{Mark, Misfit, Owner, StoreError};
 use super::work::{Done, Task};
 use super::{Applier, Now, ReplicaConfig, RestoreJob, RestoredState, StateMachine, Work};
 use crate::compat::Translate;
+use crate::entry::Entry;
 use crate::error::RestoreError;
 use crate::journal::{
     Directory, DiskOp, FoundAnewError, FoundedAnew, Founding, Journal, JournalConfig, ReadBytes, Recovery,
-    SnapshotWriteError, Unfinished,
+    SnapshotWriteError, Unfinished, WrittenSnapshot,
 };
 use crate::snapshot::Sink;
 use crate::types::{Index, LogId};
@@ -308,6 +309,21 @@ pub(super) fn catch_up<S: StateMachine>(
     config: &ReplicaConfig,
     read: &mut ReadBytes<'_>,
 ) -> Result<(), BootstrapError> {
+    let load = |from, read: &mut ReadBytes<'_>| load_entries(journal, restored, from, read).map_err(unusable);
+    catch_up_from(applier, (journal, restored), config, read, &load)
+}
+
+/// Reads at least one entry of the log, from this index on.
+pub(super) type Load<'a> = dyn Fn(Index, &mut ReadBytes<'_>) -> Result<Vec<Entry>, BootstrapError> + 'a;
+
+/// As [`catch_up`], for entries that may be kept outside the journal.
+pub(super) fn catch_up_from<S: StateMachine>(
+    applier: &mut Applier<S>,
+    (journal, restored): (&Journal, &Restored),
+    config: &ReplicaConfig,
+    read: &mut ReadBytes<'_>,
+    load: &Load<'_>,
+) -> Result<(), BootstrapError> {
     let (sessions_max, session_bytes_max) = (config.sessions_max, config.session_bytes_max);
     while applier.last.index < restored.last().index {
         let task = match journal.plan_restore().filter(|plan| plan.snapshot().last.index > applier.last.index)
@@ -316,10 +332,7 @@ pub(super) fn catch_up<S: StateMachine>(
                 let last = plan.snapshot().last;
                 Task::Restore(Box::new(RestoreJob { plan, last, sessions_max, session_bytes_max }))
             }
-            None => {
-                let entries = load_entries(journal, restored, applier.last.index.next(), read);
-                Task::Apply { entries: entries.map_err(unusable)?, queries: Vec::new() }
-            }
+            None => Task::Apply { entries: load(applier.last.index.next(), read)?, queries: Vec::new() },
         };
         let worked = applier.run(Work { task, rules: Rules::of(config), look: None }, read, &mut || false);
         if let Some(reason) = worked.failure {
@@ -341,23 +354,29 @@ fn unusable(what: impl fmt::Display) -> BootstrapError {
 /// Moves the state ahead, and begins the new log with it.
 pub(super) fn leap<S: StateMachine>(
     applier: Applier<S>,
-    (journal, restored): (Journal, &Restored),
+    (mut journal, restored): (Journal, &Restored),
+    founding: &Founding,
+    by: (Index, Duration),
+    perform: &mut Perform<'_>,
+) -> Result<(), BootstrapError> {
+    let written = move_ahead(applier, (&mut journal, restored), founding, by, perform)?;
+    begin_log((journal, restored), founding, &written, perform)
+}
+
+/// Moves the state ahead, and writes the snapshot with which the new log begins.
+pub(super) fn move_ahead<S: StateMachine>(
+    applier: Applier<S>,
+    (journal, restored): (&mut Journal, &Restored),
     founding: &Founding,
     (ahead, lost_time): (Index, Duration),
     perform: &mut Perform<'_>,
-) -> Result<(), BootstrapError> {
+) -> Result<WrittenSnapshot, BootstrapError> {
     let Applier { mut state, mut sessions, .. } = applier;
     let now = state.time().filter(|_| !lost_time.is_zero()).map(|time| Now::new(ahead, time + lost_time));
     let Some(store) = state.store() else {
         now.into_iter().for_each(|now| state.advance(now));
         let image = state.freeze();
-        return begin_log(
-            (journal, restored),
-            founding,
-            ahead,
-            Some(&|out| S::try_write(&image, out)),
-            perform,
-        );
+        return write_first(journal, founding, ahead, Some(&|out| S::try_write(&image, out)), perform);
     };
     // The store comes first. After a crash it is ahead of the log then, and the next attempt goes on from it.
     now.map_or(Ok(()), |now| store.advance(now))?;
@@ -366,20 +385,20 @@ pub(super) fn leap<S: StateMachine>(
     expired.iter_mut().for_each(|(_, note)| *note = None);
     store.commit(&Mark::new(owner(restored), LogId { term: founding.term, index: ahead }, expired))?;
     store.sync()?;
-    begin_log((journal, restored), founding, ahead, None, perform)
+    write_first(journal, founding, ahead, None, perform)
 }
 
 /// Writes the bytes of a state.
 pub(super) type WriteState<'a> = &'a dyn Fn(&mut dyn Sink) -> Result<(), StoreError>;
 
-/// Replaces the log by a snapshot of a state that ends at `ahead`, or by a checkpoint.
-pub(super) fn begin_log(
-    (mut journal, restored): (Journal, &Restored),
+/// Writes the first snapshot of a new log: a state that ends at `ahead`, or a checkpoint.
+pub(super) fn write_first(
+    journal: &mut Journal,
     founding: &Founding,
     ahead: Index,
     state: Option<WriteState<'_>>,
     perform: &mut Perform<'_>,
-) -> Result<(), BootstrapError> {
+) -> Result<WrittenSnapshot, BootstrapError> {
     let failed = Cell::new(None);
     let content = |out: &mut dyn Sink| {
         let Some(state) = state else { return };
@@ -392,11 +411,20 @@ pub(super) fn begin_log(
     let last = LogId { term: founding.term, index: ahead };
     let written = journal.plan_snapshot().write(last, &founding.configuration, &content, perform);
     failed.take().map_or(Ok(()), Err)?;
-    let written = written.map_err(|error| match error {
+    written.map_err(|error| match error {
         SnapshotWriteError::Disk(what) => BootstrapError::Disk(what),
         SnapshotWriteError::Content(what) => BootstrapError::State(what.to_string()),
-    })?;
-    journal.handle_snapshot_written(&written);
+    })
+}
+
+/// Replaces the log by its first snapshot.
+pub(super) fn begin_log(
+    (mut journal, restored): (Journal, &Restored),
+    founding: &Founding,
+    written: &WrittenSnapshot,
+    perform: &mut Perform<'_>,
+) -> Result<(), BootstrapError> {
+    journal.handle_snapshot_written(written);
     let install = Write { install: Some(Box::new(written.meta().clone())), ..Write::default() };
     founding.ops(journal, restored, install).into_iter().try_for_each(perform).map_err(BootstrapError::Disk)
 }

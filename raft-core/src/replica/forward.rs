@@ -54,9 +54,11 @@ impl<S: StateMachine> Replica<S> {
 
     /// The next forward to send. It is built when it is polled, so a forward that has ended is never sent.
     pub(super) fn poll_forward(&mut self) -> Option<Envelope> {
-        let Forwarded { request, to, term, command, is_deposed, .. } = self.tickets.poll_send()?;
+        let Forwarded { request, to, term, command, is_deposed, progress, .. } = self.tickets.poll_send()?;
         // A deposed leader is asked about all forwards at once. It knows them by their numbers, and their commands would flood the path.
-        let command = if is_deposed { Bytes::new() } else { command };
+        // A shared link delivers the first copy before any repeat, so a repeated command would only delay the other groups.
+        let only_asks = is_deposed || (progress == ForwardState::Sent && self.raft.shares_links());
+        let command = if only_asks { Bytes::new() } else { command };
         self.raft.wake(self.reading); // The leader may be gone.
         let message = Message::Forward(Forward { term, request, command });
         Some(self.envelope(to, Boot(0), message))
@@ -158,6 +160,10 @@ impl<S: StateMachine> Replica<S> {
                         Refused::TooLarge { bytes, bytes_max: self.config.raft.command_bytes_max }
                     }
                     ForwardRefusal::Malformed if forwarded.is_deposed => Refused::LeaderChanged,
+                    // The leader has dropped the command, and a repeat without it has asked.
+                    ForwardRefusal::Malformed if forwarded.tries > 1 && self.raft.shares_links() => {
+                        Refused::Busy(Limit::OfLeader)
+                    }
                     ForwardRefusal::Malformed => Refused::Unencodable,
                 };
                 self.end(ticket, Outcome::Refused(refused));

@@ -11,7 +11,7 @@ use crate::error::{Limit, Refused};
 use crate::heard::Knowledge;
 use crate::journal::SharedWrite;
 use crate::load::{LoadRequest, Loaded};
-use crate::types::{Instant, NodeId};
+use crate::types::{Index, Instant, NodeId};
 
 /// A leader that is short of memory remembers so many forwards of each peer. Each one takes about so many bytes.
 const DECISIONS_KEPT: usize = 64;
@@ -55,6 +55,14 @@ impl<S: StateMachine> Replica<S> {
         self.journal.remove_snapshot(serial);
     }
 
+    /// As [`repair`](Replica::repair): a new snapshot replaces the log through this index, or else the current snapshot.
+    pub fn repair_shared(&mut self, log_through: Option<Index>) {
+        match log_through {
+            Some(through) => self.raft.note_damaged_log(through.min(self.raft.last_index())),
+            None => self.raft.note_damaged_snapshot(),
+        }
+    }
+
     pub fn handle_read_back(&mut self, now: Instant, request: LoadRequest, loaded: Loaded) {
         self.handle_loaded(now, LoadOutcome { request, loaded });
     }
@@ -73,12 +81,25 @@ impl<S: StateMachine> Replica<S> {
                 body.len() as u64 > self.config.raft.command_bytes_max || has_room(body.len() as u64);
             if goes_on { Ok(body) } else { Err(Refused::Busy(Limit::UncommittedBytes)) }
         });
-        self.propose_encoded(now, request, body, false)
+        self.propose_encoded(now, request, body, true)
     }
 
     #[must_use]
     pub fn wants_snapshot(&self) -> bool {
         self.startable_snapshot().is_some()
+    }
+
+    /// Whether the next snapshot is the copy of a state on disk.
+    #[must_use]
+    pub fn wants_copy(&self) -> bool {
+        matches!(self.startable_snapshot(), Some((Form::Copy, ..)))
+    }
+
+    /// Whether the copy of a state on disk is being written, or takes space on the disk.
+    #[must_use]
+    pub fn has_copy(&self) -> bool {
+        let is_stored = || self.raft.uses_checkpoints() && self.raft.snapshot_length() > 0;
+        self.snapshotting == Some(Form::Copy) || is_stored()
     }
 
     /// From the order to freeze the state until the file is written.
@@ -108,7 +129,7 @@ impl<S: StateMachine> Replica<S> {
         let memory = self.raft.memory();
         let mut bytes = memory.total() - memory.unsynced.min(memory.log)
             + self.backlog.as_ref().map_or(0, |backlog| backlog.bytes);
-        bytes += DECISION_BYTES * self.dedup.excess(DECISIONS_KEPT) as u64;
+        bytes += self.admission.held_bytes() + DECISION_BYTES * self.dedup.excess(DECISIONS_KEPT) as u64;
         for (_, waiting) in self.tickets.iter().take_while(|_| !self.raft.is_leader()) {
             if let Waiting::Forwarded(forwarded) = waiting {
                 bytes += forwarded.command.len() as u64;
@@ -135,6 +156,7 @@ impl<S: StateMachine> Replica<S> {
         self.dedup.forget(if self.raft.is_quiet() { 0 } else { DECISIONS_KEPT });
         self.journal.shrink_to_fit();
         self.tickets.shrink_to_fit();
+        self.admission.shrink_to_fit();
         self.out.shrink_to_fit();
         self.backlog.iter_mut().for_each(|backlog| backlog.shrink_to_fit());
     }

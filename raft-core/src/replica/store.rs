@@ -123,6 +123,12 @@ impl From<StoreError> for alloc::boxed::Box<dyn core::error::Error + '_> {
     }
 }
 
+impl From<StoreError> for alloc::boxed::Box<dyn core::error::Error + Send + Sync + '_> {
+    fn from(error: StoreError) -> Self {
+        error.0.into()
+    }
+}
+
 impl fmt::Display for StoreError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)

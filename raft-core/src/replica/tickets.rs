@@ -380,7 +380,7 @@ impl<Q> Tickets<Q> {
         !self.sending.is_empty()
     }
 
-    /// The next forward to send. From now on it counts as sent.
+    /// The next forward to send, as it was before this call. From now on it counts as sent.
     pub(super) fn poll_send(&mut self) -> Option<Forwarded> {
         while let Some(request) = self.sending.pop_first() {
             let Some((ticket, forwarded)) = self.forwarded(request) else { continue };
@@ -388,8 +388,7 @@ impl<Q> Tickets<Q> {
                 ForwardState::Queued | ForwardState::Sent => {}
                 ForwardState::Accepted(_) => continue,
             }
-            let mut forwarded = forwarded.clone();
-            forwarded.progress = ForwardState::Sent;
+            let forwarded = forwarded.clone();
             self.update(ticket, |open| open.progress = ForwardState::Sent);
             return Some(forwarded);
         }

@@ -28,6 +28,9 @@ const STAMP_BYTES_MAX: usize = 11;
 
 /// While a wake-up is pending, the leader stamps at least once in so many election timeouts. A restart loses no more time.
 const PROGRESS_TIMEOUTS: u64 = 32;
+/// A quiet cluster with a distant wake-up stamps only when this fraction of the remaining time has passed. The restart of a single member
+/// wakes the cluster, and the leader then stamps at once.
+const QUIET_FRACTION: u64 = 16;
 
 /// A replicated time: how long the cluster has run, by the clocks of its leaders. It is no time of day.
 ///
@@ -155,7 +158,9 @@ impl<S: StateMachine> Replica<S> {
     /// When this node must act so that the state is woken. While commands wait, their stamps move the time.
     pub(super) fn next_wake(&self) -> Option<Instant> {
         let timeout = self.config.raft.election_timeout;
-        let wait = self.glance.wake_in?.min(Span(timeout.0.saturating_mul(PROGRESS_TIMEOUTS)));
+        let remaining = self.glance.wake_in?;
+        let while_quiet = if self.raft.is_quiet() { remaining.0 / QUIET_FRACTION } else { 0 };
+        let wait = remaining.min(Span(timeout.0.saturating_mul(PROGRESS_TIMEOUTS).max(while_quiet)));
         if self.is_damaged || !self.has_applied_all_commands() {
             return None;
         }

@@ -23,7 +23,7 @@ const FINGERPRINTS: [(u64, u64, u64); 12] = [
     (5, 0x1937_bbb8_0d5f_7bc1, 0x495b_2d97_e845_6372),
     (6, 0xa509_f10d_3f9c_30d9, 0xafa9_c872_4c4f_27e2),
     (7, 0x5e90_63c6_3d9b_6302, 0xb863_b23d_f499_72ee),
-    (8, 0x4c0c_7bcd_c91e_7d9b, 0x63c4_9e84_9f02_b519),
+    (8, 0x4c0c_7bcd_c91e_7d9b, 0x98d9_7a47_ba5d_9cae),
     (9, 0xe831_8139_68d5_e238, 0xebc7_47da_16e1_15d7),
     (1000003, 0x60ae_b0d1_fba4_1ec1, 0x120f_ecb8_76d2_954a),
     (u64::MAX, 0xbf08_11c8_b4e3_6cac, 0x71bc_cead_877c_3afd),

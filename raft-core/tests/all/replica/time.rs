@@ -263,6 +263,24 @@ fn a_quiet_cluster_wakes_its_state_machines_with_its_leader_and_without() {
 }
 
 #[test]
+fn a_quiet_cluster_with_a_distant_deadline_rarely_wakes_and_rolling_restarts_lose_no_time() {
+    const HOUR_MS: u64 = 3_600_000;
+    let mut world = with(Config { quiescence: true, ..Config::default() }).detached();
+    let leader = timed(&mut world);
+    world.command(leader, Command::Alarm(24 * HOUR_MS));
+    let before = world.at(leader).raft().status().last;
+    world.pass(Span::from_millis(HOUR_MS));
+    assert_eq!(world.at(leader).raft().status().last, before);
+    for id in [world.follower(leader), leader] {
+        world.restart(id);
+        world.pass(Span::from_millis(5_000));
+    }
+    world.pass(Span::from_millis(23 * HOUR_MS));
+    assert_eq!(clock(&world, leader).rung.len(), 1);
+    assert!(world.at(leader).raft().status().last.index.0 < before.index.0 + 150);
+}
+
+#[test]
 fn a_stored_log_gives_the_same_times_again() {
     let mut world = compacting();
     let leader = timed(&mut world);

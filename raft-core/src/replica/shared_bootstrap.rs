@@ -1,0 +1,111 @@
+//! A restore and a forced bootstrap of a replica on the log of many groups. No part of the API.
+//!
+//! Both write the first snapshot of a new log, as those of a single group do. The caller then records it in the shared log.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use super::backup::read_backup;
+use super::bootstrap::{Perform, catch_up_from, check_fit, check_index, move_ahead, open, stored};
+use super::store::Misfit;
+use super::{BootstrapError, ReplicaConfig, StateMachine, index_after_loss};
+use crate::entry::Entry;
+use crate::error::RestoreError;
+use crate::journal::{Directory, DiskOp, Files, Founding, Journal, ReadBytes, SharedStart, WrittenSnapshot};
+use crate::membership::Configuration;
+use crate::snapshot::{SnapshotMeta, Source};
+use crate::types::{Epoch, FeatureLevel, Index};
+use crate::write::Restored;
+
+/// The serial of a snapshot's file, and its metadata.
+pub type FirstSnapshot = (u64, SnapshotMeta);
+
+fn first(written: WrittenSnapshot) -> FirstSnapshot {
+    (written.serial(), written.meta().clone())
+}
+
+/// The epoch that a forced bootstrap begins.
+#[must_use]
+pub fn next_epoch(epoch: Epoch, random: u64, abstains: bool) -> Epoch {
+    epoch.after(random, abstains)
+}
+
+/// As [`restore`](super::restore), for the empty replica that has founded a group.
+pub fn restore_shared<S: StateMachine>(
+    disk: SharedStart,
+    state: S,
+    backup: &mut dyn Source,
+    (now, random): (Duration, u64),
+    perform: &mut Perform<'_>,
+) -> Result<FirstSnapshot, BootstrapError> {
+    let (mut journal, restored) = open_disk(disk, &Files::new(), 0)?;
+    let (applier, last, by) = read_backup(&restored, state, backup, (now, random))?;
+    let founding = Founding::first(&restored, last.term);
+    move_ahead(applier, (&mut journal, &restored), &founding, by, perform).map(first)
+}
+
+/// As [`Bootstrap`](super::Bootstrap). The identity in `disk` already has the new epoch, and no file has a serial above `last_serial`.
+/// `entries` returns some entries of the log from an index on.
+pub fn bootstrap_shared<S: StateMachine, D: Directory>(
+    (disk, last_serial): (SharedStart, u64),
+    (state, config): (S, &ReplicaConfig),
+    entries: &dyn Fn(Index) -> Vec<Entry>,
+    (now, lost_time, random): (Duration, Duration, u64),
+    directory: &mut D,
+    perform: fn(&mut D, DiskOp) -> Result<(), String>,
+) -> Result<FirstSnapshot, BootstrapError> {
+    // The checksums of a snapshot cover the epoch in which it was written.
+    let (identity, mut before) = (disk.identity, disk.clone());
+    before.identity.epoch = disk.snapshot.as_ref().map_or(Epoch(0), |(_, old)| old.configuration.epoch);
+    let (old_journal, restored) = open_disk(before, directory, last_serial)?;
+    let (mut journal, _) = open_disk(SharedStart { snapshot: None, ..disk }, directory, last_serial)?;
+
+    let mut applier = open(state, &restored, config)?;
+    match check_fit(stored(&mut applier), &restored) {
+        // The log is damaged, or an earlier attempt has already moved the store ahead.
+        Err(BootstrapError::Misfit(Misfit::Ahead { .. })) => {}
+        fit => {
+            fit?;
+            let load = |from, _: &mut ReadBytes<'_>| {
+                let lost = || BootstrapError::State(format!("entry {from} can't be read"));
+                Some(entries(from)).filter(|entries| !entries.is_empty()).ok_or_else(lost)
+            };
+            let mut read = |file: &str, offset, bytes| directory.read(file, offset, bytes);
+            catch_up_from(&mut applier, (&old_journal, &restored), config, &mut read, &load)?;
+        }
+    }
+    if applier.last.index == Index(0) {
+        return Err(BootstrapError::State(
+            "it has no data of its group; take another survivor, or a backup".into(),
+        ));
+    }
+    let last = applier.last.index.max(restored.last().index);
+    let ahead = index_after_loss(last, now, random);
+    check_index(ahead, last)?;
+    let configuration = Configuration {
+        epoch: identity.epoch,
+        // Damage may have taken all configurations. Groups have never had a lower level.
+        feature_level: restored.configuration().feature_level.max(FeatureLevel::LINKS),
+        ..Configuration::of_voters([identity.member])
+    };
+    let founding = Founding { term: restored.hard_state().term.max(applier.last.term).next(), configuration };
+    let perform = &mut |op| perform(directory, op);
+    move_ahead(applier, (&mut journal, &restored), &founding, (ahead, lost_time), perform).map(first)
+}
+
+fn open_disk(
+    disk: SharedStart,
+    directory: &dyn Directory,
+    last_serial: u64,
+) -> Result<(Journal, Restored), BootstrapError> {
+    disk.open(directory, last_serial).map_err(|error| {
+        let RestoreError::Damaged { offset, what, .. } = error else {
+            return BootstrapError::Directory(error);
+        };
+        BootstrapError::State(format!(
+            "its snapshot is damaged at byte {offset} ({what}); take another survivor, or a backup"
+        ))
+    })
+}
