@@ -9,7 +9,7 @@ use raft_core::replica::{OutcomeOf, StateMachine, Ticket};
 use raft_core::shared::SharedStart;
 use raft_core::{ChangeId, ChangeOutcome, ClusterId, Member, RoleChange, Violation};
 
-use crate::error::Stop;
+use crate::error::{EnterRefusal, Stop};
 use crate::job::Job;
 
 /// A group is a cluster. Its id is drawn when it is founded.
@@ -65,6 +65,12 @@ pub enum Event {
     Stopped(Box<Stop>),
     /// It is gone for good, with its files and its store.
     Removed,
+    /// The call of [`enter`](crate::Groups::enter) has ended without making it a voter.
+    NotEntered(EnterRefusal),
+    /// A snapshot, its own or its leader's, does not fit on the disk. It is tried again later.
+    SnapshotPutOff,
+    /// Scrubbing has found one of its files damaged, as the text says. It goes on, and replaces that data by a snapshot of its own state.
+    Decayed(String),
 }
 
 /// The state of a node as a whole.
@@ -87,6 +93,8 @@ pub struct Figures {
     pub log_bytes: u64,
     /// Messages of groups that were sent. Pings are none.
     pub messages_sent: u64,
+    /// Whether the node refuses new work because its [disk is low](crate::Groups::handle_disk_low).
+    pub is_disk_low: bool,
 }
 
 /// What the simulator's rules see between the replicas and the links.

@@ -5,7 +5,8 @@ use alloc::string::String;
 use core::fmt;
 
 use raft_core::replica::StopReason;
-use raft_core::{ConfigError, Refused};
+use raft_core::{ConfigError, NodeId, Refused};
+use serde::{Deserialize, Serialize};
 
 use crate::action::GroupId;
 
@@ -96,6 +97,10 @@ pub enum GroupError {
     TooManyGroups(usize),
     /// The disk has failed, and all replicas have stopped.
     DiskFailed,
+    /// The group seems to have a majority, so it needs no forced bootstrap.
+    HasMajority(GroupId),
+    /// The replica's log is empty, so a forced bootstrap would have nothing to keep.
+    NoData(GroupId),
 }
 
 impl fmt::Display for GroupError {
@@ -125,11 +130,56 @@ impl fmt::Display for GroupError {
                 write!(f, "this node has {most} replicas; raise groups_max, or take another node")
             }
             GroupError::DiskFailed => f.write_str("the disk has failed; restart the node to recover from it"),
+            GroupError::NoData(group) => {
+                write!(f, "this node has no entry of the group {group}; take another survivor, or a backup")
+            }
+            GroupError::HasMajority(group) => write!(
+                f,
+                "the group {group} seems to have a majority; replace its lost members instead, or repeat this if they have only just been lost"
+            ),
         }
     }
 }
 
 impl core::error::Error for GroupError {}
+
+/// Why a call of [`enter`](crate::Groups::enter) has ended without making its replica a voter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum EnterRefusal {
+    /// The group has no member on the node that was to be replaced.
+    NoMember(NodeId),
+    /// The replica is a voter already, so it can't take the place of another member.
+    AlreadyVoter,
+    /// The replica was cut off for a while, and may have entered and been removed again meanwhile.
+    Outdated,
+    /// The state with which the replica has started differs from the leader's first state, by their [digests](raft_core::replica::StateMachine::digest).
+    StateDiffers,
+    /// The host has called [`cancel_enter`](crate::Groups::cancel_enter).
+    Cancelled,
+}
+
+impl fmt::Display for EnterRefusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            EnterRefusal::NoMember(node) => {
+                write!(f, "the group has no member on {node} to replace; look up its present members")
+            }
+            EnterRefusal::AlreadyVoter => f.write_str(
+                "this node is a voter already, beside the one that it was to replace; look up the present members",
+            ),
+            EnterRefusal::Outdated => f.write_str(
+                "the members have changed while this node was cut off; if it should still enter, repeat the call",
+            ),
+            EnterRefusal::StateDiffers => f.write_str(
+                "this replica and the leader have started from different states; open each new replica with the empty state, and restore a backup to give a group its first data",
+            ),
+            EnterRefusal::Cancelled => f.write_str("the call was cancelled"),
+        }
+    }
+}
+
+impl core::error::Error for EnterRefusal {}
 
 /// Why one replica has stopped. It stays so until it is restarted or removed, or its node starts again.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -141,14 +191,18 @@ pub enum Stop {
     SoleVoterDamaged,
     /// It can't start or read its log, or a job has [failed](crate::Job::fail).
     Failed(String),
+    /// A crash or a failure has interrupted its [forced bootstrap](crate::Groups::force_bootstrap).
+    UnfinishedBootstrap,
 }
 
 impl fmt::Display for Stop {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Stop::Replica(StopReason::EpochOver { .. }) => f.write_str("another replica of its group has had a forced bootstrap; replace this one with a new replica, unless it has lost writes that you still need"),
             Stop::Replica(reason) => reason.fmt(f),
-            Stop::SoleVoterDamaged => f.write_str("its data is damaged, and no other voter has it; put back an intact copy of the file and restart the node, or remove the group"),
-            Stop::Failed(what) => write!(f, "{what}; mend that and restart the group, or remove this replica"),
+            Stop::SoleVoterDamaged => f.write_str("its data is damaged, and no other voter has it; put back an intact copy of the file and restart the node, or force a bootstrap, which keeps the entries before the damage"),
+            Stop::Failed(what) => write!(f, "{what}; remove the cause, then restart the replica or repeat the call"),
+            Stop::UnfinishedBootstrap => f.write_str("its forced bootstrap was interrupted; repeat it"),
         }
     }
 }

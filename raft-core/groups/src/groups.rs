@@ -1,6 +1,7 @@
 //! The replicas of one node: its events, its polls and its getters.
 
 mod calls;
+mod entering;
 mod group;
 mod inbox;
 mod jobs;
@@ -10,6 +11,9 @@ mod moves;
 mod node;
 mod reads;
 mod recovery;
+mod restoring;
+mod scrubbing;
+mod space;
 mod upkeep;
 mod writes;
 
@@ -92,7 +96,10 @@ impl<S: StateMachine> Groups<S> {
                     Some(group) => group.take_turn(&mut self.node),
                     None => self.node.end_turns(id),
                 },
-                None => return self.poll_collection().or_else(|| self.poll_batch()),
+                None => {
+                    let job = self.poll_check().or_else(|| self.poll_collection());
+                    return job.or_else(|| self.poll_batch()).or_else(|| self.poll_reserve());
+                }
             }
         }
     }
@@ -149,6 +156,7 @@ impl<S: StateMachine> Groups<S> {
             live_bytes: node.log.live_bytes(),
             log_bytes: node.log.file_bytes(),
             messages_sent: node.peers.messages_sent,
+            is_disk_low: node.is_disk_low(),
         }
     }
 

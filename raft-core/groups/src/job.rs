@@ -1,23 +1,25 @@
 //! All work that may block, but for the batches of the log: calls of state machines, snapshots, and reads.
 
+mod scope;
+
 use alloc::boxed::Box;
-use alloc::format;
-use alloc::string::{String, ToString};
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::mem;
+use core::time::Duration;
 
-use raft_core::journal::read::snapshot_name;
-use raft_core::journal::{Directory, DiskOp, ReadFailed, SnapshotWriteError, WrittenSnapshot};
-use raft_core::replica::store::{Misfit, StoreError};
+use raft_core::LoadRequest;
+use raft_core::journal::{Directory, DiskOp, ReadFailed, WrittenSnapshot};
+use raft_core::replica::store::StoreError;
 use raft_core::replica::{
-    Applier, DetachError, LoadJob, LoadOutcome, Replica, ReplicaConfig, SnapshotJob, StateMachine, Work,
-    Worked,
+    Applier, LoadJob, LoadOutcome, Replica, ReplicaConfig, SnapshotJob, StateMachine, Work, Worked,
 };
-use raft_core::shared::{SharedStart, snapshot_serial};
-use raft_core::{Instant, LoadRequest, RestoreError};
+use raft_core::shared::{FirstSnapshot, SharedStart};
+use raft_core::snapshot::Source;
 
+use self::scope::Scope;
 use crate::action::{GroupId, Seat};
-use crate::log::{Reading, Slot, group_file};
+use crate::log::{Check, Reading, Slot};
 
 /// What a job needs of its host: the directory of the log, and the state machines.
 pub trait Host<S>: Directory {
@@ -26,6 +28,24 @@ pub trait Host<S>: Directory {
     /// # Errors
     /// The disk has failed. The node stops when it gets the job back.
     fn perform(&mut self, op: &DiskOp) -> Result<(), String>;
+
+    /// As [`perform`](Host::perform), for a file that the node can do without, such as a snapshot. Returns false if the disk has no space
+    /// for it; the node then removes the file and tries again later. By default that is an error, so a full disk stops the node.
+    ///
+    /// # Errors
+    /// The disk has failed in another way.
+    fn perform_if_space(&mut self, op: &DiskOp) -> Result<bool, String> {
+        self.perform(op).map(|()| true)
+    }
+
+    /// A read for scrubbing. It should bypass the cache of the operating system, which returns what was written whatever the disk has made
+    /// of it. Return [`ReadFailed::Missing`] for an error of the medium, since other errors count as no damage.
+    ///
+    /// # Errors
+    /// As [`Directory::read`], which is the default.
+    fn read_from_medium(&self, file: &str, offset: u64, bytes: u64) -> Result<Vec<u8>, ReadFailed> {
+        self.read(file, offset, bytes)
+    }
 
     /// The empty state of a replica that starts, or its store. The one from its start before has been dropped.
     ///
@@ -56,7 +76,7 @@ pub enum JobKind {
     Apply,
     /// It reads a part of the log or of a snapshot.
     Read,
-    /// It starts or removes a replica, or writes or restores a snapshot.
+    /// It starts or removes a replica, writes or restores a snapshot, refills the log's reserve, or scrubs a file.
     Files,
 }
 
@@ -65,7 +85,7 @@ pub enum JobKind {
 pub struct Job<S: StateMachine>(pub(crate) Box<Parts<S>>);
 
 pub(crate) struct Parts<S: StateMachine> {
-    /// None for a collection.
+    /// None for a job of the log as a whole.
     pub(crate) of: Option<(Seat, Slot)>,
     kind: JobKind,
     pub(crate) task: Task<S>,
@@ -80,6 +100,7 @@ pub(crate) struct Effects {
     /// The serials of snapshots, each with whether it was created or removed.
     pub(crate) files: Vec<(u64, bool)>,
     pub(crate) disk_error: Option<String>,
+    lacks_space: bool,
 }
 
 pub(crate) type Inspection<S> = Box<dyn FnOnce(&mut Applier<S>) + Send>;
@@ -89,6 +110,14 @@ pub(crate) struct Start {
     pub(crate) config: ReplicaConfig,
     pub(crate) files: Vec<u64>,
     pub(crate) seed: u64,
+    /// With this, the job only writes the first snapshot of a new log.
+    pub(crate) origin: Option<Origin>,
+}
+
+/// What a new log is made from.
+pub(crate) enum Origin {
+    Backup { backup: Box<dyn Source + Send>, time_of_day: Duration },
+    Survivor { log: Reading, time_of_day: Duration, lost_time: Duration },
 }
 
 #[allow(clippy::large_enum_variant, reason = "the largest one is the most frequent, and each job is boxed")]
@@ -103,12 +132,17 @@ pub(crate) enum Task<S: StateMachine> {
     Read(Option<Box<LoadRequest>>, Reading),
     /// With the serials of the replica's files.
     Remove(Vec<u64>),
+    /// Creates a file of the log's reserve with this many bytes.
+    Reserve(String, u64),
+    Check(Box<Check>),
     Done(Done<S>),
 }
 
 #[allow(clippy::large_enum_variant, reason = "the largest one is the most frequent, and each job is boxed")]
 pub(crate) enum Done<S: StateMachine> {
-    Started(Box<Replica<S>>, Box<Applier<S>>),
+    /// With the digest of its state, if that is the one before the first entry.
+    Started(Box<Replica<S>>, Box<Applier<S>>, Option<u64>),
+    Restored(Box<FirstSnapshot>),
     SnapshotDamaged(String),
     /// A store gets only what is durable in the log. This one has more, and no damage explains that.
     StoreAhead,
@@ -118,6 +152,12 @@ pub(crate) enum Done<S: StateMachine> {
     Chunk(Box<LoadOutcome>),
     Read(Option<Box<LoadRequest>>, Reading),
     Removed,
+    /// Whether the file was created.
+    Reserved(bool),
+    Checked(Box<Check>),
+    NoSpace {
+        is_received: bool,
+    },
     Failed(String),
 }
 
@@ -129,7 +169,12 @@ impl<S: StateMachine> Job<S> {
             Task::Work(..) | Task::Inspect(..) | Task::Done(_) => (JobKind::Apply, 0),
             Task::Read(Some(_), reading) => (JobKind::Read, reading.bytes()),
             Task::Read(None, _) | Task::LoadChunk(_) => (JobKind::Read, 0),
-            Task::Start(_) | Task::Snapshot(_) | Task::Receive(_) | Task::Remove(_) => (JobKind::Files, 0),
+            Task::Start(_)
+            | Task::Snapshot(_)
+            | Task::Receive(_)
+            | Task::Remove(_)
+            | Task::Reserve(..)
+            | Task::Check(_) => (JobKind::Files, 0),
         };
         Job(Box::new(Parts { of, kind, task, bytes, effects: Effects::default() }))
     }
@@ -155,10 +200,21 @@ impl<S: StateMachine> Job<S> {
                 reading.run(host);
                 Done::Read(request, reading)
             }
+            (Task::Check(mut check), _) => {
+                check.run(&Medium(host));
+                Done::Checked(check)
+            }
+            (Task::Reserve(file, bytes), _) => {
+                // Not every host tells a full disk from a failed one. But only the second also refuses the removal.
+                let is_created =
+                    host.perform_if_space(&DiskOp::Create { file: file.clone(), bytes }) == Ok(true);
+                let removed = if is_created { Ok(()) } else { host.perform(&DiskOp::Remove { file }) };
+                removed.map_or_else(Done::Failed, |()| Done::Reserved(is_created))
+            }
             (task, Some((seat, slot))) => {
                 Scope { host, seat, slot, effects }.run(task).unwrap_or_else(Done::Failed)
             }
-            (_, None) => unreachable!("only a read may be of no group"),
+            (_, None) => unreachable!("all other jobs are of a group"),
         });
     }
 
@@ -168,111 +224,15 @@ impl<S: StateMachine> Job<S> {
     }
 }
 
-/// The directory as one replica sees it.
-struct Scope<'a, S> {
-    host: &'a mut dyn Host<S>,
-    seat: Seat,
-    slot: Slot,
-    effects: &'a mut Effects,
-}
+/// The directory without a cache.
+struct Medium<'a, S>(&'a dyn Host<S>);
 
-impl<S: StateMachine> Scope<'_, S> {
-    fn run(&mut self, task: Task<S>) -> Result<Done<S>, String> {
-        let mut read = |file: &str, offset, bytes| self.read(file, offset, bytes);
-        Ok(match task {
-            Task::Start(start) => self.start(*start)?,
-            Task::Work(mut applier, work) => {
-                let worked = applier.run(work, &mut read, &mut || self.host.is_time_up());
-                Done::Worked(applier, Some(worked))
-            }
-            Task::Inspect(mut applier, inspections) => {
-                inspections.into_iter().for_each(|inspect| inspect(&mut applier));
-                if applier.has_failed() {
-                    return Err("its store has failed in a stale query, a backup or a sync".into());
-                }
-                Done::Worked(applier, None)
-            }
-            Task::Snapshot(job) => match job.write(&mut |op| self.perform(op)) {
-                Ok(written) => Done::Written(Box::new(written)),
-                Err(SnapshotWriteError::Disk(what) | SnapshotWriteError::Content(what)) => return Err(what),
-            },
-            Task::Receive(ops) => {
-                ops.into_iter().try_for_each(|op| self.perform(op)).map(|()| Done::Received)?
-            }
-            Task::LoadChunk(job) => Done::Chunk(Box::new(job.run(&mut read))),
-            Task::Remove(files) => {
-                self.remove(&files, None)?;
-                self.host
-                    .remove_state(&self.seat)
-                    .map_err(|error| format!("its store can't be removed: {error}"))?;
-                Done::Removed
-            }
-            Task::Read(..) | Task::Done(_) => unreachable!("they need no scope"),
-        })
-    }
-
-    fn start(&mut self, Start { disk, config, files, seed }: Start) -> Result<Done<S>, String> {
-        let current = disk.snapshot.as_ref().map(|(serial, _)| *serial);
-        let (journal, disk) = match disk.open(self, files.iter().copied().max().max(current).unwrap_or(0)) {
-            Ok(opened) => opened,
-            Err(RestoreError::Damaged { file, offset, what }) => {
-                return Ok(Done::SnapshotDamaged(format!(
-                    "{} at byte {offset}: {what}",
-                    group_file(self.slot, &file)
-                )));
-            }
-            Err(error) => return Err(group_file(self.slot, &error.to_string())),
-        };
-        self.remove(&files, current)?;
-        let state = self
-            .host
-            .open_state(&self.seat)
-            .map_err(|error| format!("its state can't be opened: {error}"))?;
-        let is_trusted = !disk.hard_state().abstaining;
-        match Replica::detached(config, journal, disk, state, Instant(0), seed) {
-            Ok((replica, _)) if is_trusted && matches!(replica.misfit(), Some(Misfit::Ahead { .. })) => {
-                Ok(Done::StoreAhead)
-            }
-            Ok((replica, applier)) => Ok(Done::Started(Box::new(replica), Box::new(applier))),
-            Err(DetachError::Misfit(Misfit::Ahead { .. })) if is_trusted => Ok(Done::StoreAhead),
-            Err(error) => Err(error.to_string()),
-        }
-    }
-
-    fn remove(&mut self, files: &[u64], kept: Option<u64>) -> Result<(), String> {
-        let mut others = files.iter().filter(|serial| Some(**serial) != kept);
-        others.try_for_each(|serial| self.perform(DiskOp::Remove { file: snapshot_name(*serial) }))
-    }
-
-    fn perform(&mut self, mut op: DiskOp) -> Result<(), String> {
-        if let DiskOp::Create { file, .. } | DiskOp::Remove { file } = &op {
-            self.effects
-                .files
-                .extend(snapshot_serial(file).map(|serial| (serial, matches!(op, DiskOp::Create { .. }))));
-        }
-        if let DiskOp::Create { file, .. }
-        | DiskOp::Write { file, .. }
-        | DiskOp::Sync { file }
-        | DiskOp::Remove { file } = &mut op
-        {
-            *file = group_file(self.slot, file);
-        }
-        self.host.perform(&op).inspect_err(|error| self.effects.disk_error = Some(error.clone()))
-    }
-}
-
-impl<S> Directory for Scope<'_, S> {
+impl<S> Directory for Medium<'_, S> {
     fn names(&self) -> Result<Vec<String>, ReadFailed> {
-        let prefix = group_file(self.slot, "");
-        Ok(self
-            .host
-            .names()?
-            .iter()
-            .filter_map(|name| name.strip_prefix(&prefix).map(String::from))
-            .collect())
+        self.0.names()
     }
 
     fn read(&self, file: &str, offset: u64, bytes: u64) -> Result<Vec<u8>, ReadFailed> {
-        self.host.read(&group_file(self.slot, file), offset, bytes)
+        self.0.read_from_medium(file, offset, bytes)
     }
 }

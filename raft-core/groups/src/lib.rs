@@ -6,6 +6,7 @@
 extern crate alloc;
 
 mod action;
+mod backlog;
 mod error;
 mod groups;
 mod job;
@@ -21,7 +22,7 @@ mod turns;
 #[doc(hidden)]
 pub use action::Tapped;
 pub use action::{Action, Event, Figures, GroupId, Seat};
-pub use error::{GroupError, OpenError, Stop};
+pub use error::{EnterRefusal, GroupError, OpenError, Stop};
 pub use groups::{Groups, Recovery};
 pub use job::{Host, Job, JobKind};
 pub use options::Options;

@@ -4,6 +4,7 @@
 //! table-<n>-a, table-<n>-b         for each replica: identity, term, vote, snapshot, head; which segments exist
 //! log-<n>                          a segment: batches of runs and heads
 //! group-<slot>-snapshot-<serial>   a snapshot, as the journal of one group has it
+//! reserve-<n>                      space for the next segments and tables, without content
 //! ```
 //!
 //! A *run* has consecutive entries, and names the entry before them. A *head* names the last entry of a group's log. So a log is what
@@ -18,18 +19,20 @@ mod layout;
 mod possible;
 mod reading;
 mod recovery;
+mod reserve;
+mod scrub;
 mod stream;
 mod table;
 
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
 use alloc::vec::Vec;
-use core::ops::Range;
+use core::ops::{Range, RangeInclusive};
 
 use raft_core::journal::{Batch, Directory, DiskOp, ReadFailed, SECTOR_BYTES};
-use raft_core::shared::SharedStart;
+use raft_core::shared::{FirstSnapshot, SharedStart, next_epoch};
 use raft_core::{
-    Boot, Entry, FeatureLevel, HardState, Identity, Index, Knowledge, LogId, Payload, Span, Write,
+    Boot, Entry, Epoch, FeatureLevel, HardState, Identity, Index, Knowledge, LogId, Payload, Span, Write,
 };
 
 use self::collection::Collection;
@@ -39,6 +42,8 @@ pub(crate) use self::layout::group_file;
 use self::layout::{Head, Manifest, Row, Run, Segment, kind, segment_file, segment_seed};
 pub use self::reading::Reading;
 pub use self::recovery::Recovered;
+use self::reserve::Reserve;
+pub(crate) use self::scrub::{Check, Cursor, Decay, FilesOf};
 use self::stream::{Extent, Place, Stream, Unsaved};
 use self::table::Table;
 use crate::Map;
@@ -70,11 +75,13 @@ pub struct Log {
     /// Damaged or missing segments. They stay while a group has a loss that nobody can repair, since the file may be put back.
     kept: Vec<u64>,
     collection: Collection,
+    reserve: Reserve,
 }
 
 impl Log {
     fn new(manifest: Manifest, table: Table, segment_bytes: u64, batch_bytes_max: u64) -> Log {
         let (streams, unsaved, draft, heads, dead, kept, collection) = Default::default();
+        let reserve = Reserve::new(segment_bytes, batch_bytes_max);
         let (segment_sectors, batch_bytes_max) =
             ((segment_bytes / SECTOR_BYTES) as u32, batch_bytes_max as usize);
         Log {
@@ -92,6 +99,7 @@ impl Log {
             dead,
             kept,
             collection,
+            reserve,
         }
     }
 
@@ -158,6 +166,49 @@ impl Log {
     /// Ends a replica for good. Its row stays until its files are gone.
     pub fn remove(&mut self, slot: Slot) {
         self.clear(slot, LogId::default()).is_removed = true;
+    }
+
+    pub(crate) fn is_removed(&self, slot: Slot) -> bool {
+        self.streams[&slot].row.is_removed
+    }
+
+    /// Whether a replica that was not removed is amid a restore or a forced bootstrap: see `groups/restoring.rs`.
+    pub(crate) fn is_unfinished(&self, slot: Slot) -> bool {
+        let row = &self.streams[&slot].row;
+        let of_log = row.snapshot.as_ref().map_or(Epoch(0), |snapshot| snapshot.1.configuration.epoch);
+        row.is_removed || (of_log < row.identity.epoch && row.head.last.index > Index(0))
+    }
+
+    /// Whether a replica's log has any entry, or has had one before its snapshot.
+    pub(crate) fn has_data(&self, slot: Slot) -> bool {
+        self.streams[&slot].row.head.last.index > Index(0)
+    }
+
+    /// The first step of a forced bootstrap. It discards nothing, so a bootstrap that fails can be repeated after a repair.
+    pub(crate) fn begin_epoch(&mut self, slot: Slot, random: u64) {
+        let Row { identity, hard_state, .. } = &mut self.change(slot, Unsaved::Row).0.row;
+        identity.epoch = next_epoch(identity.epoch, random, hard_state.abstaining);
+    }
+
+    /// Moves an empty replica to the later epoch in which its group runs. Returns whether it has: then the replica must start again.
+    pub(crate) fn adopt_epoch(&mut self, slot: Slot, epoch: Epoch) -> bool {
+        let row = &self.streams[&slot].row;
+        let adopts = row.identity.epoch < epoch && row.head.last.index == Index(0);
+        if adopts {
+            self.change(slot, Unsaved::Row).0.row.identity.epoch = epoch;
+        }
+        adopts
+    }
+
+    /// The last step of a restore or a forced bootstrap: the replica is the only voter, and its log begins with this snapshot.
+    pub(crate) fn begin_with(&mut self, slot: Slot, snapshot: FirstSnapshot) {
+        let last = snapshot.1.last;
+        let row = self.clear(slot, last);
+        (row.snapshot, row.founded_at, row.is_removed) = (Some(Box::new(snapshot)), None, false);
+        row.hard_state = HardState { term: last.term, ..HardState::default() };
+        row.head.knowledge = Knowledge { commit: last.index, ..Knowledge::default() };
+        self.streams[&slot].is_lost = false;
+        self.review_kept();
     }
 
     /// Deletes the row of a removed replica.
@@ -294,15 +345,17 @@ impl Log {
 
     /// Begins a segment, if the draft needs one. It exists before the table names it.
     fn make_room(&mut self, ops: &mut Vec<DiskOp>) {
-        let (manifest, needed) = (&mut self.manifest, self.draft.sectors());
+        let (usual, needed, manifest) =
+            (self.next_segment_sectors(), self.draft.sectors(), &mut self.manifest);
         if manifest.is_open && manifest.segments.last().is_some_and(|last| last.used + needed <= last.sectors)
         {
             return;
         }
         manifest.last_segment += 1;
-        let (number, sectors) = (manifest.last_segment, self.segment_sectors.max(needed));
+        let (number, sectors) = (manifest.last_segment, usual.max(needed));
         manifest.segments.push(Segment { number, sectors, used: 0, live: 0 });
         (manifest.is_open, self.is_table_due) = (true, true);
+        self.reserve.release(bytes_of(sectors), ops);
         ops.push(DiskOp::Create { file: segment_file(number), bytes: bytes_of(sectors) });
         ops.push(DiskOp::Sync { file: segment_file(number) });
         ops.push(DiskOp::SyncDirectory);
@@ -333,6 +386,7 @@ impl Log {
     /// The batch under way is durable.
     pub fn handle_batch_done(&mut self) {
         assert!(self.under_way.take().is_some(), "a batch is under way");
+        self.reserve.is_in_use = false;
         self.move_to_copies();
         self.dead = self.take_dead_segments();
     }
@@ -359,6 +413,15 @@ impl Log {
     #[must_use]
     pub fn live_bytes_of(&self, slot: Slot) -> u64 {
         self.streams[&slot].extents.iter().map(|extent| u64::from(extent.place.bytes)).sum()
+    }
+
+    /// Whether the runs of a group that end within a range have more than `limit` bytes.
+    pub(crate) fn has_more_bytes(&self, slot: Slot, range: RangeInclusive<Index>, limit: u64) -> bool {
+        let (extents, mut bytes) = (self.streams[&slot].from(*range.start()), 0);
+        extents.take_while(|extent| extent.run.last.index <= *range.end()).any(|extent| {
+            bytes += u64::from(extent.place.bytes);
+            bytes > limit
+        })
     }
 
     /// Bytes of all segments.

@@ -1,9 +1,9 @@
 //! The settings of a node.
 
 use raft_core::journal::SECTOR_BYTES;
-use raft_core::replica::ReplicaConfig;
+use raft_core::replica::{ReplicaConfig, Scrubber};
 use raft_core::wire::DATAGRAM_BYTES_MIN;
-use raft_core::{Config, ConfigError, FeatureLevel};
+use raft_core::{Config, ConfigError, FeatureLevel, Span};
 
 /// The settings of a node of many groups. Nodes may differ in them; `docs/upgrades.md` says what a difference costs.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,12 +17,13 @@ pub struct Options {
     pub segment_bytes: u64,
     /// A batch takes no further group once it has so many bytes, and no further write of a group that has a quarter of them.
     pub batch_bytes_max: u64,
-    /// Above so many bytes of entries on the disk, the groups with the longest logs take snapshots. A start reads the whole log.
+    /// Above so many bytes of entries on the disk, the groups with the longest logs take snapshots. Above twice as many, groups that do
+    /// not keep up get no more entries. A start reads the whole log.
     pub log_bytes_max: u64,
     /// Bytes of entries and commands in the memory of all replicas. A quarter is kept in equal shares, so busy groups can't stop the others.
     pub memory_bytes_max: u64,
-    /// So many snapshots are written at a time, as many are sent, and as many are received. A few more are written beside ones that may be
-    /// stuck: see `docs/groups.md`.
+    /// This many snapshots are written at a time. As many are sent to voters, and as many to newcomers; the same holds for receiving. A few
+    /// more are written beside ones that may be stuck: see `docs/groups.md`.
     pub copies_max: usize,
     /// So many groups without a request start at a time, or wake because a node has gone or come.
     pub wakes_max: usize,
@@ -30,6 +31,10 @@ pub struct Options {
     pub datagram_bytes_max: usize,
     /// Whether this node hands groups over to nodes that lead fewer.
     pub balances_leaders: bool,
+    /// The average rate at which the node reads its files again to find damage. 0 turns scrubbing off.
+    pub scrub_bytes_per_second: u64,
+    /// The time between two rounds of scrubbing, and before the first one.
+    pub scrub_pause: Span,
 }
 
 impl Default for Options {
@@ -67,6 +72,8 @@ impl Default for Options {
             wakes_max: 256,
             datagram_bytes_max: 1_200,
             balances_leaders: true,
+            scrub_bytes_per_second: Scrubber::BYTES_PER_SECOND,
+            scrub_pause: Scrubber::PAUSE,
         }
     }
 }

@@ -10,10 +10,12 @@ use core::mem;
 use raft_core::message::{Envelope, Message};
 use raft_core::shared::{SharedLink, append_envelope, read_envelope};
 use raft_core::wire::{LinkFigures, WireError};
-use raft_core::{FeatureLevel, Incarnation, Instant, NodeId, Span};
+use raft_core::{FeatureLevel, Incarnation, Index, Instant, NodeId, Span, Term};
 use serde::{Deserialize, Serialize};
 
 use crate::action::GroupId;
+use crate::backlog::Backlog;
+use crate::error::EnterRefusal;
 use crate::options::Options;
 use crate::record;
 
@@ -23,6 +25,11 @@ const NOTE: u8 = 3;
 const ENVELOPE: u8 = 4;
 /// The latest feature level that the sender knows. It follows each ping, except those of release 0.1.2, which knows level 3.
 const LEVEL: u8 = 5;
+/// A note that release 0.1.2 does not know.
+const LATER_NOTE: u8 = 6;
+/// These follow a ping while the sender's disk is low, or while the sender is slow. They have no body.
+const LOW_DISK: u8 = 7;
+const SLOW: u8 = 8;
 /// The lanes. Heartbeats, votes and answers are in one too: those of ten thousand groups need a congestion window.
 const ENTRIES: usize = 0;
 const SNAPSHOTS: usize = 1;
@@ -48,6 +55,15 @@ pub(crate) struct Ping {
     /// The latest feature level that it knows; none until it was heard. It has a record of its own.
     #[serde(skip)]
     pub(crate) level: Option<FeatureLevel>,
+    /// No level has followed its ping.
+    #[serde(skip)]
+    pub(crate) is_of_old_release: bool,
+    /// This and the next have records of their own too.
+    #[serde(skip)]
+    pub(crate) has_low_disk: bool,
+    /// Its disk or a state machine has lately taken so long that it would be a poor leader.
+    #[serde(skip)]
+    pub(crate) is_slow: bool,
 }
 
 /// What a node says of its own replica of a group.
@@ -55,10 +71,36 @@ pub(crate) struct Ping {
 pub(crate) enum Note {
     /// It has none with this number.
     Missing,
-    /// It wants to be a voter, in place of the member on this node.
+    /// What release 0.1.2 sends and understands in place of [`Note::Ask`].
     Enter(Option<NodeId>),
     /// It has found no leader since its start, or has led and ended. A quiet group would not notice.
     Leaderless,
+    /// It wants to be a voter.
+    Ask(Ask),
+    /// It leads, and answers the call with this number.
+    Answer(u64, Result<Basis, EnterRefusal>),
+    /// It no longer wants to be a voter.
+    Withdraw,
+}
+
+/// The request of a newcomer: see `groups/entering.rs`.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Ask {
+    /// A random number for each call of `enter`.
+    pub(crate) call: u64,
+    pub(crate) instead_of: Option<NodeId>,
+    pub(crate) initial_digest: Option<u64>,
+    /// That of the last answer.
+    pub(crate) basis: Option<Basis>,
+}
+
+/// A leader's statement that a call of `enter` had not taken effect by its commit index.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Basis {
+    pub(crate) commit: Index,
+    pub(crate) term: Term,
+    /// By the leader's clock.
+    pub(crate) issued: Instant,
 }
 
 #[derive(Debug)]
@@ -82,6 +124,9 @@ struct Peer {
     /// What has entered the queue of the link so far; and that sum at an earlier ping, until those are acknowledged.
     pushed: u64,
     mark: (Instant, u64),
+    backlog: Backlog,
+    /// `pushed` after the last record of the backlog that has entered the link.
+    released: u64,
 }
 
 #[derive(Debug)]
@@ -99,6 +144,8 @@ pub(crate) struct Peers {
     pub(crate) messages_sent: u64,
     /// As of the last ping: the link to a present node is, in either direction.
     pub(crate) is_congested: bool,
+    /// As of the last ping: the disk of a present node is low.
+    pub(crate) has_low_disk: bool,
 }
 
 impl Peers {
@@ -114,6 +161,7 @@ impl Peers {
             turn: 0,
             messages_sent: 0,
             is_congested: false,
+            has_low_disk: false,
         }
     }
 
@@ -136,6 +184,8 @@ impl Peers {
                     is_present,
                     pushed,
                     mark,
+                    backlog: Backlog::default(),
+                    released: 0,
                 });
             }
         }
@@ -144,6 +194,7 @@ impl Peers {
     /// Pings all peers, and forgets those that are silent.
     pub(crate) fn ping(&mut self, now: Instant, own: Ping) {
         (self.own, self.is_congested) = (own, false);
+        self.has_low_disk = self.peers.iter().any(|peer| peer.is_present && peer.said.has_low_disk);
         let silent = self.peers.iter().filter(|peer| peer.heard.is_none()).count() as u64;
         for peer in &mut self.peers {
             if peer.heard.is_none() && now < peer.ping_at {
@@ -151,7 +202,10 @@ impl Peers {
             }
             peer.ping_at = now.plus(Span(silent * SILENT_PING_EVERY.0));
             peer.heard.take_if(|heard| now.since(*heard) >= self.timeout);
-            let is_congested = peer.review_backlog(now, self.timeout.0 / 3);
+            if !peer.is_present {
+                peer.backlog = Backlog::default();
+            }
+            let is_congested = peer.review_queue(now, self.timeout.0 / 3);
             self.is_congested |= peer.is_present && (is_congested || peer.said.is_congested);
             peer.ping(Ping { is_congested, ..own });
         }
@@ -193,22 +247,35 @@ impl Peers {
             Message::SnapshotChunk(_) => SNAPSHOTS,
             _ => CONTROL,
         };
-        self.push(envelope.to.id, lane, ENVELOPE, &|out| append_envelope(envelope, out));
+        self.push(envelope.to.id, envelope.cluster, lane, ENVELOPE, &|out| append_envelope(envelope, out));
     }
 
     pub(crate) fn send_note(&mut self, to: NodeId, group: GroupId, own: Incarnation, note: Note) {
-        self.push(to, CONTROL, NOTE, &|out| record::encode(&(group, own, note), out));
+        let (kind, note) = match note {
+            Note::Ask(ask) if self.is_of_old_release(to) => (NOTE, Note::Enter(ask.instead_of)),
+            Note::Ask(_) | Note::Answer(..) | Note::Withdraw => (LATER_NOTE, note),
+            Note::Missing | Note::Enter(_) | Note::Leaderless => (NOTE, note),
+        };
+        self.push(to, group, CONTROL, kind, &|out| record::encode(&(group, own, note), out));
     }
 
     pub(crate) fn send_note_to_all(&mut self, group: GroupId, own: Incarnation, note: Note) {
         Arc::clone(&self.present).iter().for_each(|to| self.send_note(*to, group, own, note));
     }
 
-    fn push(&mut self, to: NodeId, lane: usize, kind: u8, write: &dyn Fn(&mut Vec<u8>)) {
+    fn push(&mut self, to: NodeId, group: GroupId, lane: usize, kind: u8, write: &dyn Fn(&mut Vec<u8>)) {
         let Some(peer) = self.peers.iter_mut().find(|peer| peer.id == to && peer.is_present) else { return };
         self.messages_sent += 1;
+        let start = peer.bundles[lane].len();
         record::push(&mut peer.bundles[lane], kind, write);
-        if peer.bundles[lane].len() >= BUNDLE_BYTES {
+        if lane == ENTRIES && (peer.bundles[lane].len() - start >= BUNDLE_BYTES || peer.backlog.has(group)) {
+            let record = peer.bundles[lane].split_off(start);
+            peer.bundles[lane].shrink_to(2 * BUNDLE_BYTES);
+            // Like a full link, a full backlog loses the message.
+            if peer.backlog.bytes < LINK_BYTES {
+                peer.backlog.push(group, record);
+            }
+        } else if peer.bundles[lane].len() >= BUNDLE_BYTES {
             let next = Vec::with_capacity(BUNDLE_BYTES + BUNDLE_BYTES / 8);
             peer.pushed += enqueue(&mut peer.link, lane, mem::replace(&mut peer.bundles[lane], next));
         }
@@ -224,6 +291,7 @@ impl Peers {
                 peer.pushed += enqueue(&mut peer.link, lane, bundle.clone());
                 bundle.clear();
             }
+            peer.release_backlog();
             if peer.link.poll_datagram(now, &mut self.datagram) {
                 return Some((peer.id, &self.datagram));
             }
@@ -236,10 +304,18 @@ impl Peers {
         self.peers.iter().filter_map(|peer| peer.link.next_tick()).min()
     }
 
-    /// The nodes that would lead more groups, each with how many it leads.
-    pub(crate) fn takers(&self) -> Vec<(NodeId, u64)> {
+    pub(crate) fn is_of_old_release(&self, id: NodeId) -> bool {
+        self.peers.iter().any(|peer| peer.id == id && peer.said.is_of_old_release)
+    }
+
+    pub(crate) fn is_low(&self, id: NodeId) -> bool {
+        self.peers.iter().any(|peer| peer.id == id && peer.said.has_low_disk)
+    }
+
+    /// The nodes that would lead more groups, each with its last ping.
+    pub(crate) fn takers(&self) -> impl Iterator<Item = (NodeId, Ping)> {
         let takers = self.peers.iter().filter(|peer| peer.is_present && peer.said.takes_leaders);
-        takers.map(|peer| (peer.id, peer.said.leaders)).collect()
+        takers.map(|peer| (peer.id, peer.said))
     }
 
     /// The latest feature level that this node and all peers know. A peer that was not heard since the start does not count.
@@ -249,28 +325,50 @@ impl Peers {
     }
 
     pub(crate) fn figures(&self) -> impl Iterator<Item = (NodeId, LinkFigures)> {
-        self.peers.iter().map(|peer| (peer.id, peer.link.figures()))
+        self.peers.iter().map(|peer| {
+            let mut figures = peer.link.figures();
+            figures.queue_bytes += peer.backlog.bytes as u64;
+            (peer.id, figures)
+        })
     }
 }
 
 impl Peer {
+    /// Keeps about two windows of the backlog in the link, so that it never runs dry.
+    fn release_backlog(&mut self) {
+        while self.backlog.bytes > 0 {
+            let LinkFigures { queue_bytes, window_bytes, .. } = self.link.figures();
+            let acknowledged = self.pushed.saturating_sub(queue_bytes);
+            if self.released > acknowledged + 2 * window_bytes {
+                return;
+            }
+            self.pushed += self.backlog.pop().map_or(0, |record| enqueue(&mut self.link, ENTRIES, record));
+            self.released = self.pushed;
+        }
+    }
+
     /// Whether what waits for the link needs longer than this, or has waited longer. Only the age shows a path that carries less than the
     /// least window in a round trip.
-    fn review_backlog(&mut self, now: Instant, limit: u64) -> bool {
+    fn review_queue(&mut self, now: Instant, limit: u64) -> bool {
         let LinkFigures { queue_bytes, window_bytes, round_trip, .. } = self.link.figures();
         if self.mark.1 <= self.pushed.saturating_sub(queue_bytes) {
             self.mark = (now, self.pushed);
         }
         now.since(self.mark.0).0 >= limit + round_trip.0.min(limit)
-            || queue_bytes.saturating_sub(window_bytes) * round_trip.0 / window_bytes > limit
+            || (queue_bytes + self.backlog.bytes as u64).saturating_sub(window_bytes) * round_trip.0
+                / window_bytes
+                > limit
     }
 
     fn ping(&mut self, own: Ping) {
         self.told = Ping { is_well: own.is_well && self.heard.is_some(), ..own };
         let mut bytes = Vec::new();
         record::push(&mut bytes, PING, |out| record::encode(&self.told, out));
-        if let Some(level) = own.level.filter(|level| *level > FeatureLevel::LINKS) {
+        if let Some(level) = own.level {
             record::push(&mut bytes, LEVEL, |out| record::encode(&level, out));
+        }
+        for (kind, _) in [(LOW_DISK, own.has_low_disk), (SLOW, own.is_slow)].into_iter().filter(|it| it.1) {
+            record::push(&mut bytes, kind, |_| {});
         }
         self.link.send(None, bytes);
     }
@@ -295,15 +393,21 @@ fn unpack(
             PING => {
                 *said = Ping {
                     level: Some(FeatureLevel::LINKS),
+                    is_of_old_release: true,
                     ..record::decode(body).ok_or(WireError::Malformed)?
                 }
             }
-            LEVEL => said.level = Some(record::decode(body).ok_or(WireError::Malformed)?),
+            LEVEL => {
+                (said.level, said.is_of_old_release) =
+                    (Some(record::decode(body).ok_or(WireError::Malformed)?), false)
+            }
+            LOW_DISK => said.has_low_disk = true,
+            SLOW => said.is_slow = true,
             ENVELOPE => match read_envelope(body).ok_or(WireError::Malformed)? {
                 envelope if envelope.from.id == from => arrivals.push(Arrival::Envelope(envelope)),
                 _ => return Err(WireError::Inconsistent),
             },
-            NOTE => {
+            NOTE | LATER_NOTE => {
                 let (group, incarnation, note) = record::decode(body).ok_or(WireError::Malformed)?;
                 arrivals.push(Arrival::Note(group, incarnation, note));
             }

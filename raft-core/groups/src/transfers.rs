@@ -2,6 +2,8 @@
 //!
 //! With a single queue, ten large snapshots for a peer behind a slow line would hold up a small one that another group needs for its
 //! majority. So a group first waits for one of its peer's turns, and only then for one of the node's.
+//!
+//! Voters and newcomers have separate turns. So the repair of a voter, which a majority may need, never waits for a rebalancing.
 
 use alloc::collections::BTreeMap;
 
@@ -10,42 +12,56 @@ use raft_core::{Instant, NodeId, Span};
 use crate::action::GroupId;
 use crate::turns::Turns;
 
+/// The other node of a transfer, and whether the replica that receives the snapshot is a voter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Route {
+    pub(crate) peer: NodeId,
+    pub(crate) is_for_voter: bool,
+}
+
 #[derive(Debug)]
 pub(crate) struct Transfers {
-    all: Turns,
-    /// The turns of each peer that has lately wanted a transfer, and when it last did.
-    by_peer: BTreeMap<NodeId, (Turns, Instant)>,
+    /// The node's turns for newcomers, and those for voters.
+    all: [Turns; 2],
+    /// The turns of each route that has lately wanted a transfer, and when it last did.
+    by_route: BTreeMap<Route, (Turns, Instant)>,
     lasts: Span,
 }
 
 impl Transfers {
     pub(crate) fn new(most: usize, lasts: Span) -> Transfers {
-        Transfers { all: Turns::new(most, lasts), by_peer: BTreeMap::new(), lasts }
+        Transfers { all: [(); 2].map(|()| Turns::new(most, lasts)), by_route: BTreeMap::new(), lasts }
     }
 
-    /// Notes that a transfer with `peer` is wanted, and returns whether `ask` succeeds both with the peer's turns and with the node's.
-    pub(crate) fn ask(&mut self, now: Instant, peer: NodeId, ask: &dyn Fn(&mut Turns) -> bool) -> bool {
-        let (turns, wanted) = self.by_peer.entry(peer).or_insert_with(|| (Turns::new(1, self.lasts), now));
+    /// Notes that a transfer is wanted, and returns whether `ask` succeeds both with the turns of its route and with the node's.
+    pub(crate) fn ask(&mut self, now: Instant, route: Route, ask: &dyn Fn(&mut Turns) -> bool) -> bool {
+        let (turns, wanted) = self.by_route.entry(route).or_insert_with(|| (Turns::new(1, self.lasts), now));
         *wanted = now;
-        ask(turns) && ask(&mut self.all)
+        ask(turns) && ask(&mut self.all[usize::from(route.is_for_voter)])
     }
 
     /// Gives each peer an equal share, and at least one turn. A group beyond its peer's share can't renew the node's turn, which then
     /// expires and passes on. Its transfer continues later from where it has stopped.
     pub(crate) fn divide(&mut self, now: Instant) {
-        self.by_peer.retain(|_, (turns, wanted)| turns.has_line() || now.since(*wanted) < self.lasts);
-        let share = (self.all.most() / self.by_peer.len().max(1)).max(1);
-        self.by_peer.values_mut().for_each(|(turns, _)| turns.limit(share));
+        let is_in_use = |turns: &Turns| turns.has_line() || turns.is_kept();
+        self.by_route.retain(|_, (turns, wanted)| is_in_use(turns) || now.since(*wanted) < self.lasts);
+        let for_voters = self.by_route.keys().filter(|route| route.is_for_voter).count();
+        let peers = [self.by_route.len() - for_voters, for_voters];
+        for (route, (turns, _)) in &mut self.by_route {
+            turns.limit((self.all[0].most() / peers[usize::from(route.is_for_voter)]).max(1));
+        }
     }
 
     pub(crate) fn turns(&mut self) -> impl Iterator<Item = &mut Turns> {
-        self.by_peer.values_mut().map(|(turns, _)| turns).chain([&mut self.all])
+        self.by_route.values_mut().map(|(turns, _)| turns).chain(&mut self.all)
     }
 
     /// Ends the group's turns, if its transfers are over.
     #[inline]
     pub(crate) fn end_if(&mut self, group: GroupId, is_over: impl Fn() -> bool) {
-        self.turns().for_each(|turns| turns.end_if(group, &is_over));
+        if !self.by_route.is_empty() {
+            self.turns().for_each(|turns| turns.end_if(group, &is_over));
+        }
     }
 }
 
@@ -62,8 +78,11 @@ mod tests {
             transfers.turns().for_each(|turns| turns.expire(now));
             transfers.divide(now);
             while transfers.turns().find_map(|turns| turns.poll(now)).is_some() {}
-            let mut ask =
-                |peer, group| transfers.ask(now, NodeId(peer), &|turns| turns.take(now, ClusterId(group)));
+            let mut ask = |peer, group| {
+                transfers.ask(now, Route { peer: NodeId(peer), is_for_voter: true }, &|turns| {
+                    turns.take(now, ClusterId(group))
+                })
+            };
             for (peer, group) in [(1, 10), (1, 11), (2, 20), (2, 21)] {
                 ask(peer, group);
             }

@@ -92,11 +92,13 @@ impl Turns {
             .clamp(1, most);
     }
 
-    /// Sets the number of turns, and ends those beyond it.
+    /// Sets the number of turns, and ends those beyond it that are not kept.
     pub(crate) fn limit(&mut self, most: usize) {
         self.most = most;
-        while self.holders.len() > most {
-            self.holders.pop_last();
+        while self.holders.len() > most
+            && let Some(last) = self.holders.keys().rfind(|group| !self.kept.contains_key(group)).copied()
+        {
+            self.holders.remove(&last);
         }
     }
 
@@ -115,6 +117,10 @@ impl Turns {
 
     pub(crate) fn most(&self) -> usize {
         self.most
+    }
+
+    pub(crate) fn is_kept(&self) -> bool {
+        !self.kept.is_empty()
     }
 
     pub(crate) fn has_line(&self) -> bool {

@@ -107,12 +107,14 @@ enum Event {
 
 impl Machine {
     fn perform(&mut self, env: &mut Env, node: usize, work: Work, op: &DiskOp) -> Result<(), Mishap> {
-        let limit =
-            |(it, _): &(Trouble, u64)| if let Trouble::FullDisk(bytes) = it { Some(*bytes) } else { None };
-        let capacity = self.troubles.iter().filter_map(limit).min();
-        let done = self.disk.perform(env, node, work, op, capacity);
+        let done = self.disk.perform(env, node, work, op, self.lacks_space_for(op));
         env.record(env.running.0, node, || recorded(op, done.is_err()));
         done
+    }
+
+    fn lacks_space_for(&self, op: &DiskOp) -> bool {
+        let exceeds = |capacity: u64| self.disk.growth(op) > capacity.saturating_sub(self.disk.used());
+        self.troubles.iter().any(|(it, _)| matches!(*it, Trouble::FullDisk(capacity) if exceeds(capacity)))
     }
 
     pub(crate) fn has(&self, trouble: Trouble) -> bool {

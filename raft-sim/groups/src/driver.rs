@@ -41,7 +41,7 @@ pub fn report(
         kind: Plan::KIND,
         plan: plan.to_json(),
         group: own.group,
-        known_defect: own.known_defect(),
+        known_defect: None,
         caveats: Vec::from_iter(is_excused.then_some(EXCUSED)),
         story: own.story(detailed),
         counts: own.counts,

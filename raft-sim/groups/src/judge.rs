@@ -3,6 +3,7 @@
 mod bounds;
 mod disks;
 pub(crate) mod excuses;
+mod moves;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Weak;
@@ -10,13 +11,14 @@ use std::sync::Weak;
 use raft_core::message::{Envelope, Message, SnapshotChunk, VoteDecision};
 use raft_core::replica::{SessionId, StopReason, Ticket, Time};
 use raft_core::{Configuration, FeatureLevel, Incarnation, Index, Member, NodeId, Severity, Violation};
-use raft_groups::{Event, GroupId, Stop, Tapped};
+use raft_groups::{EnterRefusal, Event, GroupId, Stop, Tapped};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_oracles::oracle::{self, Oracles};
 use raft_sim_world::trace::What;
 
 pub(crate) use self::disks::DiskRecord;
 use self::excuses::Unaware;
+use self::moves::Calls;
 use crate::env::Env;
 use crate::hosted::Frozen;
 
@@ -33,6 +35,7 @@ pub(crate) struct GroupRecord {
     pub(crate) oracles: Oracles,
     /// By node.
     pub(crate) seats: Vec<Option<SeatRecord>>,
+    pub(crate) calls: Calls,
     /// The one that its clients use.
     pub(crate) session: Option<SessionId>,
     /// By the hash of each command in a session: where it was applied.
@@ -55,8 +58,10 @@ pub(crate) struct SeatRecord {
     pub(crate) phase: Phase,
     /// When it has last sent something.
     pub(crate) spoke: u64,
-    /// How often it has said that it has entered.
-    pub(crate) entered: u64,
+    /// How many of its calls of `enter` have ended.
+    pub(crate) enters_ended: u64,
+    /// The last one has found that the states differ from the beginning.
+    pub(crate) began_otherwise: bool,
     /// It has started once, so it must survive.
     is_durable: bool,
     pub(crate) abstains: bool,
@@ -110,6 +115,7 @@ impl Judge {
                 number,
                 oracles,
                 seats,
+                calls: Calls::default(),
                 session: None,
                 once: BTreeMap::new(),
                 time: Time::default(),
@@ -170,6 +176,11 @@ impl Judge {
             if has_witness {
                 self.rollback_found(env, node);
             }
+        } else if let Event::Decayed(what) = event {
+            env.count("seen: scrubbing finds damage");
+            group.demand(env, is_hit, "only-the-hit", node, || {
+                format!("finds damage, and none has hit it: {what}")
+            });
         } else if let Event::Stopped(why) = event {
             env.count("seen: a replica stops");
             let has_cause = if let Stop::Replica(StopReason::Differs { .. }) = **why {
@@ -188,12 +199,18 @@ impl Judge {
             let is_harmless = is_planned || violation.severity() != Severity::SafetyBroken;
             group.demand(env, is_harmless, "violation", node, || violation.to_string());
         } else if *event == Event::Entered {
-            seat.entered += 1;
+            seat.enters_ended += 1;
             if !group.is_void
                 && !group.oracles.live_configurations().any(|members| members.is_voter(seat.member))
             {
-                env.count("known defect: a replica says that it has entered after its removal");
+                env.count("seen: a replica is removed before it has learnt that it has entered");
             }
+        } else if let Event::NotEntered(refusal) = event {
+            env.count("seen: a call of enter is refused or cancelled");
+            (seat.enters_ended, seat.began_otherwise) =
+                (seat.enters_ended + 1, *refusal == EnterRefusal::StateDiffers);
+            let has_cause = !seat.began_otherwise || group.diverges;
+            group.demand(env, has_cause, "moves", node, || format!("may not enter: {refusal}"));
         } else if *event == Event::Removed {
             env.count("seen: a replica is removed");
             disk.gone.insert(seat.member);
@@ -235,7 +252,8 @@ impl GroupRecord {
             member,
             phase: Phase::Waiting,
             spoke: 0,
-            entered: 0,
+            enters_ended: 0,
+            began_otherwise: false,
             is_durable: false,
             abstains: false,
             hit: None,
@@ -327,6 +345,7 @@ impl GroupRecord {
             self.ask(env, node, |oracles| oracles.claims_commit(node, chunk.snapshot.last.index));
         }
         self.ask(env, node, |oracles| oracles.sent(node, envelope));
+        self.review_voters(env, node);
     }
 
     /// A state machine has applied a command with this hash, or its state was replaced.
@@ -407,7 +426,7 @@ fn words(event: &Event) -> Option<(&'static str, String)> {
     Some(match event {
         Event::Started(_) | Event::RoleChanged(_) => return None,
         Event::Missing(member) => ("replica missing", member.id.to_string()),
-        Event::Damaged(what) => ("damage found", what.clone()),
+        Event::Damaged(what) | Event::Decayed(what) => ("damage found", what.clone()),
         Event::Stopped(why) => ("replica stopped", why.to_string()),
         other => ("replica reports", format!("{other:?}")),
     })

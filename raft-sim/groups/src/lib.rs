@@ -15,7 +15,6 @@ mod faults;
 mod hosted;
 mod judge;
 mod keys;
-mod known;
 mod load;
 mod medium;
 mod operator;
@@ -27,7 +26,6 @@ mod service;
 
 pub use driver::report;
 pub use hosted::Hosted;
-pub use known::KNOWN_DEFECTS;
 pub use plan::Plan;
 pub use report::Report;
 pub use script::run_recorded;

@@ -15,9 +15,11 @@ const RESTARTS_MAX: u32 = 3;
 pub(crate) struct Operator {
     /// By group: its nodes.
     wanted: Vec<BTreeSet<usize>>,
-    /// When a replica was asked to enter: the starts of its node, and its entries so far. One more of either ends that wish.
+    /// When a replica was asked to enter: the starts of its node, and its calls that have ended. One more of either ends that wish.
     asked: BTreeMap<Member, (u64, u64)>,
     restarts: BTreeMap<Member, u32>,
+    /// It repairs and moves nothing meanwhile.
+    pub(crate) is_away: bool,
 }
 
 impl Operator {
@@ -33,7 +35,7 @@ impl Operator {
             return;
         }
         let (group, node, other, choice) =
-            (dice.place(self.wanted.len()), dice.place(nodes), dice.place(nodes), dice.below(20));
+            (dice.place(self.wanted.len()), dice.place(nodes), dice.place(nodes), dice.below(23));
         let (id, may_move) =
             (cluster.judge.groups[group].id, dice.one_in(8) || self.is_placed(cluster, group));
         let wanted = &mut self.wanted[group];
@@ -62,6 +64,14 @@ impl Operator {
                 cluster.call(node, |groups, now| groups.transfer_leadership(now, id, None)) == Some(Ok(())),
                 "operator: asks for a handover",
             ),
+            // A controller with an old map: the replica may be a voter already, and the other node may have none.
+            20 | 21 if wanted.contains(&node) => {
+                (enter(cluster, group, node, Some(other)), "operator: repeats an old move")
+            }
+            22 => (
+                cluster.call(node, |groups, now| groups.cancel_enter(now, id)) == Some(Ok(())),
+                "operator: cancels a move",
+            ),
             _ => (
                 cluster.call(node, |groups, now| groups.take_snapshot(now, id)) == Some(Ok(())),
                 "operator: asks for a snapshot",
@@ -80,6 +90,14 @@ impl Operator {
             created(cluster, node, id);
             cluster.env.note(group, node, "operator: founds a group");
         }
+    }
+
+    pub(crate) fn grow(&mut self, group: usize, node: usize) {
+        self.wanted[group].insert(node);
+    }
+
+    pub(crate) fn delete(&mut self, group: usize) {
+        self.wanted[group].clear();
     }
 
     /// Whether just the wanted nodes have replicas, and those are the voters.
@@ -112,6 +130,9 @@ impl Operator {
     }
 
     pub(crate) fn round(&mut self, cluster: &mut Cluster<'_>) {
+        if self.is_away {
+            return;
+        }
         for group in 0..self.wanted.len() {
             let record = &cluster.judge.groups[group];
             if record.is_void || record.seats.iter().all(Option::is_none) {
@@ -130,6 +151,11 @@ impl Operator {
     }
 
     fn mend(&mut self, cluster: &mut Cluster<'_>, group: usize, node: usize) {
+        let seat = cluster.judge.groups[group].seats[node].as_mut();
+        // A fault has falsified one of the two digests, and a restart takes it again.
+        if seat.is_some_and(|seat| std::mem::take(&mut seat.began_otherwise)) {
+            cluster.leader(group).into_iter().chain([node]).for_each(|node| restart(cluster, group, node));
+        }
         let record = &cluster.judge.groups[group];
         let Some(seat) = record.seats[node].as_ref().filter(|seat| seat.phase == Phase::Stopped) else {
             return;
@@ -163,8 +189,10 @@ impl Operator {
         let mut target = Target::default();
         for node in 0..cluster.plan.nodes() {
             let record = &cluster.judge.groups[group];
-            let start =
-                (cluster.machines[node].starts, record.seats[node].as_ref().map_or(0, |seat| seat.entered));
+            let start = (
+                cluster.machines[node].starts,
+                record.seats[node].as_ref().map_or(0, |seat| seat.enters_ended),
+            );
             match (record.seats[node].as_ref().map(|seat| seat.member), wanted.contains(&node)) {
                 (None, true) if has_majority => {
                     if cluster.call(node, |groups, now| groups.join(now, id, group as u64)) == Some(Ok(())) {
@@ -178,9 +206,7 @@ impl Operator {
                     _ = target.voters.insert(member)
                 }
                 (Some(member), true) if self.asked.get(&member) != Some(&start) => {
-                    if cluster.call(node, |groups, now| groups.enter(now, id, instead_of.map(id_of)))
-                        == Some(Ok(()))
-                    {
+                    if enter(cluster, group, node, instead_of) {
                         self.asked.insert(member, start);
                         cluster.env.note(group, node, "operator: lets a replica enter");
                     }
@@ -194,14 +220,27 @@ impl Operator {
         if let Some(leader) = cluster
             .leader(group)
             .filter(|_| !target.voters.iter().eq(members) && target.voters.len() == wanted.len())
-            && let Some(Ok(_)) = cluster.call(leader, |groups, now| groups.change_membership(now, id, target))
+            && let Some(Ok(_)) =
+                cluster.call(leader, |groups, now| groups.change_membership(now, id, target.clone()))
         {
+            cluster.judge.groups[group].calls.targets.push(target.voters);
             cluster.env.note(group, leader, "operator: changes the members");
         }
     }
 }
 
-fn created(cluster: &mut Cluster<'_>, node: usize, id: GroupId) {
+fn enter(cluster: &mut Cluster<'_>, group: usize, node: usize, instead_of: Option<usize>) -> bool {
+    let (id, instead_of) = (cluster.judge.groups[group].id, instead_of.map(id_of));
+    let is_taken = cluster.call(node, |groups, now| groups.enter(now, id, instead_of)) == Some(Ok(()));
+    let record = &mut cluster.judge.groups[group];
+    record
+        .calls
+        .enters
+        .extend(record.seats[node].as_ref().filter(|_| is_taken).map(|seat| (seat.member, instead_of)));
+    is_taken
+}
+
+pub(crate) fn created(cluster: &mut Cluster<'_>, node: usize, id: GroupId) {
     let seat = cluster.call(node, |groups, _| groups.seats().find(|seat| seat.group == id)).flatten();
     cluster.judge.created(&mut cluster.env, node, id, seat.expect("a new replica has a seat").member);
 }

@@ -114,7 +114,24 @@ pub(crate) enum Stage {
     StartOnFullDisk,
     SnapshotOnFullDisk,
     WritesOnFullDisk,
+    EmptyDisk,
+    Growth,
+    StuckFollower,
+    SlowNode,
+    Recovery,
 }
+
+/// The stages that come after the histories were checked. A seed has at most one of them.
+pub(crate) const BAD_DAYS: [Stage; 8] = [
+    Stage::StartOnFullDisk,
+    Stage::SnapshotOnFullDisk,
+    Stage::WritesOnFullDisk,
+    Stage::EmptyDisk,
+    Stage::Growth,
+    Stage::StuckFollower,
+    Stage::SlowNode,
+    Stage::Recovery,
+];
 
 impl Plan {
     /// The plan of a seed for a user's state machine. The two sizes are those of its longest command, and of its state at the end of a run.
@@ -171,8 +188,10 @@ impl Plan {
             plan.stages.push(Stage::Overload);
             plan.settings.fit_to_overload();
         }
-        let on_full_disk = [Stage::StartOnFullDisk, Stage::SnapshotOnFullDisk, Stage::WritesOnFullDisk];
-        plan.stages.extend(dice.one_in(8).then(|| dice.pick(&on_full_disk)));
+        // After an overload, the links are too narrow for anything else.
+        let has_bad_day = dice.one_in(2) && !plan.stages.contains(&Stage::Overload);
+        plan.stages.extend(has_bad_day.then(|| dice.pick(&BAD_DAYS)));
+        plan.settings.scrub_pause = dice.one_in(4).then_some(2 * TIMEOUT);
         plan
     }
 

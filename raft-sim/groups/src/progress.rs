@@ -1,5 +1,7 @@
 //! What a cluster without load must come to. Each function names what is still missing.
 
+use raft_core::Member;
+
 use crate::cluster::Cluster;
 use crate::judge::{Phase, node_of};
 use crate::operator::Operator;
@@ -35,6 +37,15 @@ pub(crate) fn running(cluster: &Cluster<'_>) -> Result<(), Lack> {
     machines.try_for_each(|(node, it)| {
         need(it.process.is_some() || !it.troubles.is_empty(), "repair", None, Some(node), "does not run")
     })
+}
+
+pub(crate) fn runs(cluster: &Cluster<'_>, node: usize) -> Result<(), Lack> {
+    need(cluster.machines[node].process.is_some(), "full-disk", None, Some(node), "does not run")
+}
+
+pub(crate) fn removed(cluster: &Cluster<'_>, group: usize, member: Member) -> Result<(), Lack> {
+    let is_gone = cluster.judge.groups[group].seats[node_of(member)].is_none();
+    need(is_gone, "full-disk", None, Some(node_of(member)), "does not remove a replica")
 }
 
 pub(crate) fn led(cluster: &Cluster<'_>) -> Result<(), Lack> {

@@ -1,5 +1,8 @@
 //! The stages of a run.
 
+mod bad_days;
+mod recovery;
+
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use raft_core::{Index, Term};
@@ -14,7 +17,7 @@ use crate::faults::{self, Faults};
 use crate::keys::Keys;
 use crate::load::Load;
 use crate::operator::Operator;
-use crate::plan::{PADDING_BYTES_MAX, Plan, Rate, Stage, TIMEOUT};
+use crate::plan::{BAD_DAYS, Plan, Rate, Stage, TIMEOUT};
 use crate::progress::{self, Lack};
 use crate::report::Report;
 use crate::service::{Service, Wish};
@@ -25,8 +28,6 @@ const ROUND: u64 = TIMEOUT / 6;
 const REST_TIMEOUTS: u64 = 120;
 const SUCCESSION_TIMEOUTS: u64 = 16;
 const TURN_TIMEOUTS: u64 = 3;
-/// A disk stays full for about ten election timeouts. That is long enough for a restart, and for writes to fill the longest segment.
-const FULL_DISK_ROUNDS: u64 = 60;
 
 /// Runs a plan with a service, or with the built-in keys. The [`RunReport`] is about the failing group, or about the first group if no
 /// group has failed; with `trace`, it has that group's records and history.
@@ -96,8 +97,24 @@ impl Run<'_> {
             self.overload()?;
         }
         self.verdicts()?;
-        let on_full_disk = [Stage::StartOnFullDisk, Stage::SnapshotOnFullDisk, Stage::WritesOnFullDisk];
-        on_full_disk.into_iter().filter(|stage| has(*stage)).try_for_each(|stage| self.fill_disk(stage))
+        BAD_DAYS.into_iter().filter(|stage| has(*stage)).try_for_each(|stage| self.bad_day(stage))
+    }
+
+    fn bad_day(&mut self, stage: Stage) -> Option<()> {
+        self.load.is_closing = false;
+        self.drain(None)?;
+        match stage {
+            Stage::StartOnFullDisk | Stage::SnapshotOnFullDisk | Stage::WritesOnFullDisk => {
+                self.fill_disk(stage)
+            }
+            Stage::EmptyDisk => self.return_empty(),
+            Stage::Growth => self.grow(),
+            Stage::StuckFollower => self.outrun_follower(),
+            Stage::SlowNode => self.slow_down_node(),
+            Stage::Recovery => self.recover_group(),
+            Stage::Lasting | Stage::Rest | Stage::Outage | Stage::PowerLoss | Stage::Overload => Some(()),
+        }?;
+        self.verdicts()
     }
 
     fn verdicts(&mut self) -> Option<()> {
@@ -308,31 +325,6 @@ impl Run<'_> {
             }
             self.round()?;
         }
-    }
-
-    /// The disk of a leader's node has no free byte. The rule `full-disk` fails if that ends the node's process.
-    fn fill_disk(&mut self, stage: Stage) -> Option<()> {
-        self.stage("the disk of a node is full");
-        let groups = progress::viable(&self.cluster);
-        let Some(node) = groups.iter().find_map(|group| self.cluster.leader(*group)) else { return Some(()) };
-        self.cluster.env.count("judged: a full disk");
-        self.cluster.afflict(node, Trouble::FullDisk(self.cluster.machines[node].disk.used()), u64::MAX);
-        if stage == Stage::StartOnFullDisk {
-            self.cluster.crash(node, Mishap::Kill);
-        }
-        for _ in 0..FULL_DISK_ROUNDS {
-            for group in &groups {
-                let id = self.cluster.judge.groups[*group].id;
-                if stage == Stage::SnapshotOnFullDisk {
-                    self.cluster.call(node, |groups, now| _ = groups.take_snapshot(now, id));
-                } else if stage == Stage::WritesOnFullDisk {
-                    self.load.ask(&mut self.cluster, *group, node, Wish::Write, PADDING_BYTES_MAX);
-                }
-            }
-            self.round()?;
-        }
-        self.heal(u64::MAX)?;
-        self.verdicts()
     }
 
     /// More groups wake than the links have heartbeats for. The requests end, and the links stay as they are.

@@ -29,15 +29,14 @@ fn long_the_first_seeds_pass_and_meet_what_the_rules_are_about() {
             .map(|(_, count)| count)
             .sum::<u64>();
         serving += report.counts.get("judged: a group that serves at the end").unwrap_or(&0);
-        let is_known = report.known_defect().is_some();
         met.extend(report.counts.into_keys());
-        failed.extend(report.failure.filter(|_| !is_known).map(|failure| (seed, failure)));
+        failed.extend(report.failure.map(|failure| (seed, failure)));
     });
     assert_eq!(failed, []);
     assert!(4 * exempt < serving, "{exempt} groups are exempt, and {serving} serve");
     for what in [
         "fault: a sync fails",
-        "fault: an operation finds the disk full",
+        "fault: a job finds the disk full",
         "fault: a process has a clock that drifts",
         "fault: a recovery is interrupted",
         "fault: a state machine is stuck",

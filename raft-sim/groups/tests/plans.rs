@@ -1,4 +1,4 @@
-//! Plans as files, the known defects, the trace of a failing group, and shrinking.
+//! Plans as files, the fixed defects, the trace of a failing group, and shrinking.
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
@@ -6,18 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use raft_core::replica::StateMachine;
 use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
 use raft_core::{Index, Member};
-use raft_sim_groups::{Ended, Hosted, KNOWN_DEFECTS, Plan, Report, Request, Service, Wish, run_recorded};
+use raft_sim_groups::{Ended, Hosted, Plan, Report, Request, Service, Wish, run_recorded};
 use raft_sim_oracles::failure::{Failure, FailureKind};
 use raft_sim_world::choices::Draw;
 use raft_sim_world::run::RunReport;
 use raft_sim_world::swarm::{Mode, Wishes};
 use raft_sim_world::trace::What;
 use serde_json::{Value, json};
-
-fn known(name: &str) -> String {
-    std::fs::read_to_string(format!("{}/../bugs/defects/groups/{name}.json", env!("CARGO_MANIFEST_DIR")))
-        .expect("each known defect has a plan")
-}
 
 /// The plan with other values for some keys. A key is a JSON pointer.
 fn edited(plan: &Plan, changes: &[(&str, Value)]) -> Result<Plan, String> {
@@ -38,12 +33,14 @@ fn calm(seed: u64) -> Plan {
 }
 
 #[test]
-fn each_known_defect_has_a_plan_that_fails_only_with_a_full_disk() {
-    for (name, _) in KNOWN_DEFECTS {
-        let plan = Plan::from_json(&known(name)).unwrap();
-        let report = run(&plan);
-        assert_eq!(report.known_defect(), Some(*name), "if it is fixed, remove it: {:?}", report.failure);
-        assert_eq!(run(&edited(&plan, &[("/stages", json!([]))]).unwrap()).failure, None);
+fn the_plans_of_fixed_defects_pass() {
+    let files =
+        std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../bugs/regressions/groups")).unwrap();
+    let paths = Vec::from_iter(files.map(|file| file.unwrap().path()));
+    assert!(paths.len() >= 3);
+    for path in paths {
+        let plan = Plan::from_json(&std::fs::read_to_string(&path).unwrap()).unwrap();
+        assert_eq!(run(&plan).failure, None, "{}", path.display());
     }
 }
 

@@ -7,7 +7,10 @@ use std::path::{Path, PathBuf};
 
 /// Whatever may speak first, by the name that reports show. A name that is only here, or a ghost oracle that is not,
 /// fails a test below.
-const ORACLES: [&str; 115] = [
+const ORACLES: [&str; 118] = [
+    "asked-for",
+    "calm",
+    "full-disk",
     "drain",
     "exactly-once",
     "moves",

@@ -14,7 +14,7 @@ use crate::memory::Use;
 
 /// Each call fails with a [`GroupError`] if the replica does not run. Each ticket ends in one [`Reply`](crate::Action::Reply).
 impl<S: StateMachine> Groups<S> {
-    /// See [`Replica::propose`]. If the node's memory is full, the reply is [`Limit::UncommittedBytes`].
+    /// See [`Replica::propose`]. If the node's memory is full, or the group has used up its share of the log, the reply is [`Limit::UncommittedBytes`].
     pub fn propose(
         &mut self,
         now: Instant,
@@ -24,8 +24,10 @@ impl<S: StateMachine> Groups<S> {
     ) -> Result<Ticket, GroupError> {
         let (group, node) = self.find(now, group)?;
         group.wake(node);
+        // A follower only forwards the command.
+        let may_append = !group.is_leader || group.may_append(node);
         let Some(running) = group.phase.running() else { return Err(group.refusal()) };
-        let has_room = |bytes| node.memory.take(Use::Command, &mut group.held, bytes);
+        let has_room = |bytes| may_append && node.memory.take(Use::Command, &mut group.held, bytes);
         Ok(running.replica.propose_if(node.now, request, command, has_room))
     }
 

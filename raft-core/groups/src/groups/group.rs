@@ -8,11 +8,13 @@ use raft_core::message::{Envelope, Message};
 use raft_core::replica::{ActionOf, Applier, LoadJob, Replica, ReplicaAction, StateMachine};
 use raft_core::{Instant, LoadRequest, Span, Wanted};
 
+use super::entering::Entering;
 use super::inbox::Inbox;
 use super::lifecycle::Phase;
 use super::moves::Moves;
 use super::node::Node;
 use super::reads::Reads;
+use super::restoring::Restoring;
 use crate::action::{Action, Event, Seat};
 use crate::job::{Inspection, Job, JobKind, Task};
 use crate::log::Slot;
@@ -34,6 +36,17 @@ pub(super) struct Group<S: StateMachine> {
     pub(super) loading: u64,
     pub(super) reads: Reads,
     pub(super) moves: Moves,
+    pub(super) entering: Entering,
+    pub(super) restoring: Option<Box<Restoring>>,
+    /// It takes no piece of a snapshot before this time, because the last one did not fit on the disk.
+    pub(super) receives_from: Instant,
+    /// When the replica has started, or has last gained or lost a leader.
+    pub(super) role_changed: Instant,
+    knows_leader: bool,
+    /// When its state machine got its last job.
+    pub(super) applies_since: Instant,
+    /// The replica was told that a disk is low.
+    pub(super) refuses_commands: bool,
     /// It was there when the node started, and nothing has shown a rollback since.
     pub(super) is_from_disk: bool,
     /// Its last restore has stopped it.
@@ -122,6 +135,13 @@ impl<S: StateMachine> Group<S> {
             has_failed_restore: false,
             inbox: Inbox::default(),
             reads: Reads::default(),
+            entering: Entering::default(),
+            restoring: None,
+            receives_from: Instant(0),
+            applies_since: Instant(0),
+            role_changed: Instant(0),
+            knows_leader: false,
+            refuses_commands: false,
         }
     }
 
@@ -143,7 +163,8 @@ impl<S: StateMachine> Group<S> {
             *is_urgent = true;
         }
         let running = self.phase.running()?;
-        running.replica.handle_presence(node.now, &node.peers.present);
+        self.moves.pass_presence(node, &mut running.replica);
+        node.pass_disk_state(&mut running.replica, &mut self.refuses_commands);
         Some(running)
     }
 
@@ -161,8 +182,10 @@ impl<S: StateMachine> Group<S> {
     fn hand_out(&mut self, node: &mut Node<S>, job: Job<S>) {
         self.pending += 1;
         self.loading += job.0.bytes;
-        if job.kind() == JobKind::Read {
-            self.reads.note_begun();
+        match job.kind() {
+            JobKind::Read => self.reads.note_begun(),
+            JobKind::Apply => self.applies_since = node.now,
+            JobKind::Files => {}
         }
         node.out.push_back(Action::Job(job));
     }
@@ -170,9 +193,11 @@ impl<S: StateMachine> Group<S> {
     pub(super) fn take_turn(&mut self, node: &mut Node<S>) {
         self.is_ready = false;
         let Some(running) = self.phase.running() else { return self.go_on(node) };
-        running.replica.handle_presence(node.now, &node.peers.present);
+        self.moves.pass_presence(node, &mut running.replica);
+        node.pass_disk_state(&mut running.replica, &mut self.refuses_commands);
         self.take_events(node);
-        self.try_request(node.now);
+        self.answer_requests(node);
+        self.leave_low_disk(node);
         self.raise_feature_level(node);
         for _ in 0..TURN_ACTIONS_MAX {
             match self.phase.running().and_then(|running| running.replica.poll_action()) {
@@ -201,14 +226,20 @@ impl<S: StateMachine> Group<S> {
                 _ => node.send(&envelope),
             },
             ReplicaAction::Reply(ticket, outcome) => node.out.push_back(Action::Reply(id, ticket, outcome)),
-            ReplicaAction::RoleChanged(change) => node.tell(id, Event::RoleChanged(change)),
+            ReplicaAction::RoleChanged(change) => {
+                if mem::replace(&mut self.knows_leader, change.leader.is_some()) != change.leader.is_some() {
+                    self.role_changed = node.now;
+                }
+                node.tell(id, Event::RoleChanged(change));
+            }
             ReplicaAction::ChangeEnded(change, outcome) => {
-                self.moves.note_ended(change);
+                self.entering.note_ended(change);
                 node.tell(id, Event::ChangeEnded(change, outcome));
             }
             ReplicaAction::Receive(job) => self.begin_job(node, Task::Receive(job.ops)),
             ReplicaAction::TakeSnapshot(job) => {
                 node.writing.keep(node.now, id);
+                self.replica().into_iter().for_each(|replica| node.keep_copy(replica));
                 self.begin_job(node, Task::Snapshot(Box::new(job)));
             }
             ReplicaAction::Load(job) => match (&job.request().wanted, self.phase.running()) {
@@ -224,14 +255,14 @@ impl<S: StateMachine> Group<S> {
 
     /// The replica has no further action.
     fn end_turn(&mut self, node: &mut Node<S>) {
+        if node.log.is_disk_full() && self.replica().is_some_and(Replica::wants_snapshot) {
+            self.handle_no_space(node, false);
+        }
         let (id, now, Some(running)) = (self.seat.group, node.now, self.phase.running()) else { return };
         if let Some(reason) = running.replica.stopped().cloned() {
             return self.handle_stop(node, reason);
         }
-        let job = running.poll_job((self.seat, self.slot), |replica| {
-            node.writing.take(now, id)
-                || (replica.raft().requested_snapshot().is_some() && node.writing.overtake(now, id))
-        });
+        let job = running.poll_job((self.seat, self.slot), |replica| node.take_turn_to_write(replica));
         let (loads, is_idle) = (mem::take(&mut running.loads), running.applier.is_some());
         node.loading.end_if(id, || {
             self.loading == 0
@@ -241,6 +272,7 @@ impl<S: StateMachine> Group<S> {
         let may_send = running.chunks.len() + running.late_chunks.len() > 0
             && node.take_turn_to_send(running.replica.raft());
         if may_send {
+            node.keep_copy(&running.replica);
             mem::take(&mut running.late_chunks).iter().for_each(|envelope| node.send(envelope));
         }
         let chunks = if may_send { mem::take(&mut running.chunks) } else { Vec::new() };
@@ -266,15 +298,17 @@ impl<S: StateMachine> Group<S> {
         // Until it is quiet, its heartbeats are a part of the load.
         node.electing.end_if(id, || raft.is_quiet() || raft.is_outside());
         node.writing.end_if(id, || !replica.is_taking_snapshot() && !replica.wants_snapshot());
+        node.copying.end_if(id, || !replica.has_copy() && !replica.wants_snapshot());
         node.sending.end_if(id, || !raft.is_sending_snapshot());
         node.receiving.end_if(id, || !raft.is_receiving_snapshot());
         if replica.has_write() && !mem::replace(&mut self.is_writer, true) {
             node.writes.line.push_back(id);
         }
-        let asks_again = self.moves.advance(node, raft);
-        if let Some(at) =
-            replica.next_tick().into_iter().chain(asks_again).min().filter(|_| !self.inbox.is_tick_due)
-        {
+        self.entering.review_call(node, raft);
+        let asks_at = self.entering.asks_at();
+        let searches_at = self.moves.advance(node, raft, asks_at.is_some());
+        let due = replica.next_tick().into_iter().chain(asks_at).chain(searches_at).min();
+        if let Some(at) = due.filter(|_| !self.inbox.is_tick_due) {
             // The heartbeats of leaders that fill a link would keep them from ever falling quiet.
             let is_slowed = node.peers.is_congested && raft.is_leader();
             let at = if is_slowed { at.max(now.plus(Span(node.timeout().0 / 2))) } else { at };

@@ -65,7 +65,8 @@ impl<S: StateMachine> Group<S> {
             if !node.peers.present.contains(&envelope.from.id) || (is_vote && is_overdue) {
                 continue;
             }
-            self.moves.note_heard(&envelope);
+            self.moves.note_heard(envelope.from);
+            self.entering.note_heard(node, &envelope);
             node.tap(|| Tapped::Delivered(envelope.clone()));
             if let Err(violation) = replica.handle_message(node.now, envelope) {
                 node.tell(self.seat.group, Event::Violation(Box::new(violation)));
@@ -83,7 +84,7 @@ impl<S: StateMachine> Group<S> {
         if inbox.is_tick_due && inbox.may_tick(node, replica) {
             inbox.is_tick_due = false;
             replica.tick(node.now);
-            self.moves.drop_silent_newcomer(node, replica);
+            self.entering.drop_silent_newcomer(node, replica);
             self.ask_to_enter(node);
         }
     }

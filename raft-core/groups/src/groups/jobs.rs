@@ -38,6 +38,11 @@ impl<S: StateMachine> Groups<S> {
         }
         let (seat, slot, done) = match (of, done) {
             (None, Done::Read(_, reading)) => return self.handle_collected(reading),
+            (None, Done::Checked(check)) => return self.handle_checked(*check),
+            (None, Done::Reserved(is_created)) => {
+                self.node.space.is_refill_put_off = !is_created;
+                return self.node.log.handle_reserved(is_created);
+            }
             (Some((seat, slot)), done) if effects.disk_error.is_none() => (seat, slot, done),
             _ => return self.handle_disk_failed(now),
         };
@@ -50,8 +55,10 @@ impl<S: StateMachine> Groups<S> {
         }
         let group = self.groups.get_mut(&seat.group).expect("a group stays until its jobs are done");
         group.pending -= 1;
-        if kind == JobKind::Read {
-            group.reads.note_ended();
+        match kind {
+            JobKind::Read => group.reads.note_ended(),
+            JobKind::Apply => node.note_pace(group.applies_since, node.timeout()),
+            JobKind::Files => {}
         }
         for (serial, is_created) in effects.files {
             group.files.retain(|known| *known != serial);
@@ -116,7 +123,11 @@ impl<S: StateMachine> Group<S> {
             (Phase::Running(_), Done::Read(Some(request), reading)) => {
                 self.handle_loaded(node, *request, &reading)
             }
-            (Phase::Starting, Done::Started(mut replica, applier)) => {
+            (Phase::Running(_), Done::NoSpace { is_received }) => self.handle_no_space(node, is_received),
+            (Phase::Starting, Done::Restored(snapshot)) => self.handle_restored(node, *snapshot),
+            (Phase::Starting, Done::Read(..)) => self.restart(node, false),
+            (Phase::Starting, Done::Started(mut replica, applier, initial_digest)) => {
+                (self.entering.initial_digest, self.role_changed) = (initial_digest, now);
                 replica.begin_at(now, &node.config);
                 self.moves.begin_search(now, node.timeout());
                 self.phase = Phase::Running(Running::new(replica, applier));

@@ -11,7 +11,7 @@ use alloc::string::String;
 use core::mem;
 
 use raft_core::replica::{StateMachine, StopReason};
-use raft_core::{ClusterId, Epoch, FeatureLevel, Identity, Incarnation, Instant, Member};
+use raft_core::{ClusterId, Epoch, FeatureLevel, Identity, Incarnation, Instant, Limit, Member, Refused};
 
 use super::Groups;
 use super::group::{Group, Running};
@@ -46,7 +46,7 @@ impl<S: StateMachine> Groups<S> {
     /// Founds a group whose only voter is this node. It survives a crash from [`Event::Started`] on. `tag` is kept for the host.
     ///
     /// # Errors
-    /// [`GroupError::TooManyGroups`].
+    /// [`GroupError::TooManyGroups`], or [`Limit::DiskReserve`] while the disk is low.
     pub fn found(&mut self, now: Instant, tag: u64) -> Result<GroupId, GroupError> {
         let group = ClusterId(self.node.dice.draw());
         let level = self.node.feature_level.unwrap_or_else(|| self.node.peers.common_level());
@@ -67,7 +67,7 @@ impl<S: StateMachine> Groups<S> {
     /// [`enter`](Groups::enter), or by [`change_membership`](Groups::change_membership) at the leader.
     ///
     /// # Errors
-    /// [`GroupError::Exists`], [`GroupError::Removing`] or [`GroupError::TooManyGroups`].
+    /// [`GroupError::Exists`], [`GroupError::Removing`], or as [`found`](Groups::found).
     pub fn join(&mut self, now: Instant, group: GroupId, tag: u64) -> Result<(), GroupError> {
         self.create(now, group, tag, None)
     }
@@ -87,6 +87,9 @@ impl<S: StateMachine> Groups<S> {
         }
         if self.groups.len() >= node.options.groups_max {
             return Err(GroupError::TooManyGroups(self.groups.len()));
+        }
+        if node.is_disk_low() {
+            return Err(GroupError::Refused(Refused::Busy(Limit::DiskReserve)));
         }
         let member = Member { id: node.id, incarnation: Incarnation(node.dice.draw()) };
         let slot = node.log.create(Identity { cluster: id, epoch: Epoch(0), member }, tag, founded_at);
@@ -188,13 +191,18 @@ impl<S: StateMachine> Group<S> {
         match self.phase {
             _ if self.pending > 0 => {}
             Phase::Waiting { is_urgent } if is_urgent || node.waking.take(node.now, self.seat.group) => {
-                let Some(disk) = node.log.start(self.slot) else {
+                let Some((disk, origin)) = self.plan_start(node) else {
                     return self.stop(node, Stop::SoleVoterDamaged);
                 };
+                if origin.is_none() && node.log.is_unfinished(self.slot) {
+                    let interrupted = Stop::Failed("its restore was interrupted".into());
+                    let is_restore = node.log.is_removed(self.slot);
+                    return self.stop(node, if is_restore { interrupted } else { Stop::UnfinishedBootstrap });
+                }
                 let (config, files, seed) =
                     (node.options.replica.clone(), self.files.clone(), node.dice.draw());
                 self.phase = Phase::Starting;
-                self.begin_job(node, Task::Start(Box::new(Start { disk, config, files, seed })));
+                self.begin_job(node, Task::Start(Box::new(Start { disk, config, files, seed, origin })));
             }
             Phase::Removed => {
                 self.phase = Phase::Cleaning;
@@ -220,7 +228,7 @@ impl<S: StateMachine> Group<S> {
         if self.is_leader {
             node.peers.send_note_to_all(self.seat.group, self.seat.member.incarnation, Note::Leaderless);
         }
-        self.moves.forget_change();
+        self.entering.forget_requests();
         self.inbox = Inbox::default();
         self.count(node);
         if self.pending == 0 {
@@ -229,7 +237,15 @@ impl<S: StateMachine> Group<S> {
     }
 
     pub(super) fn stop(&mut self, node: &mut Node<S>, why: Stop) {
-        self.halt(node, Phase::Stopped(Box::new(why.clone())));
+        // A restore that has failed leaves nothing behind.
+        let next = if node.log.is_removed(self.slot) {
+            Phase::Removed
+        } else {
+            Phase::Stopped(Box::new(why.clone()))
+        };
+        self.halt(node, next);
+        self.restoring = None;
+        self.touch(node);
         node.tell(self.seat.group, Event::Stopped(Box::new(why)));
     }
 

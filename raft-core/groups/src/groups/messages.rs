@@ -5,7 +5,7 @@ use core::mem;
 use raft_core::message::{Envelope, Message};
 use raft_core::replica::StateMachine;
 use raft_core::wire::WireError;
-use raft_core::{Entry, Instant, Member, NodeId, Span};
+use raft_core::{Entry, Epoch, Instant, Member, NodeId, Span};
 
 use super::Groups;
 use super::group::Group;
@@ -13,6 +13,8 @@ use super::node::Node;
 
 use crate::memory::Use;
 use crate::peers::{Arrival, Note};
+use crate::transfers::Route;
+use crate::turns::Turns;
 
 /// A node that is cut off, or returns, sees the others go or come one by one within so many heartbeat intervals. Meanwhile it may have a
 /// majority without the leader, in each of its groups.
@@ -87,6 +89,8 @@ impl<S: StateMachine> Group<S> {
         let before = self.held;
         if self.replica().is_none() {
             self.wake(node);
+        } else if envelope.epoch > Epoch(0) && node.log.adopt_epoch(self.slot, envelope.epoch) {
+            self.restart(node, true);
         } else if self.has_room(node, &envelope) {
             self.inbox.bytes += self.held - before;
             self.inbox.envelopes.push(envelope);
@@ -97,18 +101,27 @@ impl<S: StateMachine> Group<S> {
     /// A message without room is lost, and its sender repeats it.
     #[allow(clippy::wildcard_enum_match_arm, reason = "all others are short")]
     fn has_room(&mut self, node: &mut Node<S>, envelope: &Envelope) -> bool {
-        let (now, group, from) = (node.now, self.seat.group, envelope.from.id);
+        let (now, group) = (node.now, self.seat.group);
+        let may_log = |bytes| self.may_append(node) && node.log.has_space_for(|| bytes);
         match &envelope.message {
             Message::Append(m) => {
-                node.memory.take(Use::Replication, &mut self.held, m.entries.iter().map(Entry::size).sum())
+                let bytes = m.entries.iter().map(Entry::size).sum();
+                (bytes == 0 || may_log(bytes)) && node.memory.take(Use::Replication, &mut self.held, bytes)
             }
-            Message::Forward(m) => node.memory.take(Use::Forward, &mut self.held, m.command.len() as u64),
-            // It only asks what has arrived. If that renewed the turn, a transfer that stands still would keep it for ever.
-            Message::SnapshotChunk(m) if m.bytes.is_empty() => {
-                node.receiving.ask(now, from, &|turns| turns.is_open_to(group))
+            // Without a command it only asks for the outcome, and the refusal ends the client's wait.
+            Message::Forward(m) if !m.command.is_empty() => {
+                self.may_append(node)
+                    && node.memory.take(Use::Forward, &mut self.held, m.command.len() as u64)
             }
             Message::SnapshotChunk(m) => {
-                node.receiving.ask(now, from, &|turns| turns.try_take(now, group))
+                let is_for_voter =
+                    self.replica().is_some_and(|it| it.raft().configuration().is_voter(envelope.to));
+                // An empty piece only asks what has arrived. If that renewed the turn, a transfer that stands still would keep it for ever.
+                let ask = |turns: &mut Turns| {
+                    if m.bytes.is_empty() { turns.is_open_to(group) } else { turns.try_take(now, group) }
+                };
+                self.may_receive(node, is_for_voter)
+                    && node.receiving.ask(now, Route { peer: envelope.from.id, is_for_voter }, &ask)
                     && node.memory.take(Use::Replication, &mut self.held, m.bytes.len() as u64)
             }
             _ => true,

@@ -6,10 +6,11 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use raft_core::message::Envelope;
-use raft_core::replica::{ReplicaConfig, StateMachine};
-use raft_core::{Config, FeatureLevel, Instant, NodeId, Raft, Span};
+use raft_core::replica::{Replica, ReplicaConfig, StateMachine};
+use raft_core::{Config, FeatureLevel, Instant, Member, NodeId, Raft, Span};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::space::Space;
 use super::writes::Writes;
 use crate::action::{Action, Event, GroupId, Tapped};
 use crate::error::GroupError;
@@ -17,13 +18,16 @@ use crate::log::Log;
 use crate::memory::Memory;
 use crate::options::Options;
 use crate::peers::{Arrival, Peers};
-use crate::transfers::Transfers;
+use crate::transfers::{Route, Transfers};
 use crate::turns::Turns;
 
 /// Timers are rounded up to this part of a heartbeat interval, so that the heartbeats of many groups share datagrams.
 const TICKS_A_HEARTBEAT: u64 = 10;
 /// A group that finds no leader, or a transfer that stands still, loses its turn after so many election timeouts.
 const TURN_TIMEOUTS: u64 = 3;
+
+/// A node counts as slow for this many election timeouts after a batch or a state machine has taken too long.
+const SLOW_TIMEOUTS: u64 = 32;
 
 /// A group may follow itself so often: with the result of a quick job, and with the next command of its client.
 const STREAK_MAX: u8 = 2;
@@ -36,6 +40,7 @@ pub(super) struct Node<S: StateMachine> {
     /// The host's last reading of its clock, and a time that never goes back.
     pub(super) reading: Instant,
     pub(super) now: Instant,
+    pub(super) started: Instant,
     pub(super) dice: Dice,
     pub(super) log: Log,
     pub(super) writes: Writes,
@@ -43,6 +48,7 @@ pub(super) struct Node<S: StateMachine> {
     /// Empty between two calls.
     pub(super) arrivals: Vec<Arrival>,
     pub(super) memory: Memory,
+    pub(super) space: Space,
     /// The groups that may have something to do.
     ready: VecDeque<GroupId>,
     /// The group of the last turn, and how often in a row it has gone first again.
@@ -55,9 +61,13 @@ pub(super) struct Node<S: StateMachine> {
     pub(super) loading: Turns,
     /// For snapshots.
     pub(super) writing: Turns,
+    /// For the copy of a store, from before it is written until a checkpoint has replaced it. A disk is faster than a link, so without this
+    /// bound the copies of all groups would wait on the disk at once.
+    pub(super) copying: Transfers,
     pub(super) sending: Transfers,
     pub(super) receiving: Transfers,
     pub(super) leaders: usize,
+    slow_until: Instant,
     /// See [`Groups::set_feature_level`](super::Groups::set_feature_level).
     pub(super) feature_level: Option<FeatureLevel>,
     /// A group has found that the disk was rolled back.
@@ -75,12 +85,14 @@ impl<S: StateMachine> Node<S> {
             config: (Arc::new(options.replica.clone()), Arc::new(options.replica.raft.clone())),
             reading: now,
             now,
+            started: now,
             dice: Dice { seed: xxh3_64_with_seed(&id.0.to_le_bytes(), seed), drawn: 0 },
             log,
             writes: Writes::default(),
             peers: Peers::new(&options),
             arrivals: Vec::new(),
             memory: Memory { bytes_max: options.memory_bytes_max, bytes: 0, groups: 0 },
+            space: Space::default(),
             ready: VecDeque::new(),
             streak: (None, 0),
             timers: BinaryHeap::new(),
@@ -88,9 +100,11 @@ impl<S: StateMachine> Node<S> {
             electing: Turns::new(options.wakes_max, turn),
             loading: Turns::new(1, options.replica.raft.election_timeout),
             writing: Turns::new(options.copies_max, turn),
+            copying: Transfers::new(options.copies_max.saturating_mul(2), turn),
             sending: Transfers::new(options.copies_max, turn),
             receiving: Transfers::new(options.copies_max, turn),
             leaders: 0,
+            slow_until: Instant(0),
             feature_level: None,
             is_set_back: false,
             has_failed: false,
@@ -107,6 +121,17 @@ impl<S: StateMachine> Node<S> {
 
     pub(super) fn timeout(&self) -> Span {
         self.options.replica.raft.election_timeout
+    }
+
+    /// Notes that work has ended which began at `began`, and should have taken at most `limit`.
+    pub(super) fn note_pace(&mut self, began: Instant, limit: Span) {
+        if self.now.since(began) > limit {
+            self.slow_until = self.now.plus(Span(SLOW_TIMEOUTS * self.timeout().0));
+        }
+    }
+
+    pub(super) fn is_slow(&self) -> bool {
+        self.now < self.slow_until
     }
 
     pub(super) fn check_disk(&self) -> Result<(), GroupError> {
@@ -172,7 +197,11 @@ impl<S: StateMachine> Node<S> {
 
     pub(super) fn turns(&mut self) -> impl Iterator<Item = &mut Turns> {
         let plain = [&mut self.waking, &mut self.electing, &mut self.writing, &mut self.loading];
-        plain.into_iter().chain(self.sending.turns()).chain(self.receiving.turns())
+        plain
+            .into_iter()
+            .chain(self.copying.turns())
+            .chain(self.sending.turns())
+            .chain(self.receiving.turns())
     }
 
     /// Returns whether a group may send pieces of its snapshot now. Otherwise it waits in line. If it has several receivers, the turn is
@@ -180,13 +209,47 @@ impl<S: StateMachine> Node<S> {
     pub(super) fn take_turn_to_send(&mut self, raft: &Raft) -> bool {
         let (now, group) = (self.now, raft.identity().cluster);
         // The reads of a transfer that has ended must still be answered.
-        raft.snapshot_receiver()
-            .is_none_or(|to| self.sending.ask(now, to.id, &|turns| turns.take(now, group)))
+        let Some(to) = raft.snapshot_receiver() else { return true };
+        self.sending.ask(now, route(raft, to), &|turns| turns.take(now, group))
+    }
+
+    /// Returns whether a group may freeze its state for a snapshot now. Otherwise it waits in line.
+    pub(super) fn take_turn_to_write(&mut self, replica: &Replica<S>) -> bool {
+        let (now, raft) = (self.now, replica.raft());
+        let group = raft.identity().cluster;
+        let take_or_overtake = |turns: &mut Turns| turns.take(now, group) || turns.overtake(now, group);
+        if let Some(to) = raft.snapshot_awaited_by().filter(|_| replica.wants_copy())
+            && !self.copying.ask(now, route(raft, to), &take_or_overtake)
+        {
+            return false;
+        }
+        if raft.requested_snapshot().is_some() {
+            take_or_overtake(&mut self.writing)
+        } else {
+            self.writing.take(now, group)
+        }
+    }
+
+    /// The copy of a store is being written, or its transfer has advanced. Others overtake it only while neither happens.
+    pub(super) fn keep_copy(&mut self, replica: &Replica<S>) {
+        let (now, raft) = (self.now, replica.raft());
+        if let Some(to) =
+            raft.snapshot_receiver().or(raft.snapshot_awaited_by()).filter(|_| replica.has_copy())
+        {
+            self.copying.ask(now, route(raft, to), &|turns| {
+                turns.keep(now, raft.identity().cluster);
+                true
+            });
+        }
     }
 
     pub(super) fn end_turns(&mut self, group: GroupId) {
         self.turns().for_each(|turns| turns.end_if(group, || true));
     }
+}
+
+fn route(raft: &Raft, to: Member) -> Route {
+    Route { peer: to.id, is_for_voter: raft.configuration().is_voter(to) }
 }
 
 pub(super) struct Dice {

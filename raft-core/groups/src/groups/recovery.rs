@@ -1,8 +1,10 @@
 //! The start of a node.
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use raft_core::journal::{Directory, DiskOp};
 use raft_core::replica::StateMachine;
@@ -16,7 +18,7 @@ use super::upkeep::Upkeep;
 use crate::Map;
 use crate::action::{Event, Seat};
 use crate::error::OpenError;
-use crate::log::{Log, Recovered};
+use crate::log::{Cursor, Log, Recovered};
 use crate::options::Options;
 
 /// A directory that was read. Perform its [operations](Recovery::ops), then [finish](Recovery::finish) it.
@@ -28,7 +30,10 @@ pub struct Recovery {
 }
 
 impl Recovery {
-    /// Reads the directory of a node, and changes nothing. An empty one becomes that of `owner`, whose incarnation only tells directories apart.
+    /// Reads the directory of a node, and changes nothing. An empty one becomes that of `owner`.
+    ///
+    /// Any directory of the same node id opens, whatever its incarnation, because each replica has an identity of its own. A host that must
+    /// tell such directories apart compares [`owner`](Recovery::owner) with the one that it has recorded.
     ///
     /// # Errors
     /// Damage to the log or to a snapshot is none: the groups that it has hit get [`Event::Damaged`].
@@ -37,6 +42,18 @@ impl Recovery {
         let mut found = Log::recover(directory, owner, options.segment_bytes, options.batch_bytes_max)?;
         found.snapshots.sort_unstable();
         Ok(Recovery { id: owner.id, options, found })
+    }
+
+    /// The member for which the directory was first used.
+    #[must_use]
+    pub fn owner(&self) -> Member {
+        self.found.log.owner()
+    }
+
+    /// Whether the directory has never been used.
+    #[must_use]
+    pub fn is_new(&self) -> bool {
+        self.found.is_new
     }
 
     /// The operations to perform, in order. They have five syncs at most, and a new recovery can follow a crash at any point.
@@ -49,6 +66,29 @@ impl Recovery {
     #[must_use]
     pub fn damage(&self) -> &[(String, u64)] {
         &self.found.damage
+    }
+
+    /// Checks all snapshots too, and returns each replica with its damage, if it has any. It changes nothing, so it serves to verify the
+    /// directory of a node that does not run. Stores are not checked.
+    #[must_use]
+    pub fn verify(mut self, directory: &dyn Directory) -> Vec<(Seat, Option<String>)> {
+        let (log, mut cursor, mut snapshots) = (&mut self.found.log, Cursor::Snapshot(0), BTreeMap::new());
+        while let Some(mut check) = log.plan_check(&mut cursor) {
+            check.run(directory);
+            snapshots.extend(log.handle_checked(check).into_iter().map(|decay| (decay.slot, decay.what)));
+        }
+        let seats = log.rows().filter(|(.., is_removed)| !is_removed).map(|(slot, identity, tag, _)| {
+            let of_log = self
+                .found
+                .hit
+                .contains(&slot)
+                .then(|| "its log lacks entries, or may lack its last ones".into());
+            (
+                Seat { group: identity.cluster, member: identity.member, tag },
+                snapshots.remove(&slot).or(of_log),
+            )
+        });
+        seats.collect()
     }
 
     /// Call it once all operations have succeeded. The replicas then start a few at a time.
@@ -82,6 +122,6 @@ impl Recovery {
                 node.tell(group.seat.group, Event::Damaged(what.clone()));
             }
         }
-        Groups { groups, node, upkeep: Upkeep::new(now) }
+        Groups { groups, upkeep: Upkeep::new(now, &node.options), node }
     }
 }

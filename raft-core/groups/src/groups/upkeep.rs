@@ -3,10 +3,13 @@
 use alloc::vec::Vec;
 
 use raft_core::replica::StateMachine;
-use raft_core::{Advice, Instant, Span};
+use raft_core::{Advice, Instant, NodeId, Span};
 
 use super::Groups;
+use super::scrubbing::Scrubbing;
+use super::space::RETRY_TIMEOUTS;
 use crate::action::GroupId;
+use crate::options::Options;
 use crate::peers::Ping;
 
 /// A batch that takes so many election timeouts makes the node absent. By then each leader that has written has stepped down.
@@ -31,10 +34,11 @@ pub(super) struct Upkeep {
     is_draining: bool,
     /// Balancing goes on after the group at this position.
     balanced: usize,
+    pub(super) scrubbing: Scrubbing,
 }
 
 impl Upkeep {
-    pub(super) fn new(now: Instant) -> Upkeep {
+    pub(super) fn new(now: Instant, options: &Options) -> Upkeep {
         Upkeep {
             due: now,
             round_due: now,
@@ -43,6 +47,9 @@ impl Upkeep {
             is_collection_put_off: false,
             is_draining: false,
             balanced: 0,
+            scrubbing: Scrubbing::new(
+                (options.scrub_bytes_per_second > 0).then(|| now.plus(options.scrub_pause)),
+            ),
         }
     }
 }
@@ -64,6 +71,7 @@ impl<S: StateMachine> Groups<S> {
             return;
         }
         self.node.turns().for_each(|turns| turns.expire(now));
+        self.node.copying.divide(now);
         self.node.sending.divide(now);
         self.node.receiving.divide(now);
         if upkeep.round_due <= now {
@@ -75,6 +83,11 @@ impl<S: StateMachine> Groups<S> {
             if upkeep.rounds.is_multiple_of(SEAL_TIMEOUTS) {
                 self.seal();
             }
+            if self.upkeep.rounds.is_multiple_of(RETRY_TIMEOUTS) {
+                self.retry_snapshots();
+            }
+            self.node.space.is_refill_put_off = false;
+            self.node.writes.retry_postponed();
             self.shorten_log();
             self.balance();
         }
@@ -85,7 +98,7 @@ impl<S: StateMachine> Groups<S> {
         let node = &mut self.node;
         let is_stalled = node.log.is_writing()
             && node.now.since(node.writes.began) >= Span(STALL_TIMEOUTS * node.timeout().0);
-        let takes_leaders = !self.upkeep.is_draining && !node.waking.has_line();
+        let takes_leaders = !self.upkeep.is_draining && !node.waking.has_line() && !node.is_disk_low();
         let level = Some(node.options.replica.raft.feature_level);
         node.peers.ping(
             node.now,
@@ -95,6 +108,9 @@ impl<S: StateMachine> Groups<S> {
                 takes_leaders,
                 leaders: node.leaders as u64,
                 level,
+                is_of_old_release: false,
+                has_low_disk: node.is_disk_low(),
+                is_slow: node.is_slow(),
             },
         );
         self.review_presence();
@@ -109,8 +125,9 @@ impl<S: StateMachine> Groups<S> {
         // A snapshot may free less than it covers. Without a margin, each round would wake one more group.
         excess += node.options.log_bytes_max / 8;
         let running = self.groups.iter().filter_map(|(id, group)| Some((group.replica()?, *id)));
-        let running =
-            running.filter(|(replica, _)| !matches!(replica.advice(), Some(Advice::StateTooLong { .. })));
+        let running = running.filter(|(replica, id)| {
+            !matches!(replica.advice(), Some(Advice::StateTooLong { .. })) && !node.space.put_off.contains(id)
+        });
         // A group with half of its share is not the cause.
         let least = node.options.log_bytes_max / 2 / self.groups.len() as u64;
         let mut gains: Vec<(u64, GroupId)> =
@@ -128,8 +145,10 @@ impl<S: StateMachine> Groups<S> {
     /// Hands groups to the voters that lead the fewest.
     fn balance(&mut self) {
         let (node, upkeep) = (&mut self.node, &mut self.upkeep);
-        let (is_draining, mut takers, mut own) =
-            (upkeep.is_draining, node.peers.takers(), node.leaders as u64);
+        let (is_draining, mut own) = (upkeep.is_draining, node.leaders as u64);
+        // The leadership policy would take the groups from a slow node again. It is the last resort of a drain, and equal to other slow ones.
+        let load = |ping: Ping| if ping.is_slow && !node.is_slow() { u64::MAX } else { ping.leaders };
+        let mut takers: Vec<(NodeId, u64)> = node.peers.takers().map(|(id, ping)| (id, load(ping))).collect();
         let gives = |own: u64, theirs: u64| own > 0 && (is_draining || own - 1 > theirs);
         let is_calm = !node.waking.has_line() && !node.peers.is_congested;
         let is_on = is_draining || (node.options.balances_leaders && is_calm);

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use core::mem;
 
 use raft_core::replica::StateMachine;
-use raft_core::{Entry, Instant};
+use raft_core::{Entry, Instant, Span};
 
 use super::Groups;
 use super::group::Group;
@@ -16,12 +16,20 @@ use crate::action::{Action, GroupId};
 pub(super) struct Writes {
     /// The groups with writes. One that has more than its share goes to the end again.
     pub(super) line: VecDeque<GroupId>,
+    /// The groups whose entries do not fit on the disk.
+    postponed: Vec<GroupId>,
     /// The groups whose rows the next batch changes.
     rows: Vec<GroupId>,
     /// The groups that wait for the batch under way, each with the snapshots that it outdates.
     under_way: Vec<(GroupId, Vec<u64>)>,
     /// When the last batch began.
     pub(super) began: Instant,
+}
+
+impl Writes {
+    pub(super) fn retry_postponed(&mut self) {
+        self.line.extend(self.postponed.drain(..));
+    }
 }
 
 impl<S: StateMachine> Groups<S> {
@@ -33,8 +41,14 @@ impl<S: StateMachine> Groups<S> {
         while node.log.has_room()
             && let Some(id) = node.writes.line.pop_front()
         {
-            if let Some(group) = self.groups.get_mut(&id) {
+            let Some(group) = self.groups.get_mut(&id) else { continue };
+            if node
+                .log
+                .has_space_for(|| group.replica().map_or(0, |replica| replica.raft().memory().unsynced))
+            {
                 group.stage(node);
+            } else {
+                node.writes.postponed.push(id);
             }
         }
         let Writes { rows, under_way, began, .. } = &mut node.writes;
@@ -52,6 +66,9 @@ impl<S: StateMachine> Groups<S> {
         let node = &mut self.node;
         node.advance(now);
         node.log.handle_batch_done();
+        node.review_log_length();
+        // An election needs two batches within a timeout.
+        node.note_pace(node.writes.began, Span(node.timeout().0 / 2));
         for (id, outdated) in mem::take(&mut node.writes.under_way) {
             let group = self.groups.get_mut(&id).expect("a group stays until its batch is done");
             group.pending -= 1;

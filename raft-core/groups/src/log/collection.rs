@@ -56,14 +56,19 @@ impl Log {
                 )
             })?
             .number;
+        self.collection.is_reading = true;
+        Some(self.plan_segment(emptiest))
+    }
+
+    /// A plan to read the live runs of a segment.
+    pub(super) fn plan_segment(&self, number: u64) -> Reading {
         let mut runs = Vec::new();
         for (slot, stream) in &self.streams {
-            let there = stream.extents.iter().filter(|extent| extent.place.segment == emptiest);
+            let there = stream.extents.iter().filter(|extent| extent.place.segment == number);
             runs.extend(there.map(|extent| ReadRun { slot: *slot, extent: *extent, body: None }));
         }
         runs.sort_unstable_by_key(|run| run.extent.place);
-        self.collection.is_reading = true;
-        Some(Reading::new(self.manifest.owner, runs))
+        Reading::new(self.manifest.owner, runs)
     }
 
     /// The next batches write these runs again.
@@ -78,7 +83,11 @@ impl Log {
     /// Copies get as much room as the groups may have, so collection keeps up with any load.
     pub(super) fn stage_copies(&mut self) {
         let end = self.draft.len() + self.batch_bytes_max;
-        while let Some(mut run) = self.collection.waiting.pop_if(|_| self.draft.len() < end) {
+        while self.draft.len() < end
+            && let Some(bytes) = self.collection.waiting.last().map(|run| u64::from(run.extent.place.bytes))
+            && self.has_space_for(|| bytes)
+            && let Some(mut run) = self.collection.waiting.pop()
+        {
             let is_live =
                 self.streams.get(&run.slot).is_some_and(|stream| stream.find(&run.extent).is_some());
             if let Some(body) = run.body.take().filter(|_| is_live) {

@@ -139,6 +139,7 @@ pub(super) enum Name {
     Table(u64),
     Segment(u64),
     Snapshot(Slot, u64),
+    Reserve(u64),
 }
 
 impl Name {
@@ -148,6 +149,7 @@ impl Name {
         match (what, digits.parse().ok()?, rest) {
             ("table", number, "-a" | "-b") => Some(Name::Table(number)),
             ("log", number, "") => Some(Name::Segment(number)),
+            ("reserve", number, "") => Some(Name::Reserve(number)),
             ("group", slot, _) => Some(Name::Snapshot(Slot(slot), snapshot_serial(rest.strip_prefix('-')?)?)),
             _ => None,
         }
@@ -160,6 +162,10 @@ pub(super) fn table_files(generation: u64) -> [String; 2] {
 
 pub(super) fn segment_file(number: u64) -> String {
     format!("log-{number:020}")
+}
+
+pub(super) fn reserve_file(number: u64) -> String {
+    format!("reserve-{number:020}")
 }
 
 /// The name in the directory of what a replica calls `file`.

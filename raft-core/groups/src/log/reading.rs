@@ -4,6 +4,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use raft_core::journal::{Directory, ReadFailed};
+use raft_core::shared::SharedStart;
 use raft_core::{Entry, Index, LogId, Member, Payload};
 
 use super::Log;
@@ -42,6 +43,11 @@ impl Reading {
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.runs.iter().map(|run| memory_of(&run.extent)).sum()
+    }
+
+    /// Whether each run was read intact.
+    pub(crate) fn is_complete(&self) -> bool {
+        self.runs.iter().all(|run| run.body.is_some())
     }
 
     /// Reads them.
@@ -108,6 +114,17 @@ impl Log {
             runs.push(ReadRun { slot, extent: *extent, body: None });
         }
         (!runs.is_empty()).then(|| Reading::new(self.manifest.owner, runs))
+    }
+
+    /// What a forced bootstrap starts from, and a plan to read that log. If the log has a gap, both end before it.
+    pub(crate) fn plan_bootstrap(&self, slot: Slot) -> (SharedStart, Reading) {
+        let mut stream = self.streams[&slot].as_ref().clone();
+        if stream.is_lost {
+            stream.row.head.knowledge.has_other_voters = true;
+            stream.rebuild();
+        }
+        let runs = stream.extents.iter().map(|extent| ReadRun { slot, extent: *extent, body: None });
+        (stream.start(), Reading::new(self.manifest.owner, runs.collect()))
     }
 
     /// Gives up the runs that a reading has not found where they should still be. Returns their groups, each with the file and the offset. Those

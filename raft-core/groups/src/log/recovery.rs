@@ -37,6 +37,7 @@ pub struct Recovered {
     pub damage: Vec<(String, u64)>,
     /// The serials of all snapshot files.
     pub snapshots: Vec<(Slot, u64)>,
+    pub(crate) is_new: bool,
 }
 
 /// What the tail says of the heads. A batch is named by the sector after it.
@@ -85,9 +86,13 @@ impl Log {
             // Nothing is written to a segment before the table names it.
             if let Name::Segment(number) = *name
                 && number > manifest.last_segment
-                && Frames::read(segment_seed(owner, number), 0, &read_file(directory, file, bytes_of(2))?)
-                    .last_batch()
-                    .is_some()
+                && Frames::read(
+                    segment_seed(manifest.owner, number),
+                    0,
+                    &read_file(directory, file, bytes_of(2))?,
+                )
+                .last_batch()
+                .is_some()
             {
                 let [file, _] = table_files(table.generation);
                 let written =
@@ -96,10 +101,17 @@ impl Log {
                 return Err(OpenError::TableLost { file, offset: bytes_of(written.unwrap_or_default().end) });
             }
         }
+        let is_new = table.generation == 0;
         let mut log = Log::new(manifest, table, segment_bytes, batch_bytes_max);
         log.streams.extend(rows.into_iter().map(|(slot, row)| (slot, Stream::new(row).into())));
-        let mut found =
-            Recovered { log, ops: Vec::new(), hit: Vec::new(), damage: Vec::new(), snapshots: Vec::new() };
+        let mut found = Recovered {
+            log,
+            ops: Vec::new(),
+            hit: Vec::new(),
+            damage: Vec::new(),
+            snapshots: Vec::new(),
+            is_new,
+        };
         let mut tail = Tail::default();
         for position in 0..found.log.manifest.segments.len() {
             found.read_segment(directory, position, &mut tail)?;
@@ -116,7 +128,13 @@ impl Log {
         log.manifest.is_open = false;
         log.review_kept();
         log.take_dead_segments();
+        for (name, _) in &names {
+            if let Name::Reserve(number) = *name {
+                log.reserve.take(directory, number, ops);
+            }
+        }
         log.write_table(ops);
+        log.review_reserve();
         for (name, file) in names {
             match name {
                 Name::Snapshot(slot, serial) if log.streams.contains_key(&slot) => {
@@ -124,10 +142,15 @@ impl Log {
                 }
                 Name::Segment(number) if log.manifest.segment(number).is_some() => {}
                 Name::Snapshot(..) | Name::Segment(_) => ops.push(DiskOp::Remove { file }),
-                Name::Table(_) => {}
+                Name::Table(_) | Name::Reserve(_) => {}
             }
         }
         Ok(found)
+    }
+
+    /// The member for which the directory was first used.
+    pub(crate) fn owner(&self) -> Member {
+        self.manifest.owner
     }
 
     /// None if the record is not known.
@@ -247,7 +270,7 @@ fn read_table(
     let mut lost = None;
     for generation in core::iter::successors(newest, |later| below(*later)) {
         match table::read(directory, generation) {
-            Ok(Some((manifest, rows))) if manifest.owner == owner => {
+            Ok(Some((manifest, rows))) if manifest.owner.id == owner.id => {
                 let files = tables().map(|(_, file)| file.clone()).collect();
                 return Ok((full(newest.unwrap_or(generation), files), manifest, rows));
             }
@@ -255,7 +278,7 @@ fn read_table(
                 let [file, _] = table_files(generation);
                 return Err(OpenError::Foreign {
                     file,
-                    what: format!("it belongs to {}, and this is {owner}", manifest.owner),
+                    what: format!("it belongs to {}, and this is {}", manifest.owner.id, owner.id),
                 });
             }
             Ok(None) => {}

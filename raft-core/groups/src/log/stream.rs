@@ -33,7 +33,7 @@ pub(super) enum Unsaved {
     Row,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Stream {
     pub(super) row: Row,
     /// Ascending. Invariant: they lead from the base to the head without a gap, unless the log `is_lost`.

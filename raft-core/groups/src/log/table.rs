@@ -57,6 +57,7 @@ impl Log {
             &mut self.table,
             Table { generation, sectors, used: 0, has_grants, files: table_files(generation).into() },
         );
+        self.reserve.release(2 * bytes_of(sectors), ops);
         ops.extend(table_files(generation).map(|file| DiskOp::Create { file, bytes: bytes_of(sectors) }));
         let draft = self.all_rows(sectors);
         self.table.write(draft, ops);

@@ -23,7 +23,7 @@ fn damaged(cluster: &Cluster, at: usize) -> Vec<GroupId> {
 }
 
 /// Changes a byte in a sector of the log that has nothing but this letter.
-fn rot(cluster: &mut Cluster, at: usize, letter: u8) {
+pub(crate) fn rot(cluster: &mut Cluster, at: usize, letter: u8) {
     let mut sectors = cluster.machines[at].disk.files.values_mut().flat_map(|file| file.chunks_mut(512));
     sectors.find(|sector| sector[18..].iter().all(|byte| *byte == letter)).expect("there is one")[100] ^= 1;
 }
@@ -129,6 +129,8 @@ fn a_damaged_sector_hits_one_group_at_a_start_or_when_its_segment_is_collected()
     for restarts in [true, false] {
         let mut cluster = Cluster::new(3, small());
         let ids = cluster.found(20);
+        // The segment with the damage gets few other live entries, so that collection picks it.
+        (0..3).for_each(|_| _ = cluster.commit(1, &ids[1..2], &"b".repeat(7_000)));
         cluster.commit(0, &ids[..1], &"a".repeat(1_000));
         rot(&mut cluster, 0, b'a');
         if restarts {

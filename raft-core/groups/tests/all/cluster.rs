@@ -41,6 +41,10 @@ impl StateMachine for Sum {
     fn restore(input: &mut dyn Source) -> Result<Sum, SourceError> {
         read_value(input).map(Sum)
     }
+
+    fn digest(&self) -> Option<u64> {
+        Some(self.0)
+    }
 }
 
 #[derive(Default)]
@@ -51,13 +55,28 @@ pub(crate) struct Disk {
     pub(crate) unreadable: Option<String>,
     /// All snapshots are lost once the next start has checked them.
     pub(crate) loses_snapshots: bool,
+    /// The most bytes of all files.
+    pub(crate) capacity: Option<u64>,
+    /// The sum with which each state machine starts.
+    pub(crate) initial_sum: u64,
 }
 
 impl Disk {
+    pub(crate) fn used(&self) -> u64 {
+        self.files.values().map(|file| file.len() as u64).sum()
+    }
+
+    fn has_space_for(&self, op: &DiskOp) -> bool {
+        !matches!((op, self.capacity), (DiskOp::Create { bytes, .. }, Some(most)) if self.used() + bytes > most)
+    }
+
     fn perform_all(&mut self, ops: &[DiskOp]) {
         self.syncs +=
             ops.iter().filter(|op| matches!(op, DiskOp::Sync { .. } | DiskOp::SyncDirectory)).count() as u64;
-        perform(&mut self.files, ops);
+        for op in ops {
+            assert!(self.has_space_for(op), "the disk is full: {op:?}");
+            perform(&mut self.files, std::slice::from_ref(op));
+        }
     }
 }
 
@@ -80,11 +99,15 @@ impl Host<Sum> for Disk {
         Ok(())
     }
 
+    fn perform_if_space(&mut self, op: &DiskOp) -> Result<bool, String> {
+        if self.has_space_for(op) { self.perform(op).map(|()| true) } else { Ok(false) }
+    }
+
     fn open_state(&mut self, _: &Seat) -> Result<Sum, StoreError> {
         if std::mem::take(&mut self.loses_snapshots) {
             self.files.retain(|name, _| !name.contains("snapshot"));
         }
-        Ok(Sum(0))
+        Ok(Sum(self.initial_sum))
     }
 }
 
@@ -182,6 +205,37 @@ impl Cluster {
             }
         }
         ids
+    }
+
+    /// Makes a replica if there is none, and lets it enter. Earlier events of its node are forgotten.
+    pub(crate) fn enter(&mut self, at: usize, id: GroupId, instead_of: Option<u64>) {
+        self.machines[at].events.clear();
+        let _ = self.call(at, |groups, now| groups.join(now, id, 0));
+        self.call(at, |groups, now| groups.enter(now, id, instead_of.map(NodeId))).expect("it has a replica");
+    }
+
+    /// Waits for the first event at a node that `is_it`.
+    #[track_caller]
+    pub(crate) fn event(&mut self, at: usize, is_it: fn(&Event) -> bool) -> Event {
+        let find =
+            |cluster: &Cluster| cluster.machines[at].events.iter().map(|(_, it)| it.clone()).find(is_it);
+        self.until(&|cluster| find(cluster).is_some());
+        find(self).expect("it has come")
+    }
+
+    /// The nodes of the voters, as a replica has them.
+    pub(crate) fn voters(&mut self, at: usize, id: GroupId) -> Vec<u64> {
+        self.call(at, |groups, _| {
+            groups
+                .replica(id)
+                .expect("it runs")
+                .raft()
+                .configuration()
+                .voters
+                .iter()
+                .map(|it| it.id.0)
+                .collect()
+        })
     }
 
     pub(crate) fn step(&mut self) {

@@ -54,7 +54,7 @@ impl Disk {
     }
 
     /// The bytes that an operation adds.
-    fn growth(&self, op: &DiskOp) -> u64 {
+    pub(super) fn growth(&self, op: &DiskOp) -> u64 {
         match op {
             DiskOp::Create { bytes, .. } => *bytes,
             DiskOp::Write { file, offset, bytes } if self.files.is_end(file, *offset) => bytes.len() as u64,
@@ -68,12 +68,12 @@ impl Disk {
         node: usize,
         work: Work,
         op: &DiskOp,
-        capacity: Option<u64>,
+        lacks_space: bool,
     ) -> Result<(), Mishap> {
         if self.has_failed {
             return Err(Mishap::Error);
         }
-        if capacity.is_some_and(|capacity| self.growth(op) > capacity.saturating_sub(self.used())) {
+        if lacks_space {
             env.count("fault: an operation finds the disk full");
             self.lacked_space = Some(work);
             return Err(Mishap::Error);

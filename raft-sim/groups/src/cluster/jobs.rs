@@ -65,7 +65,8 @@ impl Cluster<'_> {
         visit.image.take_if(|_| self.env.now > since + TIMEOUT);
         match group {
             Some(group) => self.visited(node, group, visit, may_stop),
-            None => self.env.count("seen: a segment is collected"),
+            None if job.kind() == JobKind::Read => self.env.count("seen: a segment is collected"),
+            None => {}
         }
         match mishap {
             Some(Mishap::Error) | None => self.schedule(node, self.time_of(node, &job), Event::Ran(job)),
@@ -138,6 +139,14 @@ impl Host<Hosted> for Hand<'_, '_> {
         let done = self.cluster.machines[self.node].perform(&mut self.cluster.env, self.node, Work::Job, op);
         self.mishap = self.mishap.or(done.err());
         done.map_err(|_| "the disk has failed".into())
+    }
+
+    fn perform_if_space(&mut self, op: &DiskOp) -> Result<bool, String> {
+        if self.cluster.machines[self.node].lacks_space_for(op) {
+            self.cluster.env.note(None, self.node, "fault: a job finds the disk full");
+            return Ok(false);
+        }
+        self.perform(op).map(|()| true)
     }
 
     fn open_state(&mut self, seat: &Seat) -> Result<Hosted, StoreError> {

@@ -18,7 +18,12 @@ impl Cluster<'_> {
     pub(super) fn start(&mut self, node: usize) {
         let machine = &mut self.machines[node];
         (machine.disk.has_failed, machine.disk.has_lost_file) = (false, false);
-        let owner = Member { id: id_of(node), incarnation: Incarnation(machine.disk.number) };
+        // The node's member of the root cluster may be replaced while its groups are kept.
+        let is_replaced = self.env.dice.one_in(16);
+        let owner = Member {
+            id: id_of(node),
+            incarnation: Incarnation(2 * machine.disk.number + u64::from(is_replaced)),
+        };
         let mut options = self.plan.settings.options();
         // As while a rolling restart turns leases on or off.
         options.replica.raft.lease_drift_ppm.take_if(|_| self.env.dice.one_in(2));
@@ -29,14 +34,20 @@ impl Cluster<'_> {
             }
             Err(OpenError::TableLost { .. }) if self.judge.disks[node].hit_tables == [true; 2] => {
                 self.env.note(None, node, "fault: both tables are lost, and the disk is replaced");
-                (machine.disk.files, machine.disk.number) = (VirtualDisk::default(), machine.disk.number + 1);
-                self.judge.replaced(&mut self.env, node, None);
+                self.replace_disk(node);
                 self.schedule(node, TIMEOUT, Event::Start);
             }
             Err(error) => {
                 self.env.breach("recovery-refused", None, node, format_args!("does not start: {error}"))
             }
         }
+    }
+
+    /// A node that is down gets an empty disk.
+    pub(crate) fn replace_disk(&mut self, node: usize) {
+        let disk = &mut self.machines[node].disk;
+        (disk.files, disk.number) = (VirtualDisk::default(), disk.number + 1);
+        self.judge.replaced(&mut self.env, node, None);
     }
 
     pub(super) fn sync_time(&self, node: usize) -> u64 {
@@ -62,6 +73,9 @@ impl Cluster<'_> {
             match machine.perform(&mut self.env, node, work, &op) {
                 Ok(()) if is_sync(&op) && !machine.ops.is_empty() => {
                     return self.schedule(node, self.sync_time(node), Event::Disk);
+                }
+                Ok(()) if frees_reserve(&op) && !machine.ops.is_empty() => {
+                    return self.schedule(node, self.plan.sync / 2, Event::Disk);
                 }
                 Ok(()) => {}
                 Err(Mishap::Error) if work == Work::Batch => {
@@ -149,4 +163,9 @@ impl Cluster<'_> {
             self.judge.damaged(env, node, &file, &written, files.read(&file), false);
         }
     }
+}
+
+/// Jobs on other threads may run after such an operation, and take the space that the batch needs.
+fn frees_reserve(op: &DiskOp) -> bool {
+    matches!(op, DiskOp::Remove { file } if file.starts_with("reserve-"))
 }

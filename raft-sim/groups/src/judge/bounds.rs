@@ -23,7 +23,7 @@ impl Judge {
         groups: &Groups<Hosted>,
         options: &Settings,
     ) {
-        let (mut bytes, mut copies, mut stuck) = (0, [0; 3], 0);
+        let (mut bytes, mut copies, mut stuck) = (0, [0; 5], 0);
         for group in &mut self.groups {
             let (Some(seat), Ok(replica)) = (&group.seats[node], groups.replica(group.id)) else { continue };
             let (raft, [takes, sends]) =
@@ -31,8 +31,12 @@ impl Judge {
             bytes += replica.held_bytes();
             copies[0] += usize::from(seat.has_image());
             stuck += usize::from(seat.has_image() && env.now > seat.frozen_at + 2 * TIMEOUT);
-            copies[1] += usize::from(takes && raft.is_receiving_snapshot());
-            copies[2] += usize::from(sends && raft.is_sending_snapshot());
+            // Voters and newcomers have separate turns.
+            let is_voter = |member| usize::from(raft.configuration().is_voter(member));
+            copies[1 + is_voter(seat.member)] += usize::from(takes && raft.is_receiving_snapshot());
+            raft.snapshot_receiver()
+                .into_iter()
+                .for_each(|to| copies[3 + is_voter(to)] += usize::from(sends));
             if raft.is_leader() && raft.configuration().members().nth(1).is_none() {
                 group.ask(env, node, |oracles| oracles.claims_commit(node, raft.standing().commit));
             }
@@ -55,7 +59,7 @@ impl Judge {
         if copies[0] <= stuck + 1 {
             copies[0] = 0;
         }
-        for (copies, does) in copies.into_iter().zip(["writes", "receives", "sends"]) {
+        for (copies, does) in copies.into_iter().zip(["writes", "receives", "receives", "sends", "sends"]) {
             if copies > options.copies_max {
                 env.breach("copies", None, node, format_args!("{does} {copies} snapshots at a time"));
             }

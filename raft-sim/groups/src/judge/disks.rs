@@ -55,7 +55,8 @@ impl Judge {
         let DiskRecord { medium, gone, .. } = &mut self.disks[node];
         let row = &medium.rows[&slot];
         let group = &mut self.groups[row.group];
-        gone.extend(row.is_removed.then_some(row.identity.member));
+        // Until a restore has ended, its row says that it is being removed.
+        gone.extend((row.is_removed && !group.is_void).then_some(row.identity.member));
         let Some(seat) = group.seats[node].as_mut().filter(|seat| seat.member == row.identity.member) else {
             return;
         };

@@ -24,11 +24,14 @@ pub(crate) struct Settings {
     pub(crate) memory_bytes_max: u64,
     pub(crate) segment_bytes: u64,
     batch_bytes_max: u64,
-    log_bytes_max: u64,
+    pub(crate) log_bytes_max: u64,
     pub(crate) copies_max: usize,
     pub(crate) wakes_max: usize,
     pub(super) datagram_bytes_max: usize,
     pub(crate) balances_leaders: bool,
+    /// Without it, the pause is the default one, which is longer than any run.
+    #[serde(default)]
+    pub(super) scrub_pause: Option<u64>,
 }
 
 impl Settings {
@@ -54,6 +57,7 @@ impl Settings {
             wakes_max: dice.pick(&[2, 4, 256]),
             datagram_bytes_max: dice.pick(&[400, 1_200, 1_200, 9_000]),
             balances_leaders: !dice.one_in(3),
+            scrub_pause: None,
         }
     }
 
@@ -84,6 +88,7 @@ impl Settings {
         options.wakes_max = self.wakes_max;
         options.datagram_bytes_max = self.datagram_bytes_max;
         options.balances_leaders = self.balances_leaders;
+        options.scrub_pause = self.scrub_pause.map_or(options.scrub_pause, Span);
         options
     }
 }

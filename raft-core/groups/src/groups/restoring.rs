@@ -1,0 +1,143 @@
+//! The ways back after a group has lost its majority: a restore from a backup, and a forced bootstrap of a survivor.
+//!
+//! Each is one job that writes the first snapshot of a new log, and one batch that records it. Until that batch, the table marks the replica
+//! as unfinished, so a crash can't leave a replica that runs with a half-made state:
+//!
+//! | | the row until then | after a crash |
+//! |---|---|---|
+//! | restore | says that the replica is being removed | the replica is removed |
+//! | forced bootstrap | has a later epoch than its log | the replica stays stopped until the call is repeated |
+
+use alloc::boxed::Box;
+use core::time::Duration;
+
+use raft_core::replica::StateMachine;
+use raft_core::shared::{FirstSnapshot, SharedStart};
+use raft_core::snapshot::Source;
+use raft_core::{Configuration, Instant, Member};
+
+use super::Groups;
+use super::group::Group;
+use super::lifecycle::Phase;
+use super::node::Node;
+use crate::action::GroupId;
+use crate::error::GroupError;
+use crate::job::Origin;
+
+/// A node may not know yet who is present for this many election timeouts after its start, and an election may take as long.
+const DOUBT_TIMEOUTS: u64 = 8;
+
+/// A restore or a forced bootstrap that waits for its job.
+pub(super) enum Restoring {
+    Backup(Box<dyn Source + Send>, Duration),
+    Survivor { time_of_day: Duration, lost_time: Duration },
+}
+
+impl<S: StateMachine> Groups<S> {
+    /// Founds a new group from a backup of a group or of a single cluster, with this node as its only voter. `time_of_day` is the time since
+    /// 1970. No index or session of the old group is used again, and the replicated time advances by the age of the backup.
+    ///
+    /// A job reads the backup once. The call ends in [`Event::Started`](crate::Event::Started). If the backup can't be used, it ends in
+    /// [`Event::Stopped`](crate::Event::Stopped), and the replica is removed. It is also removed after a crash that comes before either.
+    ///
+    /// # Errors
+    /// As [`found`](Groups::found).
+    pub fn restore(
+        &mut self,
+        now: Instant,
+        tag: u64,
+        backup: Box<dyn Source + Send>,
+        time_of_day: Duration,
+    ) -> Result<GroupId, GroupError> {
+        let id = self.found(now, tag)?;
+        let (group, node) = self.find(now, id)?;
+        node.log.remove(group.slot);
+        group.restoring = Some(Box::new(Restoring::Backup(backup, time_of_day)));
+        Ok(id)
+    }
+
+    /// Makes this node's replica the only voter of its group, with all entries of its log, committed or not. **Acknowledged writes may be
+    /// lost.** The group keeps its id, and begins a new epoch in which no index or session is used again. Old members stop when they learn of
+    /// it: remove them by force, and let new replicas [enter](Groups::enter).
+    ///
+    /// `time_of_day` is the time since 1970. The replicated time advances by `lost_time`. The call ends in
+    /// [`Event::Started`](crate::Event::Started) or [`Event::Stopped`](crate::Event::Stopped). After a failure or a crash, the replica stays
+    /// stopped until the call is repeated.
+    ///
+    /// # Errors
+    /// [`GroupError::HasMajority`] while a majority of the voters is present, unless this replica runs and has known no leader for eight
+    /// election timeouts; and for as long after the node's start. [`GroupError::NoData`], or the replica is unknown, starting or being removed.
+    pub fn force_bootstrap(
+        &mut self,
+        now: Instant,
+        group: GroupId,
+        time_of_day: Duration,
+        lost_time: Duration,
+    ) -> Result<(), GroupError> {
+        let (group, node) = self.find(now, group)?;
+        if let Some(running) = group.wake(node) {
+            // A quiet replica then finds out whether its leader is still there.
+            running.replica.wake(node.now);
+        } else if !matches!(group.phase, Phase::Stopped(_)) {
+            return Err(group.refusal());
+        }
+        if !node.log.has_data(group.slot) {
+            return Err(GroupError::NoData(group.seat.group));
+        }
+        if group.has_majority(node) {
+            return Err(GroupError::HasMajority(group.seat.group));
+        }
+        group.restart(node, false);
+        node.log.begin_epoch(group.slot, node.dice.draw());
+        // Its old disk no longer matters, so a rollback that another group finds does not concern it.
+        group.is_from_disk = false;
+        group.restoring = Some(Box::new(Restoring::Survivor { time_of_day, lost_time }));
+        Ok(())
+    }
+}
+
+impl<S: StateMachine> Group<S> {
+    /// Whether a majority of the voters seems to exist, and may be serving. In doubt it does, since a needless bootstrap loses writes.
+    fn has_majority(&self, node: &Node<S>) -> bool {
+        let is_recent = |at| node.now.since(at).0 < DOUBT_TIMEOUTS * node.timeout().0;
+        let is_present = |it: Member| node.peers.present.contains(&it.id) && !self.moves.is_missing(it);
+        if node.log.is_unfinished(self.slot) {
+            return false;
+        }
+        let Some(raft) = self.replica().map(|replica| replica.raft()) else {
+            let members = node.log.start(self.slot).map(last_configuration);
+            return is_recent(node.started) || members.is_some_and(|members| members.is_quorum(is_present));
+        };
+        // Voters that exist may be unable to elect a leader, because most of them are damaged.
+        let may_be_led = raft.leader().is_some() || is_recent(self.role_changed);
+        is_recent(node.started)
+            || (may_be_led && raft.configuration().is_quorum(|it| it == self.seat.member || is_present(it)))
+    }
+
+    /// What the replica starts from, and what a new log must be made from first, if anything. None if its log is lost.
+    pub(super) fn plan_start(&mut self, node: &Node<S>) -> Option<(SharedStart, Option<Origin>)> {
+        let origin = match self.restoring.take().map(|restoring| *restoring) {
+            None => None,
+            Some(Restoring::Backup(backup, time_of_day)) => Some(Origin::Backup { backup, time_of_day }),
+            Some(survivor @ Restoring::Survivor { time_of_day, lost_time }) => {
+                // The job is repeated if collection moves the entries meanwhile.
+                self.restoring = Some(Box::new(survivor));
+                let (disk, log) = node.log.plan_bootstrap(self.slot);
+                return Some((disk, Some(Origin::Survivor { log, time_of_day, lost_time })));
+            }
+        };
+        Some((node.log.start(self.slot)?, origin))
+    }
+
+    pub(super) fn handle_restored(&mut self, node: &mut Node<S>, snapshot: FirstSnapshot) {
+        self.restoring = None;
+        node.log.begin_with(self.slot, snapshot);
+        self.restart(node, true);
+    }
+}
+
+fn last_configuration(mut disk: SharedStart) -> Configuration {
+    let of_snapshot = disk.snapshot.map(|(_, snapshot)| (snapshot.last.index, snapshot.configuration));
+    let newest = disk.configurations.pop().into_iter().chain(of_snapshot).max_by_key(|(at, _)| *at);
+    newest.map_or(disk.founding, |(_, members)| members)
+}

@@ -1,0 +1,119 @@
+//! A call of `enter` does what was asked, once; and groups rest beside a member that no longer exists.
+
+use raft_core::{NodeId, Target};
+use raft_groups::{EnterRefusal, Event, GroupId};
+
+use crate::calls::small;
+use crate::cluster::{Cluster, MS};
+
+fn outcome(cluster: &mut Cluster, at: usize) -> Event {
+    cluster.event(at, |event| matches!(event, Event::Entered | Event::NotEntered(_)))
+}
+
+/// Node 3 enters, and is cut off before it learns that it has.
+fn enter_unawares(instead_of: Option<u64>) -> (Cluster, GroupId) {
+    let mut cluster = Cluster::new(4, small());
+    let id = cluster.found(1)[0];
+    cluster.enter(3, id, instead_of);
+    while !cluster.call(1, |groups, _| groups.replica(id).expect("it runs").raft().configuration().is_joint())
+    {
+        cluster.step();
+    }
+    cluster.machines[3].is_cut_off = true;
+    cluster.pass(3_000 * MS);
+    (cluster, id)
+}
+
+#[test]
+fn a_move_that_was_carried_out_long_ago_evicts_no_later_voter() {
+    let (mut cluster, id) = enter_unawares(Some(0));
+    cluster.enter(0, id, Some(1));
+    assert_eq!(outcome(&mut cluster, 0), Event::Entered);
+    cluster.machines[3].is_cut_off = false;
+    assert_eq!(outcome(&mut cluster, 3), Event::Entered);
+    cluster.pass(2_000 * MS);
+    assert_eq!(cluster.voters(2, id), [0, 2, 3]);
+}
+
+#[test]
+fn a_newcomer_that_has_entered_and_was_removed_does_not_enter_again() {
+    let (mut cluster, id) = enter_unawares(None);
+    assert_eq!(cluster.voters(1, id), [0, 1, 2, 3]);
+    let leader = cluster.leader_of(id);
+    cluster.commit(leader, &[id], "wakes the group");
+    cluster.call(leader, |groups, now| {
+        let voters = groups.replica(id).unwrap().raft().configuration().voters.iter().take(3);
+        let target = Target::of_voters(voters);
+        groups.change_membership(now, id, target).unwrap();
+    });
+    cluster.pass(1_000 * MS);
+    cluster.machines[3].is_cut_off = false;
+    assert_eq!(outcome(&mut cluster, 3), Event::NotEntered(EnterRefusal::Outdated));
+    assert_eq!(cluster.voters(1, id), [0, 1, 2]);
+    cluster.enter(3, id, None);
+    assert_eq!(outcome(&mut cluster, 3), Event::Entered);
+}
+
+#[test]
+fn a_move_with_a_wrong_assumption_is_refused_and_a_repeated_one_changes_nothing() {
+    let mut cluster = Cluster::new(5, small());
+    let id = cluster.found(1)[0];
+    for (at, instead_of, expected, voters) in [
+        (3, 4, Event::NotEntered(EnterRefusal::NoMember(NodeId(4))), [0, 1, 2]),
+        (0, 2, Event::NotEntered(EnterRefusal::AlreadyVoter), [0, 1, 2]),
+        (1, 2, Event::NotEntered(EnterRefusal::AlreadyVoter), [0, 1, 2]),
+        (3, 2, Event::Entered, [0, 1, 3]),
+        (3, 2, Event::Entered, [0, 1, 3]),
+    ] {
+        cluster.enter(at, id, Some(instead_of));
+        assert_eq!(outcome(&mut cluster, at), expected, "{at} in place of {instead_of}");
+        assert_eq!(cluster.voters(1, id), voters);
+    }
+}
+
+#[test]
+fn a_cancelled_move_is_undone_even_if_its_request_arrives_later() {
+    for is_cut_off in [false, true] {
+        let mut cluster = Cluster::new(4, small());
+        let id = cluster.found(1)[0];
+        // It never catches up, so the change can't complete before the cancellation.
+        cluster.machines[3].stuck = Some(id);
+        cluster.enter(3, id, Some(2));
+        cluster.pass(500 * MS);
+        cluster.machines[3].is_cut_off = is_cut_off;
+        cluster.pass(3_000 * MS);
+        cluster.call(3, |groups, now| groups.cancel_enter(now, id)).unwrap();
+        assert_eq!(outcome(&mut cluster, 3), Event::NotEntered(EnterRefusal::Cancelled));
+        cluster.machines[3].is_cut_off = false;
+        cluster.pass(500 * MS);
+        assert_eq!(
+            cluster.call(1, |groups, _| groups.replica(id).unwrap().raft().configuration().members().count()),
+            3
+        );
+        assert_eq!(cluster.voters(1, id), [0, 1, 2]);
+    }
+}
+
+#[test]
+fn a_replica_that_starts_from_another_state_than_its_leader_does_not_enter() {
+    let mut cluster = Cluster::new(2, small());
+    cluster.machines[0].disk.initial_sum = 10;
+    let id = cluster.call(0, |groups, now| groups.found(now, 0)).unwrap();
+    cluster.enter(1, id, None);
+    assert_eq!(outcome(&mut cluster, 1), Event::NotEntered(EnterRefusal::StateDiffers));
+    assert_eq!(cluster.voters(0, id), [0]);
+}
+
+#[test]
+fn groups_rest_beside_a_node_that_has_returned_empty() {
+    let mut cluster = Cluster::new(3, small());
+    let ids = cluster.found(9);
+    cluster.machines[2].groups = None;
+    cluster.commit(0, &ids, "x");
+    cluster.machines[2].disk.files.clear();
+    cluster.start(2);
+    cluster.rest();
+    ids.iter().for_each(|id| cluster.enter(2, *id, None));
+    cluster.rest();
+    assert!(cluster.commit(2, &ids, "x").iter().all(|(sum, _)| *sum == 2));
+}

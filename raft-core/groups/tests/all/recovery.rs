@@ -1,0 +1,198 @@
+//! Groups come back from a survivor or from a backup. `raft-sim/groups` adds crashes and stores.
+
+use std::sync::mpsc;
+use std::time::Duration;
+
+use raft_core::Incarnation;
+use raft_core::replica::StopReason;
+use raft_core::snapshot::{Sink, Source, SourceError};
+use raft_groups::{Event, GroupError, GroupId, Recovery, Stop};
+
+use crate::calls::{rot, small};
+use crate::cluster::{Cluster, MS, owner};
+
+const TODAY: Duration = Duration::from_secs(1_800_000_000);
+
+struct Pipe(Vec<u8>);
+
+impl Sink for Pipe {
+    fn write(&mut self, bytes: &[u8]) {
+        self.0.extend(bytes);
+    }
+}
+
+impl Source for Pipe {
+    fn read(&mut self, buffer: &mut [u8]) -> Result<usize, SourceError> {
+        let count = buffer.len().min(self.0.len());
+        buffer[..count].copy_from_slice(self.0.drain(..count).as_slice());
+        Ok(count)
+    }
+}
+
+fn bootstrap(cluster: &mut Cluster, at: usize, id: GroupId) -> Result<(), GroupError> {
+    cluster.call(at, |groups, now| groups.force_bootstrap(now, id, TODAY, Duration::ZERO))
+}
+
+fn stop_of(cluster: &mut Cluster, at: usize) -> Stop {
+    let Event::Stopped(why) = cluster.event(at, |event| matches!(event, Event::Stopped(_))) else {
+        unreachable!()
+    };
+    *why
+}
+
+fn has_new_indexes(cluster: &mut Cluster, at: usize, id: GroupId) -> bool {
+    u128::from(cluster.call(at, |groups, _| groups.replica(id).expect("it runs").applied().0))
+        > TODAY.as_micros()
+}
+
+#[test]
+fn a_survivor_keeps_its_whole_log_and_the_old_members_stop() {
+    let mut cluster = Cluster::new(4, small());
+    let id = cluster.found(1)[0];
+    let leader = cluster.leader_of(id);
+    cluster.commit(leader, &[id], &"x".repeat(9_000));
+    cluster.commit(leader, &[id], "abc");
+    assert_eq!(bootstrap(&mut cluster, leader, id), Err(GroupError::HasMajority(id)));
+    let others = Vec::from_iter((0..3).filter(|at| *at != leader));
+    others.iter().for_each(|at| cluster.machines[*at].groups = None);
+    cluster.call(leader, |groups, now| groups.propose(now, id, None, &"never committed".into())).unwrap();
+    cluster.pass(1_000 * MS);
+    bootstrap(&mut cluster, leader, id).unwrap();
+    assert_eq!(cluster.commit(leader, &[id], "")[0].0, 9_018);
+    assert!(has_new_indexes(&mut cluster, leader, id));
+    assert_eq!(bootstrap(&mut cluster, leader, id), Err(GroupError::HasMajority(id)));
+
+    cluster.enter(3, id, None);
+    cluster.event(3, |event| *event == Event::Entered);
+    (0..4).for_each(|at| cluster.start(at));
+    for at in others {
+        assert!(matches!(stop_of(&mut cluster, at), Stop::Replica(StopReason::EpochOver { .. })));
+    }
+    assert_eq!(cluster.commit(3, &[id], "")[0].0, 9_018);
+}
+
+#[test]
+fn a_replica_that_has_just_started_or_has_stopped_or_is_empty_gets_no_bootstrap_beside_a_majority() {
+    let mut cluster = Cluster::new(4, small());
+    let id = cluster.found(1)[0];
+    cluster.start(2);
+    for _ in 0..100 {
+        cluster.pass(MS);
+        assert!(bootstrap(&mut cluster, 2, id).is_err());
+    }
+    cluster.machines[2].panics = true;
+    cluster.commit(0, &[id], "abc");
+    stop_of(&mut cluster, 2);
+    cluster.call(3, |groups, now| groups.join(now, id, 0)).unwrap();
+    cluster.pass(5_000 * MS);
+    assert_eq!(bootstrap(&mut cluster, 2, id), Err(GroupError::HasMajority(id)));
+    assert_eq!(bootstrap(&mut cluster, 3, id), Err(GroupError::NoData(id)));
+}
+
+#[test]
+fn a_bootstrap_that_fails_discards_nothing() {
+    let mut cluster = Cluster::new(1, small());
+    let id = cluster.call(0, |groups, now| groups.found(now, 0)).unwrap();
+    (0..30).for_each(|_| _ = cluster.commit(0, &[id], "abc"));
+    cluster.rest();
+    let first = cluster.machines[0].disk.files.keys().find(|name| name.starts_with("log-")).unwrap().clone();
+    let bytes = cluster.machines[0].disk.files.remove(&first).unwrap();
+    cluster.start(0);
+    cluster.pass(3_000 * MS);
+    cluster.machines[0].events.clear();
+    bootstrap(&mut cluster, 0, id).unwrap();
+    assert!(stop_of(&mut cluster, 0).to_string().contains("no data"));
+    cluster.pass(1_000 * MS);
+    cluster.machines[0].disk.files.insert(first, bytes);
+    cluster.start(0);
+    assert_eq!(stop_of(&mut cluster, 0), Stop::UnfinishedBootstrap);
+    bootstrap(&mut cluster, 0, id).unwrap();
+    assert_eq!(cluster.commit(0, &[id], "")[0].0, 90);
+}
+
+#[test]
+fn an_interrupted_bootstrap_does_not_run_until_it_is_repeated() {
+    let mut cluster = Cluster::new(3, small());
+    let id = cluster.found(1)[0];
+    cluster.commit(0, &[id], "abc");
+    (1..3).for_each(|at| cluster.machines[at].groups = None);
+    cluster.pass(1_000 * MS);
+    cluster.machines[0].hung = vec![id];
+    bootstrap(&mut cluster, 0, id).unwrap();
+    cluster.pass(100 * MS);
+    cluster.machines[0].hung.clear();
+    cluster.start(0);
+    assert_eq!(stop_of(&mut cluster, 0), Stop::UnfinishedBootstrap);
+    bootstrap(&mut cluster, 0, id).unwrap();
+    assert_eq!(cluster.commit(0, &[id], "")[0].0, 3);
+}
+
+#[test]
+fn a_damaged_only_voter_keeps_the_entries_before_the_damage() {
+    let mut cluster = Cluster::new(1, small());
+    let id = cluster.call(0, |groups, now| groups.found(now, 0)).unwrap();
+    ["a", "b", "c"].iter().for_each(|letter| _ = cluster.commit(0, &[id], &letter.repeat(2_000)));
+    cluster.rest();
+    rot(&mut cluster, 0, b'b');
+    cluster.start(0);
+    assert_eq!(stop_of(&mut cluster, 0), Stop::SoleVoterDamaged);
+    cluster.pass(3_000 * MS);
+    bootstrap(&mut cluster, 0, id).unwrap();
+    assert_eq!(cluster.commit(0, &[id], "")[0].0, 2_000);
+    cluster.start(0);
+    assert_eq!(cluster.commit(0, &[id], "")[0].0, 2_000);
+}
+
+#[test]
+fn a_group_with_two_damaged_voters_comes_back_by_a_bootstrap() {
+    let mut cluster = Cluster::new(3, small());
+    let id = cluster.found(1)[0];
+    cluster.commit(0, &[id], &"a".repeat(2_000));
+    cluster.rest();
+    for at in [1, 2] {
+        rot(&mut cluster, at, b'a');
+    }
+    (0..3).for_each(|at| cluster.start(at));
+    cluster.pass(3_000 * MS);
+    assert_eq!(cluster.leaders(), [0, 0, 0]);
+    bootstrap(&mut cluster, 0, id).unwrap();
+    assert_eq!(cluster.commit(0, &[id], "")[0].0, 2_000);
+}
+
+#[test]
+fn a_backup_becomes_a_new_group_and_a_cut_one_leaves_nothing() {
+    let mut cluster = Cluster::new(3, small());
+    let old = cluster.found(1)[0];
+    cluster.commit(0, &[old], "abc");
+    let (sender, backups) = mpsc::channel();
+    cluster
+        .call(0, |groups, now| groups.inspect(now, old, move |applier| _ = sender.send(applier.backup())))
+        .unwrap();
+    cluster.pass(MS);
+    let mut backup = Pipe(Vec::new());
+    backups.try_recv().unwrap().unwrap().write(TODAY, &mut backup).unwrap();
+
+    let cut = Pipe(backup.0[..backup.0.len() - 1].to_vec());
+    cluster.call(1, |groups, now| groups.restore(now, 7, Box::new(cut), TODAY)).unwrap();
+    assert!(stop_of(&mut cluster, 1).to_string().contains("cut off at byte"));
+    cluster.event(1, |event| *event == Event::Removed);
+    let id = cluster.call(1, |groups, now| groups.restore(now, 7, Box::new(backup), TODAY)).unwrap();
+    cluster.enter(2, id, None);
+    cluster.event(2, |event| *event == Event::Entered);
+    (0..3).for_each(|at| cluster.start(at));
+    assert_eq!(cluster.commit(2, &[id], "d")[0].0, 4);
+    assert!(has_new_indexes(&mut cluster, 2, id));
+    assert_eq!(cluster.call(1, |groups, _| groups.seats().map(|seat| seat.tag).collect::<Vec<_>>()), [0, 7]);
+}
+
+#[test]
+fn a_directory_opens_for_a_new_member_of_the_same_node() {
+    let mut cluster = Cluster::new(1, small());
+    cluster.call(0, |groups, now| groups.found(now, 5)).unwrap();
+    cluster.rest();
+    let (mut successor, files) = (owner(0), &cluster.machines[0].disk.files);
+    successor.incarnation = Incarnation(99);
+    let recovery = Recovery::start(small(), successor, files).unwrap();
+    assert_eq!((recovery.owner(), recovery.is_new()), (owner(0), false));
+    assert!(matches!(recovery.verify(files)[..], [(seat, None)] if seat.tag == 5));
+}

@@ -1,0 +1,164 @@
+//! The last stage of some runs: a group loses its majority, and comes back by a forced bootstrap or from a backup, amid crashes.
+//!
+//! Both ways rewrite the history, so the usual rules no longer judge that group. The rule `recovery` takes their place: each replica ends
+//! with the state from before the loss, and with indexes that were never used. All rules still hold for the other groups of those nodes.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use raft_core::Index;
+use raft_core::replica::Applier;
+use raft_core::snapshot::{Sink, Source, SourceError};
+
+use super::{REST_TIMEOUTS, Run};
+use crate::cluster::{Fuse, Mishap, Work};
+use crate::hosted::Hosted;
+use crate::operator::created;
+use crate::plan::TIMEOUT;
+use crate::progress;
+
+/// A plausible time since 1970. The new log goes on after that many microseconds.
+const TIME_OF_DAY: Duration = Duration::from_secs(1_800_000_000);
+
+/// A backup in memory, which is read from the front.
+#[derive(Clone, Default)]
+struct Pipe(Vec<u8>);
+
+impl Sink for Pipe {
+    fn write(&mut self, bytes: &[u8]) {
+        self.0.extend(bytes);
+    }
+}
+
+impl Source for Pipe {
+    fn read(&mut self, buffer: &mut [u8]) -> Result<usize, SourceError> {
+        let count = buffer.len().min(self.0.len());
+        buffer[..count].copy_from_slice(self.0.drain(..count).as_slice());
+        Ok(count)
+    }
+}
+
+impl Run<'_> {
+    pub(super) fn recover_group(&mut self) -> Option<()> {
+        self.stage("a group loses all replicas but one");
+        let nodes = self.cluster.plan.nodes();
+        let is_shared = |group: &usize| self.cluster.judge.groups[*group].members().len() > 1;
+        let groups = Vec::from_iter(progress::viable(&self.cluster).into_iter().filter(is_shared));
+        let Some(&old) = groups.get(self.cluster.env.dice.place(groups.len())) else { return Some(()) };
+        let holders = Vec::from_iter((0..nodes).filter(|node| self.cluster.replica(*node, old).is_some()));
+        let (survivor, id) = (self.cluster.env.dice.pick(&holders), self.cluster.judge.groups[old].id);
+        let (digest, backup) = self.look_at_state(survivor, old)?;
+        (self.operator.is_away, self.cluster.judge.groups[old].is_void) = (true, true);
+        for node in (0..nodes).filter(|node| *node != survivor) {
+            self.cluster.call(node, |groups, now| _ = groups.force_remove(now, id));
+        }
+        let backup = Some(backup).filter(|_| self.cluster.env.dice.one_in(2));
+        let group = self.bring_back(survivor, old, backup)?;
+        let id = self.cluster.judge.groups[group].id;
+        self.stage("the other nodes enter it");
+        for node in (0..nodes).filter(|node| *node != survivor) {
+            if self.cluster.call(node, |groups, now| groups.join(now, id, group as u64)) == Some(Ok(())) {
+                created(&mut self.cluster, node, id);
+                self.cluster.call(node, |groups, now| _ = groups.enter(now, id, None));
+            }
+        }
+        let has_all = |run: &Self, node| {
+            run.cluster.replica(node, group).is_some_and(|replica| {
+                replica.raft().configuration().voters.len() == nodes && replica.raft().is_quiet()
+            })
+        };
+        self.until("does not get its voters back", survivor, &mut |run| {
+            (0..nodes).all(|node| has_all(run, node))
+        })?;
+        for node in 0..nodes {
+            if self.look_at_state(node, group)?.0 != digest {
+                self.cluster.env.breach(
+                    "recovery",
+                    group,
+                    node,
+                    format_args!("has another state than before the loss"),
+                );
+            }
+        }
+        self.cluster.env.count("judged: a group is recovered");
+        self.pass(TIMEOUT)
+    }
+
+    /// Repeats a restore or a forced bootstrap until it has succeeded. Returns the group that has the data then.
+    fn bring_back(&mut self, node: usize, old: usize, backup: Option<Pipe>) -> Option<usize> {
+        let (mut group, mut crashes) = (old, self.cluster.env.dice.below(4));
+        self.until("does not come back", node, &mut |run| {
+            let cluster = &mut run.cluster;
+            let has_leapt = |index: Index| u128::from(index.0) >= TIME_OF_DAY.as_micros();
+            if cluster.replica(node, group).is_some_and(|it| has_leapt(it.applied()) && it.raft().is_leader())
+            {
+                return true;
+            }
+            let (id, tag) = (cluster.judge.groups[group].id, cluster.judge.groups.len());
+            let is_begun = match &backup {
+                None => {
+                    let forced = cluster.call(node, |groups, now| {
+                        groups.force_bootstrap(now, id, TIME_OF_DAY, Duration::ZERO)
+                    });
+                    forced == Some(Ok(()))
+                }
+                Some(_) if group != old && cluster.judge.groups[group].seats[node].is_some() => false,
+                Some(backup) => {
+                    let backup = Box::new(backup.clone());
+                    let restored = cluster
+                        .call(node, |groups, now| groups.restore(now, tag as u64, backup, TIME_OF_DAY));
+                    let Some(Ok(id)) = restored else { return false };
+                    created(cluster, node, id);
+                    (group, cluster.judge.groups[tag].is_void) = (tag, true);
+                    true
+                }
+            };
+            if is_begun && crashes > 0 {
+                let dice = &mut cluster.env.dice;
+                let (work, mishap) =
+                    (dice.pick(&[Work::Job, Work::Batch]), dice.pick(&[Mishap::Kill, Mishap::PowerLoss]));
+                cluster.machines[node].disk.fuse = Some(Fuse { work, after: dice.below(8), mishap });
+                crashes -= 1;
+            }
+            false
+        })?;
+        self.cluster.machines[node].disk.fuse = None;
+        Some(group)
+    }
+
+    /// The digest and a backup of a replica's state.
+    fn look_at_state(&mut self, node: usize, group: usize) -> Option<(Option<u64>, Pipe)> {
+        let (id, seen) = (self.cluster.judge.groups[group].id, Arc::new(Mutex::new(None)));
+        let mut found = None;
+        self.until("does not show its state", node, &mut |run| {
+            found = seen.lock().unwrap_or_else(PoisonError::into_inner).take();
+            let seen = Arc::clone(&seen);
+            let look = move |applier: &mut Applier<Hosted>| {
+                let mut backup = Pipe::default();
+                applier
+                    .backup()
+                    .and_then(|it| it.write(TIME_OF_DAY, &mut backup))
+                    .expect("no store fails at rest");
+                *seen.lock().unwrap_or_else(PoisonError::into_inner) =
+                    Some((applier.state().state.borrow().digest(), backup));
+            };
+            if found.is_none() {
+                run.cluster.call(node, |groups, now| _ = groups.inspect(now, id, look));
+            }
+            found.is_some()
+        })?;
+        found
+    }
+
+    /// Calls `step` every three election timeouts until it returns true.
+    fn until(&mut self, otherwise: &str, node: usize, step: &mut dyn FnMut(&mut Self) -> bool) -> Option<()> {
+        for _ in 0..REST_TIMEOUTS / 3 {
+            if step(self) {
+                return Some(());
+            }
+            self.pass(3 * TIMEOUT)?;
+        }
+        self.cluster.env.breach("recovery", None, node, format_args!("has a lost group that {otherwise}"));
+        None
+    }
+}
