@@ -15,7 +15,7 @@
 //! and call it again. A member that comes later gets its directory from [`prepare`], or in two steps from [`generate`] and [`join`].
 
 mod anew;
-mod beginning;
+pub(crate) mod beginning;
 mod migration;
 mod read;
 mod record;

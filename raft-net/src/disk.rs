@@ -1,6 +1,7 @@
 //! The journal's thread. It performs batches on real files, in order, until the first error.
 
 mod activity;
+mod descriptors;
 mod faults;
 mod files;
 mod inventory;

@@ -8,6 +8,7 @@ use raft_node::Limits;
 pub use crate::backup::{Place, save};
 use crate::clock::Clock;
 use crate::config::DiskConfig;
+pub use crate::directory::beginning::Stream;
 pub use crate::disk::Files;
 
 /// A clock that begins now.

@@ -19,7 +19,7 @@ pub struct GroupsConfig {
     pub options: Options,
     /// Where the log and the snapshots of the groups are. It is created if its parent exists. By default `groups` in the root's directory.
     pub directory: PathBuf,
-    /// The time limits of that directory's disk. `reserve_bytes` has no effect: a full disk stops the node.
+    /// The time limits of that directory's disk, and the free space below which the node [refuses new work](raft_groups::Groups::handle_disk_low).
     pub disk: DiskConfig,
     /// Threads that apply commands and answer queries.
     pub apply_threads: usize,

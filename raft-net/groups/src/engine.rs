@@ -24,6 +24,7 @@ use tokio::sync::{Semaphore, broadcast};
 pub(crate) use self::callers::{Caller, Callers, check_member};
 pub(crate) use self::waiters::{Awaited, Waiters};
 use crate::config::{GroupsConfig, duration, span};
+use crate::counters::Counters;
 use crate::input::Input;
 use crate::node::NodeFigures;
 use crate::pulse::Pulse;
@@ -33,6 +34,8 @@ use crate::transport::{Datagrams, News, Outlet};
 
 /// The most inputs of a round.
 const INPUTS_MAX: usize = 4_096;
+/// How often the metrics are updated. That looks at each group.
+const PUBLISH_EVERY: Span = Span::from_millis(1_000);
 /// How long a node waits for its threads when one of them is known to hang.
 const LAST_WAIT: Duration = Duration::from_secs(1);
 
@@ -41,7 +44,8 @@ pub(crate) struct Engine<S: Machine> {
     pub(crate) callers: Callers,
     pub(crate) waiters: Waiters,
     /// Only its counters are kept up to date.
-    pub(crate) counted: NodeFigures,
+    counted: NodeFigures,
+    counters: Counters,
     clock: Box<dyn Fn() -> Instant + Send>,
     ends: Ends<S>,
     threads: Threads<S>,
@@ -50,6 +54,7 @@ pub(crate) struct Engine<S: Machine> {
     watchdog: Watchdog,
     /// When it next looks for stuck threads.
     look_at: Instant,
+    publish_at: Instant,
     /// When it may next log a limit that is too low.
     report_at: Instant,
     /// The two reasons to lead no group: a caller wants that, or no thread is left for jobs.
@@ -85,6 +90,8 @@ impl<S: Machine> Engine<S> {
             callers: Callers::default(),
             waiters: Waiters::default(),
             counted: NodeFigures::default(),
+            counters: Counters::new(config.root.id),
+            publish_at: Instant(0),
             clock: raft_net::shared::clock(),
             ends,
             threads,
@@ -104,6 +111,31 @@ impl<S: Machine> Engine<S> {
     /// Each call reads the clock: a lease must not be judged by the time at which a round began.
     pub(crate) fn now(&self) -> Instant {
         (self.clock)()
+    }
+
+    pub(crate) fn figures(&self) -> NodeFigures {
+        NodeFigures {
+            replicas: self.groups.figures(),
+            present: self.groups.present().to_vec(),
+            links: self.groups.links().collect(),
+            ..self.counted
+        }
+    }
+
+    /// Updates the metrics, and logs a disk that has become low.
+    fn publish(&mut self) {
+        let figures = self.figures();
+        match (
+            std::mem::replace(&mut self.counted.replicas, figures.replicas).is_disk_low,
+            figures.replicas.is_disk_low,
+        ) {
+            (false, true) => {
+                tracing::error!("the disk is nearly full, so the node refuses new groups and commands")
+            }
+            (true, false) => tracing::info!("the disk has space again"),
+            (false, false) | (true, true) => {}
+        }
+        self.counters.publish(figures);
     }
 
     pub(crate) fn drain(&mut self, is_draining: bool) {
@@ -195,6 +227,7 @@ impl<S: Machine> Engine<S> {
                 self.threads.note_done(&job);
                 self.groups.handle_job(now, job);
             }
+            Input::DiskLow(is_low) => self.groups.handle_disk_low(is_low),
             Input::DiskFailed(what) => self.fail(StopReason::DiskFailed(what)),
             Input::Stop(reason) => _ = self.reason.get_or_insert(reason),
         }
@@ -239,6 +272,10 @@ impl<S: Machine> Engine<S> {
     fn end_round(&mut self) {
         let now = self.now();
         self.watch_threads(now);
+        if self.publish_at <= now {
+            self.publish_at = now.plus(PUBLISH_EVERY);
+            self.publish();
+        }
         if self.is_closing {
             self.groups.seal();
         } else {

@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use raft_core::Refused;
-use raft_groups::{GroupError, GroupId, OpenError};
+use raft_groups::{EnterRefusal, GroupError, GroupId, OpenError};
 
 /// Why a node did not start.
 #[derive(Debug)]
@@ -14,6 +14,14 @@ pub enum StartError {
     Node(raft_net::StartError),
     /// The log of the groups in this directory can't be recovered.
     Log(PathBuf, OpenError),
+    /// This machine has had groups, and the directory lacks their log or has another one.
+    #[non_exhaustive]
+    LogMissing {
+        /// The directory of the groups.
+        directory: PathBuf,
+        /// The file in the root's directory that names their log.
+        marker: PathBuf,
+    },
 }
 
 impl StartError {
@@ -27,6 +35,13 @@ impl fmt::Display for StartError {
         match self {
             StartError::Node(error) => error.fmt(f),
             StartError::Log(directory, error) => write!(f, "{}: {error}", directory.display()),
+            StartError::LogMissing { directory, marker } => write!(
+                f,
+                "{} does not have the log of this node's groups; check that its disk is mounted and that the path is right; \
+                 if that log is lost for good, delete {} to start with this directory as it is",
+                directory.display(),
+                marker.display()
+            ),
         }
     }
 }
@@ -47,12 +62,14 @@ pub enum CallError {
     UnknownOutcome,
     /// The session has expired. An earlier try of the command may have been applied.
     Expired,
-    /// The replica is no voter yet, and goes on asking until it is removed or its node stops.
+    /// The replica has not become a voter in time, and the call was cancelled. A change that was nearly done may still complete.
     NotEntered(GroupId),
     /// The node still leads so many groups, and goes on handing them over.
     NotDrained(usize),
     /// The node has stopped.
     Stopped,
+    /// The replica may not enter the group.
+    EnterRefused(GroupId, EnterRefusal),
 }
 
 impl From<GroupError> for CallError {
@@ -86,6 +103,9 @@ impl fmt::Display for CallError {
                 "this node still leads {leaders} groups; each needs another voter that runs, has caught up and is not drained"
             ),
             CallError::Stopped => f.write_str("the node has stopped; ask another one"),
+            CallError::EnterRefused(group, why) => {
+                write!(f, "this node has not entered the group {group}: {why}")
+            }
         }
     }
 }

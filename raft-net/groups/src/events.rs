@@ -56,6 +56,12 @@ pub(crate) fn log(group: GroupId, event: &Event) {
         Event::Damaged(what) => {
             tracing::warn!(%group, what, "a replica is damaged; the other voters repair it")
         }
+        Event::Decayed(what) => {
+            tracing::warn!(%group, what, "the disk is failing; the replica replaces the damaged data")
+        }
+        Event::SnapshotPutOff => {
+            tracing::warn!(%group, "a snapshot does not fit on the disk; free some space")
+        }
         Event::Violation(violation) if violation.severity() == Severity::SafetyBroken => {
             tracing::error!(%group, %violation, "proof that a group's safety is broken: {}", raft_net::SafetyProof::CURE);
         }

@@ -20,6 +20,8 @@ pub(crate) enum Input<S: Machine> {
         syncs: u64,
     },
     JobDone(Job<S>),
+    /// The free space has fallen below the reserve, or is back above it.
+    DiskLow(bool),
     DiskFailed(String),
     /// For a reason that has left the disk of the groups intact.
     Stop(StopReason),

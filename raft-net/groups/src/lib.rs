@@ -15,18 +15,22 @@
 
 mod client;
 mod config;
+mod counters;
 mod engine;
 mod error;
 mod events;
 mod group;
 mod handle;
 mod input;
+mod marker;
 mod node;
 mod pulse;
+mod recovery;
 mod start;
 mod states;
 mod threads;
 mod transport;
+mod verify;
 
 pub use client::Client;
 pub use config::GroupsConfig;
@@ -35,7 +39,8 @@ pub use events::{Events, EventsError};
 pub use group::{Group, GroupStatus};
 pub use node::{GroupNode, NodeFigures};
 pub use states::{Machine, States};
+pub use verify::{Verified, verify};
 
 // With these, a program needs no further dependency.
-pub use raft_groups::{Event, Figures, GroupError, GroupId, OpenError, Options, Seat, Stop};
+pub use raft_groups::{EnterRefusal, Event, Figures, GroupError, GroupId, OpenError, Options, Seat, Stop};
 pub use raft_net;

@@ -29,7 +29,7 @@ const REMOVE_TIMEOUTS: u32 = 4;
 ///
 /// When the last handle of the node, of its groups and of their clients is dropped, it stops without a drain. Dropping the future of a
 /// call ends the wait, but not what has begun. Each call fails with [`CallError::Stopped`] after the node has stopped.
-pub struct GroupNode<S: Machine>(Arc<Handle<S>>);
+pub struct GroupNode<S: Machine>(pub(crate) Arc<Handle<S>>);
 
 /// The state of a node as a whole. The counters begin at its start.
 #[derive(Clone, Debug, Default)]
@@ -91,7 +91,7 @@ impl<S: Machine> GroupNode<S> {
     /// Calls of `found` and [`enter`](GroupNode::enter) run [`wakes_max`](crate::Options::wakes_max) at a time. The others wait.
     ///
     /// # Errors
-    /// [`GroupError::TooManyGroups`], or its state can't be opened: then the replica stays, stopped. The outcome is unknown after
+    /// [`GroupError::TooManyGroups`], the disk is low, or its state can't be opened: then the replica stays, stopped. The outcome is unknown after
     /// `catch_up_timeout`: look for the tag in [`list`](GroupNode::list).
     pub async fn found(&self, tag: u64) -> Result<Group<S>, CallError> {
         let _turn = self.0.turns.acquire().await;
@@ -119,6 +119,7 @@ impl<S: Machine> GroupNode<S> {
     /// replica if there is none, so the call can be repeated. To end a move, [`remove`](GroupNode::remove) the replica at the other node.
     ///
     /// # Errors
+    /// [`CallError::EnterRefused`], for example if the group has no member on `instead_of`, or if this node is a voter beside that member.
     /// [`CallError::NotEntered`] if the replica knows no leader after the default time of a call, or after `catch_up_timeout`. Or as
     /// [`join`](GroupNode::join).
     pub async fn enter(
@@ -141,9 +142,19 @@ impl<S: Machine> GroupNode<S> {
             }
             let is_led = group.status().await.is_ok_and(|status| status.raft.leader.is_some());
             if !is_led || began.elapsed() >= self.0.catch_up_timeout() {
+                self.cancel_enter(id).await?;
                 return Err(CallError::NotEntered(id));
             }
         }
+    }
+
+    /// Ends the open calls of [`enter`](GroupNode::enter) for a group, also one whose future was dropped. The replica stays. If it has already
+    /// caught up, it may still become a voter.
+    ///
+    /// # Errors
+    /// [`GroupError::Unknown`].
+    pub async fn cancel_enter(&self, id: GroupId) -> Result<(), CallError> {
+        self.0.call(Effect::Possible, move |engine| engine.groups.cancel_enter(engine.now(), id)).await
     }
 
     /// Removes a replica that is no member any more, with its log, its snapshots and its store, for good.
@@ -179,16 +190,7 @@ impl<S: Machine> GroupNode<S> {
 
     /// The state of the node as a whole. It looks at each group.
     pub async fn figures(&self) -> Result<NodeFigures, CallError> {
-        let figures = self.0.call(Effect::None, |engine| {
-            let groups = &engine.groups;
-            Ok(NodeFigures {
-                replicas: groups.figures(),
-                present: groups.present().to_vec(),
-                links: groups.links().collect(),
-                ..engine.counted
-            })
-        });
-        figures.await
+        self.0.call(Effect::None, |engine| Ok(engine.figures())).await
     }
 
     /// The events of all replicas. The first reader gets them from the start of the node, and each later one from its call.

@@ -18,6 +18,7 @@ use crate::error::StartError;
 use crate::events::{EVENTS_MAX, Events};
 use crate::handle::Handle;
 use crate::input::Input;
+use crate::marker::Marker;
 use crate::pulse::Pulse;
 use crate::states::{Machine, States};
 use crate::threads::{Threads, spawn};
@@ -102,15 +103,18 @@ fn launch<S: Machine>(
 }
 
 fn recover(config: &GroupsConfig, owner: Member) -> Result<(Files, Recovery), StartError> {
+    let marker = Marker::read(config)?;
     let mut files = Files::open(&config.directory, config.disk.faults.clone())
         .map_err(|error| StartError::Node(error.into()))?;
     let recovery = Recovery::start(config.options.clone(), owner, &files)
         .map_err(|error| StartError::Log(config.directory.clone(), error))?;
+    marker.check(&recovery)?;
     for (file, offset) in recovery.damage() {
         tracing::warn!(file, offset, "the log of the groups is damaged; check the disk");
     }
     let performed = recovery.ops().iter().try_for_each(|op| files.perform(op));
     performed.map_err(|what| StartError::system(format!("{what}; mend the disk, and start again")))?;
+    marker.write(&recovery);
     Ok((files, recovery))
 }
 

@@ -47,7 +47,9 @@ impl<S: Machine> Threads<S> {
         inputs: &Sender<Input<S>>,
     ) -> io::Result<Threads<S>> {
         let ((runs, ended), (batches, waiting)) = (mpsc::channel(), mpsc::channel());
-        let inline = Worker::new(log.for_writer("groups-loop")?, Arc::clone(states), inputs.clone(), runs);
+        let kept = (config.disk.reserve_bytes, config.options.segment_bytes);
+        let inline =
+            Worker::new(log.for_writer("groups-loop")?, kept, Arc::clone(states), inputs.clone(), runs);
         let spares = config.spare_threads;
         let applies = Pool::start("groups-apply", JobKind::Apply, config.apply_threads, spares, &inline)?;
         let files = Pool::start("groups-files", JobKind::Files, config.file_threads, spares, &inline)?;

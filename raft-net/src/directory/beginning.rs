@@ -125,7 +125,8 @@ fn open_marked(
     Ok((files, journal, restored))
 }
 
-struct Stream<'a>(&'a mut dyn Read);
+/// A reader as the source of a backup.
+pub struct Stream<'a>(pub &'a mut dyn Read);
 
 impl Source for Stream<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> Result<usize, SourceError> {

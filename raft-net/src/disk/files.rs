@@ -16,7 +16,7 @@ use rustix::io::Errno;
 
 use super::inventory::{Inventory, check_same};
 use super::lock::Lock;
-use super::{Activity, Faults, removal};
+use super::{Activity, Faults, descriptors, removal};
 
 /// The most synced files that stay open. Files that are not synced yet always stay open. A batch uses two hard-state files and
 /// one or two segments.
@@ -117,7 +117,15 @@ impl DataFiles {
         if self.shared.closed.load(Ordering::SeqCst) {
             return Err(io::Error::other("an operation on this directory failed before, or the node stops"));
         }
-        let performed = self.try_perform(op);
+        let performed = self.activity.clone().during(|| {
+            descriptors::wait_for_one(|| {
+                if self.shared.closed.load(Ordering::SeqCst) {
+                    return Err(io::Error::other("the node stops"));
+                }
+                // The files that this thread keeps open are its reserve of descriptors.
+                self.perform_now(op).inspect_err(|_| self.close_synced())
+            })
+        });
         if performed.is_err() {
             self.shared.closed.store(true, Ordering::SeqCst);
         }
@@ -140,6 +148,7 @@ impl DataFiles {
                 self.open.remove(file);
                 Ok(false)
             }
+            (Err(error), _) if descriptors::is_lack(&error) => self.perform(op).map(|()| true),
             (Err(error), _) => {
                 self.shared.closed.store(true, Ordering::SeqCst);
                 Err(error)
@@ -276,7 +285,7 @@ impl DataReader {
     /// Reads `count` bytes of a file from `offset` on, or fewer if the file ends before.
     pub(crate) fn bytes(&self, file: &str, offset: u64, count: u64) -> Result<Vec<u8>, ReadFailed> {
         let read = || {
-            let mut opened = File::open(self.path.join(file))?;
+            let mut opened = descriptors::wait_for_one(|| File::open(self.path.join(file)))?;
             let mut bytes = Vec::new();
             opened.seek(SeekFrom::Start(offset))?;
             (&opened).take(count).read_to_end(&mut bytes)?;

@@ -37,7 +37,11 @@ impl Remover {
 
     /// As [`remove`], but the file may be missing.
     pub(super) fn remove(&self, path: &Path, opened: Option<File>) -> io::Result<()> {
+        // The next operation needs the space of the log's reserve, so that is freed at once.
+        let is_reserve =
+            path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"reserve-"));
         match unlink(path, opened) {
+            Ok(Some(_)) if is_reserve => {}
             Ok(Some(file)) => _ = self.0.try_send(file),
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             Ok(None) | Err(_) => {}

@@ -28,7 +28,7 @@ pub(super) fn run(reader: &DataReader, job: &ScrubJob) -> ScrubReport {
 }
 
 /// Whether the file is gone, or the medium or a checksum of the file system has failed.
-fn is_of_file(error: &io::Error) -> bool {
+pub(super) fn is_of_file(error: &io::Error) -> bool {
     #[cfg(target_os = "linux")]
     let damage = [Errno::IO, Errno::BADMSG, Errno::UCLEAN, Errno::NODATA, Errno::ILSEQ];
     #[cfg(not(target_os = "linux"))]

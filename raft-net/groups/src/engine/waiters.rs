@@ -61,6 +61,7 @@ impl Awaited {
             (Awaited::Change(_), Event::Started(_) | Event::Stopped(_) | Event::Removed) => {
                 Err(CallError::UnknownOutcome)
             }
+            (Awaited::Entered(_), Event::NotEntered(why)) => Err(CallError::EnterRefused(group, *why)),
             (_, Event::Stopped(why)) => Err(GroupError::Stopped(group, why.clone()).into()),
             (_, Event::Removed) => Err(GroupError::Unknown(group).into()),
             _ => return None,

@@ -15,11 +15,15 @@ use super::SLICE;
 use crate::input::Input;
 use crate::states::{Machine, States};
 
-/// How often the thread of the log looks whether its files are still there.
-const CHECK_EVERY: Duration = Duration::from_millis(500);
+/// How often the thread of the log looks whether its files are still there, and how much space is free.
+const CHECK_EVERY: Duration = Duration::from_millis(100);
+/// No store is kept open if the process would have fewer descriptors left. They are for the log, snapshots, backups and sockets.
+const SPARE_DESCRIPTORS: u64 = 64;
 
 pub(super) struct Worker<S: Machine> {
     pub(super) files: Files,
+    /// The bytes of the disk's reserve, and of a segment.
+    kept: (u64, u64),
     states: Arc<dyn States<S>>,
     inputs: Sender<Input<S>>,
     /// When its job began.
@@ -31,20 +35,21 @@ pub(super) struct Worker<S: Machine> {
 impl<S: Machine> Worker<S> {
     pub(super) fn new(
         files: Files,
+        kept: (u64, u64),
         states: Arc<dyn States<S>>,
         inputs: Sender<Input<S>>,
         runs: Sender<Infallible>,
     ) -> Worker<S> {
-        Worker { files, states, inputs, began: Instant::now(), runs }
+        Worker { files, kept, states, inputs, began: Instant::now(), runs }
     }
 
     /// A worker for another thread.
     pub(super) fn with(&self, files: Files) -> Worker<S> {
-        Worker::new(files, Arc::clone(&self.states), self.inputs.clone(), self.runs.clone())
+        Worker::new(files, self.kept, Arc::clone(&self.states), self.inputs.clone(), self.runs.clone())
     }
 
     pub(super) fn serve_batches(&mut self, batches: &Receiver<Batch>) -> Result<(), String> {
-        let mut checked = Instant::now();
+        let (mut checked, mut is_low) = (Instant::now(), self.review_space(false));
         loop {
             match batches.recv_timeout(CHECK_EVERY.saturating_sub(checked.elapsed())) {
                 Ok(Batch { ops }) => {
@@ -58,9 +63,20 @@ impl<S: Machine> Worker<S> {
             }
             if checked.elapsed() >= CHECK_EVERY {
                 self.files.check_present().inspect_err(|what| self.report(what))?;
-                checked = Instant::now();
+                (checked, is_low) = (Instant::now(), self.review_space(is_low));
             }
         }
+    }
+
+    /// Returns whether the disk is low, and reports a change. It has enough again only with a quarter more than the reserve, so that one
+    /// segment does not switch this back and forth.
+    fn review_space(&self, was_low: bool) -> bool {
+        let least = self.kept.0.saturating_add(if was_low { self.kept.0 / 4 } else { 0 });
+        let is_low = self.files.free_bytes().is_some_and(|free| free < least);
+        if is_low != was_low {
+            let _ = self.inputs.send(Input::DiskLow(is_low));
+        }
+        is_low
     }
 
     /// Runs a job, and gives it back. Returns whether the event loop is still there.
@@ -92,8 +108,22 @@ impl<S: Machine> Host<S> for Worker<S> {
         self.files.perform(op).inspect_err(|what| self.report(what))
     }
 
+    fn perform_if_space(&mut self, op: &DiskOp) -> Result<bool, String> {
+        self.files.perform_if_space(op, self.kept.0, self.kept.1).inspect_err(|what| self.report(what))
+    }
+
+    fn read_from_medium(&self, file: &str, offset: u64, bytes: u64) -> Result<Vec<u8>, ReadFailed> {
+        self.files.read_from_medium(file, offset, bytes)
+    }
+
     fn open_state(&mut self, seat: &Seat) -> Result<S, StoreError> {
-        self.states.open(seat)
+        let mut state = self.states.open(seat)?;
+        match state.store().and_then(|_| self.files.limit_within(SPARE_DESCRIPTORS)) {
+            Some(limit) => Err(StoreError::new(format_args!(
+                "the process is near its limit of {limit} open files; raise that limit, or keep fewer replicas on this node"
+            ))),
+            None => Ok(state),
+        }
     }
 
     fn remove_state(&mut self, seat: &Seat) -> Result<(), StoreError> {

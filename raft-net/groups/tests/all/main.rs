@@ -7,4 +7,5 @@ mod calls;
 mod failures;
 mod on_disk;
 mod process;
+mod recovery;
 mod site;

@@ -107,6 +107,27 @@ async fn a_store_moves_to_another_node_and_applies_nothing_again_after_a_shutdow
 }
 
 #[tokio::test]
+async fn stores_come_back_from_a_survivor_and_from_a_backup() {
+    let cluster = Cluster::initialised(3);
+    let stores = Stores::new(&cluster);
+    let start = async |id| launch(&cluster, config(&cluster, id), stores.clone()).await.unwrap().0;
+    let (survivor, lost, spare) = (start(1).await, start(2).await, start(3).await);
+    let (id, backup) = (survivor.found(0).await.unwrap().id(), cluster.root.path().join("backup"));
+    lost.enter(id, 0, None).await.unwrap();
+    at(&survivor, id).client().propose(5).await.unwrap();
+    at(&survivor, id).back_up(&backup, Consistency::Linearizable).await.unwrap();
+    at(&survivor, id).client().propose(2).await.unwrap();
+    lost.shutdown().await;
+
+    let forced = survivor.force_bootstrap([id], Duration::ZERO).await.remove(0).unwrap().id();
+    let restored = survivor.restore([(1, &backup)]).await.remove(0).unwrap().id();
+    for (id, tag, sum) in [(forced, 0, 7), (restored, 1, 5)] {
+        spare.enter(id, tag, None).await.unwrap();
+        assert_eq!(at(&spare, id).client().propose(1).await, Ok(sum + 1));
+    }
+}
+
+#[tokio::test]
 async fn a_machine_that_hangs_or_panics_leaves_the_other_groups_and_the_pool_at_work() {
     let cluster = Cluster::initialised(1);
     let (stores, mut config) = (Stores::new(&cluster), config(&cluster, 1));

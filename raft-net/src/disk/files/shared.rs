@@ -2,15 +2,17 @@
 
 use std::fs::{DirBuilder, File};
 use std::io::{self, ErrorKind};
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::sync::atomic::Ordering;
 
 use raft_core::journal::{Directory, DiskOp, ReadFailed};
+use rustix::process::{Resource, getrlimit};
 
 use super::{DataFiles, DataReader};
 use crate::disk::inventory::check_same;
-use crate::disk::{Faults, lock, perform_one, removal};
+use crate::disk::{Faults, describe, lock, perform_one, removal, room, scrubbing};
 use crate::error::{DirectoryError, failed};
 
 /// One thread's access to the directory. That is locked until all writers are dropped.
@@ -53,6 +55,50 @@ impl Files {
     /// Performs one operation. A file to remove may be missing. After the first failure, no thread performs another one.
     pub fn perform(&mut self, op: &DiskOp) -> Result<(), String> {
         perform_one(self.writer.as_mut().ok_or("a thread that only reads was given a write")?, op)
+    }
+
+    /// As [`perform`](Files::perform), but a full disk is no failure. Returns whether there was space. A snapshot must also leave a part of
+    /// `reserve_bytes` free, by the rule of a single node.
+    pub fn perform_if_space(
+        &mut self,
+        op: &DiskOp,
+        reserve_bytes: u64,
+        segment_bytes: u64,
+    ) -> Result<bool, String> {
+        if let DiskOp::Create { file, bytes } = op
+            && file.starts_with("group-")
+            && let Some(free) = self.free_bytes()
+            && !raft_node::has_room_for_snapshot(*bytes, free, reserve_bytes, segment_bytes)
+        {
+            return Ok(false);
+        }
+        let writer = self.writer.as_mut().ok_or("a thread that only reads was given a write")?;
+        writer.perform_if_room(op).map_err(|error| format!("{}: {error}", describe(op, writer)))
+    }
+
+    /// Reads past the cache of the operating system. Bytes that the medium refuses count as a missing file.
+    pub fn read_from_medium(&self, file: &str, offset: u64, bytes: u64) -> Result<Vec<u8>, ReadFailed> {
+        self.reader.uncached(file, offset, bytes).map_err(|error| {
+            if scrubbing::is_of_file(&error) {
+                ReadFailed::Missing
+            } else {
+                ReadFailed::Failed(error.to_string())
+            }
+        })
+    }
+
+    /// None if the file system does not tell.
+    pub fn free_bytes(&self) -> Option<u64> {
+        self.reader.activity.during(|| room::free_bytes(&self.reader.path))
+    }
+
+    /// The limit of open files, if the process has fewer than `count` descriptors left.
+    pub fn limit_within(&self, count: u64) -> Option<u64> {
+        let limit = getrlimit(Resource::Nofile).current?;
+        // A new descriptor gets the lowest free number, so all lower ones are in use.
+        let lowest_free =
+            self.writer.as_ref()?.directory.try_clone().map_or(limit, |it| it.as_raw_fd() as u64);
+        (lowest_free.saturating_add(count) > limit).then_some(limit)
     }
 
     /// Syncs and closes all open files. The next write may be on another thread, whose handle would not learn of a failure of this one.

@@ -1,0 +1,66 @@
+//! A file in the root's directory that names the log of this machine's groups.
+//!
+//! Without it, a disk that is not mounted would look like a node without groups. A new root directory has no such file, and so adopts the log
+//! that it finds. That is how groups outlive a forced bootstrap, a restore or a replacement of the root.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Write};
+use std::path::PathBuf;
+
+use raft_groups::Recovery;
+
+use crate::config::GroupsConfig;
+use crate::error::StartError;
+
+const NAME: &str = "groups-owner";
+
+pub(crate) struct Marker {
+    file: PathBuf,
+    directory: PathBuf,
+    /// The member for which the log was created, as text. None if the file does not exist.
+    owner: Option<String>,
+}
+
+impl Marker {
+    /// Also fails if the directory of the groups must exist, and does not.
+    pub(crate) fn read(config: &GroupsConfig) -> Result<Marker, StartError> {
+        let file = config.root.directory.join(NAME);
+        let owner = match fs::read_to_string(&file) {
+            Ok(text) => Some(text.trim().to_owned()),
+            Err(error) if error.kind() == ErrorKind::NotFound => None,
+            Err(error) => {
+                return Err(StartError::system(format!("{} can't be read: {error}", file.display())));
+            }
+        };
+        let marker = Marker { file, directory: config.directory.clone(), owner };
+        if marker.owner.is_some() && !marker.directory.exists() { Err(marker.mismatch()) } else { Ok(marker) }
+    }
+
+    /// Fails unless the log is the one that this root has run with.
+    pub(crate) fn check(&self, recovery: &Recovery) -> Result<(), StartError> {
+        let fits = |owner: &String| !recovery.is_new() && *owner == recovery.owner().to_string();
+        if self.owner.as_ref().is_none_or(fits) { Ok(()) } else { Err(self.mismatch()) }
+    }
+
+    /// Names a log that is durable. A full disk must not prevent the start, so a failure is only logged, and the next start tries again.
+    pub(crate) fn write(&self, recovery: &Recovery) {
+        if self.owner.is_none()
+            && let Err(error) = self.replace(&format!("{}\n", recovery.owner()))
+        {
+            tracing::warn!(file = %self.file.display(), %error, "a missing directory of the groups would not be noticed");
+        }
+    }
+
+    fn replace(&self, text: &str) -> io::Result<()> {
+        let temporary = self.file.with_extension("new");
+        let mut file = File::create(&temporary)?;
+        file.write_all(text.as_bytes())?;
+        file.sync_all()?;
+        fs::rename(temporary, &self.file)?;
+        File::open(self.file.with_file_name("."))?.sync_all()
+    }
+
+    fn mismatch(&self) -> StartError {
+        StartError::LogMissing { directory: self.directory.clone(), marker: self.file.clone() }
+    }
+}

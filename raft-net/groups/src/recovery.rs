@@ -1,0 +1,105 @@
+//! The calls that bring groups back after they have lost their majorities. `docs/groups-recovery.md` has the procedures.
+
+use std::fs::File;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use raft_core::snapshot::{Source, SourceError};
+use raft_groups::{GroupError, GroupId};
+use raft_net::shared::{Stream, since_1970};
+
+use crate::engine::Awaited;
+use crate::error::CallError;
+use crate::group::Group;
+use crate::handle::repeat;
+use crate::node::GroupNode;
+use crate::states::Machine;
+
+/// Within this many election timeouts, a replica wakes, loses its leader, and becomes certain that its group elects no other one.
+const NOTICE_TIMEOUTS: u32 = 16;
+
+impl<S: Machine> GroupNode<S> {
+    /// Founds a new group from each backup file, with this node as its only voter and with the given tag. A backup may be of a group or of a
+    /// single [`Node`](raft_net::Node). No index or session of the old group is used again, and the replicated time advances by the age of
+    /// the backup. The results are in the order of the backups.
+    ///
+    /// A restore that fails, or that a crash interrupts, leaves nothing behind. After a crash, look for the tags in
+    /// [`list`](GroupNode::list), and repeat the call for the others.
+    ///
+    /// # Errors
+    /// [`GroupError::Stopped`] with the reason, if a backup can't be read or stored. Or as [`found`](GroupNode::found).
+    pub async fn restore(
+        &self,
+        backups: impl IntoIterator<Item = (u64, impl Into<PathBuf>)>,
+    ) -> Vec<Result<Group<S>, CallError>> {
+        let restore = |node: GroupNode<S>, tag, path| async move {
+            let _turn = node.0.turns.acquire().await;
+            let restored = node.0.await_event(Duration::MAX, move |groups, now| {
+                let backup = Box::new(BackupFile { path, file: None });
+                Ok((groups.restore(now, tag, backup, since_1970())?, Awaited::Started))
+            });
+            Ok(node.group(restored.await?.0))
+        };
+        run_all(backups.into_iter().map(|(tag, path)| restore(self.clone(), tag, path.into())).collect())
+            .await
+    }
+
+    /// Makes this node the only voter of each of these groups, with all entries of its replica's log. **Acknowledged writes may be lost**, so
+    /// use it only for groups whose other voters are lost for good, and at one node for each group. The groups keep their ids. No index or
+    /// session is used again, and the replicated time advances by `lost_time`: give at least the time since the last write that is kept.
+    ///
+    /// The results are in the order of the ids. After an error or a crash, repeat the call.
+    ///
+    /// # Errors
+    /// [`GroupError::HasMajority`] for a group that needs no bootstrap, which includes one that has already had it. [`GroupError::Stopped`]
+    /// with the reason, if the replica has no usable state. Or the replica is unknown.
+    pub async fn force_bootstrap(
+        &self,
+        ids: impl IntoIterator<Item = GroupId>,
+        lost_time: Duration,
+    ) -> Vec<Result<Group<S>, CallError>> {
+        let bootstrap = |node: GroupNode<S>, id| async move {
+            let _turn = node.0.turns.acquire().await;
+            let may_pass = |error: &CallError| matches!(error, CallError::Group(GroupError::HasMajority(_)));
+            let force = || {
+                node.0.await_event(Duration::MAX, move |groups, now| {
+                    groups.force_bootstrap(now, id, since_1970(), lost_time).map(|()| (id, Awaited::Started))
+                })
+            };
+            // The replicas of a node that has just started take their turns first.
+            repeat(
+                node.0.catch_up_timeout(),
+                |_| false,
+                || repeat(node.0.election_timeouts(NOTICE_TIMEOUTS), may_pass, force),
+            )
+            .await?;
+            Ok(node.group(id))
+        };
+        run_all(ids.into_iter().map(|id| bootstrap(self.clone(), id)).collect()).await
+    }
+}
+
+async fn run_all<T: Send + 'static>(
+    calls: Vec<impl Future<Output = Result<T, CallError>> + Send + 'static>,
+) -> Vec<Result<T, CallError>> {
+    let mut results = Vec::new();
+    for task in Vec::from_iter(calls.into_iter().map(tokio::spawn)) {
+        results.push(task.await.unwrap_or(Err(CallError::UnknownOutcome)));
+    }
+    results
+}
+
+/// It is opened by the job that reads it, so the restores that wait take no file descriptors.
+struct BackupFile {
+    path: PathBuf,
+    file: Option<File>,
+}
+
+impl Source for BackupFile {
+    fn read(&mut self, buffer: &mut [u8]) -> Result<usize, SourceError> {
+        let unopened =
+            |error| SourceError { what: format!("{} can't be opened: {error}", self.path.display()) };
+        let file = self.file.take().map_or_else(|| File::open(&self.path), Ok).map_err(unopened)?;
+        Stream(self.file.insert(file)).read(buffer)
+    }
+}

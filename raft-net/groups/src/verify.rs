@@ -1,0 +1,40 @@
+//! Checks the directory of a node that does not run.
+
+use raft_core::{Incarnation, Member};
+use raft_groups::{Recovery, Seat};
+use raft_net::shared::Files;
+
+use crate::config::GroupsConfig;
+use crate::error::StartError;
+
+/// What [`verify`] has found.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Verified {
+    /// Each replica, and its damage if it has any. After a start, its group repairs it.
+    pub replicas: Vec<(Seat, Option<String>)>,
+    /// The damaged segments of the log, each with its first damaged byte. Some may hold nothing that a replica still needs.
+    pub damaged_segments: Vec<(String, u64)>,
+}
+
+/// Reads the shared log and all snapshots of a stopped node, and changes none of them. It blocks meanwhile. It needs neither the root's
+/// directory nor the state machine, and does not check stores.
+///
+/// # Errors
+/// The directory has no log or is in use, or a start would refuse it.
+pub fn verify(config: &GroupsConfig) -> Result<Verified, StartError> {
+    let no_log =
+        || StartError::system(format!("{} has no log of groups; check the path", config.directory.display()));
+    if !config.directory.is_dir() {
+        return Err(no_log());
+    }
+    let files = Files::open(&config.directory, config.disk.faults.clone())
+        .map_err(|error| StartError::Node(error.into()))?;
+    let owner = Member { id: config.root.id, incarnation: Incarnation(0) };
+    let recovery = Recovery::start(config.options.clone(), owner, &files)
+        .map_err(|error| StartError::Log(config.directory.clone(), error))?;
+    if recovery.is_new() {
+        return Err(no_log());
+    }
+    Ok(Verified { damaged_segments: recovery.damage().to_vec(), replicas: recovery.verify(&files) })
+}

@@ -1,0 +1,91 @@
+//! The procedures of `docs/groups-recovery.md`.
+
+use std::fs;
+use std::time::Duration;
+
+use raft_net::secure::ClusterSecret;
+use raft_net::{Consistency, NodeId, Plain, directory};
+use raft_net_groups::{CallError, EnterRefusal, StartError, verify};
+use raft_net_support::nodes::Cluster;
+
+use crate::site::{Tokens, at, config, empty, found, launch, start_all, stop_all, tokens};
+
+#[tokio::test]
+async fn groups_outlive_a_forced_bootstrap_of_the_root() {
+    let (mut cluster, secret) = (Cluster::initialised(2), ClusterSecret::generate().unwrap());
+    cluster.secrets = secret.clone().into();
+    let nodes = start_all(&cluster).await;
+    let id = found(&nodes, 0).await;
+    at(&nodes[0], id).client().propose(7).await.unwrap();
+    stop_all(&nodes).await;
+
+    let bootstrap = directory::recover(&config(&cluster, 1).root, Plain(Tokens::default())).unwrap();
+    bootstrap.perform(Duration::ZERO).unwrap();
+    let (first, root) = launch(&cluster, config(&cluster, 1), empty).await.unwrap();
+    root.client().propose(0).await.unwrap();
+    let (path, aside) = (cluster.directory(NodeId(2)), cluster.root.path().join("old"));
+    fs::rename(&path, &aside).unwrap();
+    let (address, record) = (cluster.addresses[&NodeId(2)], root.record().await.unwrap());
+    let newcomer = directory::prepare(&path, NodeId(2), address, &record, &secret).unwrap();
+    fs::rename(aside.join("groups"), path.join("groups")).unwrap();
+    let (second, _) = launch(&cluster, config(&cluster, 2), empty).await.unwrap();
+    root.add_member(&newcomer).await.unwrap();
+    at(&second, id).client().propose(8).await.unwrap();
+    assert_eq!(tokens(&first, id).await, [7, 8]);
+}
+
+#[tokio::test]
+async fn a_missing_directory_is_an_error_until_the_operator_accepts_the_loss() {
+    let cluster = Cluster::initialised(1);
+    let nodes = start_all(&cluster).await;
+    found(&nodes, 3).await;
+    assert!(verify(&config(&cluster, 1)).is_err(), "it is in use");
+    stop_all(&nodes).await;
+    assert!(matches!(verify(&config(&cluster, 1)).unwrap().replicas[..], [(seat, None)] if seat.tag == 3));
+
+    let path = config(&cluster, 1).directory;
+    fs::rename(&path, cluster.root.path().join("unmounted")).unwrap();
+    let mut markers = Vec::new();
+    // First the directory is missing, and then it is an empty mount point.
+    for _ in 0..2 {
+        assert!(verify(&config(&cluster, 1)).is_err());
+        let error = launch(&cluster, config(&cluster, 1), empty).await.unwrap_err();
+        let StartError::LogMissing { marker, .. } = error else { panic!("{error}") };
+        markers.push(marker);
+        fs::create_dir_all(&path).unwrap();
+    }
+    fs::remove_file(&markers[0]).unwrap();
+    assert_eq!(start_all(&cluster).await[0].list().await, Ok(Vec::new()));
+}
+
+#[tokio::test]
+async fn one_call_restores_groups_from_the_backups_of_a_single_node() {
+    let cluster = Cluster::initialised(1);
+    let (node, root) = launch(&cluster, config(&cluster, 1), empty).await.unwrap();
+    root.client().propose(5).await.unwrap();
+    let backup = cluster.root.path().join("backup");
+    let last = root.back_up(&backup, Consistency::Linearizable).await.unwrap();
+    let files =
+        (0..20).map(|tag| (tag, if tag == 19 { backup.with_extension("missing") } else { backup.clone() }));
+    let mut results = node.restore(files).await;
+    let error = results.pop().unwrap().unwrap_err().to_string();
+    assert!(error.contains("backup.missing can't be opened"), "{error}");
+    node.shutdown().await;
+
+    let node = start_all(&cluster).await.remove(0);
+    assert_eq!(node.list().await.unwrap().len(), 19);
+    for id in results.into_iter().map(|group| group.unwrap().id()) {
+        assert_eq!(tokens(&node, id).await, [5]);
+        assert!(at(&node, id).status().await.unwrap().raft.applied.0 > last.index.0 + (1 << 32));
+    }
+}
+
+#[tokio::test]
+async fn a_move_from_a_node_without_a_member_is_refused() {
+    let cluster = Cluster::initialised(2);
+    let nodes = start_all(&cluster).await;
+    let id = found(&nodes[..1], 0).await;
+    let error = nodes[1].enter(id, 0, Some(NodeId(3))).await.unwrap_err();
+    assert_eq!(error, CallError::EnterRefused(id, EnterRefusal::NoMember(NodeId(3))));
+    assert_eq!(at(&nodes[0], id).status().await.unwrap().configuration.members().count(), 1);
+}
