@@ -6,6 +6,7 @@ use std::cell::{RefCell, RefMut};
 use std::panic::resume_unwind;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::Index;
@@ -30,6 +31,8 @@ pub(crate) struct Visit {
     pub(crate) panics: bool,
     /// It is added to each digest.
     pub(crate) difference: u64,
+    /// The built-in service makes a snapshot this much longer.
+    pub(crate) ballast: u64,
     /// Wake-ups are a load, and end with that of the clients: a state with a later time asks for none. So all replicas agree on the last one.
     pub(crate) rests_after: Option<Time>,
     /// The latest time of the state.
@@ -82,6 +85,8 @@ impl Hosted {
     }
 }
 
+/// A wake-up that is further away is no load, so it stays when the load ends.
+const FAR: Duration = Duration::from_secs(3_600);
 const IN_MEMORY: &str = "only a store fails";
 
 fn read_index(input: &mut dyn Source) -> Result<Index, SourceError> {
@@ -142,7 +147,7 @@ impl StateMachine for Hosted {
         let (time, at) = (self.time().unwrap_or_default(), self.inner().wake_at());
         VISIT.with_borrow_mut(|visit| {
             visit.time = visit.time.max(time);
-            at.filter(|_| visit.rests_after.is_none_or(|last| time <= last))
+            at.filter(|at| visit.rests_after.is_none_or(|last| time <= last) || at.since(time) > FAR)
         })
     }
 

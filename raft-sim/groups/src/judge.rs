@@ -42,6 +42,8 @@ pub(crate) struct GroupRecord {
     pub(crate) once: BTreeMap<u64, Option<Index>>,
     /// The latest time of its states under load.
     pub(crate) time: Time,
+    /// The built-in service makes its snapshots this much longer.
+    pub(crate) ballast: u64,
     /// A fault has made a digest wrong.
     pub(crate) diverges: bool,
     /// A member has broken a promise, and could not know it.
@@ -119,6 +121,7 @@ impl Judge {
                 session: None,
                 once: BTreeMap::new(),
                 time: Time::default(),
+                ballast: 0,
                 diverges: false,
                 exemption: None,
                 has_rested: false,

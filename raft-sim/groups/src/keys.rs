@@ -7,8 +7,8 @@ use std::rc::Rc;
 
 use raft_check::kv::{Answer, KvHistory, KvModel, Operation};
 use raft_check::{Budget, OperationId, ProcessId, Verdict};
-use raft_core::replica::StateMachine;
 use raft_core::replica::store::{DiskMachine, Mark, OnDisk, StoreError, Stored};
+use raft_core::replica::{Now, StateMachine, Time};
 use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
 use raft_core::{Index, Member};
 use raft_sim_oracles::failure::{Failure, FailureKind};
@@ -16,16 +16,19 @@ use raft_sim_world::choices::Draw;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::hosted::Hosted;
-use crate::plan::Plan;
+use crate::hosted::{Hosted, VISIT};
+use crate::plan::{Plan, Stage};
 use crate::service::{Ended, Request, Service, Wish};
 
 /// Snapshots have up to so many bytes, and so several sectors and chunks.
 const BALLAST_BYTES_MAX: u64 = 3_000;
+const DAY: Time = Time::from_micros(86_400_000_000);
 
 #[derive(Default)]
 pub(crate) struct Keys {
     seed: u64,
+    /// The registers in memory keep the replicated time, and have a deadline after a day.
+    has_deadlines: bool,
     histories: BTreeMap<usize, KvHistory>,
     clients: u32,
     /// By request: its operation, its client, and whether it writes.
@@ -39,14 +42,18 @@ pub(crate) struct Keys {
 
 impl Keys {
     pub(crate) fn new(plan: &Plan) -> Keys {
-        Keys { seed: plan.seed, clients: plan.clients, ..Keys::default() }
+        let has_deadlines = plan.stages.contains(&Stage::FarDeadline);
+        Keys { seed: plan.seed, has_deadlines, clients: plan.clients, ..Keys::default() }
     }
 }
 
 impl Service for Keys {
     fn open(&mut self, group: usize, member: Member) -> Hosted {
         if group as u64 % 3 != self.seed % 3 {
-            return Hosted::new(Register::default());
+            return Hosted::new(Register {
+                time: self.has_deadlines.then(Time::default),
+                ..Register::default()
+            });
         }
         let synced = Rc::clone(self.stores.entry(member).or_default());
         let (register, stored) = synced.borrow().clone();
@@ -128,6 +135,7 @@ struct Register {
     last: Index,
     /// A hash of all values so far.
     chain: u64,
+    time: Option<Time>,
 }
 
 impl StateMachine for Register {
@@ -138,8 +146,8 @@ impl StateMachine for Register {
     type Image = Register;
 
     fn apply(&mut self, last: Index, value: u64) {
-        *self =
-            Register { value: Some(value), last, chain: xxh3_64_with_seed(&value.to_le_bytes(), self.chain) };
+        (self.value, self.last) = (Some(value), last);
+        self.chain = xxh3_64_with_seed(&value.to_le_bytes(), self.chain);
     }
 
     fn query(&self, (): ()) -> Option<u64> {
@@ -151,7 +159,8 @@ impl StateMachine for Register {
     }
 
     fn write(image: &Register, out: &mut dyn Sink) {
-        write_value(&(image, "x".repeat((image.chain % BALLAST_BYTES_MAX) as usize)), out);
+        let ballast = image.chain % BALLAST_BYTES_MAX + VISIT.with_borrow(|visit| visit.ballast);
+        write_value(&(image, "x".repeat(ballast as usize)), out);
     }
 
     fn restore(input: &mut dyn Source) -> Result<Register, SourceError> {
@@ -160,6 +169,18 @@ impl StateMachine for Register {
 
     fn digest(&self) -> Option<u64> {
         Some(self.chain)
+    }
+
+    fn time(&self) -> Option<Time> {
+        self.time
+    }
+
+    fn advance(&mut self, now: Now) {
+        self.time = self.time.and(Some(now.time));
+    }
+
+    fn wake_at(&self) -> Option<Time> {
+        self.time.and(Some(DAY))
     }
 }
 

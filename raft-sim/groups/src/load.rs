@@ -15,7 +15,7 @@ use crate::plan::{PADDING_BYTES_MAX, TIMEOUT};
 use crate::service::{Ended, Request, Wish};
 
 /// A healthy majority serves within so many election timeouts.
-const AVAILABILITY_TIMEOUTS: u64 = 20;
+pub(crate) const AVAILABILITY_TIMEOUTS: u64 = 20;
 
 #[derive(Default)]
 pub(crate) struct Load {

@@ -14,6 +14,8 @@ pub(crate) use self::settings::Settings;
 pub(crate) const TIMEOUT: u64 = 300_000;
 /// The longest padding of a command.
 pub(crate) const PADDING_BYTES_MAX: u64 = 900;
+/// The padding of the commands that fill a link in [`Stage::BusyFollower`].
+pub(crate) const LONG_PADDING_BYTES: u64 = 20_000;
 /// The clients of each group, unless the user gives a number; and those of the built-in service, which should never all be busy.
 const CLIENTS: u32 = 48;
 const CLIENTS_MAX: u32 = 1_000;
@@ -119,10 +121,13 @@ pub(crate) enum Stage {
     StuckFollower,
     SlowNode,
     Recovery,
+    BusyFollower,
+    FarDeadline,
+    OtherState,
 }
 
 /// The stages that come after the histories were checked. A seed has at most one of them.
-pub(crate) const BAD_DAYS: [Stage; 8] = [
+pub(crate) const BAD_DAYS: [Stage; 11] = [
     Stage::StartOnFullDisk,
     Stage::SnapshotOnFullDisk,
     Stage::WritesOnFullDisk,
@@ -131,6 +136,9 @@ pub(crate) const BAD_DAYS: [Stage; 8] = [
     Stage::StuckFollower,
     Stage::SlowNode,
     Stage::Recovery,
+    Stage::BusyFollower,
+    Stage::FarDeadline,
+    Stage::OtherState,
 ];
 
 impl Plan {
@@ -191,6 +199,9 @@ impl Plan {
         // After an overload, the links are too narrow for anything else.
         let has_bad_day = dice.one_in(2) && !plan.stages.contains(&Stage::Overload);
         plan.stages.extend(has_bad_day.then(|| dice.pick(&BAD_DAYS)));
+        if plan.stages.contains(&Stage::BusyFollower) {
+            plan.settings.fit_to_long_commands();
+        }
         plan.settings.scrub_pause = dice.one_in(4).then_some(2 * TIMEOUT);
         plan
     }

@@ -54,6 +54,12 @@ pub(crate) fn led(cluster: &Cluster<'_>) -> Result<(), Lack> {
     })
 }
 
+pub(crate) fn caught_up(cluster: &Cluster<'_>, group: usize, node: usize) -> Result<(), Lack> {
+    let committed = cluster.judge.groups[group].oracles.committed();
+    let has_all = cluster.replica(node, group).is_some_and(|it| it.applied() >= committed);
+    need(has_all, "catching-up", Some(group), Some(node), "lacks committed entries")
+}
+
 /// Each healthy replica of those groups is repaired, has applied all, and is quiet; and no healthy node writes.
 pub(crate) fn at_rest(cluster: &Cluster<'_>) -> Result<(), Lack> {
     let is_long_ago = |time: u64| time + SILENT_TIMEOUTS * TIMEOUT <= cluster.env.now;
@@ -70,11 +76,7 @@ pub(crate) fn at_rest(cluster: &Cluster<'_>) -> Result<(), Lack> {
             need(seat.phase != Phase::Waiting, "repair", "does not start")?;
             if is_viable {
                 need(!seat.abstains, "repair", "still abstains")?;
-                need(
-                    replica.is_some_and(|it| it.applied() >= record.oracles.committed()),
-                    "catching-up",
-                    "lacks committed entries",
-                )?;
+                caught_up(cluster, group, node)?;
                 need(
                     replica.is_some_and(|it| it.raft().is_quiet()) && is_long_ago(seat.spoke),
                     "quiet",

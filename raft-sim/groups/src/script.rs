@@ -2,6 +2,7 @@
 
 mod bad_days;
 mod recovery;
+mod sharing;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -112,6 +113,9 @@ impl Run<'_> {
             Stage::StuckFollower => self.outrun_follower(),
             Stage::SlowNode => self.slow_down_node(),
             Stage::Recovery => self.recover_group(),
+            Stage::BusyFollower => self.flood_follower(),
+            Stage::FarDeadline => self.await_far_deadline(),
+            Stage::OtherState => self.enter_with_other_state(),
             Stage::Lasting | Stage::Rest | Stage::Outage | Stage::PowerLoss | Stage::Overload => Some(()),
         }?;
         self.verdicts()

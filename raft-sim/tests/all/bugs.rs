@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 
 /// Whatever may speak first, by the name that reports show. A name that is only here, or a ghost oracle that is not,
 /// fails a test below.
-const ORACLES: [&str; 118] = [
+const ORACLES: [&str; 119] = [
+    "fair-share",
     "asked-for",
     "calm",
     "full-disk",

@@ -5,7 +5,7 @@ use raft_groups::{GroupId, OpenError, Options, Recovery};
 use crate::calls::small;
 use crate::cluster::{Cluster, MS, owner};
 
-const FIRST_SEGMENT: &str = "log-00000000000000000001";
+pub(crate) const FIRST_SEGMENT: &str = "log-00000000000000000001";
 
 /// Sole voters, each with the sum 3.
 fn alone(count: u64, options: Options) -> (Cluster, Vec<GroupId>) {
@@ -136,7 +136,7 @@ fn a_snapshot_that_hangs_at_its_receiver_does_not_keep_the_next_one_out() {
 }
 
 /// Node 0 leads the first of two groups, and must read an entry of it back for node 2. Node 1 is cut off.
-fn with_laggard() -> (Cluster, Vec<GroupId>) {
+pub(crate) fn with_laggard() -> (Cluster, Vec<GroupId>) {
     let mut cluster = Cluster::new(3, small());
     let ids = cluster.found(2);
     cluster.machines[2].is_cut_off = true;

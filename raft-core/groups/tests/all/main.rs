@@ -4,6 +4,7 @@ mod calls;
 mod cluster;
 mod disks;
 mod impossible;
+mod known_defects;
 mod leases;
 mod moves;
 mod peers;

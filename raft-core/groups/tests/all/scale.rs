@@ -164,7 +164,7 @@ fn an_overload_ends_on_a_narrower_line() {
     overload(26);
 }
 
-/// At 20 µs a byte, a line carries the heartbeats of about 35 groups.
+/// At 20 µs a byte, a line carries the heartbeats of about 35 groups. That the load costs leaders is a known defect.
 fn overload(slowness: u64) {
     let mut cluster = Cluster::new(3, Options::default());
     let ids = cluster.found(300);

@@ -36,6 +36,7 @@ impl Cluster<'_> {
                 .and_then(Weak::upgrade),
             panics: has(Trouble::Panics),
             difference: u64::from(has(Trouble::Diverges)) << node,
+            ballast: group.map_or(0, |group| self.judge.groups[group].ballast),
             rests_after: group.filter(|_| self.is_resting).map(|group| self.judge.groups[group].time),
             ..Visit::default()
         });

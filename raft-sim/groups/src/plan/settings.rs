@@ -5,7 +5,7 @@ use raft_groups::Options;
 use raft_sim_world::dice::Dice;
 use serde::{Deserialize, Serialize};
 
-use super::TIMEOUT;
+use super::{LONG_PADDING_BYTES, TIMEOUT};
 
 /// Each field has the name of its field in [`Options`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,6 +64,12 @@ impl Settings {
     /// Short datagrams let a link be narrow, and yet quick for one group. A low `wakes_max` would hide whether waking adapts to the link.
     pub(super) fn fit_to_overload(&mut self) {
         (self.datagram_bytes_max, self.wakes_max) = (400, Options::default().wakes_max);
+    }
+
+    /// A low limit of memory would refuse the long commands before they reach a link.
+    pub(super) fn fit_to_long_commands(&mut self) {
+        self.command_bytes_max += LONG_PADDING_BYTES;
+        (self.memory_bytes_max, self.pinned_bytes_max) = (Options::default().memory_bytes_max, 16 << 20);
     }
 
     pub(crate) fn options(&self) -> Options {

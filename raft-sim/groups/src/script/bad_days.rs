@@ -1,16 +1,16 @@
 //! Stages in which one node or one group is in trouble for long, while the others must go on. Each begins with a cluster at rest.
 
+use raft_core::Index;
+
 use super::{REST_TIMEOUTS, Run};
 use crate::cluster::{Mishap, Trouble};
 use crate::judge::Phase;
-use crate::plan::{PADDING_BYTES_MAX, Rate, Stage, TIMEOUT};
+use crate::plan::{PADDING_BYTES_MAX, Stage, TIMEOUT};
 use crate::progress;
 use crate::service::Wish;
 
 /// A disk stays full for about twenty election timeouts. That is long enough for several restarts, and for writes to use up the reserve.
 const FULL_DISK_ROUNDS: u64 = 120;
-/// This many groups grow to another node at once. A third of them are in stores.
-const GROWING_GROUPS: usize = 30;
 /// A run whose log needs more writes to outgrow its limit leaves that stage out.
 const WRITES_MAX: u64 = 400;
 
@@ -64,48 +64,46 @@ impl Run<'_> {
         self.drain(None)
     }
 
-    /// Many groups of one node get a second voter behind a narrow link. The copies of their stores must not pile up on the first disk.
-    pub(super) fn grow(&mut self) -> Option<()> {
-        self.stage("many groups grow to a node behind a narrow link");
-        let first = self.cluster.judge.groups.len();
-        (0..GROWING_GROUPS).for_each(|_| self.operator.found(&mut self.cluster, 0, 1));
-        let groups = Vec::from_iter(first..self.cluster.judge.groups.len());
-        // The log must be longer than what a snapshot leaves of it.
-        for _ in 0..20 {
-            groups.iter().for_each(|group| _ = self.load.ask(&mut self.cluster, *group, 0, Wish::Write, 0));
-            self.round()?;
-        }
-        for id in Vec::from_iter(groups.iter().map(|group| self.cluster.judge.groups[*group].id)) {
-            self.cluster.call(0, |groups, now| _ = groups.take_snapshot(now, id));
-        }
-        self.drain(None)?;
-        self.cluster.afflict(
-            1,
-            Trouble::Narrow(Rate { bytes_per_second: 200_000, queue_bytes: 10_000 }),
-            u64::MAX,
-        );
-        groups.iter().for_each(|group| self.operator.grow(*group, 1));
-        self.cluster.env.count("judged: many groups grow at once");
-        for _ in 0..30 {
-            self.round()?;
-            // A further copy may overtake those that have not advanced for three election timeouts.
-            let is_new_copy = |group: &&usize| {
-                let seat = self.cluster.judge.groups[**group].seats[0].as_ref();
-                self.cluster.replica(0, **group).is_some_and(|replica| replica.has_copy())
-                    && seat.is_some_and(|seat| self.cluster.env.now < seat.frozen_at + 2 * TIMEOUT)
-            };
-            let copies = groups.iter().filter(is_new_copy).count();
-            if copies > 2 * self.cluster.plan.settings.copies_max + 1 {
-                self.cluster.env.breach(
-                    "copies",
-                    None,
-                    0,
-                    format_args!("has copies of {copies} stores on its disk"),
-                );
+    /// The states have a deadline a day away, and nobody writes. The groups must append no entries.
+    pub(super) fn await_far_deadline(&mut self) -> Option<()> {
+        self.stage("all groups are idle, with a deadline that is a day away");
+        let groups = progress::viable(&self.cluster);
+        let before = Vec::from_iter(groups.iter().map(|group| self.standing(*group)));
+        self.pass(40 * TIMEOUT)?;
+        self.cluster.env.count("judged: rest before a far deadline");
+        for (group, before) in groups.into_iter().zip(before) {
+            if self.standing(group) != before {
+                self.cluster.env.breach("quiet", group, 0, format_args!("writes entries while it is idle"));
             }
+        }
+        Some(())
+    }
+
+    /// A newcomer starts from another state than the founder of its group. It must not become a voter.
+    pub(super) fn enter_with_other_state(&mut self) -> Option<()> {
+        self.stage("a newcomer has another initial state");
+        let group = self.found_groups(1, 1)?[0];
+        self.cluster.afflict(1, Trouble::Diverges(group), u64::MAX);
+        self.operator.grow(group, 1);
+        // The first round creates the replica, and the second one lets it enter.
+        (0..2).try_for_each(|_| self.round())?;
+        self.pass(10 * TIMEOUT)?;
+        self.cluster.env.count("judged: a newcomer with another state");
+        // After a snapshot, the newcomer does not use its own state.
+        let founder = self.cluster.replica(0, group).map(|replica| replica.raft());
+        if founder.is_some_and(|it| it.id_at(Index(1)).is_some() && it.configuration().voters.len() > 1) {
+            self.cluster.env.breach("moves", group, 1, format_args!("enters with another initial state"));
         }
         self.heal(u64::MAX)?;
         self.drain(None)
+    }
+
+    /// Founds groups with replicas on the first `size` nodes, and waits for rest.
+    pub(super) fn found_groups(&mut self, count: usize, size: usize) -> Option<Vec<usize>> {
+        let first = self.cluster.judge.groups.len();
+        (0..count).for_each(|_| self.operator.found(&mut self.cluster, 0, size));
+        self.drain(None)?;
+        Some((first..self.cluster.judge.groups.len()).collect())
     }
 
     /// The state machine of one follower is stuck, while its group takes writes. The log of that node must stay bounded.

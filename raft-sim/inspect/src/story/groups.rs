@@ -28,6 +28,7 @@ pub(super) const RULES: &[Rule] = &[
     rule("moves", "Move did not finish", "A group with a healthy majority gets the members that the operator wants.", OWN, "groups/progress.rs"),
     rule("asked-for", "Voters changed without a call", "The voters change only as an open call asks, and each call of `enter` changes them at most once.", OWN, "groups/judge/moves.rs"),
     rule("calm", "Leaders keep moving", "Beside a slow node, balancing does not begin new terms again and again.", OWN, "groups/script/bad_days.rs"),
+    rule("fair-share", "Busy group delays another", "A short write takes at most 4 election timeouts while another group fills the link.", OWN, "groups/script/sharing.rs"),
     rule("recovery", "Lost group not recovered", "A restore or a forced bootstrap succeeds amid crashes, and gives each replica the state from before the loss.", OWN, "groups/script/recovery.rs"),
     rule("spread", "Leaders not balanced", "At rest, no leadership transfer would spread the leaders more evenly.", OWN, "groups/progress.rs"),
     rule("drain", "Drained node still leads", "A drained node hands over each group that has another voter.", OWN, "groups/progress.rs"),

@@ -1,0 +1,79 @@
+//! The known defects of `docs/groups.md`. Each test asserts today's wrong behaviour, so it fails when the defect is fixed.
+
+use raft_groups::{Event, Groups, OpenError, Recovery};
+
+use crate::calls::small;
+use crate::cluster::{Cluster, MS, owner};
+use crate::disks::{FIRST_SEGMENT, with_laggard};
+
+#[test]
+fn known_defect_a_leader_whose_read_hangs_leaves_a_follower_behind() {
+    let (mut cluster, ids) = with_laggard();
+    (cluster.machines[0].read_time, cluster.machines[1].is_cut_off) = (u64::MAX, false);
+    (0..10).for_each(|_| {
+        cluster.commit(0, &ids[..1], "a");
+        cluster.pass(1_000 * MS);
+    });
+    let [leader, follower] =
+        [0, 2].map(|at| cluster.call(at, |groups, _| groups.replica(ids[0]).unwrap().applied()));
+    assert!(follower.0 + 10 < leader.0);
+}
+
+#[test]
+fn known_defect_one_congested_link_pauses_the_balancing_among_other_nodes() {
+    let mut cluster = Cluster::new(4, small());
+    cluster.found(9);
+    let busy = cluster.call(3, |groups, now| groups.found(now, 0)).unwrap();
+    cluster.enter(0, busy, None);
+    (1..3).for_each(|at| cluster.call(at, |groups, _| groups.drain(true)));
+    cluster.rest();
+    cluster.machines[3].slowness = 10;
+    for round in 0..50 {
+        _ = cluster.call(3, |groups, now| groups.propose(now, busy, None, &"x".repeat(100_000)));
+        cluster.pass(100 * MS);
+        (1..3).for_each(|at| cluster.call(at, |groups, _| groups.drain(round < 10)));
+    }
+    assert_eq!(cluster.leaders()[1..3], [0, 0]);
+}
+
+#[test]
+fn known_defect_a_restart_discards_a_partly_received_snapshot() {
+    let mut options = small();
+    options.replica.raft.chunk_bytes_max = 16;
+    let mut cluster = Cluster::new(4, options);
+    let id = cluster.found(1)[0];
+    cluster.call(0, |groups, now| groups.take_snapshot(now, id)).unwrap();
+    cluster.rest();
+    let has_file =
+        |cluster: &Cluster| cluster.machines[3].disk.files.keys().any(|name| name.contains("snapshot"));
+    cluster.machines[3].delay = 50 * MS;
+    cluster.enter(3, id, None);
+    cluster.until(&has_file);
+    assert!(cluster.call(3, |groups, _| groups.replica(id).unwrap().raft().is_receiving_snapshot()));
+    cluster.machines[3].is_cut_off = true;
+    cluster.pass(100 * MS);
+    cluster.start(3);
+    cluster.pass(1_000 * MS);
+    assert!(!has_file(&cluster));
+}
+
+#[test]
+fn known_defect_an_unreadable_segment_keeps_the_node_from_starting() {
+    let mut cluster = Cluster::new(3, small());
+    cluster.found(1);
+    cluster.machines[0].disk.unreadable = Some(FIRST_SEGMENT.into());
+    let error = Recovery::start(small(), owner(0), &cluster.machines[0].disk).err();
+    assert!(matches!(error, Some(OpenError::Unreadable { .. })), "{error:?}");
+}
+
+#[test]
+fn known_defect_a_stopped_replica_keeps_its_group_awake() {
+    let mut cluster = Cluster::new(3, small());
+    let id = cluster.found(1)[0];
+    cluster.machines[2].panics = true;
+    cluster.commit(0, &[id], "a");
+    cluster.event(2, |event| matches!(event, Event::Stopped(_)));
+    cluster.commit(0, &[id], "b");
+    cluster.pass(10_000 * MS);
+    assert!(cluster.running().map(Groups::figures).all(|figures| figures.quiet == 0));
+}
