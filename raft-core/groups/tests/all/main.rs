@@ -8,6 +8,7 @@ mod leases;
 mod moves;
 mod peers;
 mod recovery;
+mod review;
 mod scale;
 mod space;
 mod stored;
