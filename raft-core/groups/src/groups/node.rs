@@ -217,6 +217,10 @@ impl<S: StateMachine> Node<S> {
     pub(super) fn take_turn_to_write(&mut self, replica: &Replica<S>) -> bool {
         let (now, raft) = (self.now, replica.raft());
         let group = raft.identity().cluster;
+        if self.log.is_reserve_short() {
+            self.space.put_off.insert(group);
+            return false;
+        }
         let take_or_overtake = |turns: &mut Turns| turns.take(now, group) || turns.overtake(now, group);
         if let Some(to) = raft.snapshot_awaited_by().filter(|_| replica.wants_copy())
             && !self.copying.ask(now, route(raft, to), &take_or_overtake)

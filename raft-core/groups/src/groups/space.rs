@@ -141,6 +141,6 @@ impl<S: StateMachine> Group<S> {
 
     /// Whether it takes pieces of a snapshot. A newcomer can wait for space, and a voter may be needed.
     pub(super) fn may_receive(&self, node: &Node<S>, is_voter: bool) -> bool {
-        self.receives_from <= node.now && !node.log.is_disk_full() && (is_voter || !node.space.is_low)
+        self.receives_from <= node.now && !node.log.is_reserve_short() && (is_voter || !node.space.is_low)
     }
 }

@@ -121,6 +121,11 @@ impl Log {
         }
     }
 
+    /// Whether the reserve needs the free space. After a start, that is so before a refill has shown whether the disk is full.
+    pub(crate) fn is_reserve_short(&self) -> bool {
+        self.reserve.is_short
+    }
+
     /// Whether the log lives on its reserve.
     pub(crate) fn is_disk_full(&self) -> bool {
         self.reserve.is_disk_full

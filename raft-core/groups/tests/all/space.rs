@@ -127,3 +127,31 @@ fn scrubbing_repairs_the_log_a_snapshot_and_the_table_of_an_only_voter() {
     cluster.start(0);
     assert!(cluster.commit(0, &ids, "").iter().all(|(sum, _)| *sum == 3_000));
 }
+
+#[test]
+fn one_full_disk_never_stops_the_majority_and_comes_back() {
+    for seed in 1..7_u64 {
+        let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        let mut draw = |below: u64| {
+            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+            (state >> 33) % below
+        };
+        let mut options = small();
+        options.scrub_pause = Span::from_millis(200);
+        let mut cluster = Cluster::new(3, options);
+        let ids = cluster.found(3 * seed as usize);
+        fill_disk(&mut cluster, 0);
+        for _ in 0..50 {
+            cluster.commit(1 + draw(2) as usize, &ids, &"x".repeat(draw(1_500) as usize));
+            if draw(5) == 0 {
+                cluster.start(draw(3) as usize);
+            }
+            cluster.pass(draw(100) * MS);
+        }
+        cluster.machines[0].disk.capacity = None;
+        cluster.pass(5_000 * MS);
+        cluster.rest();
+        cluster.machines[1].groups = None;
+        cluster.commit(0, &ids, "x");
+    }
+}
