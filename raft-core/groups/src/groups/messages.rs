@@ -62,6 +62,7 @@ impl<S: StateMachine> Groups<S> {
         let node = &mut self.node;
         let (has_changed, settles) = (node.peers.review(), &mut self.upkeep.presence_settles);
         if has_changed {
+            node.presence_changed = node.now;
             settles.get_or_insert(
                 node.now.plus(Span(SETTLE_HEARTBEATS * node.options.replica.raft.heartbeat_interval.0)),
             );

@@ -41,6 +41,8 @@ pub(super) struct Node<S: StateMachine> {
     pub(super) reading: Instant,
     pub(super) now: Instant,
     pub(super) started: Instant,
+    /// When another node has last come or gone.
+    pub(super) presence_changed: Instant,
     pub(super) dice: Dice,
     pub(super) log: Log,
     pub(super) writes: Writes,
@@ -86,6 +88,7 @@ impl<S: StateMachine> Node<S> {
             reading: now,
             now,
             started: now,
+            presence_changed: now,
             dice: Dice { seed: xxh3_64_with_seed(&id.0.to_le_bytes(), seed), drawn: 0 },
             log,
             writes: Writes::default(),

@@ -65,8 +65,9 @@ impl<S: StateMachine> Groups<S> {
     /// stopped until the call is repeated.
     ///
     /// # Errors
-    /// [`GroupError::HasMajority`] while a majority of the voters is present, unless this replica runs and has known no leader for eight
-    /// election timeouts; and for as long after the node's start. [`GroupError::NoData`], or the replica is unknown, starting or being removed.
+    /// [`GroupError::HasMajority`] while a majority of the voters is present, unless this replica is a running member, and for eight election
+    /// timeouts it has known no leader and no node has come or gone; and for as long after the node's start.
+    /// [`GroupError::NoData`], or the replica is unknown, starting or being removed.
     pub fn force_bootstrap(
         &mut self,
         now: Instant,
@@ -109,7 +110,10 @@ impl<S: StateMachine> Group<S> {
             return is_recent(node.started) || members.is_some_and(|members| members.is_quorum(is_present));
         };
         // Voters that exist may be unable to elect a leader, because most of them are damaged.
-        let may_be_led = raft.leader().is_some() || is_recent(self.role_changed);
+        // But no leader talks to a replica that has left, and one that was cut off has not heard its leader yet.
+        let may_be_led = raft.leader().is_some()
+            || raft.is_outside()
+            || is_recent(self.role_changed.max(node.presence_changed));
         is_recent(node.started)
             || (may_be_led && raft.configuration().is_quorum(|it| it == self.seat.member || is_present(it)))
     }

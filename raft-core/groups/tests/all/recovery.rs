@@ -196,3 +196,48 @@ fn a_directory_opens_for_a_new_member_of_the_same_node() {
     assert_eq!((recovery.owner(), recovery.is_new()), (owner(0), false));
     assert!(matches!(recovery.verify(files)[..], [(seat, None)] if seat.tag == 5));
 }
+
+#[test]
+fn a_replica_that_has_left_gets_no_bootstrap_beside_a_majority() {
+    let mut cluster = Cluster::new(4, small());
+    let id = cluster.found(1)[0];
+    cluster.enter(3, id, Some(0));
+    cluster.event(0, |event| *event == Event::Left);
+    cluster.commit(1, &[id], "abc");
+    cluster.pass(5_000 * MS);
+    assert_eq!(bootstrap(&mut cluster, 0, id), Err(GroupError::HasMajority(id)));
+}
+
+#[test]
+fn a_replica_that_has_just_been_reconnected_gets_no_bootstrap_beside_a_majority() {
+    let mut cluster = Cluster::new(3, small());
+    let id = cluster.found(1)[0];
+    cluster.machines[0].is_cut_off = true;
+    cluster.commit(1, &[id], "abc");
+    cluster.call(0, |groups, now| groups.query(now, id, ())).unwrap();
+    cluster.pass(5_000 * MS);
+    cluster.machines[0].is_cut_off = false;
+    while cluster.call(0, |groups, _| groups.present().len()) < 2 {
+        cluster.step();
+    }
+    assert_eq!(bootstrap(&mut cluster, 0, id), Err(GroupError::HasMajority(id)));
+}
+
+#[test]
+fn a_replica_that_has_left_gets_a_bootstrap_if_the_voters_have_returned_empty() {
+    let mut cluster = Cluster::new(4, small());
+    let id = cluster.found(1)[0];
+    cluster.commit(1, &[id], "abc");
+    cluster.enter(3, id, Some(0));
+    cluster.event(0, |event| *event == Event::Left);
+    cluster.pass(3_000 * MS);
+    for at in 1..4 {
+        cluster.machines[at].disk.files.clear();
+        cluster.start(at);
+    }
+    for _ in 0..10 {
+        cluster.pass(1_000 * MS);
+        _ = bootstrap(&mut cluster, 0, id);
+    }
+    assert_eq!(cluster.commit(0, &[id], "")[0].0, 3);
+}

@@ -25,32 +25,6 @@ fn fill_disk(cluster: &mut Cluster, at: usize) {
 }
 
 #[test]
-fn a_replica_that_has_left_gets_no_bootstrap_beside_a_majority() {
-    let mut cluster = Cluster::new(4, small());
-    let id = cluster.found(1)[0];
-    cluster.enter(3, id, Some(0));
-    cluster.event(0, |event| *event == Event::Left);
-    cluster.commit(1, &[id], "abc");
-    cluster.pass(5_000 * MS);
-    assert_eq!(bootstrap(&mut cluster, 0, id), Err(GroupError::HasMajority(id)));
-}
-
-#[test]
-fn a_replica_that_has_just_been_reconnected_gets_no_bootstrap_beside_a_majority() {
-    let mut cluster = Cluster::new(3, small());
-    let id = cluster.found(1)[0];
-    cluster.machines[0].is_cut_off = true;
-    cluster.commit(1, &[id], "abc");
-    cluster.call(0, |groups, now| groups.query(now, id, ())).unwrap();
-    cluster.pass(5_000 * MS);
-    cluster.machines[0].is_cut_off = false;
-    while cluster.call(0, |groups, _| groups.present().len()) < 2 {
-        cluster.step();
-    }
-    assert_eq!(bootstrap(&mut cluster, 0, id), Err(GroupError::HasMajority(id)));
-}
-
-#[test]
 fn an_interrupted_bootstrap_is_not_repeated_beside_a_majority_that_has_returned() {
     let mut cluster = Cluster::new(3, small());
     let id = cluster.found(1)[0];
