@@ -202,7 +202,7 @@ impl fmt::Display for Stop {
             Stop::Replica(reason) => reason.fmt(f),
             Stop::SoleVoterDamaged => f.write_str("its data is damaged, and no other voter has it; put back an intact copy of the file and restart the node, or force a bootstrap, which keeps the entries before the damage"),
             Stop::Failed(what) => write!(f, "{what}; remove the cause, then restart the replica or repeat the call"),
-            Stop::UnfinishedBootstrap => f.write_str("its forced bootstrap was interrupted; repeat it"),
+            Stop::UnfinishedBootstrap => f.write_str("its forced bootstrap was interrupted; repeat it, unless the group has its majority back or another survivor has had a bootstrap"),
         }
     }
 }

@@ -43,6 +43,8 @@ pub(super) struct Group<S: StateMachine> {
     /// When the replica has started, or has last gained or lost a leader.
     pub(super) role_changed: Instant,
     knows_leader: bool,
+    /// When a leader has last sent it a message while it did not run.
+    pub(super) leader_heard: Option<Instant>,
     /// When its state machine got its last job.
     pub(super) applies_since: Instant,
     /// The replica was told that a disk is low.
@@ -141,6 +143,7 @@ impl<S: StateMachine> Group<S> {
             applies_since: Instant(0),
             role_changed: Instant(0),
             knows_leader: false,
+            leader_heard: None,
             refuses_commands: false,
         }
     }

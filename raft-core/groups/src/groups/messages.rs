@@ -89,6 +89,9 @@ impl<S: StateMachine> Group<S> {
         }
         let before = self.held;
         if self.replica().is_none() {
+            if matches!(envelope.message, Message::Heartbeat(_) | Message::Append(_)) {
+                self.leader_heard = Some(node.now);
+            }
             self.wake(node);
         } else if envelope.epoch > Epoch(0) && node.log.adopt_epoch(self.slot, envelope.epoch) {
             self.restart(node, true);

@@ -102,8 +102,9 @@ impl<S: StateMachine> Group<S> {
     fn has_majority(&self, node: &Node<S>) -> bool {
         let is_recent = |at| node.now.since(at).0 < DOUBT_TIMEOUTS * node.timeout().0;
         let is_present = |it: Member| node.peers.present.contains(&it.id) && !self.moves.is_missing(it);
+        // The first call has found no working majority, but one may have returned since.
         if node.log.is_unfinished(self.slot) {
-            return false;
+            return is_recent(node.started) || self.leader_heard.is_some_and(is_recent);
         }
         let Some(raft) = self.replica().map(|replica| replica.raft()) else {
             let members = node.log.start(self.slot).map(last_configuration);

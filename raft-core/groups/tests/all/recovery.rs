@@ -106,6 +106,7 @@ fn a_bootstrap_that_fails_discards_nothing() {
     cluster.machines[0].disk.files.insert(first, bytes);
     cluster.start(0);
     assert_eq!(stop_of(&mut cluster, 0), Stop::UnfinishedBootstrap);
+    cluster.pass(3_000 * MS);
     bootstrap(&mut cluster, 0, id).unwrap();
     assert_eq!(cluster.commit(0, &[id], "")[0].0, 90);
 }
@@ -123,6 +124,7 @@ fn an_interrupted_bootstrap_does_not_run_until_it_is_repeated() {
     cluster.machines[0].hung.clear();
     cluster.start(0);
     assert_eq!(stop_of(&mut cluster, 0), Stop::UnfinishedBootstrap);
+    cluster.pass(3_000 * MS);
     bootstrap(&mut cluster, 0, id).unwrap();
     assert_eq!(cluster.commit(0, &[id], "")[0].0, 3);
 }
@@ -240,4 +242,23 @@ fn a_replica_that_has_left_gets_a_bootstrap_if_the_voters_have_returned_empty() 
         _ = bootstrap(&mut cluster, 0, id);
     }
     assert_eq!(cluster.commit(0, &[id], "")[0].0, 3);
+}
+
+#[test]
+fn an_interrupted_bootstrap_is_not_repeated_beside_a_majority_that_has_returned() {
+    let mut cluster = Cluster::new(3, small());
+    let id = cluster.found(1)[0];
+    (1..3).for_each(|at| cluster.machines[at].groups = None);
+    cluster.pass(3_000 * MS);
+    cluster.machines[0].hung = vec![id];
+    bootstrap(&mut cluster, 0, id).unwrap();
+    cluster.pass(100 * MS);
+    cluster.machines[0].hung.clear();
+    (0..3).for_each(|at| cluster.start(at));
+    assert_eq!(cluster.commit(1, &[id], "abc")[0].0, 3);
+    cluster.pass(5_000 * MS);
+    assert!(cluster.machines[0].events.contains(&(id, Event::Stopped(Box::new(Stop::UnfinishedBootstrap)))));
+    let repeated = bootstrap(&mut cluster, 0, id);
+    cluster.pass(5_000 * MS);
+    assert_eq!(repeated, Err(GroupError::HasMajority(id)), "{:?}", cluster.machines[1].events);
 }

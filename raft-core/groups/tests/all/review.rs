@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use raft_core::Target;
 use raft_core::replica::Outcome;
-use raft_groups::{EnterRefusal, Event, GroupError, GroupId, Stop};
+use raft_groups::{EnterRefusal, Event, GroupError, GroupId};
 
 use crate::calls::small;
 use crate::cluster::{Cluster, MS};
@@ -22,25 +22,6 @@ fn outcome(cluster: &mut Cluster, at: usize) -> Event {
 fn fill_disk(cluster: &mut Cluster, at: usize) {
     let disk = &mut cluster.machines[at].disk;
     disk.capacity = Some(disk.used());
-}
-
-#[test]
-fn an_interrupted_bootstrap_is_not_repeated_beside_a_majority_that_has_returned() {
-    let mut cluster = Cluster::new(3, small());
-    let id = cluster.found(1)[0];
-    (1..3).for_each(|at| cluster.machines[at].groups = None);
-    cluster.pass(3_000 * MS);
-    cluster.machines[0].hung = vec![id];
-    bootstrap(&mut cluster, 0, id).unwrap();
-    cluster.pass(100 * MS);
-    cluster.machines[0].hung.clear();
-    (0..3).for_each(|at| cluster.start(at));
-    assert_eq!(cluster.commit(1, &[id], "abc")[0].0, 3);
-    cluster.pass(5_000 * MS);
-    assert!(cluster.machines[0].events.contains(&(id, Event::Stopped(Box::new(Stop::UnfinishedBootstrap)))));
-    let repeated = bootstrap(&mut cluster, 0, id);
-    cluster.pass(5_000 * MS);
-    assert_eq!(repeated, Err(GroupError::HasMajority(id)), "{:?}", cluster.machines[1].events);
 }
 
 #[test]
