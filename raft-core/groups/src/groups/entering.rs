@@ -26,11 +26,15 @@ use crate::peers::{Ask, Basis, Note};
 const ASK_TIMEOUTS_MAX: u64 = 2;
 /// After this many election timeouts, a basis is too old, and a leader gives up a newcomer that has not asked.
 const SILENT_TIMEOUTS: u64 = 3 * ASK_TIMEOUTS_MAX;
+/// A late request can begin a change within one such silence, and prolong it within another. After the third, no leader works on it.
+const WITHDRAW_TIMEOUTS: u64 = 3 * SILENT_TIMEOUTS;
 
 #[derive(Default)]
 pub(super) struct Entering {
     /// The open call of `enter` at this replica.
     call: Option<Box<Call>>,
+    /// Until when this replica repeats the withdrawal of a cancelled call, which a leader that was absent has missed.
+    withdraws_until: Instant,
     /// At a leader: the requests that wait until a majority has confirmed its leadership.
     requests: Vec<Request>,
     /// At a leader: the change that is under way for a newcomer, and when that newcomer last asked.
@@ -80,6 +84,7 @@ impl<S: StateMachine> Groups<S> {
             Err(error) => return Err(error),
         }
         let (group, node) = self.find(now, group)?;
+        group.entering.withdraws_until = Instant(0);
         group.entering.call = Some(Box::new(Call {
             number: node.dice.draw(),
             instead_of,
@@ -98,11 +103,7 @@ impl<S: StateMachine> Groups<S> {
     /// [`GroupError::Unknown`].
     pub fn cancel_enter(&mut self, now: Instant, group: GroupId) -> Result<(), GroupError> {
         let (group, node) = self.find(now, group)?;
-        if group.entering.call.take().is_some() {
-            node.peers.send_note_to_all(group.seat.group, group.seat.member.incarnation, Note::Withdraw);
-            node.tell(group.seat.group, Event::NotEntered(EnterRefusal::Cancelled));
-            group.touch(node);
-        }
+        group.cancel_call(node);
         Ok(())
     }
 }
@@ -143,8 +144,12 @@ impl Entering {
         }
     }
 
-    /// A leader of release 0.1.2 answers no request, so its heartbeats must tell the commit index.
-    pub(super) fn note_heard<S: StateMachine>(&mut self, node: &Node<S>, envelope: &Envelope) {
+    /// Call it before the replica gets the message, so that a withdrawal reaches the leader before the answer does.
+    pub(super) fn note_heard<S: StateMachine>(&mut self, node: &mut Node<S>, envelope: &Envelope) {
+        if node.now < self.withdraws_until {
+            node.peers.send_note(envelope.from.id, envelope.cluster, envelope.to.incarnation, Note::Withdraw);
+        }
+        // A leader of release 0.1.2 answers no request, so its heartbeats must tell the commit index.
         if let Some(call) = &mut self.call
             && let Message::Heartbeat(m) | Message::Quiesce(m) = &envelope.message
             && node.peers.is_of_old_release(envelope.from.id)
@@ -188,6 +193,16 @@ impl Entering {
 }
 
 impl<S: StateMachine> Group<S> {
+    /// Ends the open call, if there is one, and asks the leader to undo its change.
+    pub(super) fn cancel_call(&mut self, node: &mut Node<S>) {
+        if self.entering.call.take().is_some() {
+            self.entering.withdraws_until = node.now.plus(Span(WITHDRAW_TIMEOUTS * node.timeout().0));
+            node.peers.send_note_to_all(self.seat.group, self.seat.member.incarnation, Note::Withdraw);
+            node.tell(self.seat.group, Event::NotEntered(EnterRefusal::Cancelled));
+            self.touch(node);
+        }
+    }
+
     /// Sends the request of the open call, if that is due.
     pub(super) fn ask_to_enter(&mut self, node: &mut Node<S>) {
         let entering = &mut self.entering;

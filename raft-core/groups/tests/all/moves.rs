@@ -117,3 +117,23 @@ fn groups_rest_beside_a_node_that_has_returned_empty() {
     cluster.rest();
     assert!(cluster.commit(2, &ids, "x").iter().all(|(sum, _)| *sum == 2));
 }
+
+#[test]
+fn a_move_that_is_cancelled_during_a_short_cut_is_undone() {
+    let mut cluster = Cluster::new(4, small());
+    let id = cluster.found(1)[0];
+    cluster.enter(3, id, Some(2));
+    while cluster.call(1, |groups, _| groups.replica(id).unwrap().raft().configuration().learners.is_empty())
+    {
+        cluster.step();
+    }
+    cluster.machines[3].is_cut_off = true;
+    cluster.pass(700 * MS);
+    assert_eq!(cluster.voters(1, id), [0, 1, 2]);
+    assert_eq!(cluster.call(3, |groups, _| groups.replica(id).unwrap().applied().0), 0);
+    cluster.call(3, |groups, now| groups.cancel_enter(now, id)).unwrap();
+    assert_eq!(outcome(&mut cluster, 3), Event::NotEntered(EnterRefusal::Cancelled));
+    cluster.machines[3].is_cut_off = false;
+    cluster.pass(5_000 * MS);
+    assert_eq!(cluster.voters(1, id), [0, 1, 2]);
+}

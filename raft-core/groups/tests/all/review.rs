@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use raft_core::Target;
 use raft_core::replica::Outcome;
-use raft_groups::{EnterRefusal, Event, GroupError, GroupId};
+use raft_groups::{Event, GroupError, GroupId};
 
 use crate::calls::small;
 use crate::cluster::{Cluster, MS};
@@ -22,26 +22,6 @@ fn outcome(cluster: &mut Cluster, at: usize) -> Event {
 fn fill_disk(cluster: &mut Cluster, at: usize) {
     let disk = &mut cluster.machines[at].disk;
     disk.capacity = Some(disk.used());
-}
-
-#[test]
-fn a_move_that_is_cancelled_during_a_short_cut_is_undone() {
-    let mut cluster = Cluster::new(4, small());
-    let id = cluster.found(1)[0];
-    cluster.enter(3, id, Some(2));
-    while cluster.call(1, |groups, _| groups.replica(id).unwrap().raft().configuration().learners.is_empty())
-    {
-        cluster.step();
-    }
-    cluster.machines[3].is_cut_off = true;
-    cluster.pass(700 * MS);
-    assert_eq!(cluster.voters(1, id), [0, 1, 2]);
-    assert_eq!(cluster.call(3, |groups, _| groups.replica(id).unwrap().applied().0), 0);
-    cluster.call(3, |groups, now| groups.cancel_enter(now, id)).unwrap();
-    assert_eq!(outcome(&mut cluster, 3), Event::NotEntered(EnterRefusal::Cancelled));
-    cluster.machines[3].is_cut_off = false;
-    cluster.pass(5_000 * MS);
-    assert_eq!(cluster.voters(1, id), [0, 1, 2]);
 }
 
 #[test]
