@@ -40,6 +40,8 @@ pub(super) struct Entering {
     /// At a leader: the change that is under way for a newcomer, and when that newcomer last asked.
     change: Option<(Member, ChangeId)>,
     asked: Instant,
+    /// The node that this change replaces.
+    replaced: Option<NodeId>,
     /// The digest of the state before the first entry, if this replica has started from that state.
     pub(super) initial_digest: Option<u64>,
 }
@@ -226,6 +228,10 @@ impl<S: StateMachine> Group<S> {
         // A quiet follower then finds out whether its leader is still there.
         running.replica.wake(node.now);
         match entering.change {
+            // A later call wants another place.
+            Some((member, _)) if member == from && entering.replaced != ask.instead_of => {
+                entering.give_up(node.now, &mut running.replica, member)
+            }
             Some((member, _)) if member == from => entering.asked = node.now,
             // A newcomer that has gone must not hold up the next one.
             Some((member, _)) if member.id != node.id && !node.peers.present.contains(&member.id) => {
@@ -258,7 +264,10 @@ impl<S: StateMachine> Group<S> {
             if verdict == Ok(true) && (is_of_old_release || basis.renews(ask.basis, patience)) {
                 let target = target(raft.configuration(), from, ask.instead_of);
                 match running.replica.change_membership(now, target) {
-                    Ok(change) => (entering.change, entering.asked) = (Some((from, change)), now),
+                    Ok(change) => {
+                        (entering.change, entering.asked) = (Some((from, change)), now);
+                        entering.replaced = ask.instead_of;
+                    }
                     // A leader that was quiet takes no voter away before the remaining ones have answered.
                     Err(Refused::Membership(MembershipRefused::NoQuorum)) if now < until => {
                         entering.requests.push(request);

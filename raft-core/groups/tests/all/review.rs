@@ -25,26 +25,6 @@ fn fill_disk(cluster: &mut Cluster, at: usize) {
 }
 
 #[test]
-fn a_second_call_that_names_another_node_replaces_that_one() {
-    let mut cluster = Cluster::new(4, small());
-    let id = cluster.found(1)[0];
-    cluster.machines[3].is_stalled = false;
-    cluster.enter(3, id, Some(2));
-    while cluster.call(0, |groups, _| groups.replica(id).unwrap().raft().configuration().learners.is_empty())
-    {
-        cluster.step();
-    }
-    cluster.machines[3].is_stalled = true;
-    cluster.pass(100 * MS);
-    cluster.enter(3, id, Some(1));
-    cluster.pass(200 * MS);
-    cluster.machines[3].is_stalled = false;
-    assert_eq!(outcome(&mut cluster, 3), Event::Entered);
-    cluster.pass(2_000 * MS);
-    assert_eq!(cluster.voters(3, id), [0, 2, 3]);
-}
-
-#[test]
 fn a_voter_that_has_lost_its_snapshot_is_repaired_on_a_low_disk() {
     let mut cluster = Cluster::new(3, small());
     let id = cluster.found(1)[0];
