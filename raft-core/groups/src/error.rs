@@ -155,7 +155,7 @@ pub enum EnterRefusal {
     Outdated,
     /// The state with which the replica has started differs from the leader's first state, by their [digests](raft_core::replica::StateMachine::digest).
     StateDiffers,
-    /// The host has called [`cancel_enter`](crate::Groups::cancel_enter).
+    /// The host has called [`cancel_enter`](crate::Groups::cancel_enter), or the replica has stopped.
     Cancelled,
 }
 

@@ -247,6 +247,8 @@ impl<S: StateMachine> Group<S> {
         self.restoring = None;
         self.touch(node);
         node.tell(self.seat.group, Event::Stopped(Box::new(why)));
+        // Otherwise a restart would carry the move out, however much later it comes.
+        self.cancel_call(node);
     }
 
     pub(super) fn restart(&mut self, node: &mut Node<S>, is_urgent: bool) {

@@ -156,3 +156,18 @@ fn a_second_call_that_names_another_node_replaces_that_one() {
     cluster.pass(2_000 * MS);
     assert_eq!(cluster.voters(3, id), [0, 2, 3]);
 }
+
+#[test]
+fn a_call_whose_replica_has_stopped_moves_nothing_at_a_later_restart() {
+    let mut cluster = Cluster::new(4, small());
+    let id = cluster.found(1)[0];
+    cluster.machines[3].panics = true;
+    cluster.enter(3, id, Some(2));
+    cluster.event(3, |event| matches!(event, Event::Stopped(_)));
+    cluster.pass(10_000 * MS);
+    let before = cluster.voters(1, id);
+    cluster.machines[3].panics = false;
+    cluster.call(3, |groups, now| groups.restart(now, id)).unwrap();
+    cluster.pass(5_000 * MS);
+    assert_eq!(cluster.voters(1, id), before);
+}

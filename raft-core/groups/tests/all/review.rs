@@ -158,21 +158,6 @@ fn an_old_majority_that_was_cut_off_stops_without_a_request() {
 }
 
 #[test]
-fn a_call_whose_replica_has_stopped_moves_nothing_at_a_later_restart() {
-    let mut cluster = Cluster::new(4, small());
-    let id = cluster.found(1)[0];
-    cluster.machines[3].panics = true;
-    cluster.enter(3, id, Some(2));
-    cluster.event(3, |event| matches!(event, Event::Stopped(_)));
-    cluster.pass(10_000 * MS);
-    let before = cluster.voters(1, id);
-    cluster.machines[3].panics = false;
-    cluster.call(3, |groups, now| groups.restart(now, id)).unwrap();
-    cluster.pass(5_000 * MS);
-    assert_eq!(cluster.voters(1, id), before);
-}
-
-#[test]
 fn a_cancelled_newcomer_and_its_group_fall_quiet() {
     let mut cluster = Cluster::new(4, small());
     let id = cluster.found(1)[0];
