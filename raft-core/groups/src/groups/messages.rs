@@ -118,8 +118,10 @@ impl<S: StateMachine> Group<S> {
                     && node.memory.take(Use::Forward, &mut self.held, m.command.len() as u64)
             }
             Message::SnapshotChunk(m) => {
-                let is_for_voter =
-                    self.replica().is_some_and(|it| it.raft().configuration().is_voter(envelope.to));
+                // A voter that has lost its snapshot abstains, and knows no members.
+                let is_for_voter = self.replica().map(|replica| replica.raft()).is_some_and(|raft| {
+                    raft.configuration().is_voter(envelope.to) || raft.standing().abstaining
+                });
                 // An empty piece only asks what has arrived. If that renewed the turn, a transfer that stands still would keep it for ever.
                 let ask = |turns: &mut Turns| {
                     if m.bytes.is_empty() { turns.is_open_to(group) } else { turns.try_take(now, group) }

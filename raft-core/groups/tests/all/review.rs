@@ -25,19 +25,6 @@ fn fill_disk(cluster: &mut Cluster, at: usize) {
 }
 
 #[test]
-fn a_voter_that_has_lost_its_snapshot_is_repaired_on_a_low_disk() {
-    let mut cluster = Cluster::new(3, small());
-    let id = cluster.found(1)[0];
-    (0..4).for_each(|_| _ = cluster.commit(0, &[id], &"x".repeat(9_000)));
-    cluster.rest();
-    cluster.machines[2].disk.files.retain(|name, _| !name.contains("snapshot"));
-    cluster.start(2);
-    cluster.call(2, |groups, _| groups.handle_disk_low(true));
-    cluster.pass(10_000 * MS);
-    assert_eq!(cluster.voters(2, id), [0, 1, 2]);
-}
-
-#[test]
 fn groups_move_away_from_low_and_full_disks() {
     for is_full in [false, true] {
         let mut cluster = Cluster::new(4, small());

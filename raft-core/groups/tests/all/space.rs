@@ -155,3 +155,16 @@ fn one_full_disk_never_stops_the_majority_and_comes_back() {
         cluster.commit(0, &ids, "x");
     }
 }
+
+#[test]
+fn a_voter_that_has_lost_its_snapshot_is_repaired_on_a_low_disk() {
+    let mut cluster = Cluster::new(3, small());
+    let id = cluster.found(1)[0];
+    (0..4).for_each(|_| _ = cluster.commit(0, &[id], &"x".repeat(9_000)));
+    cluster.rest();
+    cluster.machines[2].disk.files.retain(|name, _| !name.contains("snapshot"));
+    cluster.start(2);
+    cluster.call(2, |groups, _| groups.handle_disk_low(true));
+    cluster.pass(10_000 * MS);
+    assert_eq!(cluster.voters(2, id), [0, 1, 2]);
+}
