@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use raft_core::Target;
 use raft_core::replica::Outcome;
+use raft_core::{Span, Target};
 use raft_groups::{Event, GroupError, GroupId};
 
 use crate::calls::small;
@@ -61,50 +61,6 @@ fn a_long_command_on_a_full_disk_does_not_stop_the_node() {
     fill_disk(&mut cluster, 0);
     cluster.call(0, |groups, now| groups.propose(now, id, None, &"x".repeat(100_000))).unwrap();
     cluster.pass(1_000 * MS);
-}
-
-#[test]
-fn a_learner_or_a_joint_member_survives_nodes_that_return_empty() {
-    for is_joint in [false, true] {
-        let mut cluster = Cluster::new(4, small());
-        let id = cluster.found(1)[0];
-        cluster.commit(0, &[id], "abc");
-        if is_joint {
-            cluster.enter(3, id, Some(0));
-            let is_joint = |groups: &mut raft_groups::Groups<_>, _| {
-                groups.replica(id).is_ok_and(|it| it.raft().configuration().is_joint())
-            };
-            while !cluster.call(3, is_joint) {
-                cluster.step();
-            }
-        } else {
-            cluster.call(3, |groups, now| groups.join(now, id, 0)).unwrap();
-            let Event::Started(member) = cluster.event(3, |it| matches!(it, Event::Started(_))) else {
-                unreachable!()
-            };
-            let leader = cluster.leader_of(id);
-            cluster.call(leader, |groups, now| {
-                let mut target =
-                    Target::of_voters(groups.replica(id).unwrap().raft().configuration().voters.iter());
-                target.learners.insert(member);
-                groups.change_membership(now, id, target).unwrap();
-            });
-            cluster.rest();
-        }
-        for at in 0..3 {
-            cluster.machines[at].disk.files.clear();
-            cluster.start(at);
-        }
-        cluster.pass(5_000 * MS);
-        cluster.rest();
-        _ = bootstrap(&mut cluster, 3, id);
-        cluster.pass(3_000 * MS);
-        _ = bootstrap(&mut cluster, 3, id);
-        assert_eq!(cluster.commit(3, &[id], "")[0].0, 3);
-        cluster.enter(0, id, None);
-        assert_eq!(outcome(&mut cluster, 0), Event::Entered);
-        cluster.rest();
-    }
 }
 
 #[test]
@@ -177,4 +133,198 @@ fn many_snapshots_reach_two_newcomers_and_a_voter() {
     };
     let took = cluster.until(&|cluster| entered(cluster) == 24);
     assert!(took < 20_000 * MS, "{took}");
+}
+
+fn survive(is_joint: bool, rests: bool) {
+    let mut cluster = Cluster::new(4, small());
+    let id = cluster.found(1)[0];
+    cluster.commit(0, &[id], "abc");
+    if is_joint {
+        cluster.enter(3, id, Some(0));
+        let is_joint = |groups: &mut raft_groups::Groups<_>, _| {
+            groups.replica(id).is_ok_and(|it| it.raft().configuration().is_joint())
+        };
+        while !cluster.call(3, is_joint) {
+            cluster.step();
+        }
+    } else {
+        cluster.call(3, |groups, now| groups.join(now, id, 0)).expect("it is possible");
+        let Event::Started(member) = cluster.event(3, |it| matches!(it, Event::Started(_))) else {
+            unreachable!()
+        };
+        let leader = cluster.leader_of(id);
+        cluster.call(leader, |groups, now| {
+            let mut target = Target::of_voters(
+                groups.replica(id).expect("it is possible").raft().configuration().voters.iter(),
+            );
+            target.learners.insert(member);
+            groups.change_membership(now, id, target).expect("it is possible");
+        });
+        cluster.rest();
+    }
+    for at in 0..3 {
+        cluster.machines[at].disk.files.clear();
+        cluster.start(at);
+    }
+    cluster.pass(5_000 * MS);
+    if rests {
+        cluster.rest();
+    }
+    _ = bootstrap(&mut cluster, 3, id);
+    cluster.pass(3_000 * MS);
+    _ = bootstrap(&mut cluster, 3, id);
+    assert_eq!(cluster.commit(3, &[id], "")[0].0, 3);
+    cluster.enter(0, id, None);
+    assert_eq!(outcome(&mut cluster, 0), Event::Entered);
+    cluster.rest();
+}
+
+#[test]
+fn a_learner_or_a_joint_member_survives_nodes_that_return_empty() {
+    survive(false, false);
+    survive(true, false);
+}
+#[test]
+fn a_learner_rests_beside_voters_that_have_returned_empty() {
+    survive(false, true);
+}
+
+#[test]
+fn a_voter_rests_beside_two_nodes_that_have_returned_empty() {
+    let mut cluster = Cluster::new(3, small());
+    cluster.found(3);
+    for at in 1..3 {
+        cluster.machines[at].disk.files.clear();
+        cluster.start(at);
+    }
+    cluster.rest();
+}
+
+fn draw(state: &mut u64, below: u64) -> u64 {
+    *state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+    (*state >> 33) % below
+}
+
+#[test]
+fn a_node_serves_again_once_a_third_of_its_log_is_removed() {
+    let mut options = small();
+    options.replica.snapshot_after_bytes = 4 << 20;
+    let mut cluster = Cluster::new(1, options);
+    let ids = [0, 1, 2].map(|tag| cluster.call(0, |groups, now| groups.found(now, tag)).unwrap());
+    cluster.rest();
+    cluster.machines[0].disk.capacity = Some(cluster.machines[0].disk.used() + (1 << 20));
+    while !cluster.call(0, |groups, _| groups.figures().is_disk_low) {
+        for id in ids {
+            cluster.call(0, |groups, now| groups.propose(now, id, None, &"x".repeat(2_000))).unwrap();
+        }
+        cluster.pass(10 * MS);
+    }
+    cluster.call(0, |groups, now| groups.force_remove(now, ids[0])).unwrap();
+    ids[1..].iter().for_each(|id| cluster.call(0, |groups, now| groups.take_snapshot(now, *id)).unwrap());
+    cluster.until(&|cluster| cluster.running().all(|groups| !groups.figures().is_disk_low));
+}
+
+#[test]
+fn full_disks_on_all_nodes_stop_none_and_lose_nothing() {
+    for mut seed in 1..40_u64 {
+        eprintln!("seed {seed}");
+        let count = 1 + seed as usize;
+        let dice = &mut seed;
+        let mut options = small();
+        options.segment_bytes = 8 << 10 << draw(dice, 4);
+        options.batch_bytes_max = 4 << 10;
+        let mut cluster = Cluster::new(3, options);
+        let ids = cluster.found(count);
+        for at in 0..3 {
+            let disk = &mut cluster.machines[at].disk;
+            disk.capacity = Some(disk.used() + draw(dice, 100_000));
+        }
+        for _ in 0..120 {
+            let at = draw(dice, 3) as usize;
+            for id in &ids {
+                let command = "x".repeat(draw(dice, 2_000) as usize);
+                _ = cluster.call(at, |groups, now| groups.propose(now, *id, None, &command));
+            }
+            match draw(dice, 8) {
+                0 => cluster.start(at),
+                1 => cluster.machines[at].is_cut_off ^= true,
+                _ => {}
+            }
+            cluster.pass(draw(dice, 200) * MS);
+        }
+        for machine in &mut cluster.machines {
+            (machine.disk.capacity, machine.is_cut_off) = (None, false);
+        }
+        cluster.pass(5_000 * MS);
+        cluster.rest();
+        let sums = [0, 1, 2].map(|at| Vec::from_iter(cluster.commit(at, &ids, "").iter().map(|it| it.0)));
+        assert!(sums[0] == sums[1] && sums[1] == sums[2]);
+    }
+}
+
+#[test]
+fn scrubbing_repairs_random_damage_of_only_voters() {
+    for mut seed in 1..60_u64 {
+        eprintln!("seed {seed}");
+        let dice = &mut seed;
+        let mut options = small();
+        options.scrub_pause = Span::from_millis(100);
+        let mut cluster = Cluster::new(1, options);
+        let ids = [0, 1, 2].map(|tag| cluster.call(0, |groups, now| groups.found(now, tag)).unwrap());
+        let mut sum = 0;
+        for _ in 0..20 {
+            let length = draw(dice, 3_000);
+            sum += length;
+            assert!(cluster.commit(0, &ids, &"x".repeat(length as usize)).iter().all(|it| it.0 == sum));
+            cluster.pass(1_000 * MS);
+            let files = &mut cluster.machines[0].disk.files;
+            let names = Vec::from_iter(files.keys().filter(|name| !name.starts_with("reserve")).cloned());
+            let name = &names[draw(dice, names.len() as u64) as usize];
+            let file = files.get_mut(name).unwrap();
+            let written = file.iter().rposition(|byte| *byte != 0).unwrap_or(0) + 1;
+            file[draw(dice, written as u64) as usize] ^= 1;
+            cluster.pass(1_000 * MS);
+            if draw(dice, 3) == 0 {
+                cluster.start(0);
+            }
+        }
+    }
+}
+
+#[test]
+fn each_move_among_cuts_and_restarts_ends_as_it_reports() {
+    for mut seed in 1..60_u64 {
+        eprintln!("seed {seed}");
+        let dice = &mut seed;
+        let mut cluster = Cluster::new(4, small());
+        let id = cluster.found(1)[0];
+        let mut voters = vec![0, 1, 2];
+        for _ in 0..5 {
+            let newcomer = 6 - voters.iter().sum::<u64>();
+            let replaced = voters[draw(dice, 3) as usize];
+            cluster.enter(newcomer as usize, id, Some(replaced));
+            for _ in 0..draw(dice, 4) {
+                cluster.pass(draw(dice, 100) * 100);
+                let at = draw(dice, 4) as usize;
+                if at as u64 != newcomer && draw(dice, 2) == 0 {
+                    cluster.start(at);
+                } else {
+                    cluster.machines[at].is_cut_off = true;
+                    cluster.pass(draw(dice, 3_000) * MS);
+                    cluster.machines[at].is_cut_off = false;
+                }
+            }
+            assert_eq!(outcome(&mut cluster, newcomer as usize), Event::Entered);
+            voters.retain(|voter| *voter != replaced);
+            voters.push(newcomer);
+            voters.sort_unstable();
+            cluster.commit(newcomer as usize, &[id], &"x".repeat(5_000));
+            assert_eq!(cluster.voters(newcomer as usize, id), voters);
+            cluster.pass(2_000 * MS);
+            if draw(dice, 2) == 0 {
+                cluster.call(replaced as usize, |groups, now| groups.force_remove(now, id)).unwrap();
+            }
+            cluster.pass(100 * MS);
+        }
+    }
 }
