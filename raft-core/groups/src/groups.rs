@@ -98,7 +98,8 @@ impl<S: StateMachine> Groups<S> {
                 },
                 None => {
                     let job = self.poll_check().or_else(|| self.poll_collection());
-                    return job.or_else(|| self.poll_batch()).or_else(|| self.poll_reserve());
+                    // A batch that creates a file blocks the refill, and only a failed refill shows that the disk is full.
+                    return job.or_else(|| self.poll_reserve()).or_else(|| self.poll_batch());
                 }
             }
         }
