@@ -155,7 +155,7 @@ pub enum EnterRefusal {
     Outdated,
     /// The state with which the replica has started differs from the leader's first state, by their [digests](raft_core::replica::StateMachine::digest).
     StateDiffers,
-    /// The host has called [`cancel_enter`](crate::Groups::cancel_enter).
+    /// The host has called [`cancel_enter`](crate::Groups::cancel_enter), or the replica has stopped.
     Cancelled,
 }
 
@@ -202,7 +202,7 @@ impl fmt::Display for Stop {
             Stop::Replica(reason) => reason.fmt(f),
             Stop::SoleVoterDamaged => f.write_str("its data is damaged, and no other voter has it; put back an intact copy of the file and restart the node, or force a bootstrap, which keeps the entries before the damage"),
             Stop::Failed(what) => write!(f, "{what}; remove the cause, then restart the replica or repeat the call"),
-            Stop::UnfinishedBootstrap => f.write_str("its forced bootstrap was interrupted; repeat it"),
+            Stop::UnfinishedBootstrap => f.write_str("its forced bootstrap was interrupted; repeat it, unless the group has its majority back or another survivor has had a bootstrap"),
         }
     }
 }

@@ -62,6 +62,7 @@ impl<S: StateMachine> Groups<S> {
         let node = &mut self.node;
         let (has_changed, settles) = (node.peers.review(), &mut self.upkeep.presence_settles);
         if has_changed {
+            node.presence_changed = node.now;
             settles.get_or_insert(
                 node.now.plus(Span(SETTLE_HEARTBEATS * node.options.replica.raft.heartbeat_interval.0)),
             );
@@ -88,6 +89,9 @@ impl<S: StateMachine> Group<S> {
         }
         let before = self.held;
         if self.replica().is_none() {
+            if matches!(envelope.message, Message::Heartbeat(_) | Message::Append(_)) {
+                self.leader_heard = Some(node.now);
+            }
             self.wake(node);
         } else if envelope.epoch > Epoch(0) && node.log.adopt_epoch(self.slot, envelope.epoch) {
             self.restart(node, true);
@@ -114,8 +118,10 @@ impl<S: StateMachine> Group<S> {
                     && node.memory.take(Use::Forward, &mut self.held, m.command.len() as u64)
             }
             Message::SnapshotChunk(m) => {
-                let is_for_voter =
-                    self.replica().is_some_and(|it| it.raft().configuration().is_voter(envelope.to));
+                // A voter that has lost its snapshot abstains, and knows no members.
+                let is_for_voter = self.replica().map(|replica| replica.raft()).is_some_and(|raft| {
+                    raft.configuration().is_voter(envelope.to) || raft.standing().abstaining
+                });
                 // An empty piece only asks what has arrived. If that renewed the turn, a transfer that stands still would keep it for ever.
                 let ask = |turns: &mut Turns| {
                     if m.bytes.is_empty() { turns.is_open_to(group) } else { turns.try_take(now, group) }

@@ -41,6 +41,8 @@ pub(super) struct Node<S: StateMachine> {
     pub(super) reading: Instant,
     pub(super) now: Instant,
     pub(super) started: Instant,
+    /// When another node has last come or gone.
+    pub(super) presence_changed: Instant,
     pub(super) dice: Dice,
     pub(super) log: Log,
     pub(super) writes: Writes,
@@ -86,6 +88,7 @@ impl<S: StateMachine> Node<S> {
             reading: now,
             now,
             started: now,
+            presence_changed: now,
             dice: Dice { seed: xxh3_64_with_seed(&id.0.to_le_bytes(), seed), drawn: 0 },
             log,
             writes: Writes::default(),
@@ -217,6 +220,10 @@ impl<S: StateMachine> Node<S> {
     pub(super) fn take_turn_to_write(&mut self, replica: &Replica<S>) -> bool {
         let (now, raft) = (self.now, replica.raft());
         let group = raft.identity().cluster;
+        if self.log.is_reserve_short() {
+            self.space.put_off.insert(group);
+            return false;
+        }
         let take_or_overtake = |turns: &mut Turns| turns.take(now, group) || turns.overtake(now, group);
         if let Some(to) = raft.snapshot_awaited_by().filter(|_| replica.wants_copy())
             && !self.copying.ask(now, route(raft, to), &take_or_overtake)

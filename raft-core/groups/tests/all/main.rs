@@ -9,6 +9,7 @@ mod leases;
 mod moves;
 mod peers;
 mod recovery;
+mod review;
 mod scale;
 mod space;
 mod stored;

@@ -117,3 +117,57 @@ fn groups_rest_beside_a_node_that_has_returned_empty() {
     cluster.rest();
     assert!(cluster.commit(2, &ids, "x").iter().all(|(sum, _)| *sum == 2));
 }
+
+#[test]
+fn a_move_that_is_cancelled_during_a_short_cut_is_undone() {
+    let mut cluster = Cluster::new(4, small());
+    let id = cluster.found(1)[0];
+    cluster.enter(3, id, Some(2));
+    while cluster.call(1, |groups, _| groups.replica(id).unwrap().raft().configuration().learners.is_empty())
+    {
+        cluster.step();
+    }
+    cluster.machines[3].is_cut_off = true;
+    cluster.pass(700 * MS);
+    assert_eq!(cluster.voters(1, id), [0, 1, 2]);
+    assert_eq!(cluster.call(3, |groups, _| groups.replica(id).unwrap().applied().0), 0);
+    cluster.call(3, |groups, now| groups.cancel_enter(now, id)).unwrap();
+    assert_eq!(outcome(&mut cluster, 3), Event::NotEntered(EnterRefusal::Cancelled));
+    cluster.machines[3].is_cut_off = false;
+    cluster.pass(5_000 * MS);
+    assert_eq!(cluster.voters(1, id), [0, 1, 2]);
+}
+
+#[test]
+fn a_second_call_that_names_another_node_replaces_that_one() {
+    let mut cluster = Cluster::new(4, small());
+    let id = cluster.found(1)[0];
+    cluster.enter(3, id, Some(2));
+    while cluster.call(0, |groups, _| groups.replica(id).unwrap().raft().configuration().learners.is_empty())
+    {
+        cluster.step();
+    }
+    cluster.machines[3].is_stalled = true;
+    cluster.pass(100 * MS);
+    cluster.enter(3, id, Some(1));
+    cluster.pass(200 * MS);
+    cluster.machines[3].is_stalled = false;
+    assert_eq!(outcome(&mut cluster, 3), Event::Entered);
+    cluster.pass(2_000 * MS);
+    assert_eq!(cluster.voters(3, id), [0, 2, 3]);
+}
+
+#[test]
+fn a_call_whose_replica_has_stopped_moves_nothing_at_a_later_restart() {
+    let mut cluster = Cluster::new(4, small());
+    let id = cluster.found(1)[0];
+    cluster.machines[3].panics = true;
+    cluster.enter(3, id, Some(2));
+    cluster.event(3, |event| matches!(event, Event::Stopped(_)));
+    cluster.pass(10_000 * MS);
+    let before = cluster.voters(1, id);
+    cluster.machines[3].panics = false;
+    cluster.call(3, |groups, now| groups.restart(now, id)).unwrap();
+    cluster.pass(5_000 * MS);
+    assert_eq!(cluster.voters(1, id), before);
+}

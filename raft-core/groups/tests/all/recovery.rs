@@ -106,6 +106,7 @@ fn a_bootstrap_that_fails_discards_nothing() {
     cluster.machines[0].disk.files.insert(first, bytes);
     cluster.start(0);
     assert_eq!(stop_of(&mut cluster, 0), Stop::UnfinishedBootstrap);
+    cluster.pass(3_000 * MS);
     bootstrap(&mut cluster, 0, id).unwrap();
     assert_eq!(cluster.commit(0, &[id], "")[0].0, 90);
 }
@@ -123,6 +124,7 @@ fn an_interrupted_bootstrap_does_not_run_until_it_is_repeated() {
     cluster.machines[0].hung.clear();
     cluster.start(0);
     assert_eq!(stop_of(&mut cluster, 0), Stop::UnfinishedBootstrap);
+    cluster.pass(3_000 * MS);
     bootstrap(&mut cluster, 0, id).unwrap();
     assert_eq!(cluster.commit(0, &[id], "")[0].0, 3);
 }
@@ -195,4 +197,68 @@ fn a_directory_opens_for_a_new_member_of_the_same_node() {
     let recovery = Recovery::start(small(), successor, files).unwrap();
     assert_eq!((recovery.owner(), recovery.is_new()), (owner(0), false));
     assert!(matches!(recovery.verify(files)[..], [(seat, None)] if seat.tag == 5));
+}
+
+#[test]
+fn a_replica_that_has_left_gets_no_bootstrap_beside_a_majority() {
+    let mut cluster = Cluster::new(4, small());
+    let id = cluster.found(1)[0];
+    cluster.enter(3, id, Some(0));
+    cluster.event(0, |event| *event == Event::Left);
+    cluster.commit(1, &[id], "abc");
+    cluster.pass(5_000 * MS);
+    assert_eq!(bootstrap(&mut cluster, 0, id), Err(GroupError::HasMajority(id)));
+}
+
+#[test]
+fn a_replica_that_has_just_been_reconnected_gets_no_bootstrap_beside_a_majority() {
+    let mut cluster = Cluster::new(3, small());
+    let id = cluster.found(1)[0];
+    cluster.machines[0].is_cut_off = true;
+    cluster.commit(1, &[id], "abc");
+    cluster.call(0, |groups, now| groups.query(now, id, ())).unwrap();
+    cluster.pass(5_000 * MS);
+    cluster.machines[0].is_cut_off = false;
+    while cluster.call(0, |groups, _| groups.present().len()) < 2 {
+        cluster.step();
+    }
+    assert_eq!(bootstrap(&mut cluster, 0, id), Err(GroupError::HasMajority(id)));
+}
+
+#[test]
+fn a_replica_that_has_left_gets_a_bootstrap_if_the_voters_have_returned_empty() {
+    let mut cluster = Cluster::new(4, small());
+    let id = cluster.found(1)[0];
+    cluster.commit(1, &[id], "abc");
+    cluster.enter(3, id, Some(0));
+    cluster.event(0, |event| *event == Event::Left);
+    cluster.pass(3_000 * MS);
+    for at in 1..4 {
+        cluster.machines[at].disk.files.clear();
+        cluster.start(at);
+    }
+    for _ in 0..10 {
+        cluster.pass(1_000 * MS);
+        _ = bootstrap(&mut cluster, 0, id);
+    }
+    assert_eq!(cluster.commit(0, &[id], "")[0].0, 3);
+}
+
+#[test]
+fn an_interrupted_bootstrap_is_not_repeated_beside_a_majority_that_has_returned() {
+    let mut cluster = Cluster::new(3, small());
+    let id = cluster.found(1)[0];
+    (1..3).for_each(|at| cluster.machines[at].groups = None);
+    cluster.pass(3_000 * MS);
+    cluster.machines[0].hung = vec![id];
+    bootstrap(&mut cluster, 0, id).unwrap();
+    cluster.pass(100 * MS);
+    cluster.machines[0].hung.clear();
+    (0..3).for_each(|at| cluster.start(at));
+    assert_eq!(cluster.commit(1, &[id], "abc")[0].0, 3);
+    cluster.pass(5_000 * MS);
+    assert!(cluster.machines[0].events.contains(&(id, Event::Stopped(Box::new(Stop::UnfinishedBootstrap)))));
+    let repeated = bootstrap(&mut cluster, 0, id);
+    cluster.pass(5_000 * MS);
+    assert_eq!(repeated, Err(GroupError::HasMajority(id)), "{:?}", cluster.machines[1].events);
 }

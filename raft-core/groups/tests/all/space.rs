@@ -127,3 +127,62 @@ fn scrubbing_repairs_the_log_a_snapshot_and_the_table_of_an_only_voter() {
     cluster.start(0);
     assert!(cluster.commit(0, &ids, "").iter().all(|(sum, _)| *sum == 3_000));
 }
+
+#[test]
+fn one_full_disk_never_stops_the_majority_and_comes_back() {
+    for seed in 1..7_u64 {
+        let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        let mut draw = |below: u64| {
+            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+            (state >> 33) % below
+        };
+        let mut options = small();
+        options.scrub_pause = Span::from_millis(200);
+        let mut cluster = Cluster::new(3, options);
+        let ids = cluster.found(3 * seed as usize);
+        fill_disk(&mut cluster, 0);
+        for _ in 0..50 {
+            cluster.commit(1 + draw(2) as usize, &ids, &"x".repeat(draw(1_500) as usize));
+            if draw(5) == 0 {
+                cluster.start(draw(3) as usize);
+            }
+            cluster.pass(draw(100) * MS);
+        }
+        cluster.machines[0].disk.capacity = None;
+        cluster.pass(5_000 * MS);
+        cluster.rest();
+        cluster.machines[1].groups = None;
+        cluster.commit(0, &ids, "x");
+    }
+}
+
+#[test]
+fn a_voter_that_has_lost_its_snapshot_is_repaired_on_a_low_disk() {
+    let mut cluster = Cluster::new(3, small());
+    let id = cluster.found(1)[0];
+    (0..4).for_each(|_| _ = cluster.commit(0, &[id], &"x".repeat(9_000)));
+    cluster.rest();
+    cluster.machines[2].disk.files.retain(|name, _| !name.contains("snapshot"));
+    cluster.start(2);
+    cluster.call(2, |groups, _| groups.handle_disk_low(true));
+    cluster.pass(10_000 * MS);
+    assert_eq!(cluster.voters(2, id), [0, 1, 2]);
+}
+
+#[test]
+fn a_full_disk_is_noticed_although_each_batch_begins_a_segment() {
+    let mut options = small();
+    (options.segment_bytes, options.batch_bytes_max) = (8 << 10, 4 << 10);
+    let mut cluster = Cluster::new(1, options);
+    let ids =
+        Vec::from_iter((0..60).map(|tag| cluster.call(0, |groups, now| groups.found(now, tag)).unwrap()));
+    cluster.rest();
+    fill_disk(&mut cluster, 0);
+    for id in &ids {
+        cluster.call(0, |groups, now| groups.propose(now, *id, None, &"x".repeat(4_000))).unwrap();
+    }
+    cluster.pass(1_000 * MS);
+    assert!(cluster.call(0, |groups, _| groups.figures().is_disk_low));
+    cluster.machines[0].disk.capacity = None;
+    assert!(cluster.commit(0, &ids, "").iter().all(|(sum, _)| *sum == 4_000));
+}
