@@ -13,7 +13,8 @@ pub struct Options {
     pub replica: ReplicaConfig,
     /// Replicas on this node.
     pub groups_max: usize,
-    /// Bytes of a segment of the log: a multiple of 512.
+    /// Bytes of a segment of the log: a multiple of 512. Keep it above `unsynced_bytes_max`, because the reserve for a full disk is two
+    /// segments, and a longer burst of writes would stop the node there.
     pub segment_bytes: u64,
     /// A batch takes no further group once it has so many bytes, and no further write of a group that has a quarter of them.
     pub batch_bytes_max: u64,

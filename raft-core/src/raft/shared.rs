@@ -64,12 +64,14 @@ impl Raft {
     }
 
     /// The voter that the leadership policy picks for a host that wishes to move this leadership. `load` returns none for a node that
-    /// should not get it, and the lowest load wins among equally good voters.
+    /// should not get it, and the lowest load wins among equally good voters. Only a leader that `is_leaving` interrupts a membership change.
     #[must_use]
     pub fn successor_for(&self, load: &dyn Fn(NodeId) -> Option<u64>, is_leaving: bool) -> Option<Member> {
         let (Role::Leader(leader), node) = (&self.role, &self.node) else { return None };
         let cost = |voter: Member| load(voter.id).filter(|_| leader.accepts_wish(node, voter, is_leaving));
-        leader.best_successor(node, &cost).filter(|_| leader.change.is_none() && leader.handover.is_none())
+        leader
+            .best_successor(node, &cost)
+            .filter(|_| (is_leaving || leader.change.is_none()) && leader.handover.is_none())
     }
 
     /// Whether this node leads a configuration that is committed and not joint, and a majority has answered it since it last woke.

@@ -40,6 +40,7 @@ impl Recovery {
     pub fn start(options: Options, owner: Member, directory: &dyn Directory) -> Result<Recovery, OpenError> {
         options.validate().map_err(OpenError::Options)?;
         let mut found = Log::recover(directory, owner, options.segment_bytes, options.batch_bytes_max)?;
+        found.log.reserve_for_entries_of(options.message_bytes());
         found.snapshots.sort_unstable();
         Ok(Recovery { id: owner.id, options, found })
     }

@@ -108,13 +108,13 @@ impl<S: StateMachine> Group<S> {
         !node.log.has_more_bytes(self.slot, done.next()..=raft.standing().commit, share)
     }
 
-    /// An awake leader on a low disk hands over to a voter with space. A quiet one needs no space, so it stays until its next request.
+    /// An awake leader that may not append, or whose disk is low, hands over to a voter with space. A quiet one needs no space, so it stays
+    /// until its next request.
     #[inline]
     pub(super) fn leave_low_disk(&mut self, node: &Node<S>) {
-        let Some(running) = self.phase.running().filter(|_| self.refuses_commands && node.is_disk_low())
-        else {
-            return;
-        };
+        let lacks_space =
+            (self.refuses_commands && node.is_disk_low()) || (self.is_leader && !self.may_append(node));
+        let Some(running) = self.phase.running().filter(|_| lacks_space) else { return };
         let (raft, has_space) = (running.replica.raft(), |id| !node.peers.is_low(id));
         let load = |id| (node.peers.present.contains(&id) && has_space(id)).then_some(0);
         if let Some(to) = raft.successor_for(&load, true).filter(|_| !raft.is_quiet()) {

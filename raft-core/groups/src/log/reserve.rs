@@ -13,7 +13,7 @@ use super::Log;
 use super::frames::{CONTENT, bytes_of};
 use super::layout::reserve_file;
 
-/// The reserve for entries has this many files. Together they hold at least two segments, and four batches.
+/// The reserve for entries has at least this many files. Together they hold at least two segments, and four batches.
 const FILES_FOR_ENTRIES: usize = 8;
 /// A short segment is as long as one file, and collection gains nothing from a shorter one than this.
 const FILE_BYTES_MIN: u64 = 8 << 10;
@@ -24,6 +24,7 @@ const GROUP_OVERHEAD_BYTES: u64 = 20;
 #[derive(Debug)]
 pub(super) struct Reserve {
     file_bytes: u64,
+    files_for_entries: usize,
     /// The numbers of its files, ascending.
     files: Vec<u64>,
     last_number: u64,
@@ -43,6 +44,7 @@ impl Reserve {
         let file_bytes = least.next_multiple_of(bytes_of(1));
         Reserve {
             file_bytes,
+            files_for_entries: FILES_FOR_ENTRIES,
             files: Vec::new(),
             last_number: 0,
             is_filling: false,
@@ -74,6 +76,12 @@ impl Reserve {
 }
 
 impl Log {
+    /// Makes the reserve hold two entries of this length. A batch takes at least one entry, however long that is.
+    pub(crate) fn reserve_for_entries_of(&mut self, bytes: u64) {
+        self.reserve.files_for_entries =
+            FILES_FOR_ENTRIES.max((2 * bytes).div_ceil(self.reserve.file_bytes) as usize);
+    }
+
     /// The files that are kept for both copies of the next table, which may be twice as long. With them a node can always start and remove
     /// replicas.
     fn files_for_table(&self) -> usize {
@@ -81,7 +89,7 @@ impl Log {
     }
 
     fn is_reserve_complete(&self) -> bool {
-        self.reserve.files.len() >= FILES_FOR_ENTRIES + self.files_for_table()
+        self.reserve.files.len() >= self.reserve.files_for_entries + self.files_for_table()
     }
 
     /// A start has written its table. If the reserve lacks more than that has taken, the disk may still be full.

@@ -11,6 +11,9 @@ use raft_groups::{Action, Event, GroupId, Groups, Host, Job, JobKind, Options, R
 
 pub(crate) const MS: u64 = 1_000;
 
+/// The snapshot of this sum has as many bytes.
+pub(crate) const BULKY: u64 = 777_777;
+
 /// Adds up the lengths of its commands.
 pub(crate) struct Sum(pub(crate) u64);
 
@@ -36,10 +39,17 @@ impl StateMachine for Sum {
 
     fn write(image: &u64, out: &mut dyn Sink) {
         write_value(image, out);
+        if *image == BULKY {
+            write_value(&"x".repeat(BULKY as usize), out);
+        }
     }
 
     fn restore(input: &mut dyn Source) -> Result<Sum, SourceError> {
-        read_value(input).map(Sum)
+        let sum = read_value(input)?;
+        if sum == BULKY {
+            read_value::<String>(input)?;
+        }
+        Ok(Sum(sum))
     }
 
     fn digest(&self) -> Option<u64> {

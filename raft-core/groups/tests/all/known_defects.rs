@@ -3,7 +3,7 @@
 use raft_groups::{Event, Groups, OpenError, Recovery};
 
 use crate::calls::small;
-use crate::cluster::{Cluster, MS, owner};
+use crate::cluster::{BULKY, Cluster, MS, owner};
 use crate::disks::{FIRST_SEGMENT, with_laggard};
 
 #[test]
@@ -38,9 +38,8 @@ fn known_defect_one_congested_link_pauses_the_balancing_among_other_nodes() {
 
 #[test]
 fn known_defect_a_restart_discards_a_partly_received_snapshot() {
-    let mut options = small();
-    options.replica.raft.chunk_bytes_max = 16;
-    let mut cluster = Cluster::new(4, options);
+    let mut cluster = Cluster::new(4, small());
+    cluster.machines.iter_mut().for_each(|machine| machine.disk.initial_sum = BULKY);
     let id = cluster.found(1)[0];
     cluster.call(0, |groups, now| groups.take_snapshot(now, id)).unwrap();
     cluster.rest();

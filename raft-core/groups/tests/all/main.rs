@@ -3,13 +3,13 @@
 mod calls;
 mod cluster;
 mod disks;
+mod edges;
 mod impossible;
 mod known_defects;
 mod leases;
 mod moves;
 mod peers;
 mod recovery;
-mod review;
 mod scale;
 mod space;
 mod stored;

@@ -14,7 +14,7 @@ pub(crate) struct Settings {
     heartbeat_interval: u64,
     pub(super) command_bytes_max: u64,
     append_bytes_max: u64,
-    chunk_bytes_max: u64,
+    pub(crate) chunk_bytes_max: u64,
     cache_bytes_max: u64,
     trailing_entries: u64,
     pinned_bytes_max: u64,

@@ -19,9 +19,9 @@ impl Run<'_> {
     pub(super) fn grow(&mut self) -> Option<()> {
         self.stage("many groups grow to a node behind a narrow link");
         let (small, growing) = (self.found_groups(1, 3)?[0], self.found_groups(GROWING_GROUPS, 1)?);
-        // Each snapshot fills the link for an election timeout.
-        let ballast =
-            self.cluster.rate.map_or(NARROW, |rate| rate.min(NARROW)).bytes_per_second * TIMEOUT / 1_000_000;
+        // Each snapshot takes about an election timeout: on the link, or in reads of its chunks.
+        let rate = self.cluster.rate.map_or(NARROW, |rate| rate.min(NARROW)).bytes_per_second;
+        let ballast = (rate * TIMEOUT / 1_000_000).min(24 * self.cluster.plan.settings.chunk_bytes_max);
         growing.iter().for_each(|group| self.cluster.judge.groups[*group].ballast = ballast);
         // The first node is to send all snapshots.
         (1..3).for_each(|node| _ = self.cluster.call(node, |groups, _| groups.drain(true)));

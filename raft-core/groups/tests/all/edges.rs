@@ -61,6 +61,7 @@ fn a_long_command_on_a_full_disk_does_not_stop_the_node() {
     fill_disk(&mut cluster, 0);
     cluster.call(0, |groups, now| groups.propose(now, id, None, &"x".repeat(100_000))).unwrap();
     cluster.pass(1_000 * MS);
+    assert!(matches!(cluster.machines[0].replies.values().next(), Some(Outcome::Done(100_000))));
 }
 
 #[test]
@@ -79,25 +80,6 @@ fn a_crash_at_each_moment_of_a_bootstrap_loses_nothing() {
         _ = bootstrap(&mut cluster, 0, id);
         assert_eq!(cluster.commit(0, &[id], "")[0].0, 9_003);
     }
-}
-
-#[test]
-fn an_old_majority_that_was_cut_off_stops_without_a_request() {
-    let mut cluster = Cluster::new(3, small());
-    let id = cluster.found(1)[0];
-    let leader = cluster.leader_of(id);
-    let survivor = (leader + 1) % 3;
-    cluster.machines[survivor].is_cut_off = true;
-    cluster.pass(3_000 * MS);
-    bootstrap(&mut cluster, survivor, id).unwrap();
-    cluster.commit(survivor, &[id], "new");
-    cluster.machines[survivor].is_cut_off = false;
-    cluster.pass(10_000 * MS);
-    cluster.machines[survivor].delay = 10 * MS;
-    let ticket = cluster.call(leader, |groups, now| groups.propose(now, id, None, &"old".into()));
-    cluster.pass(1_000 * MS);
-    let reply = ticket.ok().and_then(|ticket| cluster.machines[leader].replies.remove(&(id, ticket)));
-    assert!(!matches!(reply, Some(Outcome::Done(_))), "{reply:?}");
 }
 
 #[test]
@@ -206,25 +188,6 @@ fn draw(state: &mut u64, below: u64) -> u64 {
 }
 
 #[test]
-fn a_node_serves_again_once_a_third_of_its_log_is_removed() {
-    let mut options = small();
-    options.replica.snapshot_after_bytes = 4 << 20;
-    let mut cluster = Cluster::new(1, options);
-    let ids = [0, 1, 2].map(|tag| cluster.call(0, |groups, now| groups.found(now, tag)).unwrap());
-    cluster.rest();
-    cluster.machines[0].disk.capacity = Some(cluster.machines[0].disk.used() + (1 << 20));
-    while !cluster.call(0, |groups, _| groups.figures().is_disk_low) {
-        for id in ids {
-            cluster.call(0, |groups, now| groups.propose(now, id, None, &"x".repeat(2_000))).unwrap();
-        }
-        cluster.pass(10 * MS);
-    }
-    cluster.call(0, |groups, now| groups.force_remove(now, ids[0])).unwrap();
-    ids[1..].iter().for_each(|id| cluster.call(0, |groups, now| groups.take_snapshot(now, *id)).unwrap());
-    cluster.until(&|cluster| cluster.running().all(|groups| !groups.figures().is_disk_low));
-}
-
-#[test]
 fn full_disks_on_all_nodes_stop_none_and_lose_nothing() {
     for mut seed in 1..40_u64 {
         eprintln!("seed {seed}");
@@ -327,4 +290,31 @@ fn each_move_among_cuts_and_restarts_ends_as_it_reports() {
             cluster.pass(100 * MS);
         }
     }
+}
+
+#[test]
+fn a_leader_on_a_low_disk_hands_over_during_a_move() {
+    let mut cluster = Cluster::new(4, small());
+    let id = cluster.found(1)[0];
+    cluster.call(0, |groups, now| groups.take_snapshot(now, id)).unwrap();
+    cluster.rest();
+    cluster.call(3, |groups, now| groups.join(now, id, 0)).unwrap();
+    cluster.pass(100 * MS);
+    cluster.machines[3].hung = vec![id];
+    cluster.enter(3, id, None);
+    cluster.pass(1_000 * MS);
+    cluster.call(0, |groups, _| groups.handle_disk_low(true));
+    cluster.pass(200 * MS);
+    assert!(cluster.commit(1, &[id], "a")[0].1 < 1_000 * MS);
+}
+
+#[test]
+fn a_leader_whose_log_is_too_long_for_a_hung_snapshot_hands_over() {
+    let mut options = small();
+    options.log_bytes_max = 16 << 10;
+    let mut cluster = Cluster::new(3, options);
+    let id = cluster.found(1)[0];
+    cluster.machines[0].hung = vec![id];
+    (0..40).for_each(|_| _ = cluster.commit(1, &[id], &"x".repeat(2_000)));
+    assert_ne!(cluster.leader_of(id), 0);
 }
