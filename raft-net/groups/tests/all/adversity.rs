@@ -1,6 +1,6 @@
 //! Four processes with many groups of three voters, under kills, cuts and moves.
 
-mod ledger;
+pub(crate) mod ledger;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
@@ -31,7 +31,7 @@ fn long_each_group_stays_linearizable_under_kills_cuts_and_moves() {
     let mut run =
         Run { cluster, processes, shards: Vec::new(), counts: Mutex::default(), hot: AtomicU64::new(0) };
     let began = Instant::now();
-    run.shards = in_parallel(groups, |number| run.found(number));
+    run.shards = in_parallel(groups, AT_ONCE, |number| run.found(number));
     println!("{groups} groups are founded after {:.1?}", began.elapsed());
 
     // The load goes on until the faults have ended, also by a panic.
@@ -58,7 +58,7 @@ fn long_each_group_stays_linearizable_under_kills_cuts_and_moves() {
     println!("after {:.0?}: {:#?}", began.elapsed(), run.counts.lock().unwrap());
 
     run.kill(&NODES, Duration::ZERO);
-    let tokens: usize = in_parallel(groups, |number| run.check(&run.shards[number])).iter().sum();
+    let tokens: usize = in_parallel(groups, AT_ONCE, |number| run.check(&run.shards[number])).iter().sum();
     for id in NODES {
         let here = run.shards.iter().filter(|shard| shard.nodes.lock().unwrap()[..3].contains(&id));
         let listed = BTreeSet::from_iter(run.insist(id, &Order::List));
@@ -202,18 +202,19 @@ impl Run {
     }
 }
 
-fn in_parallel<T: Send>(count: usize, work: impl Fn(usize) -> T + Sync) -> Vec<T> {
+/// The results are in no particular order.
+pub(crate) fn in_parallel<T: Send>(count: usize, at_once: usize, work: impl Fn(usize) -> T + Sync) -> Vec<T> {
     thread::scope(|scope| {
         let work = &work;
         let share =
-            |first| scope.spawn(move || (first..count).step_by(AT_ONCE).map(work).collect::<Vec<T>>());
-        let threads: Vec<_> = (0..AT_ONCE.min(count)).map(share).collect();
+            |first| scope.spawn(move || (first..count).step_by(at_once).map(work).collect::<Vec<T>>());
+        let threads: Vec<_> = (0..at_once.min(count)).map(share).collect();
         threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect()
     })
 }
 
 /// Real processes repeat no run, so there is no seed.
-fn below(end: usize) -> usize {
+pub(crate) fn below(end: usize) -> usize {
     getrandom::u32().unwrap() as usize % end
 }
 

@@ -18,7 +18,9 @@ use raft_net::{Member, NodeConfig, NodeId, Plain, Span, StartError};
 use raft_net_groups::{CallError, Client, Event, Events, EventsError, GroupError, GroupId};
 use raft_net_support::form::short_or_full;
 use raft_net_support::nodes::Cluster;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use tokio::runtime::Runtime;
 
 use crate::site::{Node, Tokens, empty, small};
 
@@ -70,8 +72,15 @@ impl Process {
             (cluster.addresses.values().copied().collect(), cluster.secrets.current.to_text());
         let setup: Setup = (cluster.directory(id), id, addresses, secret.to_string());
         let mut command = Command::new(env::current_exe().unwrap());
-        command.args([thread::current().name().unwrap(), "--exact", "--nocapture"]);
         command.env(SETUP, serde_json::to_string(&setup).unwrap());
+        let process = Process::spawn(command);
+        process.ask(&Order::CountLeaders).expect("the node starts");
+        process
+    }
+
+    /// Runs the test of the calling thread in a child. The command must end with the path of this program.
+    pub(crate) fn spawn(mut command: Command) -> Process {
+        command.args([thread::current().name().unwrap(), "--exact", "--nocapture"]);
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
         let process = Process {
@@ -88,11 +97,14 @@ impl Process {
             }
             waiting.lock().unwrap().take();
         });
-        process.ask(&Order::CountLeaders).expect("the node starts");
         process
     }
 
-    pub(crate) fn ask(&self, order: &Order) -> Answer {
+    pub(crate) fn id(&self) -> u32 {
+        self.child.lock().unwrap().id()
+    }
+
+    pub(crate) fn ask(&self, order: &impl Serialize) -> Answer {
         let (number, (reply, answer)) = (self.orders.fetch_add(1, SeqCst), mpsc::channel());
         let down = || Failure::NoEffect("the node is down".into());
         self.waiting.lock().unwrap().as_mut().ok_or_else(down)?.insert(number, reply);
@@ -134,17 +146,30 @@ pub(crate) fn serve_if_child() {
         runtime.block_on(Node::start_on(small(root), Plain(Tokens::default()), empty, cuts.clone())).unwrap();
     runtime.spawn(exit_at_harm(node.events()));
     let server = Arc::new(Server { node, cuts, clients: Mutex::default() });
-    for line in io::stdin().lines() {
-        let (number, order): (u64, Order) = serde_json::from_str(&line.unwrap()).unwrap();
+    serve(&runtime, |order| {
         let server = Arc::clone(&server);
-        runtime.spawn(async move {
-            let answer: Answer = server.obey(order).await.map_err(|error| {
+        async move {
+            server.obey(order).await.map_err(|error| {
                 if error == CallError::UnknownOutcome {
                     Failure::Unknown
                 } else {
                     Failure::NoEffect(error.to_string())
                 }
-            });
+            })
+        }
+    })
+}
+
+/// Answers each order of the parent in a task of its own, and ends the process when the parent is gone.
+pub(crate) fn serve<O: DeserializeOwned, F: Future<Output = Answer> + Send + 'static>(
+    runtime: &Runtime,
+    obey: impl Fn(O) -> F,
+) -> ! {
+    for line in io::stdin().lines() {
+        let (number, order): (u64, O) = serde_json::from_str(&line.unwrap()).unwrap();
+        let answer = obey(order);
+        runtime.spawn(async move {
+            let answer = answer.await;
             println!("{ANSWER}{}", serde_json::to_string(&(number, answer)).unwrap());
         });
     }
@@ -235,7 +260,7 @@ fn threads_and_descriptors_do_not_grow_with_the_groups() {
     serve_if_child();
     let cluster = Cluster::initialised(1);
     let process = Process::start(&cluster, NodeId(1));
-    let pid = process.child.lock().unwrap().id();
+    let pid = process.id();
     let count =
         || ["task", "fd"].map(|what| std::fs::read_dir(format!("/proc/{pid}/{what}")).unwrap().count());
     let found_and_fill = || {

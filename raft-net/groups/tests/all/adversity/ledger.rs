@@ -11,7 +11,7 @@ use crate::process::{Answer, Failure};
 const KEY: &str = "last";
 
 #[derive(Default)]
-pub(super) struct Ledger(Mutex<Seen>);
+pub(crate) struct Ledger(Mutex<Seen>);
 
 #[derive(Default)]
 struct Seen {
@@ -23,9 +23,21 @@ struct Seen {
 }
 
 impl Ledger {
+    /// The ledger of a group that was restored with these tokens.
+    pub(crate) fn restored(tokens: &[u64]) -> Ledger {
+        let ledger = Ledger::default();
+        for (token, position) in tokens.iter().zip(0..) {
+            ledger.write_token(*token, |_| Ok(vec![position]));
+        }
+        ledger
+    }
+
     /// Records the write of a new token. Returns the name of its outcome.
-    pub(super) fn write(&self, call: impl FnOnce(u64) -> Answer) -> &'static str {
-        let token = getrandom::u64().unwrap() >> 1;
+    pub(crate) fn write(&self, call: impl FnOnce(u64) -> Answer) -> &'static str {
+        self.write_token(getrandom::u64().unwrap() >> 1, call)
+    }
+
+    fn write_token(&self, token: u64, call: impl FnOnce(u64) -> Answer) -> &'static str {
         let id = self.invoke(Operation::put(KEY, token.to_string()));
         let (answer, mut seen) = (call(token), self.0.lock().unwrap());
         match answer {
@@ -43,7 +55,7 @@ impl Ledger {
         .unwrap()
     }
 
-    pub(super) fn read(&self, call: impl FnOnce() -> Answer) -> &'static str {
+    pub(crate) fn read(&self, call: impl FnOnce() -> Answer) -> &'static str {
         let id = self.invoke(Operation::get(KEY));
         let (answer, mut seen) = (call(), self.0.lock().unwrap());
         let Ok(tokens) = answer else { return seen.history.fail(id).map(|()| "reads refused").unwrap() };
@@ -58,7 +70,7 @@ impl Ledger {
     }
 
     /// Judges the history, with the list as it was read after all requests.
-    pub(super) fn check(&self, tokens: &[u64]) -> Result<(), String> {
+    pub(crate) fn check(&self, tokens: &[u64]) -> Result<(), String> {
         self.read(|| Ok(tokens.to_vec()));
         let Seen { history, possible, placed } = &mut *self.0.lock().unwrap();
         if let Some((token, position)) =
