@@ -35,6 +35,28 @@ async fn groups_outlive_a_forced_bootstrap_of_the_root() {
 }
 
 #[tokio::test]
+async fn groups_outlive_the_loss_of_one_root_directory() {
+    let (mut cluster, secret) = (Cluster::initialised(3), ClusterSecret::generate().unwrap());
+    cluster.secrets = secret.clone().into();
+    let start = async |id| launch(&cluster, config(&cluster, id), empty).await.unwrap();
+    let ((first, root), _second, (third, _)) = (start(1).await, start(2).await, start(3).await);
+    // The group needs both of its voters, so each write shows that they reach each other.
+    let id = found(&[first.clone(), third.clone()], 0).await;
+    at(&first, id).client().propose(7).await.unwrap();
+    third.shutdown().await;
+
+    let (path, aside) = (cluster.directory(NodeId(3)), cluster.root.path().join("old"));
+    fs::rename(&path, &aside).unwrap();
+    let (address, record) = (cluster.addresses[&NodeId(3)], root.record().await.unwrap());
+    let newcomer = directory::prepare(&path, NodeId(3), address, &record, &secret).unwrap();
+    fs::rename(aside.join("groups"), path.join("groups")).unwrap();
+    let (third, _) = start(3).await;
+    root.replace_member(NodeId(3), &newcomer).await.unwrap();
+    at(&third, id).client().propose(8).await.unwrap();
+    assert_eq!(tokens(&first, id).await, [7, 8]);
+}
+
+#[tokio::test]
 async fn a_missing_directory_is_an_error_until_the_operator_accepts_the_loss() {
     let cluster = Cluster::initialised(1);
     let nodes = start_all(&cluster).await;
