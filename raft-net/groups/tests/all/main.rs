@@ -4,8 +4,14 @@
 // Tests start in the order of their names, and this one takes the longest.
 mod adversity;
 mod calls;
+#[cfg(target_os = "linux")]
+mod disasters;
 mod failures;
 mod on_disk;
 mod process;
 mod recovery;
+#[cfg(unix)]
+mod reports;
 mod site;
+#[cfg(unix)]
+mod store_node;
