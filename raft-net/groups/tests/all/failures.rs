@@ -98,14 +98,25 @@ async fn nothing_follows_a_failed_operation_and_a_restart_has_what_was_acknowled
     ] {
         let cluster = Cluster::initialised(1);
         let mut config = config(&cluster, 1);
-        config.options.segment_bytes = 4 << 20;
-        let faults = config.disk.faults.clone();
+        (config.options.segment_bytes, config.file_threads, config.spare_threads) = (4 << 20, 1, 0);
+        let (faults, path) = (config.disk.faults.clone(), config.directory.clone());
         let (node, root) = launch(&cluster, config, empty).await.unwrap();
         let id = node.found(0).await.unwrap().id();
         let (client, mut acknowledged) = (at(&node, id).client(), Vec::new());
         for token in 0..1_000 {
             let Ok(_) = client.propose(token).await else { break };
             acknowledged.push(token);
+            if token == 0 {
+                // The first segment takes a part of the log's reserve. The jobs that replace it must not meet the fault.
+                until("the reserve has its nine files", async || {
+                    let files = fs::read_dir(&path).unwrap().flatten();
+                    files.filter(|file| file.file_name().to_string_lossy().starts_with("reserve-")).count()
+                        >= 9
+                })
+                .await;
+                // The only file thread starts this replica after it has finished the last of those files.
+                node.found(1).await.unwrap();
+            }
             fail(&faults);
         }
         assert!((1..1_000).contains(&acknowledged.len()));
