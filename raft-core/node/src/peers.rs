@@ -86,7 +86,7 @@ impl Peers {
         }
         members.remove(&self.own);
         members.retain(|member| !self.ignored.contains(member));
-        let peers: Vec<Peer> = members.iter().filter_map(|member| self.peer(*member)).collect();
+        let mut peers: Vec<Peer> = members.iter().filter_map(|member| self.peer(*member)).collect();
         for peer in core::mem::take(&mut self.table) {
             if !members.contains(&peer.member) && !self.ignored.contains(&peer.member) {
                 self.former.entry(peer.member).or_insert((peer, now.plus(FAREWELL)));
@@ -95,6 +95,8 @@ impl Peers {
         self.former.retain(|member, (_, until)| !members.contains(member) && now < *until);
         self.table = peers.clone();
         self.is_current = true;
+        // A host of groups takes the first peer that has a number. After a forced bootstrap, a lost member stays a peer beside its successor.
+        peers.sort_by_key(|peer| !self.live.last().is_some_and(|present| present.names(peer.member)));
         let former: Vec<Peer> = self.former.values().map(|(peer, _)| peer.clone()).collect();
         Some(peers.into_iter().chain(former).collect())
     }

@@ -26,7 +26,15 @@ async fn groups_outlive_a_forced_bootstrap_of_the_root() {
     let (path, aside) = (cluster.directory(NodeId(2)), cluster.root.path().join("old"));
     fs::rename(&path, &aside).unwrap();
     let (address, record) = (cluster.addresses[&NodeId(2)], root.record().await.unwrap());
-    let newcomer = directory::prepare(&path, NodeId(2), address, &record, &secret).unwrap();
+    // The survivor keeps the lost member as a peer. Incarnations are random, and the hard case is that the lost member sorts first.
+    let lost = directory::member(&aside).unwrap().member;
+    let newcomer = loop {
+        let newcomer = directory::prepare(&path, NodeId(2), address, &record, &secret).unwrap();
+        if newcomer.member > lost {
+            break newcomer;
+        }
+        fs::remove_dir_all(&path).unwrap();
+    };
     fs::rename(aside.join("groups"), path.join("groups")).unwrap();
     let (second, _) = launch(&cluster, config(&cluster, 2), empty).await.unwrap();
     root.add_member(&newcomer).await.unwrap();
