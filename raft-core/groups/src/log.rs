@@ -208,14 +208,12 @@ impl Log {
         row.hard_state = HardState { term: last.term, ..HardState::default() };
         row.head.knowledge = Knowledge { commit: last.index, ..Knowledge::default() };
         self.streams[&slot].is_lost = false;
-        self.review_kept();
     }
 
     /// Deletes the row of a removed replica.
     pub fn forget(&mut self, slot: Slot) {
         assert!(self.change(slot, Unsaved::Row).0.row.is_removed, "only a removed replica is forgotten");
         self.streams.swap_remove(&slot);
-        self.review_kept();
     }
 
     fn review_kept(&mut self) {
@@ -388,6 +386,7 @@ impl Log {
         assert!(self.under_way.take().is_some(), "a batch is under way");
         self.reserve.is_in_use = false;
         self.move_to_copies();
+        self.review_kept();
         self.dead = self.take_dead_segments();
     }
 

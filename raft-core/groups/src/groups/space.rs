@@ -15,6 +15,7 @@ use raft_core::{Configuration, Member, Span};
 
 use super::Groups;
 use super::group::Group;
+use super::lifecycle::Phase;
 use super::node::Node;
 use crate::action::{Action, Event, GroupId};
 use crate::job::{Job, Task};
@@ -108,12 +109,21 @@ impl<S: StateMachine> Group<S> {
         !node.log.has_more_bytes(self.slot, done.next()..=raft.standing().commit, share)
     }
 
-    /// An awake leader that may not append, or whose disk is low, hands over to a voter with space. A quiet one needs no space, so it stays
-    /// until its next request.
+    /// Whether one job or snapshot has kept the group from appending for an election timeout. Each leader has unapplied entries for a moment,
+    /// and with a small share, handing over for those would never end.
+    fn is_stuck_on_long_log(&self, node: &Node<S>) -> bool {
+        let Phase::Running(running) = &self.phase else { return false };
+        !self.may_append(node)
+            && (running.applier.is_none() || running.replica.is_taking_snapshot())
+            && node.now.since(self.applies_since) >= node.timeout()
+    }
+
+    /// An awake leader that is stuck on a long log, or whose disk is low, hands over to a voter with space. A quiet one needs no space, so it
+    /// stays until its next request.
     #[inline]
     pub(super) fn leave_low_disk(&mut self, node: &Node<S>) {
-        let lacks_space =
-            (self.refuses_commands && node.is_disk_low()) || (self.is_leader && !self.may_append(node));
+        let lacks_space = (self.refuses_commands && node.is_disk_low())
+            || (self.is_leader && self.is_stuck_on_long_log(node));
         let Some(running) = self.phase.running().filter(|_| lacks_space) else { return };
         let (raft, has_space) = (running.replica.raft(), |id| !node.peers.is_low(id));
         let load = |id| (node.peers.present.contains(&id) && has_space(id)).then_some(0);

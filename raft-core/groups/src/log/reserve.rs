@@ -67,9 +67,9 @@ impl Reserve {
 
     /// Frees this many bytes, as far as the reserve has them.
     pub(super) fn release(&mut self, bytes: u64, ops: &mut Vec<DiskOp>) {
-        // A job that is under way may take the space of one file.
-        let needed = bytes.div_ceil(self.file_bytes) as usize + usize::from(self.is_filling);
-        let count = needed.min(self.files.len());
+        // Jobs may take freed space before the batch does: a refill takes one file, and snapshots run until the disk is known to be full.
+        let margin = usize::from(self.is_filling) + usize::from(!self.is_disk_full);
+        let count = (bytes.div_ceil(self.file_bytes) as usize + margin).min(self.files.len());
         self.is_in_use = true;
         ops.extend(self.files.drain(..count).map(|number| DiskOp::Remove { file: reserve_file(number) }));
     }
@@ -148,8 +148,9 @@ impl Log {
     #[cold]
     fn fits(&self, bytes: u64) -> bool {
         let open = self.manifest.segments.last().filter(|_| self.manifest.is_open);
-        let reserved =
-            self.reserve.files.len().saturating_sub(self.files_for_table()) as u64 * self.reserve.file_bytes;
+        // A refill may be under way when the table needs its files, and takes the space of one more.
+        let files = self.reserve.files.len().saturating_sub(self.files_for_table() + 1);
+        let reserved = files as u64 * self.reserve.file_bytes;
         let sectors = open.map_or(0, |open| u64::from(open.sectors - open.used)).max(reserved / bytes_of(1));
         let overhead = BATCH_OVERHEAD_BYTES + GROUP_OVERHEAD_BYTES * self.heads.len() as u64;
         bytes == 0 || self.draft.len() as u64 + bytes + overhead <= sectors * CONTENT as u64

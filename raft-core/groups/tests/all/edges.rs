@@ -318,3 +318,18 @@ fn a_leader_whose_log_is_too_long_for_a_hung_snapshot_hands_over() {
     (0..40).for_each(|_| _ = cluster.commit(1, &[id], &"x".repeat(2_000)));
     assert_ne!(cluster.leader_of(id), 0);
 }
+
+#[test]
+fn groups_keep_their_leaders_if_the_log_may_have_no_bytes() {
+    let mut options = small();
+    options.log_bytes_max = 0;
+    let mut cluster = Cluster::new(3, options);
+    let ids = cluster.found(3);
+    let leaders = |cluster: &mut Cluster| Vec::from_iter(ids.iter().map(|id| cluster.leader_of(*id)));
+    let before = leaders(&mut cluster);
+    for _ in 0..5 {
+        cluster.commit(0, &ids, "entry");
+        cluster.rest();
+    }
+    assert_eq!(leaders(&mut cluster), before);
+}

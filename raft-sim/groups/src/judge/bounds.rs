@@ -33,7 +33,9 @@ impl Judge {
             stuck += usize::from(seat.has_image() && env.now > seat.frozen_at + 2 * TIMEOUT);
             // Voters and newcomers have separate turns.
             let is_voter = |member| usize::from(raft.configuration().is_voter(member));
-            copies[1 + is_voter(seat.member)] += usize::from(takes && raft.is_receiving_snapshot());
+            // A voter that has lost its snapshot abstains, and knows no members.
+            let kind = is_voter(seat.member).max(usize::from(raft.standing().abstaining));
+            copies[1 + kind] += usize::from(takes && raft.is_receiving_snapshot());
             raft.snapshot_receiver()
                 .into_iter()
                 .for_each(|to| copies[3 + is_voter(to)] += usize::from(sends));

@@ -52,7 +52,7 @@ impl Settings {
             memory_bytes_max: chunk.max(2 * command) * dice.pick(&[8, 16, 64, 4_096]),
             segment_bytes: dice.pick(&[8 << 10, 8 << 10, 16 << 10, 32 << 10]),
             batch_bytes_max: dice.pick(&[1 << 10, 4 << 10, 64 << 10]),
-            log_bytes_max: dice.pick(&[8 << 10, 64 << 10, 1 << 30]),
+            log_bytes_max: dice.pick(&[0, 8 << 10, 8 << 10, 64 << 10, 64 << 10, 1 << 30, 1 << 30]),
             copies_max: dice.pick(&[1, 1, 2]),
             wakes_max: dice.pick(&[2, 4, 256]),
             datagram_bytes_max: dice.pick(&[400, 1_200, 1_200, 9_000]),

@@ -111,7 +111,7 @@ impl Run<'_> {
         self.stage("a follower's state machine is stuck under load");
         let limit = self.cluster.plan.settings.log_bytes_max;
         let writes = 4 * limit / PADDING_BYTES_MAX;
-        let Some((group, node)) = self.spare_follower().filter(|_| writes <= WRITES_MAX) else {
+        let Some((group, node)) = self.spare_follower().filter(|_| (1..=WRITES_MAX).contains(&writes)) else {
             return Some(());
         };
         let before = self.cluster.judge.disks[node].medium.live_bytes();
