@@ -108,10 +108,10 @@ async fn nothing_follows_a_failed_operation_and_a_restart_has_what_was_acknowled
             acknowledged.push(token);
             if token == 0 {
                 // The first segment takes a part of the log's reserve. The jobs that replace it must not meet the fault.
-                until("the reserve has its nine files", async || {
+                until("the reserve has its ten files", async || {
                     let files = fs::read_dir(&path).unwrap().flatten();
                     files.filter(|file| file.file_name().to_string_lossy().starts_with("reserve-")).count()
-                        >= 9
+                        >= 10
                 })
                 .await;
                 // The only file thread starts this replica after it has finished the last of those files.
