@@ -387,6 +387,9 @@ impl Log {
         self.reserve.is_in_use = false;
         self.move_to_copies();
         self.review_kept();
+        // A segment that was made longer for one batch is full. Only a closed one can be freed.
+        self.manifest.is_open &=
+            self.manifest.segments.last().is_some_and(|last| last.sectors <= self.segment_sectors);
         self.dead = self.take_dead_segments();
     }
 

@@ -116,6 +116,11 @@ impl Entering {
         self.call.as_ref().map(|call| call.ask_at)
     }
 
+    /// A new leader gets the open call at once. Otherwise a replica that is a voter already could be removed before it asks, and enter again.
+    pub(super) fn note_leader(&mut self, now: Instant) {
+        self.call.iter_mut().for_each(|call| call.ask_at = now);
+    }
+
     pub(super) fn forget_requests(&mut self) {
         (self.change, self.requests) = (None, Vec::new());
     }

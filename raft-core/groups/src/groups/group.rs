@@ -233,6 +233,9 @@ impl<S: StateMachine> Group<S> {
                 if mem::replace(&mut self.knows_leader, change.leader.is_some()) != change.leader.is_some() {
                     self.role_changed = node.now;
                 }
+                if self.knows_leader {
+                    self.entering.note_leader(node.now);
+                }
                 node.tell(id, Event::RoleChanged(change));
             }
             ReplicaAction::ChangeEnded(change, outcome) => {
