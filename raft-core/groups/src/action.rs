@@ -32,6 +32,7 @@ pub struct Seat {
 #[non_exhaustive]
 pub enum Action<S: StateMachine> {
     /// Perform the operations in order; a file to remove may be missing. Then call `handle_batch_done` or `handle_disk_failed`.
+    /// If the disk is full, [`free_reserve`](crate::free_reserve) may let the batch go on.
     Disk(Batch),
     /// [Run](Job::run) it on any thread, beside all other work. Then call `handle_job`.
     Job(Job<S>),

@@ -152,8 +152,8 @@ pub(crate) enum Done<S: StateMachine> {
     Chunk(Box<LoadOutcome>),
     Read(Option<Box<LoadRequest>>, Reading),
     Removed,
-    /// Whether the file was created.
-    Reserved(bool),
+    /// If the file did not fit, with the names in the directory, unless those could not be read.
+    Reserved(Result<(), Option<Vec<String>>>),
     Checked(Box<Check>),
     NoSpace {
         is_received: bool,
@@ -204,13 +204,7 @@ impl<S: StateMachine> Job<S> {
                 check.run(&Medium(host));
                 Done::Checked(check)
             }
-            (Task::Reserve(file, bytes), _) => {
-                // Not every host tells a full disk from a failed one. But only the second also refuses the removal.
-                let is_created =
-                    host.perform_if_space(&DiskOp::Create { file: file.clone(), bytes }) == Ok(true);
-                let removed = if is_created { Ok(()) } else { host.perform(&DiskOp::Remove { file }) };
-                removed.map_or_else(Done::Failed, |()| Done::Reserved(is_created))
-            }
+            (Task::Reserve(file, bytes), _) => refill(host, file, bytes).unwrap_or_else(Done::Failed),
             (task, Some((seat, slot))) => {
                 Scope { host, seat, slot, effects }.run(task).unwrap_or_else(Done::Failed)
             }
@@ -222,6 +216,15 @@ impl<S: StateMachine> Job<S> {
     pub fn fail(&mut self, what: &str) {
         self.0.task = Task::Done(Done::Failed(what.into()));
     }
+}
+
+fn refill<S: StateMachine>(host: &mut dyn Host<S>, file: String, bytes: u64) -> Result<Done<S>, String> {
+    if host.perform_if_space(&DiskOp::Create { file: file.clone(), bytes }) == Ok(true) {
+        return Ok(Done::Reserved(Ok(())));
+    }
+    // Not every host tells a full disk from a failed one. But only the second also refuses the removal.
+    host.perform(&DiskOp::Remove { file })?;
+    Ok(Done::Reserved(Err(host.names().ok())))
 }
 
 /// The directory without a cache.

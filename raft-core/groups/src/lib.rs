@@ -25,6 +25,8 @@ pub use action::{Action, Event, Figures, GroupId, Seat};
 pub use error::{EnterRefusal, GroupError, OpenError, Stop};
 pub use groups::{Groups, Recovery};
 pub use job::{Host, Job, JobKind};
+#[doc(inline)]
+pub use log::free_reserve;
 pub use options::Options;
 
 /// Each message and each write looks up its group. The order is that of insertion; the last one takes the place of a removed one.

@@ -43,6 +43,7 @@ use self::layout::{Head, Manifest, Row, Run, Segment, kind, segment_file, segmen
 pub use self::reading::Reading;
 pub use self::recovery::Recovered;
 use self::reserve::Reserve;
+pub use self::reserve::free_reserve;
 pub(crate) use self::scrub::{Check, Cursor, Decay, FilesOf};
 use self::stream::{Extent, Place, Stream, Unsaved};
 use self::table::Table;

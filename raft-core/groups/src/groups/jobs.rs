@@ -39,9 +39,9 @@ impl<S: StateMachine> Groups<S> {
         let (seat, slot, done) = match (of, done) {
             (None, Done::Read(_, reading)) => return self.handle_collected(reading),
             (None, Done::Checked(check)) => return self.handle_checked(*check),
-            (None, Done::Reserved(is_created)) => {
-                self.node.space.is_refill_put_off = !is_created;
-                return self.node.log.handle_reserved(is_created);
+            (None, Done::Reserved(created)) => {
+                self.node.space.is_refill_put_off = created.is_err();
+                return self.node.log.handle_reserved(created);
             }
             (Some((seat, slot)), done) if effects.disk_error.is_none() => (seat, slot, done),
             _ => return self.handle_disk_failed(now),

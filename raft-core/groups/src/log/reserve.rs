@@ -11,7 +11,7 @@ use raft_core::journal::{Directory, DiskOp};
 
 use super::Log;
 use super::frames::{CONTENT, bytes_of};
-use super::layout::reserve_file;
+use super::layout::{Name, reserve_file};
 
 /// The reserve for entries has at least this many files. Together they hold at least two segments, and four batches.
 const FILES_FOR_ENTRIES: usize = 8;
@@ -20,6 +20,17 @@ const FILE_BYTES_MIN: u64 = 8 << 10;
 /// What a batch needs beside its entries, and what each of its groups adds to that.
 const BATCH_OVERHEAD_BYTES: u64 = 4 << 10;
 const GROUP_OVERHEAD_BYTES: u64 = 20;
+
+/// An operation that frees more of the log's reserve, or `None` if that is used up.
+///
+/// A batch frees space before it creates a file, but a snapshot, a store or another program may take that space first. So if a
+/// [`DiskOp::Create`] of a batch finds the disk full, perform this operation and try again, before you report a failed disk.
+#[must_use]
+pub fn free_reserve(directory: &dyn Directory) -> Option<DiskOp> {
+    let is_reserve = |name: &String| matches!(Name::parse(name), Some(Name::Reserve(_)));
+    // A job may still be creating the newest one.
+    directory.names().ok()?.into_iter().filter(is_reserve).min().map(|file| DiskOp::Remove { file })
+}
 
 #[derive(Debug)]
 pub(super) struct Reserve {
@@ -67,9 +78,9 @@ impl Reserve {
 
     /// Frees this many bytes, as far as the reserve has them.
     pub(super) fn release(&mut self, bytes: u64, ops: &mut Vec<DiskOp>) {
-        // Jobs may take freed space before the batch does: a refill takes one file, and snapshots run until the disk is known to be full.
-        let margin = usize::from(self.is_filling) + usize::from(!self.is_disk_full);
-        let count = (bytes.div_ceil(self.file_bytes) as usize + margin).min(self.files.len());
+        // A job that is under way may take the space of one file.
+        let needed = bytes.div_ceil(self.file_bytes) as usize + usize::from(self.is_filling);
+        let count = needed.min(self.files.len());
         self.is_in_use = true;
         ops.extend(self.files.drain(..count).map(|number| DiskOp::Remove { file: reserve_file(number) }));
     }
@@ -119,13 +130,17 @@ impl Log {
         Some((reserve_file(self.reserve.last_number), self.reserve.file_bytes))
     }
 
-    pub(crate) fn handle_reserved(&mut self, is_created: bool) {
+    /// After a failure, it takes the names in the directory, because the host may have called [`free_reserve`].
+    pub(crate) fn handle_reserved(&mut self, created: Result<(), Option<Vec<String>>>) {
         let reserve = &mut self.reserve;
         reserve.is_filling = false;
-        if is_created {
-            reserve.files.push(reserve.last_number);
-        } else {
+        if let Err(names) = created {
+            reserve
+                .files
+                .retain(|number| names.as_ref().is_none_or(|names| names.contains(&reserve_file(*number))));
             (reserve.is_short, reserve.is_disk_full) = (true, true);
+        } else {
+            reserve.files.push(reserve.last_number);
         }
     }
 

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use raft_core::journal::{Batch, Directory, DiskOp, ReadFailed};
 use raft_core::replica::store::StoreError;
-use raft_groups::{Host, Job, Seat};
+use raft_groups::{Host, Job, Seat, free_reserve};
 use raft_net::shared::Files;
 
 use super::SLICE;
@@ -53,7 +53,7 @@ impl<S: Machine> Worker<S> {
         loop {
             match batches.recv_timeout(CHECK_EVERY.saturating_sub(checked.elapsed())) {
                 Ok(Batch { ops }) => {
-                    ops.iter().try_for_each(|op| self.perform(op))?;
+                    ops.iter().try_for_each(|op| self.perform_for_batch(op))?;
                     let syncs =
                         ops.iter().filter(|op| matches!(op, DiskOp::Sync { .. } | DiskOp::SyncDirectory));
                     let _ = self.inputs.send(Input::BatchDone { syncs: syncs.count() as u64 });
@@ -66,6 +66,17 @@ impl<S: Machine> Worker<S> {
                 (checked, is_low) = (Instant::now(), self.review_space(is_low));
             }
         }
+    }
+
+    fn perform_for_batch(&mut self, op: &DiskOp) -> Result<(), String> {
+        while matches!(op, DiskOp::Create { .. }) {
+            if self.perform_if_space(op)? {
+                return Ok(());
+            }
+            let Some(removal) = free_reserve(self) else { break };
+            self.perform(&removal)?;
+        }
+        self.perform(op)
     }
 
     /// Returns whether the disk is low, and reports a change. It has enough again only with a quarter more than the reserve, so that one

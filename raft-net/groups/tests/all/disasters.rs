@@ -5,6 +5,7 @@
 mod disk;
 mod run;
 
+use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 use std::process::Command;
 use std::sync::{Arc, Mutex};
@@ -14,13 +15,16 @@ use std::{fs, mem, thread};
 use raft_core::{ClusterId, NodeId};
 use raft_net::Plain;
 use raft_net::directory::{self, MemberRecord};
+use raft_net_groups::CallError;
 use raft_net_support::form::short_or_full;
+use raft_net_support::nodes::Cluster;
+use raft_net_support::waiting::until;
 
 use self::run::{AT_ONCE, READS, REFUSED_FOR_SPACE, Run, Shard, WRITES};
 use crate::adversity::in_parallel;
 use crate::adversity::ledger::Ledger;
 use crate::process::{Failure, election_timeout};
-use crate::site::Tokens;
+use crate::site::{self, Tokens};
 use crate::store_node::{Order, ROW_BYTES, serve_if_child};
 
 const NODES: [NodeId; 4] = [NodeId(1), NodeId(2), NodeId(3), NodeId(4)];
@@ -99,6 +103,38 @@ fn long_the_runbook_recovers_from_full_disks_a_lost_root_and_lost_groups() {
     });
     run.check();
     println!("The test took {:.1?}.", began.elapsed());
+}
+
+#[test]
+fn a_batch_frees_more_of_the_reserve_if_the_freed_space_is_taken() {
+    let Some(folder) = disk::enter_namespace() else { return };
+    let (disk, cluster) = (disk::Disk::mount(&folder.join("disk")), Cluster::initialised(1));
+    let mut config = site::config(&cluster, 1);
+    (config.options.segment_bytes, config.options.batch_bytes_max) = (64 << 10, 16 << 10);
+    (config.directory, config.disk.reserve_bytes) = (folder.join("disk/groups"), 0);
+    let path = config.directory.clone();
+    let files = |prefix: &str| {
+        let names = fs::read_dir(&path).unwrap().map(|file| file.unwrap().file_name().into_string().unwrap());
+        BTreeSet::from_iter(names.filter(|name| name.starts_with(prefix)))
+    };
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let (node, _root) = site::launch(&cluster, config, site::empty).await.unwrap();
+        let client = site::at(&node, node.found(0).await.unwrap().id()).client();
+        client.propose(0).await.unwrap();
+        until("the reserve is complete", async || files("reserve-").len() >= 10).await;
+        // The next segment has the length of the four oldest files, and two of those will free nothing.
+        files("reserve-").iter().take(2).for_each(|name| fs::write(path.join(name), "").unwrap());
+        disk.fill(0);
+        let segments = files("log-");
+        for token in 1..1_000 {
+            if files("log-") != segments {
+                return assert_eq!(node.figures().await.unwrap().replicas.running, 1);
+            }
+            let result = client.propose(token).await;
+            assert!(!matches!(result, Err(CallError::Stopped | CallError::UnknownOutcome)), "{result:?}");
+        }
+        panic!("the log has begun no segment");
+    });
 }
 
 fn write_to_all(run: &Run) {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use raft_core::journal::DiskOp;
 use raft_core::{Incarnation, Member};
-use raft_groups::{Groups, OpenError, Recovery};
+use raft_groups::{Groups, OpenError, Recovery, free_reserve};
 use raft_sim_world::disk::{SECTOR, VirtualDisk};
 use raft_sim_world::disk_ops::is_sync;
 use raft_sim_world::trace::What;
@@ -69,7 +69,14 @@ impl Cluster<'_> {
     pub(super) fn work_on_disk(&mut self, node: usize) {
         let machine = &mut self.machines[node];
         let work = if machine.recovery.is_some() { Work::Recovery } else { Work::Batch };
-        while let Some(op) = machine.ops.pop_front() {
+        while let Some(mut op) = machine.ops.pop_front() {
+            if work == Work::Batch
+                && machine.lacks_space_for(&op)
+                && let Some(removal) = free_reserve(&machine.disk.files)
+            {
+                self.env.count("seen: a batch frees more of the reserve");
+                machine.ops.push_front(std::mem::replace(&mut op, removal));
+            }
             match machine.perform(&mut self.env, node, work, &op) {
                 Ok(()) if is_sync(&op) && !machine.ops.is_empty() => {
                     return self.schedule(node, self.sync_time(node), Event::Disk);
