@@ -53,7 +53,6 @@ impl Plan {
         offer(&without_parts);
         PARTS.iter().for_each(|take_out| offer(take_out));
         offer(&|plan| plan.requests.clone_from(&listed));
-        offer(&|plan| plan.storm = plan.storm.min(report.virtual_time.max(STORM_MIN)));
         let requests = self.requests.as_deref().unwrap_or_default();
         for length in
             std::iter::successors(Some(requests.len() / 2), |it| Some(it / 2)).take_while(|it| *it > 0)
@@ -68,6 +67,8 @@ impl Plan {
         (1..self.nodes()).for_each(|nodes| offer(&|plan| plan.clock_rates.truncate(nodes)));
         [1, self.clients.div_ceil(2)].into_iter().for_each(|clients| offer(&|plan| plan.clients = clients));
         offer(&|plan| plan.groups = plan.groups.div_ceil(2));
+        // The storm shrinks last, because a smaller cluster may need more time for the same requests.
+        offer(&|plan| plan.storm = plan.storm.min(report.virtual_time.max(STORM_MIN)));
         offer(&|plan| plan.storm = plan.storm.min((plan.storm / 2).max(STORM_MIN)));
         plans
     }
