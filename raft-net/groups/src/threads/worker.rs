@@ -69,14 +69,14 @@ impl<S: Machine> Worker<S> {
     }
 
     fn perform_for_batch(&mut self, op: &DiskOp) -> Result<(), String> {
-        while matches!(op, DiskOp::Create { .. }) {
-            if self.perform_if_space(op)? {
-                return Ok(());
-            }
-            let Some(removal) = free_reserve(self) else { break };
+        if !matches!(op, DiskOp::Create { .. }) {
+            return self.perform(op);
+        }
+        while !self.perform_if_space(op)? {
+            let Some(removal) = free_reserve(self) else { return self.perform(op) };
             self.perform(&removal)?;
         }
-        self.perform(op)
+        Ok(())
     }
 
     /// Returns whether the disk is low, and reports a change. It has enough again only with a quarter more than the reserve, so that one

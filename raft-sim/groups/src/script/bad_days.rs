@@ -124,8 +124,8 @@ impl Run<'_> {
         self.cluster.env.count("judged: the log beside a stuck follower");
         let live = self.cluster.judge.disks[node].medium.live_bytes();
         if live > before + 3 * limit {
-            let what = format_args!("has {live} bytes of live entries, and `log_bytes_max` is {limit}");
-            self.cluster.env.breach("log-length", None, node, what);
+            let what = format!("has {live} bytes of live entries, and `log_bytes_max` is {limit}");
+            self.cluster.env.breach("log-length", None, node, format_args!("{what}"));
         }
         self.heal(u64::MAX)?;
         self.drain(None)
@@ -167,8 +167,8 @@ impl Run<'_> {
         self.cluster.env.count("judged: the terms beside a slow node");
         let new = terms[1].saturating_sub(terms[0]);
         if new > groups.len() as u64 {
-            let what = format_args!("is slow, and its groups begin {new} terms in 50 election timeouts");
-            self.cluster.env.breach("calm", None, node, what);
+            let what = format!("is slow, and its groups begin {new} terms in 50 election timeouts");
+            self.cluster.env.breach("calm", None, node, format_args!("{what}"));
         }
         self.heal(u64::MAX)
     }

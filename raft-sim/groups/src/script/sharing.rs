@@ -91,9 +91,8 @@ impl Run<'_> {
             self.pass(FAIR_TIMEOUTS * TIMEOUT)?;
             self.cluster.env.count("judged: a short write beside a busy group");
             if self.load.owes(&self.cluster, asked) {
-                let what =
-                    format_args!("takes more than {FAIR_TIMEOUTS} election timeouts for a short write");
-                self.cluster.env.breach("fair-share", light, follower, what);
+                let what = format!("takes more than {FAIR_TIMEOUTS} election timeouts for a short write");
+                self.cluster.env.breach("fair-share", light, follower, format_args!("{what}"));
             }
         }
         self.cluster.rate = usual;
