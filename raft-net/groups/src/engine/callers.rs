@@ -160,8 +160,8 @@ impl Desk {
             Unanswered::Refused(refused) => CallError::Refused(refused),
             Unanswered::Unknown | Unanswered::Ahead(_) => CallError::UnknownOutcome,
         };
-        while let Some(action @ (Action::Applied(call, _) | Action::Answered(call, _))) =
-            self.clients.poll_ended()
+        while let Some(action) = self.clients.poll_ended()
+            && let Action::Applied(call, _) | Action::Answered(call, _) = action
         {
             match (action, self.callers.remove(&call.0)) {
                 (Action::Applied(_, result), Some(Caller::Command(reply))) => {
