@@ -1,4 +1,4 @@
-//! The load: each group has one client at its leader, with one command under way.
+//! The load: each group has one client at its leader, which keeps a fixed number of commands in flight.
 
 use bytes::Bytes;
 use raft_compare::tally::Command;
@@ -14,21 +14,23 @@ pub fn led_by(node: usize, groups: usize) -> impl Iterator<Item = usize> {
 
 /// The clients at one node.
 pub struct Clients {
-    /// For each group.
+    /// The commands that each group's client has sent, and the replies that it has received.
+    sent: Vec<u64>,
     pub replies: Vec<u64>,
-    /// A client with so many replies stops.
-    pub replies_max: u64,
+    /// A client stops after it has sent this many commands.
+    pub commands_max: u64,
     pub under_way: usize,
 }
 
 impl Clients {
     pub fn new(groups: usize) -> Clients {
-        Clients { replies: vec![0; groups], replies_max: 0, under_way: 0 }
+        Clients { sent: vec![0; groups], replies: vec![0; groups], commands_max: 0, under_way: 0 }
     }
 
     pub fn begin(&mut self, group: usize) -> Command {
         self.under_way += 1;
-        Command { number: self.replies[group], payload: PAYLOAD.clone() }
+        self.sent[group] += 1;
+        Command { number: self.sent[group] - 1, payload: PAYLOAD.clone() }
     }
 
     /// Returns the client's next command.
@@ -36,6 +38,6 @@ impl Clients {
         assert_eq!(number, self.replies[group], "replies come once each, in order");
         self.replies[group] += 1;
         self.under_way -= 1;
-        (self.replies[group] < self.replies_max).then(|| self.begin(group))
+        (self.sent[group] < self.commands_max).then(|| self.begin(group))
     }
 }

@@ -37,6 +37,8 @@ pub struct Peer {
     spare: Option<LogBatch>,
     awaiting_next: Vec<Waiting>,
     awaiting_current: Vec<Waiting>,
+    /// The commands that follow the replies of one `Ready`. The buffer is reused.
+    next: Vec<Command>,
     tick_due: Instant,
     is_purging: bool,
     snapshot_after_bytes: u64,
@@ -97,6 +99,7 @@ impl Node for Peer {
             spare: Some(LogBatch::default()),
             awaiting_next: Vec::new(),
             awaiting_current: Vec::new(),
+            next: Vec::new(),
             tick_due: Instant::now() + HEARTBEAT,
             is_purging: false,
             snapshot_after_bytes: ours.replica.snapshot_after_bytes,
@@ -208,11 +211,11 @@ impl Peer {
     fn handle_ready(&mut self, group: usize, clients: &mut Clients, outbox: &mut Outbox) -> Result {
         let has_client = self.is_leader(group) && clients.under_way > 0;
         let Group { raw, batch, .. } = &mut self.groups[group];
-        let (mut ready, mut next) = (raw.ready(), None);
+        let (mut ready, mut next) = (raw.ready(), mem::take(&mut self.next));
         send(group, ready.take_messages(), outbox)?;
         for entry in ready.committed_entries() {
             if let Some(number) = raw.mut_store().apply(entry)?.filter(|_| has_client) {
-                next = clients.handle_reply(group, number);
+                next.extend(clients.handle_reply(group, number));
             }
         }
         // A commit index alone is not written. It goes with the next entries, as in raft-groups.
@@ -232,7 +235,9 @@ impl Peer {
             raw.on_persist_ready(waiting.ready);
             send(group, waiting.messages, outbox)?;
         }
-        next.map_or(Ok(()), |command| self.propose(group, &command))
+        next.drain(..).try_for_each(|command| self.propose(group, &command))?;
+        self.next = next;
+        Ok(())
     }
 
     /// An entry stays in the cache until it is applied, and at a leader until all nodes have it. So none is read back under load.

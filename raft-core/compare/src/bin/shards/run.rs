@@ -23,15 +23,15 @@ pub fn measure<N: Node>(settings: &Settings, groups: usize, path: &Path) -> Resu
     let (live, copy) = (path.join("live"), path.join("copy"));
     let mut cluster = Cluster::<N>::open(settings, groups, &live)?;
     N::form(&mut cluster)?;
-    load(&mut cluster, FIRST_COMMANDS, Duration::MAX)?;
+    load(&mut cluster, 1, FIRST_COMMANDS, Duration::MAX)?;
     check_replicas(&mut cluster)?;
     copy_nodes(&live, &copy)?;
     let formed = Meter::read()?;
-    load(&mut cluster, u64::MAX, WARM_UP)?;
+    load(&mut cluster, settings.window, u64::MAX, WARM_UP)?;
     let earlier: u64 = cluster.hosts.iter().flat_map(|host| &host.clients.replies).sum();
 
     let start = Meter::read()?;
-    load(&mut cluster, u64::MAX, settings.duration)?;
+    load(&mut cluster, settings.window, u64::MAX, settings.duration)?;
     let end = Meter::read()?;
     let commands = (check_replicas(&mut cluster)? - earlier) as f64;
     drop(cluster);
@@ -52,13 +52,13 @@ pub fn measure<N: Node>(settings: &Settings, groups: usize, path: &Path) -> Resu
 }
 
 /// Clients stop at either limit. Ends when each command has its reply.
-fn load<N: Node>(cluster: &mut Cluster<N>, replies_max: u64, duration: Duration) -> Result {
+fn load<N: Node>(cluster: &mut Cluster<N>, window: usize, commands_max: u64, duration: Duration) -> Result {
     let (start, mut groups) = (Instant::now(), cluster.groups);
     cluster.run("under load", move |host| {
         for group in led_by(host.number, std::mem::take(&mut groups)) {
-            host.node.propose(group, &host.clients.begin(group))?;
+            (0..window).try_for_each(|_| host.node.propose(group, &host.clients.begin(group)))?;
         }
-        host.clients.replies_max = if start.elapsed() < duration { replies_max } else { 0 };
+        host.clients.commands_max = if start.elapsed() < duration { commands_max } else { 0 };
         Ok(host.clients.under_way == 0)
     })
 }

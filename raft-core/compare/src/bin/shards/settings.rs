@@ -11,12 +11,13 @@ pub const NODES: usize = 3;
 pub const HEARTBEAT: Duration = Duration::from_millis(500);
 pub const ELECTION_HEARTBEATS: u32 = 10;
 
-const USAGE: &str = "usage: shards [--groups 1,100,1000,10000] [--pairs 5] [--seconds 2] [--directory PATH]
+const USAGE: &str = "usage: shards [--groups 1,100,1000,10000] [--window 1] [--pairs 5] [--seconds 2] [--directory PATH]
     [--only raft-groups|raft-rs] [--inline] [--commit-notices] [--prefill MIB] [--datagram BYTES] [--cache BYTES]";
 
 /// The README explains each option.
 pub struct Settings {
     pub groups: Vec<usize>,
+    pub window: usize,
     pub pairs: Option<usize>,
     pub duration: Duration,
     pub directory: PathBuf,
@@ -33,6 +34,7 @@ impl Settings {
     pub fn parse(arguments: &[String]) -> Result<Settings> {
         let mut settings = Settings {
             groups: vec![1, 100, 1_000, 10_000],
+            window: 1,
             pairs: None,
             duration: Duration::from_secs(2),
             // The directory for temporary files is often in memory, where a sync does nothing.
@@ -57,6 +59,7 @@ impl Settings {
                     settings.groups =
                         value()?.split(',').map(|text| number(text, 1..=65_536)).collect::<Result<_>>()?;
                 }
+                "--window" => settings.window = number(value()?, 1..=64)?,
                 "--pairs" => settings.pairs = Some(number(value()?, 1..=99)?),
                 "--seconds" => settings.duration = Duration::from_secs(number(value()?, 1..=600)? as u64),
                 "--directory" => settings.directory = value()?.into(),

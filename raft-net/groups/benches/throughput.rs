@@ -1,0 +1,178 @@
+//! Measures the commands a second of three `GroupNode`s in one process: on UDP sockets with encryption, on real files, with one session
+//! for each group, and with a state machine that does not say `IS_QUICK`. `docs/measurements.md` has the method and the results.
+//!
+//! The program uses only the API of release 0.1.2, so it can be built against that release too. `--beside` names such a build, and runs
+//! the two programs in turn.
+#![allow(clippy::float_arithmetic, reason = "it prints rates and ratios")]
+
+use std::collections::BTreeMap;
+use std::net::UdpSocket;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+use raft_net_groups::raft_net::secure::ClusterSecret;
+use raft_net_groups::raft_net::{Consistency, NodeConfig, NodeId, Plain, PlainMachine, Span, directory};
+use raft_net_groups::{Group, GroupNode, GroupsConfig, Seat};
+use serde::{Deserialize, Serialize};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+const USAGE: &str = "usage: throughput [--groups 1000] [--window 1] [--seconds 3] [--heartbeat-ms 100] [--pairs 5] [--beside PROGRAM]";
+const VALUE_BYTES: usize = 256;
+const KEYS: u64 = 16;
+/// Sessions open, and congestion windows grow, in this time.
+const WARM_UP: Duration = Duration::from_secs(1);
+
+type Fallible<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
+
+/// A small key-value store that counts its writes.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Shard {
+    values: BTreeMap<u64, String>,
+    writes: u64,
+}
+
+impl PlainMachine for Shard {
+    type Command = (u64, String);
+    type Response = ();
+    type Query = ();
+    type Answer = u64;
+
+    fn apply(&mut self, (key, value): (u64, String)) {
+        self.values.insert(key, value);
+        self.writes += 1;
+    }
+
+    fn query(&self, (): ()) -> u64 {
+        self.writes
+    }
+}
+
+struct Settings {
+    groups: u64,
+    window: u64,
+    seconds: u64,
+    heartbeat_ms: u64,
+    pairs: u64,
+    beside: Option<PathBuf>,
+}
+
+fn main() -> Fallible<()> {
+    let mut settings = Settings { groups: 1_000, window: 1, seconds: 3, heartbeat_ms: 100, pairs: 5, beside: None };
+    // `cargo bench` adds `--bench`.
+    let mut arguments = std::env::args().skip(1).filter(|argument| argument != "--bench");
+    while let Some(option) = arguments.next() {
+        let value = arguments.next().ok_or(USAGE)?;
+        let number = || value.parse().ok().filter(|number| *number > 0).ok_or(USAGE);
+        match option.as_str() {
+            "--groups" => settings.groups = number()?,
+            "--window" => settings.window = number()?,
+            "--seconds" => settings.seconds = number()?,
+            "--heartbeat-ms" => settings.heartbeat_ms = number()?,
+            "--pairs" => settings.pairs = number()?,
+            "--beside" => settings.beside = Some(value.into()),
+            _ => return Err(USAGE.into()),
+        }
+    }
+    match &settings.beside {
+        Some(other) => compare(&settings, [&std::env::current_exe()?, other]),
+        None => tokio::runtime::Runtime::new()?.block_on(measure(&settings)),
+    }
+}
+
+fn compare(settings: &Settings, programs: [&Path; 2]) -> Fallible<()> {
+    let mut rates = [Vec::new(), Vec::new()];
+    for side in (0..settings.pairs as usize).flat_map(|pair| [pair % 2, 1 - pair % 2]) {
+        let Settings { groups, window, seconds, heartbeat_ms, .. } = settings;
+        let arguments = format!("--groups {groups} --window {window} --seconds {seconds} --heartbeat-ms {heartbeat_ms}");
+        let output = Command::new(programs[side]).args(arguments.split(' ')).stderr(Stdio::inherit()).output()?;
+        let text = String::from_utf8(output.stdout)?;
+        let rate = text.split(' ').next().filter(|_| output.status.success()).ok_or("a run has failed")?;
+        rates[side].push(rate.parse::<f64>()?);
+    }
+    let ratios = rates[0].iter().zip(&rates[1]).map(|(this, other)| this / other).collect();
+    let [this, other] = rates;
+    for (name, mut samples, digits) in [("this program", this, 0), ("the other one", other, 0), ("ratio", ratios, 2)] {
+        samples.sort_by(f64::total_cmp);
+        let (least, median, most) = (samples[0], samples[samples.len() / 2], samples[samples.len() - 1]);
+        println!("{name:<14} {median:.digits$} ({least:.digits$} to {most:.digits$})");
+    }
+    Ok(())
+}
+
+async fn measure(settings: &Settings) -> Fallible<()> {
+    // The directory for temporary files is often in memory, where a sync does nothing.
+    let folder = tempfile::tempdir_in(std::env::current_exe()?.with_file_name(""))?;
+    let nodes = start(folder.path(), Span::from_millis(settings.heartbeat_ms)).await?;
+    let groups = all((0..settings.groups).map(|tag| create_group(nodes.clone(), tag)).collect()).await?;
+
+    let (replies, is_over) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicBool::new(false)));
+    let mut writers = JoinSet::new();
+    for group in &groups {
+        let client = group.client();
+        for _ in 0..settings.window {
+            let (client, replies, is_over) = (client.clone(), Arc::clone(&replies), Arc::clone(&is_over));
+            writers.spawn(async move {
+                for turn in (0..).take_while(|_| !is_over.load(Relaxed)) {
+                    client.propose((turn % KEYS, "x".repeat(VALUE_BYTES))).await?;
+                    replies.fetch_add(1, Relaxed);
+                }
+                Ok(())
+            });
+        }
+    }
+    sleep(WARM_UP).await;
+    let (began, before) = (Instant::now(), replies.load(Relaxed));
+    sleep(Duration::from_secs(settings.seconds)).await;
+    let rate = (replies.load(Relaxed) - before) as f64 / began.elapsed().as_secs_f64();
+    is_over.store(true, Relaxed);
+    all(writers).await?;
+
+    for node in &nodes {
+        let count = |group: Group<_>| async move { Ok(group.query((), Consistency::Linearizable).await?) };
+        let writes = all(groups.iter().map(|group| count(node.group(group.id()))).collect()).await?;
+        assert_eq!(writes.iter().sum::<u64>(), replies.load(Relaxed), "each node applies each write once");
+    }
+    println!("{rate:.0} commands a second");
+    drop(groups);
+    // Without a handover, which would only take time.
+    drop(nodes);
+    Ok(())
+}
+
+async fn start(folder: &Path, heartbeat: Span) -> Fallible<Vec<GroupNode<Plain<Shard>>>> {
+    let folders = [1, 2, 3].map(|id| (NodeId(id), folder.join(id.to_string())));
+    directory::initialise_set(&folders)?;
+    let sockets: Vec<_> = (0..3).map(|_| UdpSocket::bind("127.0.0.1:0")).collect::<Result<_, _>>()?;
+    let addresses: Vec<_> = sockets.into_iter().map(|it| it.local_addr()).collect::<Result<_, _>>()?;
+    let addresses: BTreeMap<_, _> = (1..).map(NodeId).zip(addresses).collect();
+    let (secret, mut nodes) = (ClusterSecret::generate()?, Vec::new());
+    for (id, folder) in folders {
+        let mut root = NodeConfig::new(folder, id, addresses[&id], secret.clone().into());
+        root.addresses = addresses.clone();
+        root.replica.raft.heartbeat_interval = heartbeat;
+        root.replica.raft.election_timeout = Span(10 * heartbeat.0);
+        let mut config = GroupsConfig::new(root);
+        // Each client stays at the leader of its group.
+        config.options.balances_leaders = false;
+        let empty = |_: &Seat| Plain(Shard::default());
+        nodes.push(GroupNode::start(config, Plain(Shard::default()), empty).await?.0);
+    }
+    Ok(nodes)
+}
+
+/// Returns the handle of the group at its leader.
+async fn create_group(nodes: Vec<GroupNode<Plain<Shard>>>, tag: u64) -> Fallible<Group<Plain<Shard>>> {
+    let node = |offset: usize| &nodes[(tag as usize + offset) % nodes.len()];
+    let group = node(0).found(tag).await?;
+    node(1).enter(group.id(), tag, None).await?;
+    node(2).enter(group.id(), tag, None).await?;
+    Ok(group)
+}
+
+async fn all<T: 'static>(tasks: JoinSet<Fallible<T>>) -> Fallible<Vec<T>> {
+    tasks.join_all().await.into_iter().collect()
+}
