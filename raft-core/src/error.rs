@@ -47,6 +47,15 @@ pub enum Refused {
     Stopped,
 }
 
+impl Refused {
+    /// Whether a command or a query that met this refusal may succeed at the same node later.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn may_pass(&self) -> bool {
+        matches!(self, Refused::NotLeader(_) | Refused::Busy(_) | Refused::TimedOut | Refused::LeaderChanged)
+    }
+}
+
 impl fmt::Display for Refused {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -8,19 +8,20 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use raft_core::replica::{Backup, SessionId, StateMachine};
+use raft_core::replica::erased::AnyImage;
+use raft_core::replica::{Backup, StateMachine};
 use raft_core::snapshot::Sink;
 use raft_core::{LogId, Refused};
+use raft_node::{Answer, Ask, Unanswered};
 
+use crate::client::{Backend, Client, ClientError};
 use crate::clock::since_1970;
-use crate::error::{ProposeError, Stopped};
-use crate::handle::{Boxed, Handle};
+use crate::error::ProposeError;
+use crate::handle::Boxed;
 use crate::node::{Consistency, Node};
 
 /// A file is synced after so many bytes. One late sync would make the journal on the same disk wait for all of them.
 const UNSYNCED_BYTES_MAX: usize = 4 << 20;
-/// Between two tries to reach the leader.
-const PAUSE: Duration = Duration::from_millis(50);
 
 /// Why there is no backup. The node goes on, unless it has stopped.
 #[derive(Debug)]
@@ -71,7 +72,7 @@ impl<S: StateMachine> Node<S> {
         file: impl AsRef<Path>,
         consistency: Consistency,
     ) -> Result<LogId, BackupError> {
-        back_up(&self.handle, Place::File(file.as_ref().to_path_buf()), consistency).await
+        self.save(Place::File(file.as_ref().to_path_buf()), consistency).await
     }
 
     /// As [`back_up`](Node::back_up), to a pipe, a socket or an upload. `out` may block. It is flushed and dropped at the end.
@@ -83,7 +84,64 @@ impl<S: StateMachine> Node<S> {
         out: impl Write + Send + 'static,
         consistency: Consistency,
     ) -> Result<LogId, BackupError> {
-        back_up(&self.handle, Place::Stream(Box::new(out)), consistency).await
+        self.save(Place::Stream(Box::new(out)), consistency).await
+    }
+
+    async fn save(&self, place: Place, consistency: Consistency) -> Result<LogId, BackupError> {
+        let saved = back_up(self.handle.clone(), self.handle.patience(), place, consistency).await;
+        saved.unwrap_or_else(|unanswered| Err(BackupError::of(unanswered)))
+    }
+}
+
+impl<S: StateMachine> Client<S> {
+    /// Writes a backup of this replica's state to a new file, as [`Node::back_up`] does, and returns the last entry that it has. The
+    /// client's timeout limits only the wait for a leader, since a large state may take any time to write.
+    ///
+    /// # Errors
+    /// [`ClientError`]; also if the file exists.
+    pub async fn back_up(
+        &self,
+        file: impl AsRef<Path>,
+        consistency: Consistency,
+    ) -> Result<LogId, ClientError> {
+        self.save(Place::File(file.as_ref().to_path_buf()), consistency).await
+    }
+
+    /// As [`back_up`](Client::back_up), to a pipe, a socket or an upload. `out` may block. It is flushed and dropped at the end.
+    ///
+    /// # Errors
+    /// [`ClientError`]. What was written until then is refused by a restore.
+    pub async fn back_up_to(
+        &self,
+        out: impl Write + Send + 'static,
+        consistency: Consistency,
+    ) -> Result<LogId, ClientError> {
+        self.save(Place::Stream(Box::new(out)), consistency).await
+    }
+
+    async fn save(&self, place: Place, consistency: Consistency) -> Result<LogId, ClientError> {
+        let saved = back_up(Arc::clone(&self.shared.backend), self.timeout, place, consistency).await;
+        saved.map_err(ClientError::of)?.map_err(|error| match error {
+            BackupError::Io(error) => ClientError::Io { kind: error.kind(), what: error.to_string() },
+            BackupError::State(what) => ClientError::NoState(what),
+            BackupError::NotLatest(_) | BackupError::Stopped => unreachable!("writing needs no node"),
+        })
+    }
+}
+
+impl BackupError {
+    #[allow(clippy::wildcard_enum_match_arm, reason = "a node has no other reason to freeze no state")]
+    fn of(unanswered: Unanswered) -> BackupError {
+        match ClientError::of(unanswered) {
+            ClientError::NoState(what) => BackupError::State(what),
+            ClientError::Refused(Refused::NotLeader(leader)) => {
+                BackupError::NotLatest(ProposeError::NotLeader(leader))
+            }
+            ClientError::Refused(refused) if refused != Refused::Stopped => {
+                BackupError::NotLatest(ProposeError::Refused(refused))
+            }
+            _ => BackupError::Stopped,
+        }
     }
 }
 
@@ -94,28 +152,34 @@ pub enum Place {
     Stream(Box<dyn Write + Send>),
 }
 
-fn back_up(node: &Handle, place: Place, consistency: Consistency) -> Boxed<'_, Result<LogId, BackupError>> {
+/// The outer error says that no state was frozen, and the inner one that it was not written.
+fn back_up(
+    backend: Arc<dyn Backend>,
+    limit: Duration,
+    place: Place,
+    consistency: Consistency,
+) -> Boxed<'static, Result<Result<LogId, BackupError>, Unanswered>> {
     Boxed::new(async move {
         // Before the entry that brings the replicated time up to date. So the age of a backup is never too low.
         let taken_at = since_1970();
-        match consistency {
-            Consistency::Linearizable => apply_an_entry(node).await?,
-            Consistency::Stale => apply_known_entries(node).await,
-        }
-        let backup = node.backup().await.map_err(|Stopped| BackupError::Stopped)?;
-        let backup =
-            backup.ok_or_else(|| BackupError::State(String::from("this node waits for a copy of it")))?;
-        save(backup, taken_at, place).await
+        let frozen = backend.call(ask_for_backup(consistency), limit).await?;
+        Ok(save(frozen, taken_at, place).await)
     })
+}
+
+/// The call that freezes the state for a backup.
+#[cfg_attr(not(feature = "groups"), allow(unreachable_pub))]
+pub fn ask_for_backup(consistency: Consistency) -> Ask {
+    match consistency {
+        Consistency::Linearizable => Ask::LinearizableBackup,
+        Consistency::Stale => Ask::StaleBackup,
+    }
 }
 
 /// Writes a frozen state on a thread that may block. Dropping the future gives that up.
 #[cfg_attr(not(feature = "groups"), allow(unreachable_pub))]
-pub async fn save<I: Send + 'static>(
-    backup: Backup<I>,
-    taken_at: Duration,
-    place: Place,
-) -> Result<LogId, BackupError> {
+pub async fn save(frozen: Answer, taken_at: Duration, place: Place) -> Result<LogId, BackupError> {
+    let Answer::Backup(backup) = frozen else { unreachable!("the call was for a backup") };
     let caller = Arc::new(());
     let waits = Arc::downgrade(&caller);
     let writing = tokio::task::spawn_blocking(move || {
@@ -128,36 +192,8 @@ pub async fn save<I: Send + 'static>(
     writing.await.unwrap_or_else(|error| Err(BackupError::State(error.to_string())))
 }
 
-/// Waits until this node has applied an entry that is later than the call, and changes nothing.
-async fn apply_an_entry(node: &Handle) -> Result<(), BackupError> {
-    let deadline = tokio::time::Instant::now() + node.patience();
-    loop {
-        // No session has this id, and a disk that is low still takes the entry.
-        let applied = match node.close_session(SessionId(0)).await {
-            Err(ProposeError::Refused(Refused::FeatureLevel(_))) => node.open_session().await.map(|_| ()),
-            applied => applied,
-        };
-        match applied {
-            Ok(()) => return Ok(()),
-            Err(ProposeError::Stopped) => return Err(BackupError::Stopped),
-            Err(error) if tokio::time::Instant::now() >= deadline => {
-                return Err(BackupError::NotLatest(error));
-            }
-            Err(_) => tokio::time::sleep(PAUSE).await,
-        }
-    }
-}
-
-/// A node that has just started has not read its snapshot and its log yet.
-async fn apply_known_entries(node: &Handle) {
-    let (mut status, known) = (node.watch_status(), node.status().raft);
-    let through = known.commit.min(known.durable);
-    // If it fails, the node has stopped, and the next request says so.
-    let _ = status.wait_for(|now| now.raft.applied >= through || now.stopped.is_some()).await;
-}
-
-fn write<I>(
-    backup: &Backup<I>,
+fn write(
+    backup: &Backup<AnyImage>,
     taken_at: Duration,
     out: &mut dyn Write,
     caller: &Weak<()>,

@@ -1,39 +1,45 @@
-//! A client that applies each command once: it keeps a session, numbers its commands, and tries again.
+//! The client of a Raft group, whether that is the one group of a [`Node`] or one of many.
+
+mod error;
 
 use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use raft_core::replica::StateMachine;
-use raft_core::replica::erased::{AnyAnswer, AnyCommand, AnyQuery, AnyResponse};
-use raft_core::{Index, Refused, Span};
-use raft_node::{Bound, ClientId, Unanswered};
-use tokio::sync::oneshot;
-use tokio::time::timeout;
+use raft_core::replica::erased::{AnyCommand, AnyQuery};
+use raft_core::{Index, Span};
+use raft_node::{Answer, Ask, Bound, ClientId, Unanswered};
 
+pub use self::error::{ClientError, Retry};
 use crate::clock::{COUNTS_SLEEP, micros};
-use crate::event_loop::Request;
-use crate::handle::{Boxed, Handle};
+use crate::handle::Boxed;
 use crate::node::Node;
 
-/// The event loop ends a request when its time is over. If it stands still, the caller gives up so much later.
-const GRACE: Duration = Duration::from_millis(100);
+/// The event loop ends a call when its time is over. If the loop stands still, the caller gives up this much later.
+#[cfg_attr(not(feature = "groups"), allow(unreachable_pub))]
+pub const GRACE: Duration = Duration::from_millis(100);
 
-/// Sends requests to a node until they succeed or their time is over, through elections and lost messages. Each command is applied at
-/// most once, and exactly once if its call succeeds.
+/// Sends requests to one replica of a Raft group, and retries them through elections and lost messages until they succeed or their time is
+/// over. Each command is applied at most once, and exactly once if its call succeeds.
 ///
-/// Clones share one session, and any number of their commands may be under way; the order among those is not fixed. The session is
+/// [`Node::client`] returns the client of a single group, and `Group::connect` of raft-net-groups that of one shard. Both are this type,
+/// so the same code runs on either. A client also has [bounded reads](Client::read), the [feed](Client::feed) of applied commands,
+/// [membership changes](Client::add_member) and [backups](Client::back_up), at any member. [`ClientError::retry`] says what to do after an
+/// error.
+///
+/// Clones share one session, and any number of their commands may be in flight; the order among those is not fixed. The session is
 /// opened by the first command, again if it has expired, and closed when the last clone is dropped. A client is a handle of its node,
 /// and keeps it running.
 ///
-/// No session is opened while the disk is low. Then send commands that [free room](StateMachine::frees_room) with [`Node::propose`].
+/// No session is opened while the disk is low. Then send commands that [free space](StateMachine::frees_room) with [`Node::propose`].
 ///
 /// If a future is dropped, its command may still be applied, once.
 pub struct Client<S: StateMachine> {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
     node: PhantomData<Node<S>>,
-    timeout: Duration,
+    pub(crate) timeout: Duration,
 }
 
 /// What the answer to a [read](Client::read) must contain. If this node's state is known to have that, the read waits for no message.
@@ -46,50 +52,17 @@ pub enum Freshness {
     /// The first such read is linearizable, and vouches for the state for so long. After half of that time, the next read is also made
     /// as a linearizable one, for which nobody waits. On other systems than Linux, each read is linearizable.
     Within(Duration),
-    /// The commands through this index. [`Node::applied`] gives one that covers a write.
+    /// The commands through this index. [`Client::applied`] gives one that covers a write.
     After(Index),
+    /// Whatever this replica has applied: a stale read, which never waits for a message.
+    Any,
 }
-
-/// Why a request of a [`Client`] failed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum ClientError {
-    /// It had no effect. Either no further try could succeed, or the time is over and this was the last refusal.
-    Refused(Refused),
-    /// **The command may or may not be applied, now or later.** The time is over, the node has stopped or the session has expired, after
-    /// a try whose outcome is unknown.
-    UnknownOutcome,
-    /// The index of [`Freshness::After`] is beyond the last entry of the cluster.
-    #[non_exhaustive]
-    Ahead {
-        /// That entry.
-        last: Index,
-    },
-}
-
-impl fmt::Display for ClientError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            ClientError::Refused(refused) => write!(f, "nothing happened: {refused}"),
-            ClientError::Ahead { last } => write!(
-                f,
-                "the cluster has only reached index {}; give an index that one of its members has returned",
-                last.0
-            ),
-            ClientError::UnknownOutcome => f.write_str(
-                "unknown: the command may or may not be applied, now or later; read before sending it again",
-            ),
-        }
-    }
-}
-
-impl std::error::Error for ClientError {}
 
 impl<S: StateMachine> Node<S> {
     /// A new client of this node, which applies each command once and tries again by itself.
     #[must_use]
     pub fn client(&self) -> Client<S> {
-        Client { shared: Shared::new(&self.handle), node: PhantomData, timeout: self.handle.patience() }
+        connect(self.handle.clone(), self.handle.patience())
     }
 }
 
@@ -112,8 +85,9 @@ where
     /// # Errors
     /// [`ClientError`].
     pub async fn propose(&self, command: S::Command) -> Result<S::Response, ClientError> {
-        let command = AnyCommand::new::<S>(command);
-        self.shared.propose(command, self.timeout).await.map(AnyResponse::open)
+        let answer = self.call(Ask::Command(self.shared.id, AnyCommand::new::<S>(command))).await?;
+        let Answer::Response(response) = answer else { unreachable!("a command ends in a response") };
+        Ok(response.open())
     }
 
     /// Sends a linearizable query.
@@ -121,7 +95,7 @@ where
     /// # Errors
     /// [`ClientError::Refused`].
     pub async fn query(&self, query: S::Query) -> Result<S::Answer, ClientError> {
-        self.shared.query(AnyQuery::new::<S>(query), self.timeout).await.map(AnyAnswer::open)
+        self.answer(Ask::Query(AnyQuery::new::<S>(query))).await
     }
 
     /// Sends a query whose answer may be older than that of [`query`](Client::query), within a bound.
@@ -129,7 +103,51 @@ where
     /// # Errors
     /// [`ClientError::Refused`] and [`ClientError::Ahead`].
     pub async fn read(&self, query: S::Query, freshness: Freshness) -> Result<S::Answer, ClientError> {
-        self.shared.read(AnyQuery::new::<S>(query), freshness, self.timeout).await.map(AnyAnswer::open)
+        self.answer(Ask::Read(AnyQuery::new::<S>(query), freshness.bound())).await
+    }
+
+    /// A stale read that also returns the index of the state that has answered. A [feed](Client::feed) from the next index has exactly the
+    /// commands that the answer lacks.
+    ///
+    /// # Errors
+    /// The replica has stopped or is no member, or the time is over.
+    pub async fn inspect(&self, query: S::Query) -> Result<(S::Answer, Index), ClientError> {
+        let answer = self.call(Ask::Read(AnyQuery::new::<S>(query), Bound::None)).await?;
+        let Answer::Read(answer, index) = answer else { unreachable!("a stale read is answered locally") };
+        Ok((answer.open(), index))
+    }
+
+    /// An index that covers each response and answer that this replica has given since it started. A read at any member of the group sees
+    /// all of those with [`Freshness::After`].
+    ///
+    /// # Errors
+    /// As [`inspect`](Client::inspect).
+    pub async fn applied(&self) -> Result<Index, ClientError> {
+        let Answer::Applied(index) = self.call(Ask::Applied).await? else {
+            unreachable!("it ends in an index")
+        };
+        Ok(index)
+    }
+
+    async fn answer(&self, ask: Ask) -> Result<S::Answer, ClientError> {
+        let (Answer::Answer(answer) | Answer::Read(answer, _)) = self.call(ask).await? else {
+            unreachable!("a query ends in an answer")
+        };
+        Ok(answer.open())
+    }
+
+    async fn call(&self, ask: Ask) -> Result<Answer, ClientError> {
+        Arc::clone(&self.shared.backend).call(ask, self.timeout).await.map_err(ClientError::of)
+    }
+}
+
+impl Freshness {
+    fn bound(self) -> Bound {
+        match self {
+            Freshness::Within(age) => Bound::Age(Span(if COUNTS_SLEEP { micros(age) } else { 0 })),
+            Freshness::After(index) => Bound::Index(index),
+            Freshness::Any => Bound::None,
+        }
     }
 }
 
@@ -145,75 +163,31 @@ impl<S: StateMachine> fmt::Debug for Client<S> {
     }
 }
 
-/// What the clones of a client share, without the types of the state machine.
-struct Shared {
-    node: Arc<Handle>,
-    id: ClientId,
+/// The way to the service of one replica: the event loop of a node, or that of many groups.
+#[cfg_attr(not(feature = "groups"), allow(unreachable_pub))]
+pub trait Backend: Send + Sync {
+    /// A number that no other client of this replica has.
+    fn next_client(&self) -> ClientId;
+    /// Makes a call that may take `limit`.
+    fn call(self: Arc<Self>, ask: Ask, limit: Duration) -> Boxed<'static, Result<Answer, Unanswered>>;
+    /// Closes the session of a client, without waiting.
+    fn close_client(&self, client: ClientId);
 }
 
-impl Shared {
-    fn new(node: &Arc<Handle>) -> Arc<Shared> {
-        Arc::new(Shared { node: Arc::clone(node), id: node.next_client() })
-    }
+/// A new client of the replica behind a backend.
+#[cfg_attr(not(feature = "groups"), allow(unreachable_pub))]
+pub fn connect<S: StateMachine>(backend: Arc<dyn Backend>, timeout: Duration) -> Client<S> {
+    Client { shared: Arc::new(Shared { id: backend.next_client(), backend }), node: PhantomData, timeout }
+}
 
-    fn propose(&self, command: AnyCommand, limit: Duration) -> Boxed<'_, Result<AnyResponse, ClientError>> {
-        let (client, time) = (self.id, (Instant::now(), limit));
-        let request = move |reply| Request::CallCommand { client, command, time, reply };
-        Boxed::new(self.call(request, limit, |_| ClientError::UnknownOutcome))
-    }
-
-    fn query(&self, query: AnyQuery, limit: Duration) -> Boxed<'_, Result<AnyAnswer, ClientError>> {
-        let time = (Instant::now(), limit);
-        Boxed::new(self.call(
-            move |reply| Request::CallQuery { query, time, reply },
-            limit,
-            ClientError::Refused,
-        ))
-    }
-
-    fn read(
-        &self,
-        query: AnyQuery,
-        freshness: Freshness,
-        limit: Duration,
-    ) -> Boxed<'_, Result<AnyAnswer, ClientError>> {
-        let time = (Instant::now(), limit);
-        let bound = match freshness {
-            Freshness::Within(age) => Bound::Age(Span(if COUNTS_SLEEP { micros(age) } else { 0 })),
-            Freshness::After(index) => Bound::Index(index),
-        };
-        Boxed::new(async move {
-            let permit = timeout(limit, self.node.stale_permit()).await;
-            let permit = permit.map_err(|_| ClientError::Refused(Refused::TimedOut))?;
-            let request = move |reply| Request::Read { query, bound, time, permit, reply };
-            self.call(request, limit.saturating_sub(time.0.elapsed()), ClientError::Refused).await
-        })
-    }
-
-    /// `lost` makes the error of a request that the event loop has taken, and not answered.
-    async fn call<T>(
-        &self,
-        request: impl FnOnce(oneshot::Sender<Result<T, Unanswered>>) -> Request,
-        limit: Duration,
-        lost: fn(Refused) -> ClientError,
-    ) -> Result<T, ClientError> {
-        let (reply, answer) = oneshot::channel();
-        let mut error = ClientError::Refused(Refused::TimedOut);
-        let answered = timeout(limit.saturating_add(GRACE), async {
-            self.node.send(request(reply)).await.map_err(|_| ClientError::Refused(Refused::Stopped))?;
-            error = lost(Refused::TimedOut);
-            answer.await.map_err(|_| lost(Refused::Stopped))?.map_err(|unanswered| match unanswered {
-                Unanswered::Refused(refused) => ClientError::Refused(refused),
-                Unanswered::Unknown => ClientError::UnknownOutcome,
-                Unanswered::Ahead(last) => ClientError::Ahead { last },
-            })
-        });
-        answered.await.unwrap_or(Err(error))
-    }
+/// What the clones of a client share, without the types of the state machine.
+pub(crate) struct Shared {
+    pub(crate) backend: Arc<dyn Backend>,
+    id: ClientId,
 }
 
 impl Drop for Shared {
     fn drop(&mut self) {
-        self.node.close_client(self.id);
+        self.backend.close_client(self.id);
     }
 }

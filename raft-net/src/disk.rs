@@ -26,7 +26,7 @@ pub use faults::Faults;
 #[cfg(feature = "groups")]
 pub use files::shared::Files;
 pub(crate) use files::{Closer, DataFiles, DataReader};
-pub(crate) use jobs::{JobDone, Jobs, PageReply};
+pub(crate) use jobs::{CallReply, JobDone, Jobs};
 
 /// How often the thread looks whether its directory and the files in it are still there.
 const CHECK_EVERY: Duration = Duration::from_millis(500);

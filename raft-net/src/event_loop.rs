@@ -12,7 +12,6 @@
 mod advising;
 mod applying;
 mod engine;
-mod feeds;
 mod gathering;
 mod network;
 mod receiving;
@@ -33,6 +32,7 @@ use raft_core::replica::erased::{AnyApplier, AnyMachine, Erased};
 use raft_core::replica::recording::Recorder;
 use raft_core::replica::{DetachError, Replica, ReplicaConfig};
 use raft_core::{Boot, Member, Restored};
+use raft_node::{Inspection, Unanswered};
 use tokio::sync::{mpsc, watch};
 
 use crate::alarm::Alarm;
@@ -399,8 +399,8 @@ impl EventLoop {
     fn ask(&mut self, stale: Stale) {
         if self.engine.is_damaged() {
             match stale.asker {
-                StaleAsker::Backup(reply) => _ = reply.send(None),
-                StaleAsker::Query(..) | StaleAsker::Read(..) | StaleAsker::Inspect(..) => {
+                StaleAsker::Call(Inspection::Backup, reply) => _ = reply.send(Err(Unanswered::NoState)),
+                StaleAsker::Query(..) | StaleAsker::Call(..) | StaleAsker::Inspect(..) => {
                     self.held.push(stale)
                 }
             }

@@ -1,18 +1,17 @@
 //! The commands that a node has applied, for a reader outside of the state machine.
 
-use std::collections::VecDeque;
 use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
+use std::time::Duration;
 
 use raft_core::Index;
 use raft_core::replica::StateMachine;
 use raft_core::replica::erased::decode_command;
-use raft_node::{Page, Unfed};
-use tokio::sync::oneshot;
+use raft_node::{Answer, Ask, Page, Unanswered, Unfed};
 
-use crate::event_loop::Request;
-use crate::handle::{Boxed, Handle};
+use crate::client::{Backend, Client};
+use crate::handle::Boxed;
 use crate::node::Node;
 
 /// A read fails if its file is removed or replaced meanwhile. The next one is planned without that file.
@@ -60,9 +59,9 @@ pub enum FeedError {
         /// The reason.
         what: String,
     },
-    /// The node has stopped.
+    /// The node or this replica has stopped.
     Stopped,
-    /// The node was removed from the cluster, and the feed has given all that it can apply.
+    /// The replica was removed from its group, and the feed has given all that it can apply. Or the node has no replica of this group.
     Removed,
 }
 
@@ -89,12 +88,26 @@ impl<S: StateMachine> Node<S> {
     /// The commands that are applied at this index and later.
     #[must_use]
     pub fn feed(&self, from: Index) -> Feed<S> {
-        let page = Page { commands: VecDeque::new(), next: from };
-        Feed { pages: Pages { node: Arc::clone(&self.handle), page, asked: None }, node: PhantomData }
+        Feed::new(self.handle.clone(), from)
+    }
+}
+
+impl<S: StateMachine> Client<S> {
+    /// The commands that are applied at this index and later. `?` turns the errors of the feed into a [`ClientError`](crate::ClientError).
+    ///
+    /// A snapshot removes all but the last `trailing_entries` entries that it covers. That setting is 1,024 by default for a
+    /// [`Node`], and **0 for multi-Raft groups**; raise it there if readers may lag.
+    #[must_use]
+    pub fn feed(&self, from: Index) -> Feed<S> {
+        Feed::new(Arc::clone(&self.shared.backend), from)
     }
 }
 
 impl<S: StateMachine> Feed<S> {
+    fn new(backend: Arc<dyn Backend>, from: Index) -> Feed<S> {
+        Feed { pages: Pages { backend, page: Page::empty(from), asked: None }, node: PhantomData }
+    }
+
     /// The next command with its index. It waits until this node has applied one, also while the node is cut off. Dropping the future loses nothing.
     ///
     /// # Errors
@@ -126,10 +139,10 @@ impl<S: StateMachine> fmt::Debug for Feed<S> {
 
 /// A feed without the types of the state machine.
 struct Pages {
-    node: Arc<Handle>,
+    backend: Arc<dyn Backend>,
     page: Page,
     /// It outlasts a dropped future, so a feed has one request at a time.
-    asked: Option<oneshot::Receiver<Result<Page, Unfed>>>,
+    asked: Option<Boxed<'static, Result<Answer, Unanswered>>>,
 }
 
 impl Pages {
@@ -153,14 +166,16 @@ impl Pages {
         })
     }
 
+    /// None if the replica has stopped.
     async fn ask(&mut self) -> Option<Result<Page, Unfed>> {
-        if self.asked.is_none() {
-            let (reply, answer) = oneshot::channel();
-            self.node.send(Request::Feed { from: self.page.next, reply }).await.ok()?;
-            self.asked = Some(answer);
-        }
-        let answer = self.asked.as_mut()?.await;
+        let call = || Arc::clone(&self.backend).call(Ask::Feed(self.page.next), Duration::MAX);
+        let answer = self.asked.get_or_insert_with(call).await;
         self.asked = None;
-        answer.ok()
+        match answer {
+            Ok(Answer::Page(page)) => Some(Ok(page)),
+            Err(Unanswered::Unfed(unfed)) => Some(Err(unfed)),
+            Err(Unanswered::NotMember) => Some(Err(Unfed::Removed)),
+            Ok(_) | Err(_) => None,
+        }
     }
 }

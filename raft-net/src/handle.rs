@@ -7,16 +7,17 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use raft_core::compat::Translate;
-use raft_core::replica::erased::{AnyAnswer, AnyCommand, AnyImage, AnyMachine, AnyQuery, AnyResponse};
-use raft_core::replica::{Backup, SessionId, SessionRequest};
+use raft_core::replica::erased::{AnyAnswer, AnyCommand, AnyMachine, AnyQuery, AnyResponse};
+use raft_core::replica::{SessionId, SessionRequest};
 use raft_core::{Index, Limit, Member, Refused};
-use raft_node::ClientId;
+use raft_node::{Answer, Ask, ClientId, Unanswered};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 
+use crate::client::{Backend, GRACE};
 use crate::config::NodeConfig;
 use crate::contact::Contact;
 use crate::error::{ChangeError, ProposeError, QueryError, StartError, StopReason, Stopped};
@@ -27,10 +28,13 @@ use crate::status::NodeStatus;
 /// A future whose code is in this crate.
 ///
 /// The mutex is never locked. It makes this future `Sync`, so that the public futures that hold one can be too.
-pub(crate) struct Boxed<'a, T>(Mutex<Pin<Box<dyn Future<Output = T> + Send + 'a>>>);
+#[cfg_attr(not(feature = "groups"), allow(unreachable_pub))]
+pub struct Boxed<'a, T>(Mutex<Pin<Box<dyn Future<Output = T> + Send + 'a>>>);
 
 impl<'a, T> Boxed<'a, T> {
-    pub(crate) fn new(future: impl Future<Output = T> + Send + 'a) -> Boxed<'a, T> {
+    /// Boxes a future.
+    #[cfg_attr(not(feature = "groups"), allow(unreachable_pub))]
+    pub fn new(future: impl Future<Output = T> + Send + 'a) -> Boxed<'a, T> {
         Boxed(Mutex::new(Box::pin(future)))
     }
 }
@@ -100,10 +104,6 @@ impl Handle {
         self.patience
     }
 
-    pub(crate) fn next_client(&self) -> ClientId {
-        ClientId(self.clients.fetch_add(1, Ordering::Relaxed))
-    }
-
     pub(crate) fn applied(&self) -> Index {
         Index(self.applied.load(Ordering::Acquire))
     }
@@ -158,17 +158,6 @@ impl Handle {
         Boxed::new(self.command(move |reply| Request::Close { session, reply }))
     }
 
-    /// Asks to close the session of a client. If that would have to wait, it is done with that of the next one.
-    pub(crate) fn close_client(&self, client: ClientId) {
-        let mut dropped = self.dropped.lock().unwrap_or_else(PoisonError::into_inner);
-        dropped.push(client);
-        match self.requests.try_reserve() {
-            Ok(place) => place.send(Request::CloseClients(std::mem::take(&mut dropped))),
-            Err(TrySendError::Closed(())) => dropped.clear(),
-            Err(TrySendError::Full(())) => {}
-        }
-    }
-
     /// A linearizable query.
     pub(crate) fn query(&self, query: AnyQuery) -> Boxed<'_, Result<AnyAnswer, QueryError>> {
         Boxed::new(async move {
@@ -184,11 +173,6 @@ impl Handle {
 
     pub(crate) fn inspect(&self, query: AnyQuery) -> Boxed<'_, Result<(AnyAnswer, NodeStatus), Stopped>> {
         Boxed::new(self.ask_state(|reply| StaleAsker::Inspect(query, reply)))
-    }
-
-    /// Freezes the state as it is.
-    pub(crate) async fn backup(&self) -> Result<Option<Backup<AnyImage>>, Stopped> {
-        self.ask_state(StaleAsker::Backup).await
     }
 
     pub(crate) fn stopped(&self) -> Boxed<'static, StopReason> {
@@ -227,12 +211,47 @@ impl Handle {
         answer.await.unwrap_or(Err(ProposeError::UnknownOutcome))
     }
 
-    pub(crate) async fn stale_permit(&self) -> OwnedSemaphorePermit {
+    async fn stale_permit(&self) -> OwnedSemaphorePermit {
         Arc::clone(&self.stale).acquire_owned().await.expect("nobody closes the semaphore")
     }
 
     async fn ask_state<T>(&self, asker: impl FnOnce(oneshot::Sender<T>) -> StaleAsker) -> Result<T, Stopped> {
         let permit = self.stale_permit().await;
         self.ask(|reply| Request::Stale(Stale { asker: asker(reply), _permit: Some(permit) })).await
+    }
+}
+
+impl Backend for Handle {
+    fn next_client(&self) -> ClientId {
+        ClientId(self.clients.fetch_add(1, Ordering::Relaxed))
+    }
+
+    fn call(self: Arc<Handle>, ask: Ask, limit: Duration) -> Boxed<'static, Result<Answer, Unanswered>> {
+        let (time, lost) = ((Instant::now(), limit), ask.if_lost());
+        let wait = if ask.may_outlast_limit() { Duration::MAX } else { limit.saturating_add(GRACE) };
+        Boxed::new(async move {
+            let mut error = Unanswered::Refused(Refused::TimedOut);
+            let answered = tokio::time::timeout(wait, async {
+                let may_be_stale = matches!(ask, Ask::Read(..) | Ask::Applied | Ask::StaleBackup);
+                let permit = if may_be_stale { Some(self.stale_permit().await) } else { None };
+                let (reply, answer) = oneshot::channel();
+                let sent = self.requests.send(Request::Call { ask, time, permit, reply }).await;
+                sent.map_err(|_| Unanswered::Refused(Refused::Stopped))?;
+                error = lost(Refused::TimedOut);
+                answer.await.map_err(|_| lost(Refused::Stopped))?
+            });
+            answered.await.unwrap_or(Err(error))
+        })
+    }
+
+    /// Asks to close the session of a client. If that would have to wait, it is done with that of the next one.
+    fn close_client(&self, client: ClientId) {
+        let mut dropped = self.dropped.lock().unwrap_or_else(PoisonError::into_inner);
+        dropped.push(client);
+        match self.requests.try_reserve() {
+            Ok(place) => place.send(Request::CloseClients(std::mem::take(&mut dropped))),
+            Err(TrySendError::Closed(())) => dropped.clear(),
+            Err(TrySendError::Full(())) => {}
+        }
     }
 }

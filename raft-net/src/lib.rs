@@ -93,7 +93,7 @@ pub mod transport;
 pub mod udp;
 
 pub use backup::BackupError;
-pub use client::{Client, ClientError, Freshness};
+pub use client::{Client, ClientError, Freshness, Retry};
 pub use config::{DiskConfig, NodeConfig, RecordConfig};
 pub use contact::Contact;
 pub use counters::label_all_clusters;
@@ -101,7 +101,7 @@ pub use disk::Faults;
 pub use error::{ChangeError, DirectoryError, ProposeError, QueryError, StartError, StopReason, Stopped};
 pub use feed::{Feed, FeedError};
 pub use leaders::{Leaders, Leadership};
-pub use members::MemberError;
+pub use members::{MemberError, Newcomer};
 pub use node::{Consistency, FeatureLevels, Node};
 #[doc(hidden)]
 pub use sequence::Sequence;

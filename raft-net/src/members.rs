@@ -1,16 +1,18 @@
 //! Adds, replaces and removes one member, from any node.
 
 use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
 
 use raft_core::replica::StateMachine;
 use raft_core::{FeatureLevel, Member, NodeId};
-use raft_node::{Amendment, Unamended};
+use raft_node::{Amendment, Ask, Unamended, Unanswered};
 use serde::{Deserialize, Serialize};
 
+use crate::client::{Backend, Client, ClientError, Retry};
 use crate::contact::Contact;
 use crate::directory::MemberRecord;
-use crate::event_loop::Request;
-use crate::handle::{Boxed, Handle};
+use crate::handle::Boxed;
 use crate::node::Node;
 
 /// Why a member was not added, replaced or removed. After each of them it is safe to repeat the call.
@@ -72,6 +74,42 @@ impl fmt::Display for MemberError {
 
 impl std::error::Error for MemberError {}
 
+impl MemberError {
+    pub(crate) fn retry(&self) -> Retry {
+        use MemberError as Why;
+        match self {
+            Why::NoQuorum | Why::NotCaughtUp | Why::TimedOut => Retry::Later,
+            Why::Stopped | Why::FeatureLevel(_) => Retry::Elsewhere,
+            Why::Taken(_)
+            | Why::NoSuchVoter(_)
+            | Why::Contact(_)
+            | Why::LastVoter
+            | Why::Cancelled
+            | Why::Refused(_) => Retry::Never,
+        }
+    }
+}
+
+/// A member that [`Client::add_member`] and its like add to a group.
+///
+/// A single group must learn the newcomer's key and address, so give it the `&MemberRecord` from
+/// [`directory::prepare`](crate::directory::prepare). A multi-Raft group reaches its members through the root cluster, so give it the
+/// `Member` from `GroupNode::join`. A `Member` also suffices to promote a learner of a single group.
+#[derive(Clone, Debug)]
+pub struct Newcomer(Result<(Member, String), MemberError>);
+
+impl From<Member> for Newcomer {
+    fn from(member: Member) -> Newcomer {
+        Newcomer(Ok((member, String::new())))
+    }
+}
+
+impl From<&MemberRecord> for Newcomer {
+    fn from(record: &MemberRecord) -> Newcomer {
+        Newcomer(contact_of(record))
+    }
+}
+
 fn error_of(unamended: Unamended) -> MemberError {
     match unamended {
         Unamended::Taken(member) => MemberError::Taken(member),
@@ -109,9 +147,7 @@ where
     /// # Errors
     /// [`MemberError`].
     pub async fn add_member(&self, newcomer: &MemberRecord) -> Result<(), MemberError> {
-        self.handle
-            .amend(Amendment { leaving: None, newcomer: Some(contact_of(newcomer)?), is_learner: false })
-            .await
+        self.amend(None, Some(newcomer.into()), false).await
     }
 
     /// Adds a learner, as [`add_member`](Node::add_member) adds a voter. It receives the log and serves clients, and has no vote. The call
@@ -120,9 +156,7 @@ where
     /// # Errors
     /// [`MemberError`]. Below feature level 3, only the leader takes this call.
     pub async fn add_learner(&self, newcomer: &MemberRecord) -> Result<(), MemberError> {
-        self.handle
-            .amend(Amendment { leaving: None, newcomer: Some(contact_of(newcomer)?), is_learner: true })
-            .await
+        self.amend(None, Some(newcomer.into()), true).await
     }
 
     /// Replaces a voter in one change, as [`add_member`](Node::add_member) adds one. The newcomer may have its number.
@@ -130,9 +164,7 @@ where
     /// # Errors
     /// [`MemberError`].
     pub async fn replace_member(&self, old: NodeId, newcomer: &MemberRecord) -> Result<(), MemberError> {
-        self.handle
-            .amend(Amendment { leaving: Some(old), newcomer: Some(contact_of(newcomer)?), is_learner: false })
-            .await
+        self.amend(Some(old), Some(newcomer.into()), false).await
     }
 
     /// Removes a member, as [`add_member`](Node::add_member) adds one. It may be the leader, or this node. If there is no such member,
@@ -141,17 +173,65 @@ where
     /// # Errors
     /// [`MemberError`].
     pub async fn remove_member(&self, id: NodeId) -> Result<(), MemberError> {
-        self.handle.amend(Amendment { leaving: Some(id), newcomer: None, is_learner: false }).await
+        self.amend(Some(id), None, false).await
+    }
+
+    async fn amend(
+        &self,
+        leaving: Option<NodeId>,
+        newcomer: Option<Newcomer>,
+        is_learner: bool,
+    ) -> Result<(), MemberError> {
+        let amended = amend(self.handle.clone(), leaving, newcomer, is_learner).await;
+        amended.map_err(
+            |error| if let ClientError::Member(error) = error { error } else { MemberError::Stopped },
+        )
     }
 }
 
-impl Handle {
-    fn amend(&self, amendment: Amendment) -> Boxed<'_, Result<(), MemberError>> {
-        Boxed::new(async move {
-            let ended = self.ask(|reply| Request::Amend { amendment, reply }).await;
-            ended.unwrap_or(Err(Unamended::Stopped)).map_err(error_of)
-        })
+/// These calls work at any member, and go on for as long as a leader works on them, whatever the client's timeout is. Each one fails with
+/// [`ClientError::Member`] or [`ClientError::NotMember`], and is safe to repeat. [`Node::add_member`] describes them in full.
+impl<S: StateMachine> Client<S> {
+    /// Adds a voter, or promotes a learner, and waits until that is committed. The newcomer receives the log before it votes.
+    pub async fn add_member(&self, newcomer: impl Into<Newcomer>) -> Result<(), ClientError> {
+        amend(Arc::clone(&self.shared.backend), None, Some(newcomer.into()), false).await
     }
+
+    /// Adds a learner, which receives the log and serves clients, but has no vote. It does not wait until the learner has caught up.
+    pub async fn add_learner(&self, newcomer: impl Into<Newcomer>) -> Result<(), ClientError> {
+        amend(Arc::clone(&self.shared.backend), None, Some(newcomer.into()), true).await
+    }
+
+    /// Replaces the voter on the node `old` in one change.
+    pub async fn replace_member(
+        &self,
+        old: NodeId,
+        newcomer: impl Into<Newcomer>,
+    ) -> Result<(), ClientError> {
+        amend(Arc::clone(&self.shared.backend), Some(old), Some(newcomer.into()), false).await
+    }
+
+    /// Removes the member on a node, even the leader or this client's own replica. If there is no such member, nothing changes.
+    pub async fn remove_member(&self, id: NodeId) -> Result<(), ClientError> {
+        amend(Arc::clone(&self.shared.backend), Some(id), None, false).await
+    }
+}
+
+fn amend(
+    backend: Arc<dyn Backend>,
+    leaving: Option<NodeId>,
+    newcomer: Option<Newcomer>,
+    is_learner: bool,
+) -> Boxed<'static, Result<(), ClientError>> {
+    Boxed::new(async move {
+        let newcomer = newcomer.map(|newcomer| newcomer.0).transpose()?;
+        match backend.call(Ask::Amend(Amendment { leaving, newcomer, is_learner }), Duration::MAX).await {
+            Ok(_) => Ok(()),
+            Err(Unanswered::Unamended(unamended)) => Err(error_of(unamended).into()),
+            Err(Unanswered::NotMember) => Err(ClientError::NotMember),
+            Err(_) => Err(MemberError::Stopped.into()),
+        }
+    })
 }
 
 fn contact_of(

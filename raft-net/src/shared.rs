@@ -5,11 +5,13 @@ use std::time::Duration;
 use raft_core::Instant;
 use raft_node::Limits;
 
-pub use crate::backup::{Place, save};
+pub use crate::backup::{Place, ask_for_backup, save};
+pub use crate::client::{Backend, GRACE, connect};
 use crate::clock::Clock;
 use crate::config::DiskConfig;
 pub use crate::directory::beginning::Stream;
 pub use crate::disk::Files;
+pub use crate::handle::Boxed;
 
 /// A clock that begins now.
 pub fn clock() -> Box<dyn Fn() -> Instant + Send> {

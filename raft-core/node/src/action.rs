@@ -1,19 +1,14 @@
 //! What a node asks of its host, and tells it.
 
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use raft_core::journal::{DamagedFile, ScrubJob};
-use raft_core::replica::erased::{AnyAnswer, AnyQuery, AnyResponse, Erased};
+use raft_core::replica::erased::Erased;
 use raft_core::replica::{ActionOf, Outcome, OutcomeOf};
-use raft_core::{ChangeId, ChangeOutcome, Index, Member, Refused, Span};
+use raft_core::{ChangeId, ChangeOutcome, Member, Span};
 
-use crate::amendment::Unamended;
 use crate::contact::{Contact, Peer};
-
-/// Names a call of a client or of the operator. Each one ends in one action, unless the host gives it up.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Call(pub u64);
+use crate::service::Served;
 
 /// Work for the host. Each action may be performed the moment it is seen.
 #[must_use]
@@ -31,38 +26,10 @@ pub enum Action {
     Probe(Member),
     /// Run the job, then call [`handle_scrubbed`](crate::Node::handle_scrubbed).
     Scrub(ScrubJob),
-    /// The command of a client has ended.
-    Applied(Call, Result<AnyResponse, Unanswered>),
-    /// The query of a client has ended.
-    Answered(Call, Result<AnyAnswer, Unanswered>),
-    /// The answer to a read is that of the state as it is.
-    ReadLocally(Call, AnyQuery),
-    /// A change of the members or of the feature level has ended.
-    Changed(Call, Result<ChangeOutcome, Unchanged>),
-    /// A change of one member has ended.
-    Amended(Call, Result<(), Unamended>),
+    /// Work for a call, or its end.
+    Served(Served),
     /// For the log and the metrics.
     Notice(Notice),
-}
-
-/// Why the request of a client has no answer.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Unanswered {
-    /// It had no effect. This was the last refusal.
-    Refused(Refused),
-    /// One of its tries may be applied.
-    Unknown,
-    /// A read names an index that the cluster has not reached: its entries end at this one.
-    Ahead(Index),
-}
-
-/// Why a change did not begin.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Unchanged {
-    /// The core refused it.
-    Refused(Refused),
-    /// A member could not be reached as the target says it.
-    Contact(String),
 }
 
 /// Something that an operator may want to know. The node needs nothing done about it.

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 pub struct Amendment {
     /// The number of the member that goes.
     pub leaving: Option<NodeId>,
-    /// The member that comes, with the text of its [`Contact`](crate::Contact).
+    /// The member that comes, with the text of its [`Contact`](crate::Contact). An empty text adds no address, as in a multi-Raft group.
     pub newcomer: Option<(Member, String)>,
     /// The newcomer gets no vote. On the wire, the kind of the note says this.
     #[serde(skip)]
@@ -70,7 +70,7 @@ impl Amendment {
                 .is_some_and(|known| is_same(known) || present.voters.contains(*member))
         };
         let addresses: BTreeMap<_, _> =
-            self.newcomer.clone().filter(|new| !is_known(new)).into_iter().collect();
+            self.newcomer.clone().filter(|new| !new.1.is_empty() && !is_known(new)).into_iter().collect();
         Ok(Target { learners: learners.into_iter().collect(), addresses, ..Target::of_voters(voters) }
             .without_leftovers())
     }

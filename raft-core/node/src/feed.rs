@@ -9,9 +9,10 @@ use alloc::collections::VecDeque;
 use bytes::Bytes;
 use raft_core::journal::ReadBytes;
 use raft_core::replica::command::{ReplicaCommand, split_stamp};
-use raft_core::replica::erased::Erased;
-use raft_core::replica::{LoadJob, Replica, Worked};
+use raft_core::replica::{LoadJob, StateMachine, Worked};
 use raft_core::{Entry, Index, Loaded, Payload};
+
+use crate::service::View;
 
 /// A page from memory covers at most so many entries. It ends with the entry that reaches so many bytes.
 const PAGE_ENTRIES: u64 = 1_024;
@@ -28,6 +29,14 @@ pub struct Page {
     pub next: Index,
 }
 
+impl Page {
+    /// A page without a command, which ends before this index.
+    #[must_use]
+    pub fn empty(next: Index) -> Page {
+        Page { commands: VecDeque::new(), next }
+    }
+}
+
 /// Why there is no page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unfed {
@@ -40,18 +49,42 @@ pub enum Unfed {
 }
 
 /// The way to a page.
-pub enum Fed {
+pub(crate) enum Fed {
     /// Its entries were in memory.
     Now(Result<Page, Unfed>),
     /// They are on the disk.
-    Load(Box<FeedJob>),
+    Load(Box<PagePlan>),
 }
 
-/// Reads a page, on any thread.
-pub struct FeedJob {
-    load: LoadJob,
-    from: Index,
+/// A page whose entries the host must read from its log. It may read fewer, but at least the first one.
+pub struct PagePlan {
+    /// The first entry.
+    pub from: Index,
+    /// The last entry that the page may have.
+    pub through: Index,
     skipped: Skipped,
+}
+
+impl PagePlan {
+    /// About this many bytes of entries fill a page.
+    pub const BYTES: u64 = PAGE_BYTES;
+
+    /// The page of the entries that were read.
+    ///
+    /// # Errors
+    /// [`Unfed`].
+    pub fn page(&self, entries: &[Entry]) -> Result<Page, Unfed> {
+        if entries.is_empty() {
+            return Err(Unfed::Unread);
+        }
+        self.skipped.page(self.from, &mut entries.iter(), u64::MAX)
+    }
+}
+
+/// Reads a page from the journal of a node, on any thread.
+pub struct FeedJob {
+    pub(crate) load: LoadJob,
+    pub(crate) plan: Box<PagePlan>,
 }
 
 impl FeedJob {
@@ -60,12 +93,36 @@ impl FeedJob {
     pub fn run(&self, read: &mut ReadBytes<'_>) -> Result<Page, Unfed> {
         let outcome = self.load.run(read);
         let Loaded::Entries(entries) = outcome.loaded() else { return Err(Unfed::Unread) };
-        self.skipped.page(self.from, &mut entries.iter(), u64::MAX)
+        self.plan.page(entries)
+    }
+}
+
+impl Fed {
+    /// None while no entry from this index on is applied.
+    pub(crate) fn of(view: &View<'_>, from: Index) -> Option<Fed> {
+        let (&View { raft, applied, skipped, .. }, from) = (view, from.max(Index(1)));
+        let log_start = raft.standing().log_start;
+        // Until the snapshot is restored, it is not known from which index on this member will have all commands.
+        if applied < raft.snapshot_last().index && from < log_start {
+            return None;
+        }
+        if from < log_start {
+            return Some(Fed::Now(Err(Unfed::Gone(log_start.max(skipped.known_from)))));
+        }
+        let count = applied.0.checked_sub(from.0)?.min(LOADED_ENTRIES - 1) + 1;
+        if raft.entries(from).next().is_some_and(|first| first.index == from) {
+            let mut entries = raft.entries(from).take(count.min(PAGE_ENTRIES) as usize);
+            return Some(Fed::Now(skipped.page(from, &mut entries, PAGE_BYTES)));
+        }
+        let end = Index(from.0 + count);
+        let indexes = skipped.indexes.range(skipped.count_before(from)..skipped.count_before(end));
+        let skipped = Skipped { indexes: indexes.copied().collect(), ..*skipped };
+        Some(Fed::Load(Box::new(PagePlan { from, through: end.previous(), skipped })))
     }
 }
 
 /// The commands in the log that did not reach the state machine.
-pub(crate) struct Skipped {
+pub struct Skipped {
     /// Nothing is known of the entries before this one.
     known_from: Index,
     /// Ascending.
@@ -74,38 +131,26 @@ pub(crate) struct Skipped {
 
 impl Skipped {
     /// For a state that comes from a store or a snapshot.
-    pub(crate) fn after(applied: Index) -> Skipped {
+    #[must_use]
+    pub fn after(applied: Index) -> Skipped {
         Skipped { known_from: applied.next(), indexes: VecDeque::new() }
     }
 
-    pub(crate) fn note(&mut self, worked: &Worked<Erased>, log_start: Index) {
+    /// Call it with each result of the applier.
+    pub fn note<S: StateMachine>(&mut self, worked: &Worked<S>, log_start: Index) {
         if let Some(last) = worked.restored() {
             *self = Skipped::after(last);
         }
-        self.indexes.drain(..self.count_before(log_start));
-        self.indexes.extend(worked.entries().filter_map(|(index, is_skipped)| is_skipped.then_some(index)));
+        worked
+            .entries()
+            .filter(|(_, is_skipped)| *is_skipped)
+            .for_each(|(index, _)| self.push(index, log_start));
     }
 
-    /// None while no entry from this index on is applied.
-    pub(crate) fn feed(&self, replica: &Replica<Erased>, from: Index) -> Option<Fed> {
-        let (raft, from) = (replica.raft(), from.max(Index(1)));
-        let log_start = raft.standing().log_start;
-        // Until the snapshot is restored, it is not known from which index on this member will have all commands.
-        if replica.applied() < raft.snapshot_last().index && from < log_start {
-            return None;
-        }
-        if from < log_start {
-            return Some(Fed::Now(Err(Unfed::Gone(log_start.max(self.known_from)))));
-        }
-        let count = replica.applied().0.checked_sub(from.0)?.min(LOADED_ENTRIES - 1) + 1;
-        if raft.entries(from).next().is_some_and(|first| first.index == from) {
-            let mut entries = raft.entries(from).take(count.min(PAGE_ENTRIES) as usize);
-            return Some(Fed::Now(self.page(from, &mut entries, PAGE_BYTES)));
-        }
-        let end = Index(from.0 + count);
-        let indexes = self.indexes.range(self.count_before(from)..self.count_before(end)).copied().collect();
-        let load = replica.read_back(from, end.previous(), PAGE_BYTES);
-        Some(Fed::Load(Box::new(FeedJob { load, from, skipped: Skipped { indexes, ..*self } })))
+    /// Notes one skipped command, and forgets those that the log no longer has.
+    pub fn push(&mut self, index: Index, log_start: Index) {
+        self.indexes.drain(..self.count_before(log_start));
+        self.indexes.push_back(index);
     }
 
     fn count_before(&self, index: Index) -> usize {
@@ -118,7 +163,7 @@ impl Skipped {
         entries: &mut dyn Iterator<Item = &Entry>,
         enough: u64,
     ) -> Result<Page, Unfed> {
-        let (mut page, mut bytes) = (Page { commands: VecDeque::new(), next: from }, 0);
+        let (mut page, mut bytes) = (Page::empty(from), 0);
         while let Some(entry) = entries.next().filter(|_| bytes < enough) {
             match self.command_of(entry) {
                 Ok(command) => page.commands.extend(command.map(|command| (entry.index, command))),

@@ -3,13 +3,13 @@
 //! ```text
 //!   payloads, calls, ends of disk jobs, the time
 //!                       |
-//!   Node   clients, member calls, peers, room, watchdog, scrubber
+//!   Node   Service, peers, room, watchdog, scrubber
 //!          Replica
 //!                       |
 //!   messages, disk jobs, works, answers, notices
 //! ```
 //!
-//! It serves raft-net and the simulator, and is no part of the API.
+//! It serves raft-net, raft-groups and the simulator, and is no part of the API.
 //!
 //! Architecture Invariant: nothing here is generic over the state machine, so all of it is compiled once.
 #![no_std]
@@ -18,7 +18,6 @@ extern crate alloc;
 
 mod action;
 mod amendment;
-mod clients;
 mod config;
 mod contact;
 mod detector;
@@ -28,18 +27,21 @@ mod peers;
 mod reach;
 mod room;
 mod sequence;
+mod service;
 mod silence;
 mod watchdog;
 
-pub use action::{Action, Call, Notice, Unanswered, Unchanged, outcome_name};
+pub use action::{Action, Notice, outcome_name};
 pub use amendment::{Amendment, Unamended};
-pub use clients::{Ask, ClientId, Clients, Server};
 pub use config::{COMMAND_BYTES_MAX, Config, Limits, SEGMENT_BYTES, patience};
 pub use contact::{Contact, Peer, ReadKey, Record};
-pub use feed::{Fed, FeedJob, Page, Unfed};
-pub use node::{Bound, Node, Read, Readings, Received};
+pub use feed::{FeedJob, Page, PagePlan, Skipped, Unfed};
+pub use node::{Node, Readings, Received};
 pub use room::{Space, has_room_for_snapshot, room_to_grow};
 pub use sequence::Sequence;
+pub use service::{
+    Answer, Ask, Bound, Call, ClientId, Inspection, Served, Server, Service, Unanswered, Unchanged, View,
+};
 pub use watchdog::Watchdog;
 
 use raft_core::{Instant, Span};

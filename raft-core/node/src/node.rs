@@ -1,12 +1,10 @@
 //! The node: its parts, its timers and its actions.
 
-mod amendments;
-mod changes;
+mod door;
 mod leaving;
 mod payloads;
 mod pings;
 mod reach;
-mod reads;
 mod requests;
 mod room;
 
@@ -19,23 +17,19 @@ use raft_core::replica::erased::Erased;
 use raft_core::replica::recording::Recorder;
 use raft_core::replica::{ReplicaAction, Scrubber, Worked};
 use raft_core::wire::{Links, WireConfig};
-use raft_core::{Index, Instant, Member, NodeId, Span};
+use raft_core::{Instant, Member, NodeId, Span};
 
-use self::amendments::Amendments;
-use self::changes::Changes;
 use self::leaving::Leaving;
 pub use self::payloads::Received;
 use self::pings::Pings;
 use self::reach::Reach;
-use self::reads::Reads;
-pub use self::reads::{Bound, Read};
-use crate::action::{Action, Call, Notice, outcome_name};
-use crate::clients::Clients;
-use crate::config::{Config, patience};
+use crate::action::{Action, Notice, outcome_name};
+use crate::config::Config;
 use crate::contact::{Peer, Record};
-use crate::feed::{Fed, Skipped, Unfed};
+use crate::feed::Skipped;
 use crate::peers::Peers;
 use crate::room::{Room, Space};
+use crate::service::{Call, Served, Service};
 use crate::silence::Silence;
 use crate::watchdog::Watchdog;
 
@@ -54,13 +48,10 @@ pub struct Readings<'a> {
 /// A replica with all that decides around it. After each event, poll until there is no action, and then until there is no payload.
 pub struct Node {
     replica: Recorder<Erased>,
-    clients: Clients,
-    changes: Changes,
-    amendments: Amendments,
+    service: Service,
     peers: Peers,
     reach: Reach,
     silence: Silence,
-    reads: Reads,
     skipped: Skipped,
     pings: Pings,
     leaving: Leaving,
@@ -70,11 +61,8 @@ pub struct Node {
     links: Links,
     wire: WireConfig,
     out: VecDeque<Action>,
-    /// The last call that has begun.
-    calls: u64,
     payload_bytes_max: usize,
     seal_bytes: usize,
-    patience: Span,
     /// When the last batch ended, if no record marks it as durable yet.
     seal_from: Option<Instant>,
     /// When this node next tells its peers how it is reached.
@@ -95,13 +83,10 @@ impl Node {
         let mut peers = Peers::new(&config, replica.raft());
         let table = peers.update(now, replica.raft()).unwrap_or_default();
         let node = Node {
-            clients: Clients::default(),
-            changes: Changes::new(raft.election_timeout.min(raft.read_timeout)),
-            amendments: Amendments::default(),
+            service: Service::new(raft, 0),
             peers,
-            reach: Reach::new(raft.election_timeout),
+            reach: Reach::new(raft.election_timeout, config.payload_bytes_max),
             silence: Silence::new(raft.election_timeout),
-            reads: Reads::default(),
             skipped: Skipped::after(replica.applied()),
             pings: Pings::new(raft),
             leaving: Leaving::new(raft.election_timeout),
@@ -111,10 +96,8 @@ impl Node {
             links: Links::new(wire.clone(), replica.raft()),
             wire: wire.clone(),
             out: VecDeque::new(),
-            calls: 0,
             payload_bytes_max: config.payload_bytes_max,
             seal_bytes: config.seal_bytes,
-            patience: patience(raft.election_timeout),
             seal_from: None,
             introduce_at: Instant(0),
             complain_at: Instant(0),
@@ -129,6 +112,7 @@ impl Node {
     /// The transport is open, and carries payloads of at most so many bytes. Nothing was sent yet.
     pub fn set_payload_bytes_max(&mut self, bytes: usize) {
         self.payload_bytes_max = bytes;
+        self.reach.set_payload_bytes_max(bytes);
         self.links =
             Links::new(WireConfig { datagram_bytes_max: bytes, ..self.wire.clone() }, self.replica.raft());
     }
@@ -147,7 +131,6 @@ impl Node {
     /// Runs all timers that are due. A call for which `is_awaited` says no gets no further try.
     pub fn tick(&mut self, now: Instant, readings: Readings<'_>, is_awaited: &dyn Fn(Call) -> bool) {
         self.room.note_space(readings.space);
-        self.repeat_changes(now, false);
         if self.replica.next_tick().is_some_and(|due| due <= now) {
             self.replica.tick(now);
         }
@@ -162,11 +145,10 @@ impl Node {
         }
         self.look_for_room(now);
         self.introduce(now);
-        self.tick_reach(now);
         self.watch_leader(now);
         self.tick_leaving(now);
-        self.with_clients(now, |clients, server| clients.tick(now, is_awaited, server));
-        self.tick_amendments(now, is_awaited);
+        self.serve(now, |service, door| service.tick(now, is_awaited, door));
+        self.tick_reach(now);
     }
 
     /// When the next tick is needed. A tick after each event does no harm.
@@ -175,9 +157,7 @@ impl Node {
         let all = [
             self.replica.next_tick(),
             self.links.next_tick().filter(|_| self.replica.stopped().is_none()),
-            self.clients.next_tick(),
-            self.changes.next_tick(),
-            self.amendments.next_tick(),
+            self.service.next_tick(),
             self.peers.next_tick(self.replica.raft()),
             self.reach.next_tick(),
             self.pings.next_tick(),
@@ -194,27 +174,28 @@ impl Node {
         if core::mem::take(&mut self.is_drained) {
             self.follow_members(now);
             self.follow_links(now);
-            self.end_amendments(now);
+            self.serve(now, |service, door| service.handle_progress(now, door));
         }
         loop {
-            if let Some(action) = self.out.pop_front().or_else(|| self.poll_ended()) {
+            if let Some(action) = self.out.pop_front().or_else(|| self.poll_served(now).map(Action::Served)) {
                 return Some(action);
             }
             match self.replica.poll_action() {
-                Some(ReplicaAction::Reply(ticket, outcome)) if self.clients.has(ticket) => {
+                Some(ReplicaAction::Reply(ticket, outcome)) if self.service.has(ticket) => {
                     let name = outcome_name(&outcome);
-                    self.with_clients(now, |clients, server| {
-                        clients.handle_reply(now, ticket, outcome, server)
-                    });
+                    self.serve(now, |service, door| service.handle_reply(now, ticket, outcome, door));
                     return Some(Action::Notice(Notice::Tried(name)));
                 }
-                Some(ReplicaAction::ChangeEnded(id, outcome)) => self.end_change(now, id, outcome),
+                Some(ReplicaAction::ChangeEnded(id, outcome)) => {
+                    self.notify(Notice::ChangeEnded(id, outcome));
+                    self.serve(now, |service, door| service.handle_change_ended(now, id, outcome, door));
+                }
                 Some(action) => {
                     if matches!(action, ReplicaAction::TakeSnapshot(_)) {
                         self.room.note_snapshot_begun(now);
                     } else if matches!(action, ReplicaAction::RoleChanged(change) if change.leader.is_some())
                     {
-                        self.clients.end_pauses(now);
+                        self.service.handle_leader(now);
                     }
                     return Some(Action::Replica(action));
                 }
@@ -228,31 +209,20 @@ impl Node {
     }
 
     /// The node is stopped. Returns the ends of its clients' calls; no other call has one.
-    pub fn stop(&mut self) -> impl Iterator<Item = Action> {
-        self.clients.stop();
-        core::iter::from_fn(|| self.poll_ended())
+    pub fn stop(&mut self, now: Instant) -> Vec<Served> {
+        self.service.stop();
+        core::iter::from_fn(|| self.poll_served(now)).collect()
     }
 
-    fn poll_ended(&mut self) -> Option<Action> {
-        let action = self.clients.poll_ended()?;
-        let Action::Answered(call, result) = action else { return Some(action) };
-        self.end_read(call, result).or_else(|| self.poll_ended())
+    fn poll_served(&mut self, now: Instant) -> Option<Served> {
+        self.serve(now, |service, door| service.poll(door))
     }
 
     /// Takes the result of the applier's work.
     pub fn handle_worked(&mut self, now: Instant, worked: Worked<Erased>) {
         self.skipped.note(&worked, self.replica.raft().standing().log_start);
         self.replica.handle_worked(now, worked);
-        self.release_reads();
-    }
-
-    /// The applied commands from an index on. None while that entry is not applied.
-    #[must_use]
-    pub fn feed(&self, from: Index) -> Option<Fed> {
-        let replica = &*self.replica;
-        let applies = || replica.applied() < replica.raft().standing().commit && !replica.is_damaged();
-        let has_ended = self.is_removed && !applies();
-        self.skipped.feed(replica, from).or(has_ended.then_some(Fed::Now(Err(Unfed::Removed))))
+        self.serve(now, |service, door| service.handle_progress(now, door));
     }
 
     /// The batch under way is synced.
@@ -331,11 +301,6 @@ impl Node {
     #[must_use]
     pub fn is_stalled(&self) -> bool {
         self.is_stalled
-    }
-
-    fn next_call(&mut self) -> Call {
-        self.calls += 1;
-        Call(self.calls)
     }
 
     fn notify(&mut self, notice: Notice) {

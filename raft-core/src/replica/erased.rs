@@ -130,7 +130,8 @@ impl Replica<Erased> {
     }
 }
 
-impl Worked<Erased> {
+#[doc(hidden)]
+impl<S: StateMachine> Worked<S> {
     /// The index of each entry that was applied, and whether a session has kept its command from the state machine.
     #[inline]
     pub fn entries(&self) -> impl ExactSizeIterator<Item = (Index, bool)> {
@@ -164,12 +165,12 @@ impl AnyApplier {
         self.0.run(work, read, is_time_up)
     }
 
-    pub fn query(&mut self, query: AnyQuery) -> Result<AnyAnswer, StoreError> {
-        self.0.query(query)
+    pub fn inspected(&mut self) -> &mut dyn Inspected {
+        &mut *self.0
     }
 
-    pub fn backup(&mut self) -> Result<Backup<AnyImage>, StoreError> {
-        self.0.backup()
+    pub fn query(&mut self, query: AnyQuery) -> Result<AnyAnswer, StoreError> {
+        self.0.query(query)
     }
 
     pub fn sync(&mut self) -> Result<(), StoreError> {
@@ -195,7 +196,29 @@ impl AnyApplier {
     }
 }
 
-trait Applies: Send {
+/// The calls of an [`Applier`] that only look at its state.
+pub trait Inspected {
+    fn query(&mut self, query: AnyQuery) -> Result<AnyAnswer, StoreError>;
+    fn backup(&mut self) -> Result<Backup<AnyImage>, StoreError>;
+    fn applied(&self) -> Index;
+}
+
+impl<S: StateMachine<Answer: Send> + 'static> Inspected for Applier<S> {
+    fn query(&mut self, query: AnyQuery) -> Result<AnyAnswer, StoreError> {
+        Applier::query(self, query.0.open()).map(AnyAnswer::new)
+    }
+
+    fn backup(&mut self) -> Result<Backup<AnyImage>, StoreError> {
+        let Backup { last, image, .. } = Applier::backup(self)?;
+        Ok(Backup { last, image: AnyImage::new::<S>(image), write: Erased::try_write })
+    }
+
+    fn applied(&self) -> Index {
+        Applier::applied(self)
+    }
+}
+
+trait Applies: Inspected + Send {
     fn open(&mut self, take: &mut TakeStore<'_>) -> Result<Glance, Misfit>;
     fn run(
         &mut self,
@@ -203,10 +226,7 @@ trait Applies: Send {
         read: &mut ReadBytes<'_>,
         is_time_up: &mut dyn FnMut() -> bool,
     ) -> Worked<Erased>;
-    fn query(&mut self, query: AnyQuery) -> Result<AnyAnswer, StoreError>;
-    fn backup(&mut self) -> Result<Backup<AnyImage>, StoreError>;
     fn sync(&mut self) -> Result<(), StoreError>;
-    fn applied(&self) -> Index;
     fn session_count(&self) -> usize;
     fn state_mut(&mut self) -> &mut dyn Any;
     fn see(&self, look: Look) -> Seen<AnyImage>;
@@ -231,21 +251,8 @@ where
         Worked { done: erase_done::<S>(done), failure, glance, steps, seen: seen.map(erase_seen::<S>) }
     }
 
-    fn query(&mut self, query: AnyQuery) -> Result<AnyAnswer, StoreError> {
-        Applier::query(self, query.0.open()).map(AnyAnswer::new)
-    }
-
-    fn backup(&mut self) -> Result<Backup<AnyImage>, StoreError> {
-        let Backup { last, image, .. } = Applier::backup(self)?;
-        Ok(Backup { last, image: AnyImage::new::<S>(image), write: Erased::try_write })
-    }
-
     fn sync(&mut self) -> Result<(), StoreError> {
         Applier::sync(self)
-    }
-
-    fn applied(&self) -> Index {
-        Applier::applied(self)
     }
 
     fn session_count(&self) -> usize {

@@ -8,7 +8,7 @@ use std::thread;
 use raft_core::journal::{DiskOp, ReceiveJob, ScrubJob, SnapshotWriteError, WrittenSnapshot};
 use raft_core::replica::erased::AnyImage;
 use raft_core::replica::{LoadJob, LoadOutcome, SnapshotJob};
-use raft_node::{FeedJob, Page, Unfed};
+use raft_node::{Answer, FeedJob, Unanswered};
 use tokio::sync::{mpsc as answers, oneshot};
 
 use super::files::{DataFiles, DataReader};
@@ -18,8 +18,8 @@ use super::{Activity, describe, perform_one, room};
 /// The thread that writes received snapshots.
 pub(super) const INCOMING: &str = "raft-incoming";
 
-/// Where the page of a feed goes.
-pub(crate) type PageReply = oneshot::Sender<Result<Page, Unfed>>;
+/// Where the result of a call goes, such as the page of a feed.
+pub(crate) type CallReply = oneshot::Sender<Result<Answer, Unanswered>>;
 
 /// The result of a job.
 pub(crate) enum JobDone {
@@ -49,7 +49,7 @@ pub(crate) enum JobDone {
 enum Read {
     Load(LoadJob),
     Scrub(ScrubJob),
-    Feed(FeedJob, PageReply),
+    Feed(FeedJob, CallReply),
 }
 
 /// Reports a thread that panics. Without this the event loop would not notice, since the other threads keep the channel open.
@@ -142,7 +142,7 @@ impl Jobs {
     }
 
     /// Reads the page of a feed.
-    pub(crate) fn feed(&self, job: FeedJob, reply: PageReply) {
+    pub(crate) fn feed(&self, job: FeedJob, reply: CallReply) {
         let _ = self.reads.send(Read::Feed(job, reply));
     }
 
@@ -224,7 +224,7 @@ fn read(reader: &DataReader, job: Read) -> Option<JobDone> {
         Read::Scrub(job) => Some(JobDone::Scrubbed(scrubbing::run(reader, &job))),
         Read::Feed(job, reply) => {
             if !reply.is_closed() {
-                let _ = reply.send(job.run(&mut bytes));
+                let _ = reply.send(job.run(&mut bytes).map(Answer::Page).map_err(Unanswered::Unfed));
             }
             None
         }

@@ -10,16 +10,16 @@ use std::{io, thread};
 
 use raft_core::Index;
 use raft_core::journal::{ReadBytes, ReadFailed};
-use raft_core::replica::erased::{AnyAnswer, AnyApplier, AnyImage, AnyQuery, Erased};
+use raft_core::replica::erased::{AnyAnswer, AnyApplier, AnyQuery, Erased};
 use raft_core::replica::store::StoreError;
-use raft_core::replica::{Backup, Work, Worked};
-use raft_node::Unanswered;
+use raft_core::replica::{Work, Worked};
+use raft_node::Inspection;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::Sleep;
 
 use crate::counters::StateCounters;
-use crate::disk::DataReader;
+use crate::disk::{CallReply, DataReader};
 use crate::status::NodeStatus;
 
 /// A work ends after so long, and its clients get their answers. Once quick calls have taken so long in one round of the event loop,
@@ -42,10 +42,8 @@ pub(crate) struct Stale {
 
 pub(crate) enum StaleAsker {
     Query(AnyQuery, oneshot::Sender<AnyAnswer>),
-    Read(AnyQuery, oneshot::Sender<Result<AnyAnswer, Unanswered>>),
+    Call(Inspection, CallReply),
     Inspect(AnyQuery, oneshot::Sender<(AnyAnswer, NodeStatus)>),
-    /// The answer is none while the node waits for a state.
-    Backup(oneshot::Sender<Option<Backup<AnyImage>>>),
 }
 
 /// What a round of the event loop has for the thread.
@@ -250,16 +248,15 @@ fn perform(state: &mut State, order: Order, read: &mut ReadBytes<'_>) -> Option<
             StaleAsker::Query(query, reply) => {
                 applier.query(query).map(|answer| _ = reply.send(answer)).err().map(Report::Failed)
             }
-            StaleAsker::Read(query, reply) => {
-                applier.query(query).map(|answer| _ = reply.send(Ok(answer))).err().map(Report::Failed)
-            }
+            StaleAsker::Call(inspection, reply) => inspection
+                .run(applier.inspected())
+                .map(|answer| _ = reply.send(Ok(answer)))
+                .err()
+                .map(Report::Failed),
             StaleAsker::Inspect(query, reply) => Some(match applier.query(query) {
                 Ok(answer) => Report::Inspected(answer, applier.applied(), reply),
                 Err(error) => Report::Failed(error),
             }),
-            StaleAsker::Backup(reply) => {
-                applier.backup().map(|backup| _ = reply.send(Some(backup))).err().map(Report::Failed)
-            }
         },
         Order::Sync => applier.sync().err().map(Report::Failed),
     }

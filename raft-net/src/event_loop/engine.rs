@@ -13,13 +13,12 @@ use std::time::Duration;
 use raft_core::replica::erased::Erased;
 use raft_core::replica::{ActionOf, Outcome, ReplicaAction, Ticket};
 use raft_core::{FeatureLevel, Index, Instant, Member, RoleChange, RoleName, Span, Term};
-use raft_node::{Action, Call, Node, Readings, Space, Unchanged, outcome_name};
-use tokio::sync::watch;
+use raft_node::{Action, Call, Node, Readings, Served, Space, Unanswered, Unchanged, outcome_name};
+use tokio::sync::{OwnedSemaphorePermit, watch};
 
 use self::publishing::end_office;
 use super::advising::Advising;
 use super::applying::{Stale, StaleAsker};
-use super::feeds::Feeds;
 use super::network::Network;
 use super::receiving::Receiving;
 use super::request::{Caller, Waiter};
@@ -68,7 +67,10 @@ pub(super) struct Engine {
     contacts: watch::Sender<BTreeMap<Member, Contact>>,
     waiters: BTreeMap<Ticket, Waiter>,
     callers: BTreeMap<Call, Caller>,
-    feeds: Feeds,
+    /// Feeds may wait for ever, so they do not count as open requests.
+    feeds: BTreeMap<Call, Caller>,
+    /// Those of the calls of this round. A call keeps its permit only if it looks at the state at once.
+    permits: BTreeMap<Call, OwnedSemaphorePermit>,
     votes: Votes,
     elections: u64,
     /// The last term whose end as the leader was logged.
@@ -128,7 +130,8 @@ impl Engine {
             contacts,
             waiters: BTreeMap::new(),
             callers: BTreeMap::new(),
-            feeds: Feeds::default(),
+            feeds: BTreeMap::new(),
+            permits: BTreeMap::new(),
             votes: Votes::default(),
             elections: 0,
             last_led: Term(0),
@@ -218,7 +221,8 @@ impl Engine {
         let now = self.clock.now();
         let space = self.space.as_ref().map_or(Space::UNKNOWN, |space| *space.borrow());
         let readings = Readings { space, operations: &self.threads.each_ref().map(Activity::under_way) };
-        self.node.tick(now, readings, &|call| self.callers.get(&call).is_some_and(Caller::waits));
+        let is_awaited = |call| self.callers.get(&call).or(self.feeds.get(&call)).is_some_and(Caller::waits);
+        self.node.tick(now, readings, &is_awaited);
         if self.node.is_stalled() {
             self.stopped.get_or_insert(StopReason::DiskStalled(self.disk_timeouts.stop_after));
         }
@@ -251,23 +255,24 @@ impl Engine {
                         tracing::error!(%error, "the members' keys can't be used; the peers stay as they were");
                     }
                 }
-                Action::ReadLocally(call, query) => {
-                    if let Some(Caller::Query(reply)) = self.callers.remove(&call) {
-                        stale.push(Stale { asker: StaleAsker::Read(query, reply), _permit: None });
+                Action::Served(Served::Inspect(call, inspection)) => {
+                    if let Some(Caller::Call(reply, _)) = self.callers.remove(&call) {
+                        let _permit = self.permits.remove(&call);
+                        stale.push(Stale { asker: StaleAsker::Call(inspection, reply), _permit });
                     }
                 }
+                Action::Served(Served::Load(call, plan)) => {
+                    if let Some(Caller::Call(reply, _)) = self.feeds.remove(&call) {
+                        jobs.feed(self.node.load_page(plan), reply);
+                    }
+                }
+                Action::Served(end) => self.end_call(end),
                 Action::Probe(peer) => self.network.probe(peer),
                 Action::Scrub(job) => jobs.scrub(job),
                 Action::Notice(notice) => self.take_notice(notice),
-                end @ (Action::Applied(..)
-                | Action::Answered(..)
-                | Action::Changed(..)
-                | Action::Amended(..)) => {
-                    self.end_call(end);
-                }
             }
         }
-        self.serve_feeds(jobs);
+        self.permits.clear();
         if self.stopped.is_none() {
             self.stopped = self.node.replica().stopped().cloned().map(StopReason::Replica);
         }
@@ -313,32 +318,23 @@ impl Engine {
     }
 
     /// Answers the caller. After a change the status is published first, so that it shows the result.
-    fn end_call(&mut self, end: Action) {
-        let (Action::Applied(call, _)
-        | Action::Answered(call, _)
-        | Action::Changed(call, _)
-        | Action::Amended(call, _)) = end
-        else {
-            return;
-        };
-        match (end, self.callers.remove(&call)) {
-            (Action::Applied(_, result), Some(Caller::Command(reply, began))) => {
-                if result.is_ok() {
+    fn end_call(&mut self, end: Served) {
+        let (Served::Ended(call, _) | Served::Changed(call, _)) = end else { return };
+        match (end, self.callers.remove(&call).or_else(|| self.feeds.remove(&call))) {
+            (Served::Ended(_, result), Some(Caller::Call(reply, began))) => {
+                if let Some(began) = began.filter(|_| result.is_ok()) {
                     self.counters.proposal(self.clock.now().since(began));
+                } else if matches!(result, Ok(raft_node::Answer::Amended) | Err(Unanswered::Unamended(_))) {
+                    self.publish(self.clock.now());
                 }
                 drop(reply.send(result));
             }
-            (Action::Answered(_, result), Some(Caller::Query(reply))) => drop(reply.send(result)),
-            (Action::Changed(_, result), Some(Caller::Change(reply))) => {
+            (Served::Changed(_, result), Some(Caller::Change(reply))) => {
                 self.publish(self.clock.now());
                 drop(reply.send(result.map_err(|unchanged| match unchanged {
                     Unchanged::Refused(refused) => ChangeError::Refused(refused),
                     Unchanged::Contact(what) => ChangeError::Contact(what),
                 })));
-            }
-            (Action::Amended(_, result), Some(Caller::Amend(reply))) => {
-                self.publish(self.clock.now());
-                drop(reply.send(result));
             }
             _ => {}
         }
@@ -398,8 +394,8 @@ impl Engine {
     pub(super) fn fail_waiters(&mut self) {
         self.status.send_modify(end_office);
         self.waiters.clear();
-        self.feeds = Feeds::default();
-        self.node.stop().collect::<Vec<_>>().into_iter().for_each(|end| self.end_call(end));
+        self.feeds.clear();
+        self.node.stop(self.clock.now()).into_iter().for_each(|end| self.end_call(end));
         self.callers.clear();
     }
 

@@ -8,12 +8,12 @@ use raft_core::replica::{Outcome, OutcomeOf, SessionId, SessionRequest};
 use raft_core::{
     Advice, ChangeOutcome, Configuration, FeatureLevel, Index, LeadershipEnd, NodeId, Refused, Target,
 };
-use raft_node::{Amendment, Bound, ClientId, Unamended, Unanswered};
+use raft_node::{Ask, ClientId, Unanswered};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use super::applying::Stale;
 use crate::directory::FoundingRecord;
-use crate::disk::PageReply;
+use crate::disk::CallReply;
 use crate::error::{ChangeError, ProposeError, QueryError};
 use crate::node::FeatureLevels;
 use crate::secure::Connection;
@@ -49,38 +49,18 @@ pub(crate) enum Request {
         reply: Reply<Result<AnyAnswer, QueryError>>,
     },
     Stale(Stale),
-    /// A command of a client. `time` has the beginning of its call, and how long that may take.
-    CallCommand {
-        client: ClientId,
-        command: AnyCommand,
+    /// A call for the service. `time` has its beginning, and how long it may take.
+    Call {
+        ask: Ask,
         time: (Instant, Duration),
-        reply: Reply<Result<AnyResponse, Unanswered>>,
-    },
-    CallQuery {
-        query: AnyQuery,
-        time: (Instant, Duration),
-        reply: Reply<Result<AnyAnswer, Unanswered>>,
-    },
-    Read {
-        query: AnyQuery,
-        bound: Bound,
-        time: (Instant, Duration),
-        /// For the case that it becomes a stale one.
-        permit: OwnedSemaphorePermit,
-        reply: Reply<Result<AnyAnswer, Unanswered>>,
-    },
-    Feed {
-        from: Index,
-        reply: PageReply,
+        /// For the case that it looks at the state at once.
+        permit: Option<OwnedSemaphorePermit>,
+        reply: CallReply,
     },
     CloseClients(Vec<ClientId>),
     ChangeMembership {
         edit: Edit,
         reply: Reply<Result<ChangeOutcome, ChangeError>>,
-    },
-    Amend {
-        amendment: Amendment,
-        reply: Reply<Result<(), Unamended>>,
     },
     ChangeFeatureLevel {
         level: FeatureLevel,
@@ -171,14 +151,8 @@ impl Request {
             }
             Request::CancelChange { reply, .. } => drop(reply.send(Err(ChangeError::Stopped))),
             Request::Transfer { reply, .. } => drop(reply.send(Err(ChangeError::Stopped))),
-            Request::CallCommand { reply, .. } => {
-                drop(reply.send(Err(Unanswered::Refused(Refused::Stopped))))
-            }
-            Request::CallQuery { .. }
-            | Request::Read { .. }
-            | Request::Feed { .. }
-            | Request::CloseClients(_)
-            | Request::Amend { .. }
+            Request::Call { reply, .. } => drop(reply.send(Err(Unanswered::Refused(Refused::Stopped)))),
+            Request::CloseClients(_)
             | Request::Record { .. }
             | Request::FeatureLevels { .. }
             | Request::Advice { .. }
@@ -262,21 +236,17 @@ fn query_error(outcome: OutcomeOf<Erased>) -> QueryError {
 
 /// The channel for the end of a call.
 pub(super) enum Caller {
-    /// With its beginning.
-    Command(Reply<Result<AnyResponse, Unanswered>>, raft_core::Instant),
-    Query(Reply<Result<AnyAnswer, Unanswered>>),
+    /// With the beginning of a command.
+    Call(CallReply, Option<raft_core::Instant>),
     Change(Reply<Result<ChangeOutcome, ChangeError>>),
-    Amend(Reply<Result<(), Unamended>>),
 }
 
 impl Caller {
     /// Whether its future has not been dropped.
     pub(super) fn waits(&self) -> bool {
         match self {
-            Caller::Command(reply, _) => !reply.is_closed(),
-            Caller::Query(reply) => !reply.is_closed(),
+            Caller::Call(reply, _) => !reply.is_closed(),
             Caller::Change(reply) => !reply.is_closed(),
-            Caller::Amend(reply) => !reply.is_closed(),
         }
     }
 }

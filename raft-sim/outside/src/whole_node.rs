@@ -1,7 +1,7 @@
 //! The node that raft-net ships, as a subject. This file is to the simulated machine what raft-net is to a real one: it decides nothing.
 
+mod calls;
 mod jobs;
-mod reading;
 mod service;
 mod settings;
 mod state;
@@ -21,8 +21,7 @@ use raft_core::{
     RoleName, Span,
 };
 use raft_node::{
-    Action, Amendment, Bound, Call, ClientId, Contact, Node, Peer, Readings, Record, Space, Unamended,
-    Unanswered, patience,
+    Action, Amendment, Ask, Bound, Call, ClientId, Contact, Node, Peer, Readings, Record, Space,
 };
 use raft_sim_world::subject::driven::UNTRACED;
 use raft_sim_world::subject::{DiskFailed, Fact, Io, Reply, Request, Subject};
@@ -235,38 +234,25 @@ impl<'s> WholeNode<'s> {
     }
 
     fn perform(&mut self, io: &mut Io<'_>, action: Action) {
-        let unanswered =
-            |it| if matches!(it, Unanswered::Refused(_)) { Reply::Refused } else { Reply::Unknown };
-        let service = self.service;
         let note = Facts { name: "Note", ..Facts::default() };
-        let (call, reply) = match action {
-            Action::Replica(action) => return self.perform_for_replica(io, action),
-            Action::Send(to, payload) => return send(io, &self.peers, to, &payload, note),
+        match action {
+            Action::Replica(action) => self.perform_for_replica(io, action),
+            Action::Send(to, payload) => send(io, &self.peers, to, &payload, note),
             Action::SendToAll(payload) => {
-                return self.peers.keys().for_each(|to| send(io, &self.peers, *to, &payload, note));
+                self.peers.keys().for_each(|to| send(io, &self.peers, *to, &payload, note));
             }
             Action::SetPeers(table) => {
                 self.peers = peers_of(&table);
-                return self.report_members(io);
+                self.report_members(io);
             }
             Action::Probe(peer) => {
                 let probes = Event::Probes(io.id() as usize - 1, peer.incarnation.0 as usize - 1);
-                return rig(io).heard.push_back(probes);
+                rig(io).heard.push_back(probes);
             }
-            Action::Scrub(job) => return self.scrub(io, &job),
-            Action::Notice(_) | Action::Changed(..) => return,
-            Action::Applied(call, result) => {
-                (call, result.map_or_else(unanswered, |it| Reply::Done(service.response(it))))
-            }
-            Action::Answered(call, result) => {
-                (call, result.map_or_else(unanswered, |it| Reply::Done(service.answer(it))))
-            }
-            Action::ReadLocally(call, query) => (call, self.read_locally(io, query)),
-            Action::Amended(call, Ok(())) => (call, Reply::Done(Vec::new())),
-            Action::Amended(call, Err(Unamended::TimedOut | Unamended::Stopped)) => (call, Reply::Unknown),
-            Action::Amended(call, Err(_)) => (call, Reply::Refused),
-        };
-        io.reply(self.calls.remove(&call).expect("each call ends once"), reply);
+            Action::Scrub(job) => self.scrub(io, &job),
+            Action::Served(served) => self.serve(io, served),
+            Action::Notice(_) => {}
+        }
     }
 
     fn perform_for_replica(&mut self, io: &mut Io<'_>, action: ActionOf<Erased>) {
@@ -399,15 +385,10 @@ impl Subject for WholeNode<'_> {
     #[allow(clippy::wildcard_enum_match_arm, reason = "this world sends no other requests")]
     fn handle_request(&mut self, io: &mut Io<'_>, request: Request) {
         let (now, node) = (Instant(io.now()), &mut self.node);
-        let limit = patience(Span(io.election_timeout()));
         let command = |bytes| self.service.command(bytes);
         match request {
-            Request::Command { id, bytes } => {
-                _ = self.calls.insert(node.call_command(now, ClientId(0), command(bytes), limit), id)
-            }
-            Request::Query { id, bytes } => {
-                self.calls.insert(node.call_query(now, self.service.query(bytes), limit), id);
-            }
+            Request::Command { id, bytes } => self.call(io, id, Ask::Command(ClientId(0), command(bytes))),
+            Request::Query { id, bytes } => self.call(io, id, Ask::Query(self.service.query(bytes))),
             Request::Once { id, bytes } => match node.propose(now, None, &command(bytes)) {
                 Ok(ticket) => _ = self.tickets.insert(ticket, id),
                 Err(_) => io.reply(id, Reply::Refused),
@@ -415,18 +396,19 @@ impl Subject for WholeNode<'_> {
             Request::Amend { id, leaving, newcomer } => {
                 let leaving = leaving.map(|machine| member(io, machine).id);
                 let newcomer = newcomer.map(|machine| (member(io, machine), contact(machine).to_string()));
-                self.calls.insert(node.amend(now, Amendment { leaving, newcomer, is_learner: false }), id);
+                self.call(io, id, Ask::Amend(Amendment { leaving, newcomer, is_learner: false }));
             }
             Request::AddLearner { id, newcomer } => {
                 let newcomer = Some((member(io, newcomer), contact(newcomer).to_string()));
-                self.calls
-                    .insert(node.amend(now, Amendment { leaving: None, newcomer, is_learner: true }), id);
+                self.call(io, id, Ask::Amend(Amendment { leaving: None, newcomer, is_learner: true }));
             }
-            Request::ReadWithin { id, bytes, age } => self.read(io, id, bytes, Bound::Age(Span(age)), limit),
+            Request::ReadWithin { id, bytes, age } => {
+                self.call(io, id, Ask::Read(self.service.query(bytes), Bound::Age(Span(age))))
+            }
             Request::ReadAfter { id, bytes, index } => {
-                self.read(io, id, bytes, Bound::Index(Index(index)), limit)
+                self.call(io, id, Ask::Read(self.service.query(bytes), Bound::Index(Index(index))))
             }
-            Request::Feed { id, from } => self.feed(io, id, from),
+            Request::Feed { id, from } => self.call(io, id, Ask::Feed(Index(from))),
             Request::Stop => node.leave(now, true),
             Request::Sign { machine } => node.handle_sign(member(io, machine)),
             Request::GiveUp { id } => _ = self.given_up.insert(id),

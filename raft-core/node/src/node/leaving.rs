@@ -94,7 +94,7 @@ impl Node {
         let Stage::Waits(end) = self.leaving.stage else { return false };
         let is_replaced = !self.replica.raft().is_leader() && self.replica.raft().leader().is_some();
         let has_left =
-            end <= now || (is_replaced && self.clients.is_idle() && self.replica.pending().is_empty());
+            end <= now || (is_replaced && !self.service.has_tries() && self.replica.pending().is_empty());
         if has_left {
             self.leaving.stage = Stage::Left;
         }

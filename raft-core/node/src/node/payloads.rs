@@ -9,12 +9,12 @@ use raft_core::wire::{LinkFigures, WireError};
 use raft_core::{Boot, ConfigError, FeatureLevel, Instant, Member, Span, Violation};
 
 use super::Node;
-use super::amendments::AMEND;
 use super::pings::PING;
 use super::reach::ECHO;
 use crate::action::{Action, Notice};
 use crate::contact::{Contact, Record};
 use crate::is_due;
+use crate::service::AMEND;
 
 /// The first byte of a payload that is for the node and not for its core, whose payloads begin with their version.
 const NOTE: u8 = 0xFF;
@@ -118,22 +118,26 @@ impl Node {
 
     fn handle_message(&mut self, now: Instant, envelope: Envelope) -> Received {
         self.room.note_heard(now, envelope.from);
-        self.changes.note_heard(now, envelope.from);
+        self.service.note_heard(now, |member| member == envelope.from);
         if !self.has_room_for(&envelope.message) {
             return Received { is_message: true, dropped: Some("no_room"), ..Received::default() };
         }
         let vote = if let Message::VoteAnswer(vote) = &envelope.message { Some(vote.clone()) } else { None };
         let is_answer = matches!(envelope.message, Message::HeartbeatAnswer(_));
         let violation = self.replica.handle_message(now, envelope).err();
-        self.repeat_changes(now, is_answer);
+        if is_answer {
+            self.repeat_changes(now);
+        }
         Received { is_message: true, vote, dropped: violation.is_some().then_some("violation"), violation }
     }
 
     /// A peer tells of itself, speaks of an amendment, passes an echo on, pings, asks who the members are, or answers with one of them. None if the note can't
     /// be read.
     fn handle_note(&mut self, now: Instant, from: Member, bytes: &[u8]) -> Option<()> {
-        if let Some(note) = bytes.strip_prefix(AMEND.as_bytes()) {
-            return self.handle_amend(now, from, note);
+        if bytes.starts_with(AMEND.as_bytes()) {
+            self.serve(now, |service, door| service.handle_note(now, from, bytes, door))?;
+            self.tick_reach(now);
+            return Some(());
         }
         if let Some(echo) = bytes.strip_prefix(ECHO.as_bytes()) {
             return self.handle_echo(now, from, echo);
@@ -203,6 +207,6 @@ impl Node {
     }
 }
 
-fn payload(note: &[u8]) -> Vec<u8> {
+pub(super) fn payload(note: &[u8]) -> Vec<u8> {
     [&[NOTE], note].concat()
 }

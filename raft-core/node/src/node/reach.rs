@@ -6,7 +6,7 @@
 
 use alloc::vec::Vec;
 
-use raft_core::{Configuration, FeatureLevel, Instant, Member, Span, Target};
+use raft_core::{Configuration, FeatureLevel, Instant, Member, Raft, Span, Target};
 
 use super::Node;
 use crate::action::Notice;
@@ -19,12 +19,18 @@ const ECHO_BYTES_MAX: usize = 78;
 
 pub(super) struct Reach {
     election_timeout: Span,
+    /// The transport carries an echo.
+    fits: bool,
     survey: Option<Survey>,
 }
 
 impl Reach {
-    pub(super) fn new(election_timeout: Span) -> Reach {
-        Reach { election_timeout, survey: None }
+    pub(super) fn new(election_timeout: Span, payload_bytes_max: usize) -> Reach {
+        Reach { election_timeout, fits: payload_bytes_max >= ECHO_BYTES_MAX, survey: None }
+    }
+
+    pub(super) fn set_payload_bytes_max(&mut self, bytes: usize) {
+        *self = Reach::new(self.election_timeout, bytes);
     }
 
     /// The time of a survey, and of the handover that may follow.
@@ -35,24 +41,44 @@ impl Reach {
     pub(super) fn next_tick(&self) -> Option<Instant> {
         self.survey.as_ref().map(|survey| survey.next_round)
     }
+
+    fn can_survey(&self, raft: &Raft) -> bool {
+        raft.feature_level() >= FeatureLevel::ECHOES && raft.configuration().voters.len() >= 3 && self.fits
+    }
+
+    /// Whether a change would remove this leader, and leave only voters whose links to each other it does not know.
+    pub(super) fn leaves_others_alone(&self, raft: &Raft, target: &Target) -> bool {
+        let (own, present) = (raft.identity().member, &raft.configuration().voters);
+        let are_others = target.voters.iter().all(|voter| voter != own && present.contains(voter));
+        raft.is_leader()
+            && !target.is_forced
+            && are_others
+            && target.voters.len() > 1
+            && self.can_survey(raft)
+    }
+
+    /// Whether echoes have shown that one of these voters reaches a majority of them.
+    pub(super) fn has_successor(&self, target: &Target) -> bool {
+        let (Some(survey), voters) = (&self.survey, Configuration::of_voters(&target.voters)) else {
+            return false;
+        };
+        target
+            .voters
+            .iter()
+            .any(|one| voters.is_quorum(|other| other == one || survey.are_linked(one, other)))
+    }
 }
 
 impl Node {
-    fn can_survey(&self) -> bool {
-        let raft = self.replica.raft();
-        raft.feature_level() >= FeatureLevel::ECHOES
-            && raft.configuration().voters.len() >= 3
-            && self.payload_bytes_max >= ECHO_BYTES_MAX
-    }
-
     pub(super) fn tick_reach(&mut self, now: Instant) {
         let raft = self.replica.raft();
         let is_wanted = if raft.is_leader() {
-            raft.has_silent_voter() || self.changes.waiting_targets().any(|it| self.leaves_others_alone(it))
+            raft.has_silent_voter()
+                || self.service.waiting_targets().any(|it| self.reach.leaves_others_alone(raft, it))
         } else {
             raft.is_outreached()
         };
-        if !is_wanted || !self.can_survey() {
+        if !is_wanted || !self.reach.can_survey(raft) {
             self.reach.survey = None;
             return;
         }
@@ -90,7 +116,7 @@ impl Node {
     /// Each of these voters reaches more voters than this node does, such as the member beside it.
     fn report_better(&mut self, now: Instant, better: &[(Member, Member)]) {
         // The next leader would begin the join again.
-        if self.is_joining(now) {
+        if self.service.is_joining(now) {
             return;
         }
         for &(successor, cut_off) in better {
@@ -99,25 +125,6 @@ impl Node {
             }
             self.replica.handle_outreached(now, successor);
         }
-    }
-
-    /// Whether a change would remove this leader, and leave only voters whose links to each other it does not know.
-    pub(super) fn leaves_others_alone(&self, target: &Target) -> bool {
-        let raft = self.replica.raft();
-        let (own, present) = (raft.identity().member, &raft.configuration().voters);
-        let are_others = target.voters.iter().all(|voter| voter != own && present.contains(voter));
-        raft.is_leader() && !target.is_forced && are_others && target.voters.len() > 1 && self.can_survey()
-    }
-
-    /// Whether echoes have shown that one of these voters reaches a majority of them.
-    pub(super) fn has_successor(&self, target: &Target) -> bool {
-        let (Some(survey), voters) = (&self.reach.survey, Configuration::of_voters(&target.voters)) else {
-            return false;
-        };
-        target
-            .voters
-            .iter()
-            .any(|one| voters.is_quorum(|other| other == one || survey.are_linked(one, other)))
     }
 
     /// None if the echo can't be read, or is not on its way from that member to this one.
@@ -136,7 +143,7 @@ impl Node {
             self.pass_on(Echo { declines: echo.declines || declines, ..echo });
         } else if let Some(survey) = &mut self.reach.survey {
             survey.note_returned(now, &echo);
-            self.repeat_changes(now, true);
+            self.repeat_changes(now);
         }
         Some(())
     }

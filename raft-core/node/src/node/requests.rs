@@ -1,51 +1,15 @@
-//! Commands and queries on their way to the replica: single tries, sequences, and the calls of clients.
+//! Requests on their way to the replica: single tries, sequences, and the calls that the service carries out.
 
-use raft_core::replica::erased::{AnyCommand, AnyQuery, Erased};
-use raft_core::replica::recording::Recorder;
-use raft_core::replica::{SessionId, SessionRequest, Ticket};
-use raft_core::{Instant, Limit, Refused, Span};
+use alloc::boxed::Box;
+
+use raft_core::replica::erased::AnyCommand;
+use raft_core::replica::{SessionRequest, Ticket};
+use raft_core::{ChangeId, FeatureLevel, Instant, NodeId, Refused, Span, Target};
 
 use super::Node;
-use crate::action::Call;
-use crate::clients::{Ask, ClientId, Clients, Server};
-use crate::room::Room;
+use crate::feed::{FeedJob, PagePlan};
 use crate::sequence::Sequence;
-
-/// The replica at one moment, behind the check of the room.
-struct Door<'a> {
-    now: Instant,
-    replica: &'a mut Recorder<Erased>,
-    room: &'a Room,
-}
-
-impl Door<'_> {
-    fn check_room(&self) -> Result<(), Refused> {
-        let is_full = self.room.refuses && !self.room.takes(0, || self.replica.disk_use());
-        if is_full { Err(Refused::Busy(Limit::DiskReserve)) } else { Ok(()) }
-    }
-
-    fn try_once(&mut self, request: Option<SessionRequest>, command: &AnyCommand) -> Result<Ticket, Refused> {
-        self.check_room().map(|()| self.replica.propose_any(self.now, request, command))
-    }
-}
-
-impl Server for Door<'_> {
-    fn open_session(&mut self) -> Ticket {
-        self.replica.open_session(self.now)
-    }
-
-    fn close_session(&mut self, session: SessionId) -> Ticket {
-        self.replica.close_session(self.now, session)
-    }
-
-    fn propose(&mut self, request: SessionRequest, command: &AnyCommand) -> Result<Ticket, Refused> {
-        self.try_once(Some(request), command)
-    }
-
-    fn query(&mut self, query: AnyQuery) -> Ticket {
-        self.replica.query(self.now, query)
-    }
-}
+use crate::service::{Ask, Call, ClientId};
 
 impl Node {
     /// One try of a command.
@@ -58,7 +22,7 @@ impl Node {
         request: Option<SessionRequest>,
         command: &AnyCommand,
     ) -> Result<Ticket, Refused> {
-        Door { now, replica: &mut self.replica, room: &self.room }.try_once(request, command)
+        self.serve(now, |_, door| door.try_once(request, command))
     }
 
     /// One try of the next command of a sequence. It is never forwarded, since forwards may overtake each other; and never held, since
@@ -76,8 +40,8 @@ impl Node {
         let raft = self.replica.raft();
         let last = raft.standing().last;
         let goes_on = raft.is_leader() && sequence.goes_on_in(raft.term());
-        let door = Door { now, replica: &mut self.replica, room: &self.room };
-        let checked = if goes_on { door.check_room() } else { Err(Refused::LeaderChanged) };
+        let checked =
+            if goes_on { self.serve(now, |_, door| door.check_room()) } else { Err(Refused::LeaderChanged) };
         let ticket = checked.map(|()| self.replica.propose_at_once(now, request, command));
         if self.replica.raft().standing().last == last {
             *sequence = Sequence::Ended;
@@ -85,28 +49,50 @@ impl Node {
         ticket
     }
 
-    /// Applies a client's command once, within a time. Ends in [`Action::Applied`](crate::Action::Applied).
-    pub fn call_command(&mut self, now: Instant, client: ClientId, command: AnyCommand, limit: Span) -> Call {
-        self.begin_call(now, Ask::Command(client, command), limit)
+    /// Begins a call that may take `limit`. It leads to one [`Action::Served`](crate::Action::Served).
+    pub fn call(&mut self, now: Instant, ask: Ask, limit: Span) -> Call {
+        let may_change_members = matches!(ask, Ask::Amend(_));
+        let call = self.serve(now, |service, door| service.begin(now, ask, limit, door));
+        if may_change_members {
+            self.tick_reach(now);
+        }
+        call
     }
 
-    /// Answers a linearizable query within a time. Ends in [`Action::Answered`](crate::Action::Answered).
-    pub fn call_query(&mut self, now: Instant, query: AnyQuery, limit: Span) -> Call {
-        self.begin_call(now, Ask::Query(query), limit)
+    /// The job for a [`Served::Load`](crate::Served::Load). Make it before the next event, which may compact the log.
+    #[must_use]
+    pub fn load_page(&self, plan: Box<PagePlan>) -> FeedJob {
+        FeedJob { load: self.replica.read_back(plan.from, plan.through, PagePlan::BYTES), plan }
     }
 
     /// Closes the session of a client that is used no more. None of its calls is awaited.
     pub fn close_client(&mut self, now: Instant, client: ClientId) {
-        self.with_clients(now, |clients, server| clients.close(client, server));
+        self.serve(now, |service, door| service.close(client, door));
     }
 
-    fn begin_call(&mut self, now: Instant, ask: Ask, limit: Span) -> Call {
-        let call = self.next_call();
-        self.with_clients(now, |clients, server| clients.begin(now, call, ask, limit, server));
+    /// Changes the members, if this node leads. Ends in [`Served::Changed`](crate::Served::Changed).
+    pub fn change_membership(&mut self, now: Instant, target: Target) -> Call {
+        let call = self.serve(now, |service, door| service.change_membership(now, target, door));
+        self.tick_reach(now);
         call
     }
 
-    pub(super) fn with_clients(&mut self, now: Instant, act: impl FnOnce(&mut Clients, &mut dyn Server)) {
-        act(&mut self.clients, &mut Door { now, replica: &mut self.replica, room: &self.room });
+    /// Changes the feature level, if this node leads. Ends in [`Served::Changed`](crate::Served::Changed).
+    pub fn change_feature_level(&mut self, now: Instant, level: FeatureLevel) -> Call {
+        self.serve(now, |service, door| service.make_way(now, None, door));
+        self.service.follow_change(now, self.replica.change_feature_level(now, level))
+    }
+
+    /// Gives up the change that brings this voter in.
+    ///
+    /// # Errors
+    /// There is no such change, or it is too late.
+    pub fn cancel_change(&mut self, now: Instant, newcomer: NodeId) -> Result<(), Refused> {
+        self.replica.cancel_change(now, self.service.change_for(newcomer).unwrap_or(ChangeId(0)))
+    }
+
+    /// A voter has answered, so the changes that wait for the voters are tried again.
+    pub(super) fn repeat_changes(&mut self, now: Instant) {
+        self.serve(now, |service, door| service.repeat_changes(now, true, door));
     }
 }

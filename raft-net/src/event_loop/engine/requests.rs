@@ -4,15 +4,14 @@ use std::time::{Duration, Instant};
 
 use raft_core::replica::{Outcome, Ticket};
 use raft_core::{Identity, Index, Refused, Span};
-use raft_node::{Fed, Read};
+use raft_node::Ask;
 
 use super::Engine;
 use crate::clock::micros;
 use crate::directory::{FoundingRecord, MemberRecord};
-use crate::disk::Jobs;
 use crate::error::ChangeError;
+use crate::event_loop::Stale;
 use crate::event_loop::request::{Caller, Proposal, Request, Waiter};
-use crate::event_loop::{Stale, StaleAsker};
 use crate::node::FeatureLevels;
 use crate::status::{LogLine, ScrubFigures};
 
@@ -46,33 +45,19 @@ impl Engine {
                 let ticket = self.node.replica_mut().query(now, query);
                 self.waiters.insert(ticket, Waiter::Query(reply));
             }
-            Request::CallCommand { client, command, time, reply } => {
-                self.callers.insert(
-                    self.node.call_command(now, client, command, rest_of(time)),
-                    Caller::Command(reply, now),
-                );
+            Request::Call { ask, time, permit, reply } => {
+                let callers = if let Ask::Feed(_) = ask { &mut self.feeds } else { &mut self.callers };
+                let caller = Caller::Call(reply, matches!(ask, Ask::Command(..)).then_some(now));
+                let call = self.node.call(now, ask, rest_of(time));
+                callers.insert(call, caller);
+                self.permits.extend(permit.map(|permit| (call, permit)));
             }
-            Request::CallQuery { query, time, reply } => {
-                self.callers.insert(self.node.call_query(now, query, rest_of(time)), Caller::Query(reply));
-            }
-            Request::Read { query, bound, time, permit, reply } => {
-                match self.node.read(now, query, bound, rest_of(time)) {
-                    Read::Local(query) => {
-                        return Some(Stale { asker: StaleAsker::Read(query, reply), _permit: Some(permit) });
-                    }
-                    Read::Called(call) => _ = self.callers.insert(call, Caller::Query(reply)),
-                }
-            }
-            Request::Feed { from, reply } => self.feeds.push(from, reply),
             Request::CloseClients(clients) => {
                 clients.into_iter().for_each(|client| self.node.close_client(now, client))
             }
             Request::ChangeMembership { edit, reply } => {
                 let target = edit(self.node.replica().raft().configuration());
                 self.callers.insert(self.node.change_membership(now, target), Caller::Change(reply));
-            }
-            Request::Amend { amendment, reply } => {
-                self.callers.insert(self.node.amend(now, amendment), Caller::Amend(reply));
             }
             Request::ChangeFeatureLevel { level, reply } => {
                 self.callers.insert(self.node.change_feature_level(now, level), Caller::Change(reply));
@@ -124,16 +109,6 @@ impl Engine {
             Request::Shutdown { hands_over } => self.node.leave(now, hands_over),
         }
         None
-    }
-
-    /// Gives each feed its page, if there is one now.
-    pub(super) fn serve_feeds(&mut self, jobs: &Jobs) {
-        while let Some((fed, reply)) = self.feeds.pop(|from| self.node.feed(from)) {
-            match fed {
-                Fed::Now(page) => _ = reply.send(page),
-                Fed::Load(job) => jobs.feed(*job, reply),
-            }
-        }
     }
 
     fn wait(&mut self, ticket: Result<Ticket, Refused>, waiter: Waiter) {

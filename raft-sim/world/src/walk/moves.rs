@@ -261,7 +261,7 @@ impl Cluster<'_> {
             return Ok(());
         };
         let applier = &mut process.applier;
-        let taken = applier.backup().and_then(|backup| {
+        let taken = applier.inspected().backup().and_then(|backup| {
             backup.write(Duration::ZERO, &mut Written(Vec::new()))?;
             applier.sync()?;
             Ok((backup.last(), applier.query(AnyQuery::new::<Plain<Ledger>>(()))?.open()))

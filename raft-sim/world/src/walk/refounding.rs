@@ -53,7 +53,9 @@ impl Cluster<'_> {
         let [taken_at, restored_at] =
             [(); 2].map(|()| TIME_OF_DAY * self.dice.pick(&[1, 1, 1, 1, 1, 1, 0, 10]));
         let (mut backup, mut state) = (Written(Vec::new()), Written(Vec::new()));
-        if let Err(error) = process.applier.backup().and_then(|it| it.write(taken_at, &mut backup)) {
+        if let Err(error) =
+            process.applier.inspected().backup().and_then(|it| it.write(taken_at, &mut backup))
+        {
             process.replica.handle_applier_failed(now, error);
             return self.poll_soon(node);
         }

@@ -5,7 +5,6 @@
 //! call. So a copy that arrives after its call has its answer changes nothing.
 
 use alloc::collections::{BTreeMap, VecDeque};
-use alloc::format;
 use alloc::string::ToString;
 use alloc::vec::Vec;
 
@@ -14,13 +13,12 @@ use raft_core::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::Node;
 use super::changes::Asker;
-use crate::action::{Action, Call, Unchanged};
+use super::{Answer, Call, Served, Server, Service, Unanswered, Unchanged, View};
 use crate::amendment::{Amendment, Unamended};
 
 /// A [`Note`] follows, in postcard.
-pub(super) const AMEND: &str = "amend ";
+pub(crate) const AMEND: &str = "amend ";
 /// How often the leader is asked, until the change has ended. Questions and answers may be lost, and the leader may change.
 const ASK_EVERY: Span = Span::from_millis(100);
 /// How many questions a leader remembers.
@@ -87,6 +85,19 @@ impl Amendments {
         self.begun.as_ref().map_or(Instant(0), |(_, wanted)| *wanted)
     }
 
+    pub(super) fn has_done(&self) -> bool {
+        !self.done.is_empty()
+    }
+
+    /// A replica that leads must remember the questions of its term, or a late copy would make its change again.
+    pub(super) fn is_empty(&self, leads: bool) -> bool {
+        self.asking.is_empty() && self.done.is_empty() && (self.taken.is_empty() || !leads)
+    }
+
+    pub(super) fn forget_questions(&mut self) {
+        self.taken.clear();
+    }
+
     pub(super) fn next_tick(&self) -> Option<Instant> {
         self.asking
             .values()
@@ -97,44 +108,53 @@ impl Amendments {
 }
 
 /// The caller's side.
-impl Node {
-    /// Changes one member, at any node. Ends in [`Action::Amended`].
-    pub fn amend(&mut self, now: Instant, amendment: Amendment) -> Call {
-        let call = self.next_call();
+impl Service {
+    pub(super) fn amend(&mut self, now: Instant, call: Call, amendment: Amendment, server: &mut dyn Server) {
         self.amendments.asking.insert(call, Asking { amendment, asked: None, ask_at: now, heard: now });
-        self.ask_leader(now, call);
-        call
+        self.ask_leader(now, call, server);
     }
 
-    pub(super) fn tick_amendments(&mut self, now: Instant, is_awaited: &dyn Fn(Call) -> bool) {
+    pub(super) fn tick_amendments(
+        &mut self,
+        now: Instant,
+        is_awaited: &dyn Fn(Call) -> bool,
+        server: &mut dyn Server,
+    ) {
         while let Some((&call, asking)) =
             self.amendments.asking.iter().find(|(_, asking)| asking.ask_at <= now)
         {
             if now.since(asking.heard) < self.patience && is_awaited(call) {
-                self.ask_leader(now, call);
+                self.ask_leader(now, call, server);
             } else {
                 self.note_progress(now, call, Progress::Failed(Unamended::TimedOut));
             }
         }
+        self.end_amendments(now, server.view().ok().as_ref());
     }
 
     /// Asks the leader once. Without one, the call asks again later.
-    fn ask_leader(&mut self, now: Instant, call: Call) {
+    fn ask_leader(&mut self, now: Instant, call: Call, server: &mut dyn Server) {
         let Some(asking) = self.amendments.asking.get_mut(&call) else { return };
         asking.ask_at = now.plus(ASK_EVERY);
-        let (amendment, raft) = (asking.amendment.clone(), self.replica.raft());
+        let (amendment, raft, is_removed) = match server.view() {
+            Ok(view) => (asking.amendment.clone(), view.raft, view.is_removed),
+            Err(Refused::Stopped) => {
+                return self.note_progress(now, call, Progress::Failed(Unamended::Stopped));
+            }
+            Err(_) => return,
+        };
         let (own, boot, term) = (raft.identity().member, raft.boot(), raft.term());
         // Nobody tells a removed node more. It knows itself whether the change that removed it was this one.
         let is_reached = || {
             amendment.target(raft.configuration()).is_ok_and(|it| it.voters == raft.configuration().voters)
         };
-        if self.is_removed && amendment.leaving == Some(own.id) && is_reached() {
+        if is_removed && amendment.leaving == Some(own.id) && is_reached() {
             return self.note_progress(now, call, Progress::Done(raft.status().commit));
         }
         let Some(leader) = raft.leader() else { return };
         if asking.asked.is_none_or(|(_, asked_in, _)| asked_in != term) {
-            self.calls += 1;
-            asking.asked = Some((leader, term, self.calls));
+            self.last_number += 1;
+            asking.asked = Some((leader, term, self.last_number));
         }
         let number = asking.asked.map_or(0, |(.., number)| number);
         let (level, question) = if amendment.is_learner {
@@ -146,15 +166,9 @@ impl Node {
             let error = Unamended::FeatureLevel(level);
             return self.note_progress(now, call, Progress::Failed(error));
         }
-        let payload_bytes = 1 + question.encode().len();
-        if leader != own && payload_bytes > self.payload_bytes_max {
-            let bytes = payload_bytes + self.seal_bytes;
-            let what = format!(
-                "the request needs a datagram of {bytes} bytes; ask the leader, or raise datagram_bytes_max"
-            );
-            return self.note_progress(now, call, Progress::Failed(Unamended::Refused(what)));
+        if let Err(error) = self.send_amend(now, leader, question, server) {
+            self.note_progress(now, call, Progress::Failed(error));
         }
-        self.send_amend(now, leader, question);
     }
 
     fn handle_answer(&mut self, now: Instant, from: Member, number: u64, progress: Progress) {
@@ -169,65 +183,84 @@ impl Node {
         let Some(asking) = self.amendments.asking.remove(&call) else { return };
         match progress {
             Progress::UnderWay => _ = self.amendments.asking.insert(call, Asking { heard: now, ..asking }),
-            Progress::Done(index) => {
-                self.amendments.done.insert(call, (index, now.plus(self.patience)));
-                self.end_amendments(now);
+            Progress::Done(index) => _ = self.amendments.done.insert(call, (index, now.plus(self.patience))),
+            Progress::Failed(error) => {
+                self.out.push_back(Served::Ended(call, Err(Unanswered::Unamended(error))))
             }
-            Progress::Failed(error) => self.out.push_back(Action::Amended(call, Err(error))),
         }
     }
 
-    /// Ends the calls whose change this node shows.
-    pub(super) fn end_amendments(&mut self, now: Instant) {
+    /// Ends the calls whose change this replica shows.
+    pub(super) fn end_amendments(&mut self, now: Instant, view: Option<&View<'_>>) {
         self.amendments.done.retain(|call, (index, until)| {
-            let is_over = self.replica.status().commit >= *index || self.is_removed || *until <= now;
-            self.out.extend(is_over.then_some(Action::Amended(*call, Ok(()))));
+            let is_shown = view.is_some_and(|view| view.raft.standing().commit >= *index || view.is_removed);
+            let is_over = is_shown || *until <= now;
+            self.out.extend(is_over.then_some(Served::Ended(*call, Ok(Answer::Amended))));
             !is_over
         });
     }
 }
 
 /// The leader's side, and the way between the two.
-impl Node {
-    /// None if the note can't be read.
-    pub(super) fn handle_amend(&mut self, now: Instant, from: Member, bytes: &[u8]) -> Option<()> {
-        let Ok((note, [])) = postcard::take_from_bytes(bytes) else { return None };
-        self.take_amend(now, from, note);
+impl Service {
+    /// Takes what another member has given to [`Server::send_note`]. Returns none if it can't be read.
+    pub fn handle_note(
+        &mut self,
+        now: Instant,
+        from: Member,
+        bytes: &[u8],
+        server: &mut dyn Server,
+    ) -> Option<()> {
+        let Ok((note, [])) = postcard::take_from_bytes(bytes.strip_prefix(AMEND.as_bytes())?) else {
+            return None;
+        };
+        self.take_amend(now, from, note, server);
         Some(())
     }
 
-    fn take_amend(&mut self, now: Instant, from: Member, note: Note) {
+    fn take_amend(&mut self, now: Instant, from: Member, note: Note, server: &mut dyn Server) {
         match note {
             Note::Question { boot, number, term, amendment } => {
-                self.handle_question(now, Question { from, boot, number }, term, &amendment);
+                self.handle_question(now, Question { from, boot, number }, term, &amendment, server);
             }
             Note::LearnerQuestion { boot, number, term, amendment } => {
                 let amendment = Amendment { is_learner: true, ..amendment };
-                self.handle_question(now, Question { from, boot, number }, term, &amendment);
+                self.handle_question(now, Question { from, boot, number }, term, &amendment, server);
             }
-            Note::Answer { boot, number, progress } if boot == self.replica.raft().boot() => {
-                self.handle_answer(now, from, number, progress);
+            Note::Answer { boot, number, progress } => {
+                if let Some(view) = server.view().ok().filter(|view| boot == view.raft.boot()) {
+                    self.handle_answer(now, from, number, progress);
+                    self.end_amendments(now, Some(&view));
+                }
             }
-            Note::Answer { .. } => {}
         }
     }
 
-    fn handle_question(&mut self, now: Instant, question: Question, term: Term, amendment: &Amendment) {
+    fn handle_question(
+        &mut self,
+        now: Instant,
+        question: Question,
+        term: Term,
+        amendment: &Amendment,
+        server: &mut dyn Server,
+    ) {
+        // A multi-Raft host does not report each answer of a voter, so the repeated question is what retries its change there.
+        self.repeat_changes(now, true, server);
         if let Some((_, wanted)) = self.amendments.begun.as_mut().filter(|(begun, _)| begun == amendment) {
             *wanted = now;
         }
         if let Some((_, progress)) = self.amendments.taken.iter().find(|(taken, _)| *taken == question) {
-            return self.answer(now, question, progress.clone());
+            return self.answer(now, question, progress.clone(), server);
         }
-        let raft = self.replica.raft();
+        let Ok(View { raft, .. }) = server.view() else { return };
         let present = raft.configuration();
         // A removed member keeps its sessions for a while.
         if !raft.is_leader() || raft.term() != term || !present.names(question.from) {
             return;
         }
         if !self.changes.is_empty() || !present.outgoing.is_empty() {
-            self.make_way(now, amendment.leaving);
-            return self.answer(now, question, Progress::UnderWay);
+            self.make_way(now, amendment.leaving, server);
+            return self.answer(now, question, Progress::UnderWay, server);
         }
         let target = amendment.target(present);
         if self.amendments.taken.len() == QUESTIONS_MAX {
@@ -236,8 +269,8 @@ impl Node {
         self.amendments.taken.push_back((question, Progress::UnderWay));
         self.amendments.begun = Some((amendment.clone(), now));
         match target {
-            Ok(target) => self.begin_change(now, target, Asker::Member(question)),
-            Err(error) => self.end_question(now, question, Some(Progress::Failed(error))),
+            Ok(target) => self.begin_change(now, target, Asker::Member(question), server),
+            Err(error) => self.end_question(now, question, Some(Progress::Failed(error)), server),
         }
     }
 
@@ -247,41 +280,64 @@ impl Node {
         now: Instant,
         question: Question,
         result: Result<ChangeOutcome, Unchanged>,
+        server: &mut dyn Server,
     ) {
         let progress = match result {
-            Ok(ChangeOutcome::Done) => Some(Progress::Done(self.replica.status().commit)),
+            Ok(ChangeOutcome::Done) => {
+                server.view().ok().map(|view| Progress::Done(view.raft.standing().commit))
+            }
             Ok(ChangeOutcome::LeaderChanged) => None,
             Ok(ChangeOutcome::Cancelled) => Some(Progress::Failed(Unamended::Cancelled)),
             Ok(ChangeOutcome::TimedOut) => Some(Progress::Failed(Unamended::NotCaughtUp)),
             Err(Unchanged::Contact(what)) => Some(Progress::Failed(Unamended::Contact(what))),
             Err(Unchanged::Refused(refused)) => lasting(refused).map(Progress::Failed),
         };
-        self.end_question(now, question, progress);
+        self.end_question(now, question, progress, server);
     }
 
     /// Without an answer, the next copy of the question begins the change again.
-    fn end_question(&mut self, now: Instant, question: Question, answer: Option<Progress>) {
+    fn end_question(
+        &mut self,
+        now: Instant,
+        question: Question,
+        answer: Option<Progress>,
+        server: &mut dyn Server,
+    ) {
         self.amendments.taken.retain(|(taken, _)| *taken != question);
         if let Some(progress) = answer {
             self.amendments.taken.push_back((question, progress.clone()));
-            self.answer(now, question, progress);
+            self.answer(now, question, progress, server);
         }
     }
 
-    fn answer(&mut self, now: Instant, Question { from, boot, number }: Question, mut progress: Progress) {
+    fn answer(
+        &mut self,
+        now: Instant,
+        Question { from, boot, number }: Question,
+        mut progress: Progress,
+        server: &mut dyn Server,
+    ) {
         if let Progress::Failed(Unamended::Contact(what) | Unamended::Refused(what)) = &mut progress {
-            while what.len() + ANSWER_BYTES_MAX > self.payload_bytes_max {
+            while what.len() + ANSWER_BYTES_MAX > server.payload_bytes_max() {
                 what.pop();
             }
         }
-        self.send_amend(now, from, Note::Answer { boot, number, progress });
+        // An answer that can't be sent is like a lost one.
+        let _ = self.send_amend(now, from, Note::Answer { boot, number, progress }, server);
     }
 
-    fn send_amend(&mut self, now: Instant, to: Member, note: Note) {
-        if to == self.replica.raft().identity().member {
-            return self.take_amend(now, to, note);
+    fn send_amend(
+        &mut self,
+        now: Instant,
+        to: Member,
+        note: Note,
+        server: &mut dyn Server,
+    ) -> Result<(), Unamended> {
+        if server.view().is_ok_and(|view| to == view.raft.identity().member) {
+            self.take_amend(now, to, note, server);
+            return Ok(());
         }
-        self.send_note(to, &note.encode());
+        server.send_note(to, note.encode())
     }
 }
 

@@ -13,42 +13,29 @@ use raft_core::replica::erased::{AnyCommand, AnyQuery, Erased};
 use raft_core::replica::{Outcome, OutcomeOf, SessionId, SessionRequest, Ticket};
 use raft_core::{Instant, Refused, Span};
 
-use crate::action::{Action, Call, Unanswered};
+use super::{Answer, Call, ClientId, Inspection, Served, Server, Unanswered};
 
 /// The pause before the second try. It doubles each time.
 const PAUSE_MIN: Span = Span::from_millis(5);
 const PAUSE_MAX: Span = Span::from_millis(200);
 
-/// Names a client. The host chooses it. The commands of a client share a session.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ClientId(pub u64);
-
-/// What clients send their tries to.
-#[doc(hidden)]
-pub trait Server {
-    fn open_session(&mut self) -> Ticket;
-    fn close_session(&mut self, session: SessionId) -> Ticket;
-    fn propose(&mut self, request: SessionRequest, command: &AnyCommand) -> Result<Ticket, Refused>;
-    fn query(&mut self, query: AnyQuery) -> Ticket;
-}
-
-/// What a call asks for.
-#[doc(hidden)]
-pub enum Ask {
+/// What a call sends in each try.
+pub(super) enum Request {
     Command(ClientId, AnyCommand),
     Query(AnyQuery),
+    /// An entry that changes nothing. Once it is applied here, the state has all that was acknowledged before, and is frozen for a backup.
+    Barrier,
 }
 
-/// All clients of a node.
+/// All clients of a replica.
 #[derive(Default)]
-#[doc(hidden)]
-pub struct Clients {
+pub(super) struct Clients {
     clients: BTreeMap<ClientId, Client>,
     calls: BTreeMap<Call, Tries>,
     tickets: BTreeMap<Ticket, Purpose>,
     /// The `wakes_at` of each call.
     timers: BTreeSet<(Instant, Call)>,
-    ended: VecDeque<Action>,
+    ended: VecDeque<Served>,
 }
 
 enum Client {
@@ -73,7 +60,7 @@ enum Purpose {
 
 /// A call, and what its tries have met.
 struct Tries {
-    ask: Ask,
+    request: Request,
     number: Option<(SessionId, u64)>,
     refused: Refused,
     /// An earlier try may be applied.
@@ -87,10 +74,16 @@ struct Tries {
 }
 
 impl Clients {
-    pub fn begin(&mut self, now: Instant, call: Call, ask: Ask, limit: Span, server: &mut dyn Server) {
-        let deadline = now.plus(limit);
+    pub(super) fn begin(
+        &mut self,
+        now: Instant,
+        call: Call,
+        request: Request,
+        deadline: Instant,
+        server: &mut dyn Server,
+    ) {
         let tries = Tries {
-            ask,
+            request,
             number: None,
             refused: Refused::TimedOut,
             is_uncertain: false,
@@ -105,17 +98,23 @@ impl Clients {
     }
 
     /// Nobody uses a client any more, nor waits for its calls.
-    pub fn close(&mut self, client: ClientId, server: &mut dyn Server) {
-        if let Some(Client::Open(session)) = self.clients.remove(&client) {
-            self.tickets.insert(server.close_session(session.id), Purpose::Close);
+    pub(super) fn close(&mut self, client: ClientId, server: &mut dyn Server) {
+        if let Some(Client::Open(session)) = self.clients.remove(&client)
+            && let Ok(ticket) = server.close_session(session.id)
+        {
+            self.tickets.insert(ticket, Purpose::Close);
         }
     }
 
     fn send(&mut self, now: Instant, call: Call, server: &mut dyn Server) {
         let Some(tries) = self.calls.get_mut(&call) else { return };
-        let sent = match &tries.ask {
-            Ask::Query(query) => Ok(server.query(query.clone())),
-            Ask::Command(client, command) => {
+        let sent = match &tries.request {
+            Request::Query(query) => server.query(query.clone()),
+            // The lowest feature level can't close a session.
+            Request::Barrier if matches!(tries.refused, Refused::FeatureLevel(_)) => server.open_session(),
+            // No session has this id, and a disk that is low still takes the entry.
+            Request::Barrier => server.close_session(SessionId(0)),
+            Request::Command(client, command) => {
                 let known = self.clients.get_mut(client);
                 let (session, sequence) = match (tries.number, known) {
                     (Some(number), _) => number,
@@ -126,9 +125,8 @@ impl Clients {
                     }
                     (None, Some(Client::Opening(waiting))) => return waiting.push(call),
                     (None, None) => {
-                        self.clients.insert(*client, Client::Opening([call].into()));
-                        self.tickets.insert(server.open_session(), Purpose::Open(*client));
-                        return;
+                        let client = *client;
+                        return self.begin_opening(now, call, client, server);
                     }
                 };
                 let first = session_of(&mut self.clients, *client, session).and_then(|it| it.open.first());
@@ -145,20 +143,44 @@ impl Clients {
         }
     }
 
-    pub fn is_idle(&self) -> bool {
+    fn begin_opening(&mut self, now: Instant, call: Call, client: ClientId, server: &mut dyn Server) {
+        match server.open_session() {
+            Ok(ticket) => {
+                self.clients.insert(client, Client::Opening([call].into()));
+                self.tickets.insert(ticket, Purpose::Open(client));
+            }
+            Err(refused) => self.pause(now, call, refused),
+        }
+    }
+
+    /// Frees the nodes that empty maps keep. Returns whether there is no call and no session.
+    pub(super) fn shrink_to_fit(&mut self) -> bool {
+        if self.calls.is_empty() && self.tickets.is_empty() && self.ended.is_empty() {
+            *self = Clients { clients: core::mem::take(&mut self.clients), ..Clients::default() };
+            for client in self.clients.values_mut() {
+                if let Client::Open(session) = client {
+                    session.open.clear();
+                }
+            }
+            return self.clients.is_empty();
+        }
+        false
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
         self.calls.is_empty()
     }
 
     /// Gives a call up without an end.
-    pub fn take_back(&mut self, call: Call) -> Option<Ask> {
-        self.remove(call).map(|tries| tries.ask)
+    pub(super) fn take_back(&mut self, call: Call) -> Option<Request> {
+        self.remove(call).map(|tries| tries.request)
     }
 
-    pub fn has(&self, ticket: Ticket) -> bool {
+    pub(super) fn has(&self, ticket: Ticket) -> bool {
         self.tickets.contains_key(&ticket)
     }
 
-    pub fn handle_reply(
+    pub(super) fn handle_reply(
         &mut self,
         now: Instant,
         ticket: Ticket,
@@ -196,11 +218,12 @@ impl Clients {
     fn end_try(&mut self, now: Instant, call: Call, outcome: OutcomeOf<Erased>) {
         let Some(tries) = self.calls.get_mut(&call) else { return };
         let took = tries.out_since.take().map_or(Span(0), |since| now.since(since));
-        let action = match outcome {
-            Outcome::Done(response) => Action::Applied(call, Ok(response)),
-            Outcome::Answer(answer, _) => Action::Answered(call, Ok(answer)),
+        let served = match outcome {
+            Outcome::Done(response) => Served::Ended(call, Ok(Answer::Response(response))),
+            Outcome::Answer(answer, _) => Served::Ended(call, Ok(Answer::Answer(answer))),
+            Outcome::Opened(_) | Outcome::Closed => Served::Inspect(call, Inspection::Backup),
             Outcome::Expired => {
-                if let (Ask::Command(client, _), Some((id, _))) = (&tries.ask, tries.number.take())
+                if let (Request::Command(client, _), Some((id, _))) = (&tries.request, tries.number.take())
                     && session_of(&mut self.clients, *client, id).is_some()
                 {
                     self.clients.remove(client);
@@ -221,22 +244,20 @@ impl Clients {
                 return self.fail(call);
             }
             Outcome::Lost | Outcome::Refused(_) => return self.pause(now, call, refusal(&outcome)),
-            Outcome::Unknown | Outcome::Opened(_) | Outcome::Closed => {
+            Outcome::Unknown => {
                 tries.is_uncertain = true;
                 return self.pause(now, call, Refused::TimedOut);
             }
         };
         self.remove(call);
-        self.ended.push_back(action);
+        self.ended.push_back(served);
     }
 
     /// Plans the next try, unless none can succeed.
     fn pause(&mut self, now: Instant, call: Call, refused: Refused) {
         let Some(tries) = self.calls.get_mut(&call) else { return };
-        let may_pass = matches!(
-            refused,
-            Refused::NotLeader(_) | Refused::Busy(_) | Refused::TimedOut | Refused::LeaderChanged
-        );
+        let may_pass = refused.may_pass()
+            || matches!((&tries.request, &refused), (Request::Barrier, Refused::FeatureLevel(_)));
         tries.refused = refused;
         if !may_pass {
             return self.fail(call);
@@ -247,7 +268,7 @@ impl Clients {
     }
 
     /// There is a new leader, so what the tries have met tells nothing of the next one.
-    pub fn end_pauses(&mut self, now: Instant) {
+    pub(super) fn end_pauses(&mut self, now: Instant) {
         for (call, tries) in &mut self.calls {
             tries.pause = PAUSE_MIN;
             if (now..tries.deadline).contains(&tries.wakes_at) {
@@ -265,27 +286,23 @@ impl Clients {
     }
 
     fn fail(&mut self, call: Call) {
-        let Some(Tries { ask, refused, is_uncertain, out_since, .. }) = self.remove(call) else { return };
-        self.ended.push_back(match ask {
-            Ask::Command(..) if is_uncertain || out_since.is_some() => {
-                Action::Applied(call, Err(Unanswered::Unknown))
-            }
-            Ask::Command(..) => Action::Applied(call, Err(Unanswered::Refused(refused))),
-            Ask::Query(_) => Action::Answered(call, Err(Unanswered::Refused(refused))),
-        });
+        let Some(Tries { request, refused, is_uncertain, out_since, .. }) = self.remove(call) else { return };
+        let may_be_applied = matches!(request, Request::Command(..)) && (is_uncertain || out_since.is_some());
+        let error = if may_be_applied { Unanswered::Unknown } else { Unanswered::Refused(refused) };
+        self.ended.push_back(Served::Ended(call, Err(error)));
     }
 
     fn remove(&mut self, call: Call) -> Option<Tries> {
         let tries = self.calls.remove(&call)?;
         self.timers.remove(&(tries.wakes_at, call));
-        if let (Ask::Command(client, _), Some((id, sequence))) = (&tries.ask, tries.number) {
+        if let (Request::Command(client, _), Some((id, sequence))) = (&tries.request, tries.number) {
             session_of(&mut self.clients, *client, id).map(|session| session.open.remove(&sequence));
         }
         Some(tries)
     }
 
     /// Tries again after a pause, and ends the calls whose time is over or for which nobody waits.
-    pub fn tick(&mut self, now: Instant, is_awaited: &dyn Fn(Call) -> bool, server: &mut dyn Server) {
+    pub(super) fn tick(&mut self, now: Instant, is_awaited: &dyn Fn(Call) -> bool, server: &mut dyn Server) {
         while let Some(&(_, call)) = self.timers.first().filter(|(at, _)| *at <= now) {
             if self.calls[&call].deadline <= now || !is_awaited(call) {
                 self.fail(call);
@@ -296,12 +313,12 @@ impl Clients {
         }
     }
 
-    pub fn next_tick(&self) -> Option<Instant> {
+    pub(super) fn next_tick(&self) -> Option<Instant> {
         self.timers.first().map(|(at, _)| *at)
     }
 
     /// The node stops, and ends all calls.
-    pub fn stop(&mut self) {
+    pub(super) fn stop(&mut self) {
         while let Some(mut first) = self.calls.first_entry() {
             first.get_mut().refused = Refused::Stopped;
             let call = *first.key();
@@ -309,7 +326,7 @@ impl Clients {
         }
     }
 
-    pub fn poll_ended(&mut self) -> Option<Action> {
+    pub(super) fn poll_ended(&mut self) -> Option<Served> {
         self.ended.pop_front()
     }
 }

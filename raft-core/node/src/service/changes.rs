@@ -6,13 +6,11 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use raft_core::{
-    ChangeId, ChangeOutcome, Configuration, FeatureLevel, Instant, Member, MembershipRefused, NodeId,
-    Refused, Span, Target,
+    ChangeId, ChangeOutcome, Configuration, Instant, Member, MembershipRefused, NodeId, Refused, Span, Target,
 };
 
-use super::Node;
 use super::amendments::Question;
-use crate::action::{Action, Call, Notice, Unchanged};
+use super::{Call, Served, Server, Service, Unchanged};
 
 /// The most changes that wait for the voters. Only one of them can succeed.
 const ATTEMPTS_MAX: usize = 16;
@@ -69,13 +67,8 @@ impl Changes {
         self.begun.is_empty() && self.attempts.is_empty()
     }
 
-    pub(super) fn note_heard(&mut self, now: Instant, member: Member) {
-        let brings = |change: &&mut Change| change.newcomers.contains(&member);
-        self.begun.values_mut().filter(brings).for_each(|change| change.heard = now);
-    }
-
-    pub(super) fn waiting_targets(&self) -> impl Iterator<Item = &Target> {
-        self.attempts.iter().map(|attempt| &attempt.target)
+    pub(super) fn clear(&mut self) {
+        *self = Changes::new(self.voters_timeout);
     }
 
     pub(super) fn next_tick(&self) -> Option<Instant> {
@@ -83,44 +76,55 @@ impl Changes {
     }
 }
 
-impl Node {
-    /// Changes the members, if this node leads. Ends in [`Action::Changed`].
-    pub fn change_membership(&mut self, now: Instant, target: Target) -> Call {
+impl Service {
+    /// Changes the members, if this replica leads. Ends in [`Served::Changed`].
+    pub(crate) fn change_membership(
+        &mut self,
+        now: Instant,
+        target: Target,
+        server: &mut dyn Server,
+    ) -> Call {
         let call = self.next_call();
-        self.make_way(now, None);
-        self.begin_change(now, target, Asker::Host(call));
+        self.make_way(now, None, server);
+        self.begin_change(now, target, Asker::Host(call), server);
         call
     }
 
-    /// Changes the feature level, if this node leads. Ends in [`Action::Changed`].
-    pub fn change_feature_level(&mut self, now: Instant, level: FeatureLevel) -> Call {
+    /// Waits for a change of the feature level that the host has asked for. Ends in [`Served::Changed`].
+    pub(crate) fn follow_change(&mut self, now: Instant, begun: Result<ChangeId, Refused>) -> Call {
         let call = self.next_call();
-        self.make_way(now, None);
-        match self.replica.change_feature_level(now, level) {
+        match begun {
             Ok(id) => _ = self.changes.begun.insert(id, Change::new(Vec::new(), Asker::Host(call), now)),
-            Err(refused) => self.tell(now, Asker::Host(call), Err(Unchanged::Refused(refused))),
+            Err(refused) => self.out.push_back(Served::Changed(call, Err(Unchanged::Refused(refused)))),
         }
         call
     }
 
-    /// Gives up the change that brings this voter in.
-    ///
-    /// # Errors
-    /// There is no such change, or it is too late.
-    pub fn cancel_change(&mut self, now: Instant, newcomer: NodeId) -> Result<(), Refused> {
-        let change =
-            self.changes.begun.iter().find(|(_, change)| change.newcomers.iter().any(|it| it.id == newcomer));
-        self.replica.cancel_change(now, change.map_or(ChangeId(0), |(id, _)| *id))
+    /// Notes the members that are known to be alive now.
+    pub fn note_heard(&mut self, now: Instant, is_heard: impl Fn(Member) -> bool) {
+        let brings = |change: &&mut Change| change.newcomers.iter().any(|it| is_heard(*it));
+        self.changes.begun.values_mut().filter(brings).for_each(|change| change.heard = now);
+    }
+
+    /// The targets of the changes that wait for the voters.
+    pub(crate) fn waiting_targets(&self) -> impl Iterator<Item = &Target> {
+        self.changes.attempts.iter().map(|attempt| &attempt.target)
+    }
+
+    /// The change that brings this voter in.
+    pub(crate) fn change_for(&self, newcomer: NodeId) -> Option<ChangeId> {
+        let brings = |change: &Change| change.newcomers.iter().any(|it| it.id == newcomer);
+        self.changes.begun.iter().find(|(_, change)| brings(change)).map(|(id, _)| *id)
     }
 
     /// Whether a change brings in a newcomer that was heard lately.
-    pub(super) fn is_joining(&self, now: Instant) -> bool {
+    pub(crate) fn is_joining(&self, now: Instant) -> bool {
         let is_heard = |change: &Change| now.since(change.heard).0 < self.patience.0 / 3;
         self.changes.begun.values().any(|change| !change.newcomers.is_empty() && is_heard(change))
     }
 
     /// Another change is wanted, which may remove a member. *Silent* is whoever was not heard for a third of a caller's patience.
-    pub(super) fn make_way(&mut self, now: Instant, leaving: Option<NodeId>) {
+    pub(crate) fn make_way(&mut self, now: Instant, leaving: Option<NodeId>, server: &mut dyn Server) {
         let is_silent = |heard: Instant| now.since(heard).0 >= self.patience.0 / 3;
         // By then even a caller that is only cut off has given up.
         let is_abandoned = now.since(self.amendments.wanted_at()) >= self.patience;
@@ -129,50 +133,63 @@ impl Node {
             let is_in_vain =
                 |newcomer: &Member| is_abandoned || is_silent(change.heard) || leaving == Some(newcomer.id);
             if is_left && !change.gives_way && change.newcomers.iter().any(is_in_vain) {
-                change.gives_way = self.replica.cancel_change(now, *id).is_ok();
+                change.gives_way = server.cancel_change(*id).is_ok();
             }
         }
     }
 
     /// Begins a change of the members. The asker is told at its end.
-    pub(super) fn begin_change(&mut self, now: Instant, mut target: Target, asker: Asker) {
-        let present = self.replica.raft().configuration();
-        if let Err(what) = self.peers.complete(&mut target, present) {
-            return self.tell(now, asker, Err(Unchanged::Contact(what)));
+    pub(super) fn begin_change(
+        &mut self,
+        now: Instant,
+        mut target: Target,
+        asker: Asker,
+        server: &mut dyn Server,
+    ) {
+        let prepared = server.prepare_change(&mut target).map_err(Unchanged::Contact);
+        let before = server.view().map(|view| view.raft.configuration().clone()).map_err(Unchanged::Refused);
+        match prepared.and_then(|longer| Ok((longer, before?))) {
+            Ok((longer, before)) => {
+                let until = now.plus(self.changes.voters_timeout).plus(longer);
+                self.try_change(now, Attempt { before, target, until, asker }, server);
+            }
+            Err(unchanged) => self.tell(now, asker, Err(unchanged), server),
         }
-        let for_echoes = if self.leaves_others_alone(&target) { self.reach.patience() } else { Span(0) };
-        let (before, until) = (present.clone(), now.plus(self.changes.voters_timeout).plus(for_echoes));
-        self.try_change(now, Attempt { before, target, until, asker });
-        self.tick_reach(now);
     }
 
-    fn tell(&mut self, now: Instant, asker: Asker, result: Result<ChangeOutcome, Unchanged>) {
+    fn tell(
+        &mut self,
+        now: Instant,
+        asker: Asker,
+        result: Result<ChangeOutcome, Unchanged>,
+        server: &mut dyn Server,
+    ) {
         match asker {
-            Asker::Host(call) => self.out.push_back(Action::Changed(call, result)),
-            Asker::Member(question) => self.end_amendment(now, question, result),
+            Asker::Host(call) => self.out.push_back(Served::Changed(call, result)),
+            Asker::Member(question) => self.end_amendment(now, question, result, server),
         }
     }
 
-    /// Tries the changes again that wait for the voters: all of them if a voter has answered, or else those whose time is over.
-    pub(super) fn repeat_changes(&mut self, now: Instant, is_answered: bool) {
+    /// Tries the changes again that wait for the voters: all of them if a voter may have answered, or else those whose time is over.
+    pub(crate) fn repeat_changes(&mut self, now: Instant, is_answered: bool, server: &mut dyn Server) {
         for attempt in core::mem::take(&mut self.changes.attempts) {
             if is_answered || attempt.until <= now {
-                self.try_change(now, attempt);
+                self.try_change(now, attempt, server);
             } else {
                 self.changes.attempts.push(attempt);
             }
         }
     }
 
-    fn try_change(&mut self, now: Instant, attempt: Attempt) {
-        let raft = self.replica.raft();
-        let begun = if raft.is_leader() && *raft.configuration() != attempt.before {
+    fn try_change(&mut self, now: Instant, attempt: Attempt, server: &mut dyn Server) {
+        let is_outdated = server
+            .view()
+            .is_ok_and(|view| view.raft.is_leader() && *view.raft.configuration() != attempt.before);
+        let begun = if is_outdated {
             // The target would undo the change that came in between.
             Err(Refused::Membership(MembershipRefused::UnderWay))
-        } else if self.leaves_others_alone(&attempt.target) && !self.has_successor(&attempt.target) {
-            Err(Refused::Membership(MembershipRefused::NoQuorum))
         } else {
-            self.replica.change_membership(now, attempt.target.clone())
+            server.change_membership(&attempt.target)
         };
         let may_wait = now < attempt.until && self.changes.attempts.len() < ATTEMPTS_MAX;
         match begun {
@@ -184,17 +201,23 @@ impl Node {
             Err(Refused::Membership(MembershipRefused::NoQuorum)) if may_wait => {
                 self.changes.attempts.push(attempt)
             }
-            Err(refused) => self.tell(now, attempt.asker, Err(Unchanged::Refused(refused))),
+            Err(refused) => self.tell(now, attempt.asker, Err(Unchanged::Refused(refused)), server),
         }
     }
 
-    pub(super) fn end_change(&mut self, now: Instant, id: ChangeId, outcome: ChangeOutcome) {
-        self.notify(Notice::ChangeEnded(id, outcome));
+    /// The replica has ended a change.
+    pub fn handle_change_ended(
+        &mut self,
+        now: Instant,
+        id: ChangeId,
+        outcome: ChangeOutcome,
+        server: &mut dyn Server,
+    ) {
         if let Some(change) = self.changes.begun.remove(&id) {
             // For a caller that was only cut off, the newcomer has not caught up.
             let has_given_way = change.gives_way && outcome == ChangeOutcome::Cancelled;
             let outcome = if has_given_way { ChangeOutcome::TimedOut } else { outcome };
-            self.tell(now, change.asker, Ok(outcome));
+            self.tell(now, change.asker, Ok(outcome), server);
         }
     }
 }

@@ -1,0 +1,146 @@
+//! The one error type of a client, and what a caller can do about each error.
+
+use std::{fmt, io};
+
+use raft_core::{Index, Refused};
+use raft_node::Unanswered;
+
+use crate::backup::BackupError;
+use crate::feed::FeedError;
+use crate::members::MemberError;
+
+/// Why a request of a [`Client`](crate::Client) failed. [`retry`](ClientError::retry) says whether another try can help.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ClientError {
+    /// It had no effect. Either no further try could succeed, or the time is over and this was the last refusal.
+    Refused(Refused),
+    /// **The command may or may not be applied, now or later.** The time is over, the node has stopped or the session has expired, after
+    /// a try whose outcome is unknown.
+    UnknownOutcome,
+    /// The index of [`Freshness::After`](crate::Freshness::After) is beyond the last entry of the cluster.
+    #[non_exhaustive]
+    Ahead {
+        /// That entry.
+        last: Index,
+    },
+    /// The node has no replica of this group, or its replica has left the group. The request had no effect. Only the client of a
+    /// multi-Raft group returns this; a [`Node`](crate::Node) that was removed tries until the time is over.
+    NotMember,
+    /// A member was not added, replaced or removed, or it is not known whether it was.
+    Member(MemberError),
+    /// A feed has no next command.
+    Feed(FeedError),
+    /// The replica has no state for a backup, or that state can't be read. The text says why.
+    NoState(String),
+    /// A backup can't be written.
+    #[non_exhaustive]
+    Io {
+        /// The kind of the error.
+        kind: io::ErrorKind,
+        /// Its text.
+        what: String,
+    },
+}
+
+/// Whether a failed request should be made again.
+///
+/// ```no_run
+/// use raft_net::{Client, ClientError, Retry, StateMachine};
+///
+/// /// Reads at the first replica of a group that can answer.
+/// async fn read_anywhere<S>(replicas: &[Client<S>], query: S::Query) -> Result<S::Answer, ClientError>
+/// where
+///     S: StateMachine<Command: Send, Response: Send, Query: Send, Answer: Send> + Send + 'static,
+/// {
+///     let mut result = Err(ClientError::NotMember);
+///     for replica in replicas {
+///         result = replica.query(query.clone()).await;
+///         if !result.as_ref().is_err_and(|error| matches!(error.retry(), Retry::Later | Retry::Elsewhere)) {
+///             break;
+///         }
+///     }
+///     result
+/// }
+/// ```
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Retry {
+    /// It is safe to repeat the request, and the cause may pass: for example, there is no leader, or the group is overloaded. Try again
+    /// after a pause, at this member or at another one.
+    Later,
+    /// It is safe to repeat the request, but this replica can't serve it: for example, it has stopped or has left the group.
+    Elsewhere,
+    /// The command may have been applied. Repeat it only if applying it twice does no harm; otherwise read the state first.
+    IfIdempotent,
+    /// The same request fails again until somebody changes it or removes the cause: for example, the command is too large.
+    Never,
+}
+
+impl ClientError {
+    /// Whether another try can help, and where.
+    #[must_use]
+    pub fn retry(&self) -> Retry {
+        match self {
+            ClientError::Refused(refused) if refused.may_pass() => Retry::Later,
+            ClientError::Refused(Refused::Stopped) | ClientError::NotMember | ClientError::NoState(_) => {
+                Retry::Elsewhere
+            }
+            ClientError::UnknownOutcome => Retry::IfIdempotent,
+            ClientError::Member(error) => error.retry(),
+            // Members compact their logs at different times, so another one may still have the commands.
+            ClientError::Feed(_) => Retry::Elsewhere,
+            ClientError::Refused(_) | ClientError::Ahead { .. } | ClientError::Io { .. } => Retry::Never,
+        }
+    }
+
+    pub(crate) fn of(unanswered: Unanswered) -> ClientError {
+        match unanswered {
+            Unanswered::Refused(refused) => ClientError::Refused(refused),
+            Unanswered::Unknown => ClientError::UnknownOutcome,
+            Unanswered::Ahead(last) => ClientError::Ahead { last },
+            Unanswered::NotMember => ClientError::NotMember,
+            Unanswered::NoState => ClientError::NoState(String::from("this node waits for a copy of it")),
+            Unanswered::Unamended(_) | Unanswered::Unfed(_) => {
+                unreachable!("those calls have errors of their own")
+            }
+        }
+    }
+}
+
+impl From<FeedError> for ClientError {
+    fn from(error: FeedError) -> ClientError {
+        ClientError::Feed(error)
+    }
+}
+
+impl From<MemberError> for ClientError {
+    fn from(error: MemberError) -> ClientError {
+        ClientError::Member(error)
+    }
+}
+
+impl fmt::Display for ClientError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            ClientError::Refused(refused) => write!(f, "nothing happened: {refused}"),
+            ClientError::Ahead { last } => write!(
+                f,
+                "the cluster has only reached index {}; give an index that one of its members has returned",
+                last.0
+            ),
+            ClientError::UnknownOutcome => f.write_str(
+                "unknown: the command may or may not be applied, now or later; read before sending it again",
+            ),
+            ClientError::NotMember => {
+                f.write_str("this node is no member of the group; ask one of its members")
+            }
+            ClientError::Member(error) => error.fmt(f),
+            ClientError::Feed(error) => error.fmt(f),
+            ClientError::NoState(what) => BackupError::State(what.clone()).fmt(f),
+            ClientError::Io { what, .. } => write!(f, "the backup can't be written: {what}"),
+        }
+    }
+}
+
+impl std::error::Error for ClientError {}
