@@ -51,7 +51,7 @@ mod role;
 mod rtt;
 mod sending;
 #[cfg(feature = "groups")]
-mod shared;
+pub(crate) mod shared;
 mod short_queue;
 mod snapshot;
 mod snapshot_request;

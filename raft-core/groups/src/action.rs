@@ -2,12 +2,14 @@
 
 use alloc::boxed::Box;
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use raft_core::journal::Batch;
 use raft_core::message::Envelope;
 use raft_core::replica::{OutcomeOf, StateMachine, Ticket};
 use raft_core::shared::SharedStart;
 use raft_core::{ChangeId, ChangeOutcome, ClusterId, Member, RoleChange, Violation};
+use raft_node::{Call, Page, Unfed};
 
 use crate::error::{EnterRefusal, Stop};
 use crate::job::Job;
@@ -40,6 +42,21 @@ pub enum Action<S: StateMachine> {
     Reply(GroupId, Ticket, OutcomeOf<S>),
     /// News of a group.
     Event(GroupId, Event),
+    /// For [`Services`](crate::Services). A host without them ignores it.
+    #[doc(hidden)]
+    Service(GroupId, Signal),
+}
+
+/// What a replica tells the service of its group.
+#[doc(hidden)]
+pub struct Signal(pub(crate) Cue);
+
+pub(crate) enum Cue {
+    /// The replica has had a turn while the service was following it.
+    Turn,
+    /// A note of another member's service.
+    Note(Member, Vec<u8>),
+    Page(Call, Result<Page, Unfed>),
 }
 
 /// What has happened to this node's replica of a group.

@@ -13,7 +13,9 @@ mod reads;
 mod recovery;
 mod restoring;
 mod scrubbing;
+mod serving;
 mod space;
+mod turn;
 mod upkeep;
 mod writes;
 
@@ -28,10 +30,12 @@ use raft_core::{Instant, NodeId};
 use self::group::Group;
 use self::node::Node;
 pub use self::recovery::Recovery;
+pub(crate) use self::serving::Door;
 use self::upkeep::Upkeep;
 use crate::Map;
 use crate::action::{Action, Figures, GroupId, Seat, Tapped};
 use crate::error::GroupError;
+use crate::job::Guard;
 
 /// All replicas of one node. [`Recovery`] makes it.
 ///
@@ -80,6 +84,26 @@ impl<S: StateMachine> Groups<S> {
     /// The next action. Groups take turns, and a batch comes last, so that it has the writes of all.
     #[must_use]
     pub fn poll_action(&mut self) -> Option<Action<S>> {
+        self.poll_action_applying(&mut |_, _| Ok(()))
+    }
+
+    /// As [`poll_action`](Groups::poll_action), but commands may be applied within this call, which costs much less than a job for each.
+    /// Use it only for a state machine that is [quick](StateMachine::IS_QUICK), since all groups wait for it. Stores, queries and long
+    /// runs of commands still get jobs.
+    ///
+    /// ```no_run
+    /// # use raft_core::replica::StateMachine;
+    /// # fn poll<S: StateMachine>(groups: &mut raft_groups::Groups<S>) {
+    /// use std::panic::{AssertUnwindSafe, catch_unwind};
+    ///
+    /// let mut guard = |_, apply: &mut dyn FnMut()| catch_unwind(AssertUnwindSafe(apply)).map_err(|_| "it has panicked".into());
+    /// while let Some(action) = groups.poll_action_applying(&mut guard) {
+    ///     // Perform it as usual.
+    /// }
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn poll_action_applying(&mut self, guard: &mut Guard<'_>) -> Option<Action<S>> {
         loop {
             if let Some(action) = self.node.out.pop_front() {
                 return Some(action);
@@ -93,7 +117,7 @@ impl<S: StateMachine> Groups<S> {
             }
             match self.node.poll_ready() {
                 Some(id) => match self.groups.get_mut(&id) {
-                    Some(group) => group.take_turn(&mut self.node),
+                    Some(group) => group.take_turn(&mut self.node, guard),
                     None => self.node.end_turns(id),
                 },
                 None => {

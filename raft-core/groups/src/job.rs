@@ -16,6 +16,7 @@ use raft_core::replica::{
 };
 use raft_core::shared::{FirstSnapshot, SharedStart};
 use raft_core::snapshot::Source;
+use raft_node::{Call, Page, PagePlan, Unfed};
 
 use self::scope::Scope;
 use crate::action::{GroupId, Seat};
@@ -67,6 +68,12 @@ pub trait Host<S>: Directory {
         false
     }
 }
+
+/// Lets [`Groups::poll_action_applying`](crate::Groups::poll_action_applying) call a state machine on the thread of the event loop.
+///
+/// It gets a group, and a closure that applies a few of its commands. It calls the closure, or declines by not calling it; then the commands
+/// are applied by a [`Job`] as usual. If the closure panics, it may catch that and return the reason, which stops only that replica.
+pub type Guard<'a> = dyn FnMut(GroupId, &mut dyn FnMut()) -> Result<(), String> + 'a;
 
 /// For a host that gives each kind of job its own threads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -130,6 +137,8 @@ pub(crate) enum Task<S: StateMachine> {
     LoadChunk(Box<LoadJob>),
     /// Without a request, for collection.
     Read(Option<Box<LoadRequest>>, Reading),
+    /// Reads a page of a feed.
+    Page(Call, Box<PagePlan>, Reading),
     /// With the serials of the replica's files.
     Remove(Vec<u64>),
     /// Creates a file of the log's reserve with this many bytes.
@@ -151,6 +160,7 @@ pub(crate) enum Done<S: StateMachine> {
     Received,
     Chunk(Box<LoadOutcome>),
     Read(Option<Box<LoadRequest>>, Reading),
+    Page(Call, Box<Result<Page, Unfed>>, Reading),
     Removed,
     /// If the file did not fit, with the names in the directory, unless those could not be read.
     Reserved(Result<(), Option<Vec<String>>>),
@@ -168,7 +178,7 @@ impl<S: StateMachine> Job<S> {
             Task::Work(_, work) if work.is_restore() => (JobKind::Files, 0),
             Task::Work(..) | Task::Inspect(..) | Task::Done(_) => (JobKind::Apply, 0),
             Task::Read(Some(_), reading) => (JobKind::Read, reading.bytes()),
-            Task::Read(None, _) | Task::LoadChunk(_) => (JobKind::Read, 0),
+            Task::Read(None, _) | Task::Page(..) | Task::LoadChunk(_) => (JobKind::Read, 0),
             Task::Start(_)
             | Task::Snapshot(_)
             | Task::Receive(_)
@@ -199,6 +209,14 @@ impl<S: StateMachine> Job<S> {
             (Task::Read(request, mut reading), _) => {
                 reading.run(host);
                 Done::Read(request, reading)
+            }
+            (Task::Page(call, plan, mut reading), _) => {
+                reading.run(host);
+                Done::Page(
+                    call,
+                    Box::new(plan.page(&reading.entries(plan.from, plan.through, u64::MAX))),
+                    reading,
+                )
             }
             (Task::Check(mut check), _) => {
                 check.run(&Medium(host));

@@ -16,18 +16,21 @@ mod memory;
 mod options;
 mod peers;
 mod record;
+mod services;
 mod transfers;
 mod turns;
 
-#[doc(hidden)]
-pub use action::Tapped;
 pub use action::{Action, Event, Figures, GroupId, Seat};
+#[doc(hidden)]
+pub use action::{Signal, Tapped};
 pub use error::{EnterRefusal, GroupError, OpenError, Stop};
 pub use groups::{Groups, Recovery};
-pub use job::{Host, Job, JobKind};
+pub use job::{Guard, Host, Job, JobKind};
 #[doc(inline)]
 pub use log::free_reserve;
 pub use options::Options;
+#[doc(hidden)]
+pub use services::{Duty, Services};
 
 /// Each message and each write looks up its group. The order is that of insertion; the last one takes the place of a removed one.
 type Map<K, V> = indexmap::IndexMap<K, V, foldhash::fast::FixedState>;

@@ -21,6 +21,7 @@ mod reading;
 mod recovery;
 mod reserve;
 mod scrub;
+mod staging;
 mod stream;
 mod table;
 
@@ -31,27 +32,23 @@ use core::ops::{Range, RangeInclusive};
 
 use raft_core::journal::{Batch, Directory, DiskOp, ReadFailed, SECTOR_BYTES};
 use raft_core::shared::{FirstSnapshot, SharedStart, next_epoch};
-use raft_core::{
-    Boot, Entry, Epoch, FeatureLevel, HardState, Identity, Index, Knowledge, LogId, Payload, Span, Write,
-};
+use raft_core::{Boot, Epoch, FeatureLevel, HardState, Identity, Index, Knowledge, LogId, Span};
 
 use self::collection::Collection;
 use self::frames::{CONTENT, Draft, bytes_of};
 pub use self::layout::Slot;
 pub(crate) use self::layout::group_file;
-use self::layout::{Head, Manifest, Row, Run, Segment, kind, segment_file, segment_seed};
+use self::layout::{Head, Manifest, Row, Segment, kind, segment_file, segment_seed};
 pub use self::reading::Reading;
 pub use self::recovery::Recovered;
 use self::reserve::Reserve;
 pub use self::reserve::free_reserve;
 pub(crate) use self::scrub::{Check, Cursor, Decay, FilesOf};
-use self::stream::{Extent, Place, Stream, Unsaved};
+use self::staging::Staged;
+use self::stream::{Place, Stream, Unsaved};
 use self::table::Table;
 use crate::Map;
 use crate::error::OpenError;
-
-/// A run has one entry, or at most so many bytes. It is read, copied and kept as a whole.
-const RUN_BYTES_MAX: u64 = 4 << 10;
 
 /// The writer of a directory, with an index of all live runs. A method that takes a slot panics if that has no row.
 #[derive(Debug)]
@@ -66,9 +63,9 @@ pub struct Log {
     is_table_due: bool,
     /// The table has the heads of all batches.
     is_sealed: bool,
-    /// The batch that is being made, and its heads.
+    /// The batch that is being made.
     draft: Draft,
-    heads: Vec<(Slot, Head)>,
+    staged: Staged,
     /// Where the records of the batch under way begin.
     under_way: Option<Place>,
     /// Segments that no durable log needs.
@@ -81,7 +78,7 @@ pub struct Log {
 
 impl Log {
     fn new(manifest: Manifest, table: Table, segment_bytes: u64, batch_bytes_max: u64) -> Log {
-        let (streams, unsaved, draft, heads, dead, kept, collection) = Default::default();
+        let (streams, unsaved, draft, staged, dead, kept, collection) = Default::default();
         let reserve = Reserve::new(segment_bytes, batch_bytes_max);
         let (segment_sectors, batch_bytes_max) =
             ((segment_bytes / SECTOR_BYTES) as u32, batch_bytes_max as usize);
@@ -95,7 +92,7 @@ impl Log {
             is_table_due: false,
             is_sealed: true,
             draft,
-            heads,
+            staged,
             under_way: None,
             dead,
             kept,
@@ -252,55 +249,6 @@ impl Log {
         stream.extents.iter().for_each(|extent| manifest.keep(extent.place));
     }
 
-    /// Whether no batch is under way, and the next one takes more writes.
-    #[must_use]
-    pub fn has_room(&self) -> bool {
-        self.under_way.is_none() && self.draft.len() < self.batch_bytes_max
-    }
-
-    /// Adds a write to the next batch. `serial` is that of the snapshot that it names. Returns whether it has changed entries: then no
-    /// snapshot of the group may follow in this batch, and [`Log::stage_head`] must. Call [`Log::poll_batch`] before anything else.
-    pub fn stage(&mut self, slot: Slot, write: &Write, serial: u64) -> bool {
-        assert!(self.under_way.is_none(), "one batch is under way at a time");
-        if let Some(hard_state) = write.hard_state {
-            let row = &mut self.change(slot, Unsaved::Row).0.row;
-            (row.hard_state, row.boot) = (hard_state, row.boot.max(write.used_boot.unwrap_or_default()));
-        }
-        if let Some(snapshot) = &write.install {
-            let row = self.clear(slot, snapshot.last);
-            row.snapshot = Some(Box::new((serial, (**snapshot).clone())));
-            row.head.knowledge.has_other_voters = true;
-        }
-        if let Some(discard) = &write.discard_through {
-            let (stream, manifest) = self.change(slot, Unsaved::Row);
-            assert!(
-                stream.last() == stream.row.head.last && stream.holds(discard.snapshot.last),
-                "a snapshot is of the durable log"
-            );
-            stream.discard(discard.through, &mut |place| manifest.free(place));
-            stream.row.snapshot = Some(Box::new((serial, discard.snapshot.clone())));
-        }
-        let stream = self.streams.get_mut(&slot).expect("the slot has a row");
-        if let Some(from) = write.truncate_from {
-            assert!(from > stream.row.base.index, "no snapshot is truncated");
-            stream.truncate(from, &mut |place| self.manifest.free(place));
-        }
-        stage_entries(&mut self.draft, slot, stream, &write.append);
-        write.truncate_from.is_some() || !write.append.is_empty()
-    }
-
-    /// Stores the longest lease grant of a replica with the next batch.
-    pub fn stage_grant(&mut self, slot: Slot, grant: Span) {
-        self.change(slot, Unsaved::Row).0.row.grant = grant;
-    }
-
-    /// Ends the entries of a group in the next batch.
-    pub fn stage_head(&mut self, slot: Slot, knowledge: &Knowledge) {
-        let head = Head { last: self.streams[&slot].last(), knowledge: knowledge.clone() };
-        self.draft.push_value(kind::HEAD, &(slot, &head));
-        self.heads.push((slot, head));
-    }
-
     /// The next batch tells the table all heads. Without that, a last batch that loses a whole sector looks like a torn write.
     pub fn seal(&mut self) {
         self.is_table_due |= !self.is_sealed;
@@ -317,12 +265,12 @@ impl Log {
         if self.under_way.is_some() {
             return None;
         }
+        let slots = self.write_heads();
         if self.collection.has_copies() {
             self.stage_copies();
         }
         let (mut ops, has_records) = (Vec::new(), self.draft.len() > 0);
         if has_records {
-            let slots: Vec<Slot> = self.heads.iter().map(|(slot, _)| *slot).collect();
             self.draft.push_value(kind::SLOTS, &slots);
             self.draft.pad();
             self.draft.push_value(kind::SLOTS, &slots);
@@ -370,14 +318,7 @@ impl Log {
         ops.push(DiskOp::Sync { file: segment_file(segment) });
         let placed = |place: Place| Place { segment, at: start * CONTENT as u32 + place.at, ..place };
         self.collection.places().for_each(|place| *place = placed(*place));
-        while let Some((slot, head)) = self.heads.pop() {
-            let (stream, manifest) = self.change(slot, Unsaved::Head);
-            stream.row.head = head;
-            for extent in stream.extents.iter_mut().rev().take_while(|extent| extent.place.segment == 0) {
-                extent.place = placed(extent.place);
-                manifest.keep(extent.place);
-            }
-        }
+        self.place_staged(&placed);
         self.is_sealed = false;
         placed(Place::in_draft(0..0))
     }
@@ -452,28 +393,6 @@ impl Log {
             Ok(())
         } else {
             Err("the live bytes of the segments are those of the groups")
-        }
-    }
-}
-
-fn stage_entries(draft: &mut Draft, slot: Slot, stream: &mut Stream, mut entries: &[Entry]) {
-    while let Some((first, others)) = entries.split_first() {
-        let mut bytes = first.size();
-        let fits = |entry: &&Entry| {
-            bytes += entry.size();
-            entry.term == first.term && bytes <= RUN_BYTES_MAX
-        };
-        let taken;
-        (taken, entries) = entries.split_at(1 + others.iter().take_while(fits).count());
-        let run = Run { previous: stream.last(), last: taken[taken.len() - 1].id() };
-        assert!(run.previous.index.next() == first.index, "an append follows the log");
-        let place = Place::in_draft(draft.push(kind::RUN, |out| run.encode(slot, taken, out)));
-        stream.extents.push_back(Extent { run, place });
-        for entry in taken {
-            if let Payload::Configuration(configuration) = &entry.payload {
-                stream.configurations.reserve_exact(1);
-                stream.configurations.push((entry.id(), (**configuration).clone()));
-            }
         }
     }
 }

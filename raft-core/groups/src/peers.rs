@@ -10,7 +10,7 @@ use core::mem;
 use raft_core::message::{Envelope, Message};
 use raft_core::shared::{SharedLink, append_envelope, read_envelope};
 use raft_core::wire::{LinkFigures, WireError};
-use raft_core::{FeatureLevel, Incarnation, Index, Instant, NodeId, Span, Term};
+use raft_core::{FeatureLevel, Incarnation, Index, Instant, Member, NodeId, Span, Term};
 use serde::{Deserialize, Serialize};
 
 use crate::action::GroupId;
@@ -30,6 +30,8 @@ const LATER_NOTE: u8 = 6;
 /// These follow a ping while the sender's disk is low, or while the sender is slow. They have no body.
 const LOW_DISK: u8 = 7;
 const SLOW: u8 = 8;
+/// A note between the services of two replicas, such as a request to change a member.
+const SERVICE: u8 = 9;
 /// The lanes. Heartbeats, votes and answers are in one too: those of ten thousand groups need a congestion window.
 const ENTRIES: usize = 0;
 const SNAPSHOTS: usize = 1;
@@ -107,6 +109,8 @@ pub(crate) struct Basis {
 pub(crate) enum Arrival {
     Envelope(Envelope),
     Note(GroupId, Incarnation, Note),
+    /// With the incarnations of the sender and of the receiver.
+    Service(GroupId, [Incarnation; 2], Vec<u8>),
 }
 
 #[derive(Debug)]
@@ -247,7 +251,7 @@ impl Peers {
             Message::SnapshotChunk(_) => SNAPSHOTS,
             _ => CONTROL,
         };
-        self.push(envelope.to.id, envelope.cluster, lane, ENVELOPE, &|out| append_envelope(envelope, out));
+        self.push(envelope.to.id, envelope.cluster, lane, ENVELOPE, |out| append_envelope(envelope, out));
     }
 
     pub(crate) fn send_note(&mut self, to: NodeId, group: GroupId, own: Incarnation, note: Note) {
@@ -256,14 +260,20 @@ impl Peers {
             Note::Ask(_) | Note::Answer(..) | Note::Withdraw => (LATER_NOTE, note),
             Note::Missing | Note::Enter(_) | Note::Leaderless => (NOTE, note),
         };
-        self.push(to, group, CONTROL, kind, &|out| record::encode(&(group, own, note), out));
+        self.push(to, group, CONTROL, kind, |out| record::encode(&(group, own, note), out));
+    }
+
+    pub(crate) fn send_service_note(&mut self, group: GroupId, own: Incarnation, to: Member, note: &[u8]) {
+        self.push(to.id, group, CONTROL, SERVICE, |out| {
+            record::encode(&(group, [own, to.incarnation], note), out)
+        });
     }
 
     pub(crate) fn send_note_to_all(&mut self, group: GroupId, own: Incarnation, note: Note) {
         Arc::clone(&self.present).iter().for_each(|to| self.send_note(*to, group, own, note));
     }
 
-    fn push(&mut self, to: NodeId, group: GroupId, lane: usize, kind: u8, write: &dyn Fn(&mut Vec<u8>)) {
+    fn push(&mut self, to: NodeId, group: GroupId, lane: usize, kind: u8, write: impl FnOnce(&mut Vec<u8>)) {
         let Some(peer) = self.peers.iter_mut().find(|peer| peer.id == to && peer.is_present) else { return };
         self.messages_sent += 1;
         let start = peer.bundles[lane].len();
@@ -410,6 +420,10 @@ fn unpack(
             NOTE | LATER_NOTE => {
                 let (group, incarnation, note) = record::decode(body).ok_or(WireError::Malformed)?;
                 arrivals.push(Arrival::Note(group, incarnation, note));
+            }
+            SERVICE => {
+                let (group, incarnations, note) = record::decode(body).ok_or(WireError::Malformed)?;
+                arrivals.push(Arrival::Service(group, incarnations, note));
             }
             _ => {}
         }

@@ -51,6 +51,11 @@ impl Entries {
             *only = entry;
             return self;
         }
+        Entries::single(entry)
+    }
+
+    #[inline]
+    pub(crate) fn single(entry: Entry) -> Entries {
         Entries { block: Some(Arc::new([entry])), start: 0, end: 1 }
     }
 }

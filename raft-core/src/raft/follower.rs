@@ -10,8 +10,8 @@ use crate::action::{Action, ReadBasis};
 use crate::entry::{Entries, Entry, last_id};
 use crate::error::Violation;
 use crate::message::{
-    Append, AppendAcknowledgement, AppendRejection, Heartbeat, HeartbeatAnswer, Message, ReadIndexAnswer,
-    SnapshotChunkAnswer,
+    Append, AppendAcknowledgement, AppendRejection, Envelope, Heartbeat, HeartbeatAnswer, Message,
+    ReadIndexAnswer, SnapshotChunkAnswer,
 };
 use crate::types::{Index, Instant, LogId, Member, Round, Term};
 
@@ -260,6 +260,12 @@ impl Follower {
     /// is durable through the acknowledged index, and for nothing else.
     #[inline(always)]
     pub(super) fn due_answer(&self, node: &Node) -> Option<(Sender, Answer)> {
+        self.answer_when_durable(node, node.durability.log_durable())
+    }
+
+    /// The answer that is due once the log is durable through this index.
+    #[inline(always)]
+    pub(super) fn answer_when_durable(&self, node: &Node, durable: Index) -> Option<(Sender, Answer)> {
         if !node.durability.term_is_durable() {
             return None;
         }
@@ -267,7 +273,7 @@ impl Follower {
         if self.rejection_owed.is_some() {
             return Some((leader, Answer::Rejection));
         }
-        let matched = self.confirmed.min(node.durability.log_durable());
+        let matched = self.confirmed.min(durable);
         let owed = self.repeat_owed || (self.acknowledgement_owed && matched == self.confirmed);
         if (owed || matched > self.acknowledged) && node.may_acknowledge() {
             return Some((leader, Answer::Acknowledgement(matched)));
@@ -278,7 +284,7 @@ impl Follower {
     /// The action that sends an answer that is due.
     #[inline(always)]
     pub(super) fn send_answer(&mut self, node: &Node, to: Sender, answer: Answer) -> Option<Action> {
-        let (term, round, feature_level) = (node.hard_state.term, self.round, node.level_and_grant());
+        let (term, round) = (node.hard_state.term, self.round);
         assert!(node.durability.term_is_durable(), "a leader gets no answer before its term is durable");
         self.round_answered = round;
         match answer {
@@ -293,14 +299,21 @@ impl Follower {
                 self.acknowledgement_owed = matched < self.confirmed;
                 self.repeat_owed = false;
                 self.acknowledged = matched;
-                let acknowledgement = AppendAcknowledgement { term, round, matched, feature_level };
-                node.send(to.member, to.boot, Message::AppendAcknowledgement(acknowledgement))
+                Some(Action::Send(self.acknowledgement(node, to, matched)))
             }
             Answer::Heartbeat => {
+                let feature_level = node.level_and_grant();
                 let answer = HeartbeatAnswer { term, round, is_quiet: node.is_quiet, feature_level };
                 node.send(to.member, to.boot, Message::HeartbeatAnswer(answer))
             }
         }
+    }
+
+    #[inline(always)]
+    pub(super) fn acknowledgement(&self, node: &Node, to: Sender, matched: Index) -> Envelope {
+        let (term, round, feature_level) = (node.hard_state.term, self.round, node.level_and_grant());
+        let acknowledgement = AppendAcknowledgement { term, round, matched, feature_level };
+        node.envelope(to.member, to.boot, Message::AppendAcknowledgement(acknowledgement))
     }
 
     /// The answer to the newest piece of a snapshot. It promises nothing, so it does not wait for the disk.

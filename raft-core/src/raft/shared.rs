@@ -3,11 +3,27 @@
 
 use alloc::sync::Arc;
 
+use super::follower::Answer;
 use super::progress::{Mode, Progress};
 use super::role::Role;
 use super::{Node, Raft};
 use crate::config::Config;
+use crate::message::Envelope;
 use crate::types::{Instant, Member, NodeId};
+use crate::write::Durable;
+
+/// What a replica does when all its writes have become durable, if no other event comes first.
+#[derive(Debug, Default)]
+#[allow(clippy::large_enum_variant, reason = "the large one is the most frequent")]
+pub enum AfterSync {
+    /// Anything. It must be told at once.
+    #[default]
+    Unknown,
+    /// Nothing: it leads, and still waits for its followers.
+    Nothing,
+    /// It only sends this acknowledgement.
+    Send(Envelope),
+}
 
 #[doc(hidden)]
 impl Raft {
@@ -114,6 +130,46 @@ impl Raft {
     #[must_use]
     pub fn is_receiving_snapshot(&self) -> bool {
         self.is_receiving()
+    }
+
+    /// Call it when no action is left to poll. It changes nothing, and asks the same functions that decide after the sync.
+    #[inline]
+    pub(crate) fn after_sync(&self) -> AfterSync {
+        let (node, last) = (&self.node, self.node.log.last().index);
+        let only_entries_wait = node.durability.hard_state_is_durable()
+            && node.durability.submitted_last() == Some(last)
+            && !node.durability.has_held()
+            && node.commit <= node.durability.log_durable()
+            && node.recall.is_none()
+            && node.set_back.is_none()
+            && node.repair.under_way().is_none()
+            && !node.applying.is_replaced();
+        match &self.role {
+            _ if !only_entries_wait => AfterSync::Unknown,
+            Role::Leader(leader) if leader.agreed(node, last) <= node.commit && leader.has_no_step(node) => {
+                AfterSync::Nothing
+            }
+            Role::Follower(follower) => match follower.answer_when_durable(node, last) {
+                Some((to, Answer::Acknowledgement(matched))) => {
+                    AfterSync::Send(follower.acknowledgement(node, to, matched))
+                }
+                Some(_) | None => AfterSync::Unknown,
+            },
+            Role::Leader(_) | Role::PreCandidate(_) | Role::Candidate(_) => AfterSync::Unknown,
+        }
+    }
+
+    /// The writes are durable, and the host has acted on [`after_sync`](Raft::after_sync). A follower's acknowledgement passes the usual
+    /// assertions now, and is dropped, since the host has sent it.
+    pub(crate) fn note_durable(&mut self, then: Instant, done: Durable) {
+        self.node.advance(then);
+        self.node.durability.handle_durable(self.node.now, done);
+        if let Role::Follower(follower) = &mut self.role {
+            let Some((to, answer @ Answer::Acknowledgement(_))) = follower.due_answer(&self.node) else {
+                panic!("the acknowledgement that the host has sent is due");
+            };
+            _ = follower.send_answer(&self.node, to, answer);
+        }
     }
 
     pub(crate) fn evict_used(&mut self) {

@@ -96,7 +96,7 @@ impl Backlog {
         self.entries.shrink_to_fit();
     }
 
-    fn pop(&mut self) -> Option<Entry> {
+    pub(super) fn pop(&mut self) -> Option<Entry> {
         let entry = self.entries.pop_front()?;
         (self.bytes, self.unsynced) = (self.bytes - entry.size(), self.unsynced.saturating_add(entry.size()));
         Some(entry)
@@ -340,7 +340,7 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// The applier has caught up, or the past tells nothing of its pace.
-    fn note_rest(&mut self) {
+    pub(super) fn note_rest(&mut self) {
         self.backlog.iter_mut().for_each(|backlog| backlog.busy = None);
         self.note_lag();
     }

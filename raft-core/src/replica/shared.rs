@@ -2,7 +2,9 @@
 
 use alloc::sync::Arc;
 
+use super::applier::Rules;
 use super::clients::encode_command;
+use super::detached::Backlog;
 use super::snapshots::Form;
 use super::tickets::Waiting;
 use super::{Applier, LoadOutcome, Replica, ReplicaConfig, SessionRequest, StateMachine, Ticket, Work};
@@ -11,11 +13,14 @@ use crate::error::{Limit, Refused};
 use crate::heard::Knowledge;
 use crate::journal::SharedWrite;
 use crate::load::{LoadRequest, Loaded};
-use crate::types::{Index, Instant, NodeId};
+use crate::raft::shared::AfterSync;
+use crate::types::{Index, Instant, LogId, NodeId};
 
 /// A leader that is short of memory remembers so many forwards of each peer. Each one takes about so many bytes.
 const DECISIONS_KEPT: usize = 64;
 const DECISION_BYTES: u64 = 64;
+/// Above this many bytes, entries are applied as work, which the host can interrupt between two commands.
+const IN_PLACE_BYTES_MAX: u64 = 8 << 10;
 
 #[doc(hidden)]
 impl<S: StateMachine> Replica<S> {
@@ -42,6 +47,66 @@ impl<S: StateMachine> Replica<S> {
     /// The next write for a batch, which may have entries of this replica already. `handle_batch_done` ends all that were taken.
     pub fn take_write(&mut self, follows_entries: bool) -> Option<SharedWrite> {
         self.journal.take_write(follows_entries)
+    }
+
+    /// The entry before the next write, if that write only appends commands.
+    #[must_use]
+    #[inline]
+    pub fn next_append_follows(&self) -> Option<LogId> {
+        self.raft.id_at(self.journal.next_append()?.index.previous())
+    }
+
+    /// What this replica does when the writes that were taken are durable. Call it when no action is left to poll.
+    #[must_use]
+    #[inline]
+    pub fn after_sync(&self) -> AfterSync {
+        if self.has_write() || self.admission.needs_poll() {
+            AfterSync::Unknown
+        } else {
+            self.raft.after_sync()
+        }
+    }
+
+    /// As `handle_batch_done`, for a batch that ended at `then`. The host has acted on [`after_sync`](Replica::after_sync) at that time,
+    /// and has given the replica no event since it asked.
+    pub fn handle_earlier_batch_done(&mut self, then: Instant) {
+        self.advance(then);
+        if let Some(durable) = self.journal.handle_batch_done() {
+            self.raft.note_durable(then, durable);
+        }
+    }
+
+    /// Whether a few committed entries wait for a state in memory, so that [`apply_in_place`](Replica::apply_in_place) may be called.
+    #[must_use]
+    #[inline]
+    pub fn can_apply_in_place(&self) -> bool {
+        let is_short =
+            |backlog: &Backlog| (1..=IN_PLACE_BYTES_MAX).contains(&backlog.bytes) && !backlog.is_out;
+        self.backlog.as_ref().is_some_and(is_short)
+            && !self.is_damaged
+            && self.stopped.is_none()
+            && !self.raft.uses_checkpoints()
+    }
+
+    /// Applies those entries on this thread, without a `Work`. `skipped` gets the indexes of the commands that a session has kept from the
+    /// state machine.
+    pub fn apply_in_place(&mut self, applier: &mut Applier<S>, skipped: &mut dyn FnMut(Index)) {
+        let rules = Rules::of(&self.config);
+        while let Some(entry) = self.backlog.as_mut().and_then(Backlog::pop) {
+            let applied = applier.apply(&entry, rules);
+            if applied.as_ref().is_ok_and(|applied| applied.is_skipped) {
+                skipped(entry.index);
+            }
+            if let Err(reason) = applied.and_then(|applied| self.note_applied(&entry, applied)) {
+                return self.stop(reason);
+            }
+        }
+        self.glance = applier.whole_glance();
+        self.note_excess(applier.sessions.excess());
+        self.raft.handle_applied(self.applied);
+        if self.applied >= self.raft.applicable() {
+            self.note_rest();
+        }
     }
 
     /// As of the writes that were taken.

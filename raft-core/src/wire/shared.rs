@@ -1,15 +1,17 @@
 //! A link between two nodes that carries the messages of many groups, as plain bytes.
 
+mod envelope;
+
 use alloc::vec::Vec;
 
 use serde::Serialize;
 
+pub use self::envelope::{append_envelope, append_numbers, append_payload, read_envelope};
+use super::WireError;
 use super::datagram::{self, CHECKSUM_BYTES, Datagram, PREFIX_BYTES};
 use super::link::{Delivery, Lane, Link, LinkFigures, Packet};
-use super::{WireError, canonical};
 use crate::encode;
-use crate::message::Envelope;
-use crate::types::{ClusterId, Incarnation, Instant, Member};
+use crate::types::Instant;
 
 /// Its times never go back.
 #[derive(Clone, Debug)]
@@ -75,31 +77,6 @@ impl SharedLink {
     pub fn figures(&self) -> LinkFigures {
         self.link.figures()
     }
-}
-
-/// Appends what [`read_envelope`] reads. Its three random numbers have a fixed width: as varints they are longer, and slow.
-pub fn append_envelope(envelope: &Envelope, out: &mut Vec<u8>) {
-    let Envelope { cluster, epoch, from, from_boot, to, to_boot, message } = envelope;
-    out.extend_from_slice(
-        [cluster.0, from.incarnation.0, to.incarnation.0].map(u64::to_le_bytes).as_flattened(),
-    );
-    for number in [epoch.0.into(), from.id.0, from_boot.0, to.id.0, to_boot.0] {
-        encode::number(number, out);
-    }
-    append_value(message, out);
-}
-
-/// None if the bytes are anything else.
-#[must_use]
-pub fn read_envelope(bytes: &[u8]) -> Option<Envelope> {
-    let (random, rest) = bytes.split_first_chunk::<24>()?;
-    let [cluster, sender, receiver] = core::array::from_fn(|at| u64::from_le_bytes(random.as_chunks().0[at]));
-    let (epoch, from, from_boot, to, to_boot, message) = canonical::parse(rest).ok()?;
-    let (from, to) = (
-        Member { id: from, incarnation: Incarnation(sender) },
-        Member { id: to, incarnation: Incarnation(receiver) },
-    );
-    Some(Envelope { cluster: ClusterId(cluster), epoch, from, from_boot, to, to_boot, message })
 }
 
 /// Appends a value in postcard.

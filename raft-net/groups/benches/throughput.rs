@@ -61,7 +61,8 @@ struct Settings {
 }
 
 fn main() -> Fallible<()> {
-    let mut settings = Settings { groups: 1_000, window: 1, seconds: 3, heartbeat_ms: 100, pairs: 5, beside: None };
+    let mut settings =
+        Settings { groups: 1_000, window: 1, seconds: 3, heartbeat_ms: 100, pairs: 5, beside: None };
     // `cargo bench` adds `--bench`.
     let mut arguments = std::env::args().skip(1).filter(|argument| argument != "--bench");
     while let Some(option) = arguments.next() {
@@ -87,15 +88,19 @@ fn compare(settings: &Settings, programs: [&Path; 2]) -> Fallible<()> {
     let mut rates = [Vec::new(), Vec::new()];
     for side in (0..settings.pairs as usize).flat_map(|pair| [pair % 2, 1 - pair % 2]) {
         let Settings { groups, window, seconds, heartbeat_ms, .. } = settings;
-        let arguments = format!("--groups {groups} --window {window} --seconds {seconds} --heartbeat-ms {heartbeat_ms}");
-        let output = Command::new(programs[side]).args(arguments.split(' ')).stderr(Stdio::inherit()).output()?;
+        let arguments =
+            format!("--groups {groups} --window {window} --seconds {seconds} --heartbeat-ms {heartbeat_ms}");
+        let output =
+            Command::new(programs[side]).args(arguments.split(' ')).stderr(Stdio::inherit()).output()?;
         let text = String::from_utf8(output.stdout)?;
         let rate = text.split(' ').next().filter(|_| output.status.success()).ok_or("a run has failed")?;
         rates[side].push(rate.parse::<f64>()?);
     }
     let ratios = rates[0].iter().zip(&rates[1]).map(|(this, other)| this / other).collect();
     let [this, other] = rates;
-    for (name, mut samples, digits) in [("this program", this, 0), ("the other one", other, 0), ("ratio", ratios, 2)] {
+    for (name, mut samples, digits) in
+        [("this program", this, 0), ("the other one", other, 0), ("ratio", ratios, 2)]
+    {
         samples.sort_by(f64::total_cmp);
         let (least, median, most) = (samples[0], samples[samples.len() / 2], samples[samples.len() - 1]);
         println!("{name:<14} {median:.digits$} ({least:.digits$} to {most:.digits$})");

@@ -2,20 +2,18 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use raft_core::replica::erased::AnyCommand;
 use raft_net::Consistency;
-use raft_node::{Ask, ClientId};
+use raft_net::shared::Backend;
+use raft_node::{Answer, Ask, ClientId};
 
-use crate::engine::{Caller, Engine};
 use crate::error::CallError;
 use crate::group::Group;
-use crate::handle::Effect;
-use crate::input::Input;
 use crate::states::Machine;
 
-/// As [`raft_net::Client`], for one group at one node: each command is applied at most once, and exactly once if its call succeeds.
+/// Applies each command at most once, and exactly once if its call succeeds. New code should use [`Group::connect`], whose client has
+/// more calls and also runs on a single group.
 ///
 /// Clones share one session. The first command opens it, and it is closed when the last clone is dropped. A client does not follow a group
 /// that moves away: to try a command at several nodes, use [`Group::propose_in`].
@@ -28,7 +26,7 @@ struct Shared<S: Machine> {
 
 impl<S: Machine> Client<S> {
     pub(crate) fn new(group: Group<S>) -> Client<S> {
-        let id = ClientId(group.handle.last_client.fetch_add(1, Ordering::Relaxed));
+        let id = group.next_client();
         Client(Arc::new(Shared { group, id }))
     }
 
@@ -38,7 +36,10 @@ impl<S: Machine> Client<S> {
     /// No further try can succeed, or the [time](Group::with_timeout) is over.
     pub async fn propose(&self, command: S::Command) -> Result<S::Response, CallError> {
         let ask = Ask::Command(self.0.id, AnyCommand::new::<S>(command));
-        Ok(self.0.group.call_as_client(ask, Effect::Possible, Caller::Command).await?.open())
+        let Answer::Response(response) = self.0.group.call(ask).await? else {
+            unreachable!("a command ends in a response")
+        };
+        Ok(response.open())
     }
 
     /// Sends a linearizable query.
@@ -52,12 +53,7 @@ impl<S: Machine> Client<S> {
 
 impl<S: Machine> Drop for Shared<S> {
     fn drop(&mut self) {
-        let (group, client) = (self.group.id(), self.id);
-        let close = move |engine: &mut Engine<S>| {
-            let now = engine.now();
-            engine.callers.close(&mut engine.groups, now, group, client);
-        };
-        let _ = self.group.handle.inputs.send(Input::Request(Box::new(close), None));
+        self.group.close_client(self.id);
     }
 }
 

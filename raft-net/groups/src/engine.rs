@@ -21,7 +21,7 @@ use raft_net::StopReason;
 use raft_node::Watchdog;
 use tokio::sync::{Semaphore, broadcast};
 
-pub(crate) use self::callers::{Caller, Callers, check_member};
+pub(crate) use self::callers::{Callers, Served, check_member};
 pub(crate) use self::waiters::{Awaited, Waiters};
 use crate::config::{GroupsConfig, duration, span};
 use crate::counters::Counters;
@@ -148,14 +148,19 @@ impl<S: Machine> Engine<S> {
         let served = catch_unwind(AssertUnwindSafe(|| self.serve()));
         // To close thousands of stores may take any time.
         self.ends.pulse.end();
+        // After a panic, the replicas are not called again.
+        let is_intact = served.is_ok();
         let reason = served.ok().and(self.reason.take()).unwrap_or(StopReason::Broken);
         tracing::info!(%reason, "the groups stop");
         let hangs = matches!(reason, StopReason::DiskStalled(_)) || (self.is_closing && self.under_way > 0);
-        let Engine { groups, callers, waiters, ends, threads, stop_after, .. } = self;
+        let now = self.now();
+        let Engine { mut groups, mut callers, waiters, ends, threads, stop_after, .. } = self;
         ends.room.close();
         let ended = threads.close();
-        callers.stop();
-        drop((waiters, ends, groups));
+        if is_intact {
+            callers.stop(&mut groups, now);
+        }
+        drop((callers, waiters, ends, groups));
         if ended.recv_timeout(if hangs { LAST_WAIT } else { stop_after }) == Err(RecvTimeoutError::Timeout) {
             tracing::warn!("a state machine or the disk hangs; its files stay in use until it returns");
         }
@@ -187,7 +192,7 @@ impl<S: Machine> Engine<S> {
             if is_done(self) || self.groups.has_failed() || self.now() >= deadline {
                 return;
             }
-            let ticks = self.callers.next_tick().into_iter().chain([self.groups.next_tick()]);
+            let ticks = self.callers.services.next_tick().into_iter().chain([self.groups.next_tick()]);
             let wake = ticks
                 .filter(|_| !self.is_closing)
                 .fold(deadline.min(self.watchdog.next_look()).min(self.look_at), Instant::min);
@@ -291,9 +296,20 @@ impl<S: Machine> Engine<S> {
         self.counted.datagrams_dropped += self.ends.outlet.send(datagrams);
     }
 
+    fn poll_action(&mut self) -> Option<Action<S>> {
+        if S::IS_QUICK {
+            self.groups.poll_action_applying(&mut |_, apply| self.threads.apply_in_place(apply))
+        } else {
+            self.groups.poll_action()
+        }
+    }
+
     pub(crate) fn perform_actions(&mut self) {
-        while let Some(action) = self.groups.poll_action() {
+        while let Some(action) = self.poll_action() {
             let now = self.now();
+            let action = self.callers.services.intercept(&mut self.groups, now, action);
+            self.callers.perform_duties(&mut self.groups, now);
+            let Some(action) = action else { continue };
             match action {
                 Action::Disk(batch) => {
                     self.under_way += 1;
@@ -304,16 +320,13 @@ impl<S: Machine> Engine<S> {
                     None => self.under_way += 1,
                 },
                 Action::Reply(group, ticket, outcome) => {
-                    self.callers.handle_reply(&mut self.groups, now, group, ticket, outcome)
+                    self.callers.handle_reply::<S>(group, ticket, outcome)
                 }
                 Action::Event(group, event) => {
                     crate::events::log(group, &event);
                     if matches!(&event, Event::Violation(it) if matches!(**it, Violation::SnapshotTooLarge { .. }))
                     {
                         self.report_low_limit("snapshot_bytes_max");
-                    }
-                    if matches!(&event, Event::RoleChanged(change) if change.leader.is_some()) {
-                        self.callers.end_pauses(&mut self.groups, now, group);
                     }
                     self.waiters.handle_event(group, &event);
                     let _ = self.ends.events.send((group, event));

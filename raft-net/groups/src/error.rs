@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use raft_core::Refused;
 use raft_groups::{EnterRefusal, GroupError, GroupId, OpenError};
+use raft_node::Unanswered;
 
 /// Why a node did not start.
 #[derive(Debug)]
@@ -70,6 +71,21 @@ pub enum CallError {
     Stopped,
     /// The replica may not enter the group.
     EnterRefused(GroupId, EnterRefusal),
+}
+
+impl CallError {
+    /// For the calls of [`Group`](crate::Group) and [`Client`](crate::Client), which have no feed and change no single member.
+    pub(crate) fn of(unanswered: Unanswered) -> CallError {
+        match unanswered {
+            Unanswered::Refused(refused) => CallError::Refused(refused),
+            Unanswered::NoState => CallError::Refused(Refused::TimedOut),
+            Unanswered::Unknown
+            | Unanswered::Ahead(_)
+            | Unanswered::NotMember
+            | Unanswered::Unfed(_)
+            | Unanswered::Unamended(_) => CallError::UnknownOutcome,
+        }
+    }
 }
 
 impl From<GroupError> for CallError {

@@ -7,29 +7,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::replica::erased::{AnyQuery, Erased};
-use raft_core::replica::store::StoreError;
-use raft_core::replica::{Applier, Backup, Outcome, OutcomeOf, SessionId, SessionRequest, Ticket};
+use raft_core::replica::{Outcome, OutcomeOf, SessionId, SessionRequest, Ticket};
 use raft_core::{
-    ChangeId, ChangeOutcome, Configuration, Index, Instant, LogId, MembershipRefused, NodeId, Refused,
-    Status, Target,
+    ChangeId, ChangeOutcome, Configuration, Instant, LogId, MembershipRefused, NodeId, Refused, Status,
+    Target,
 };
-use raft_groups::{Event, GroupError, GroupId, Groups, Stop};
+use raft_groups::{Event, GroupError, GroupId, Groups};
 use raft_net::Consistency;
-use raft_net::shared::{Place, save, since_1970};
-use raft_node::Ask;
-use tokio::sync::oneshot;
+use raft_net::shared::{Place, ask_for_backup, connect, save, since_1970};
+use raft_node::{Answer, Ask, Bound};
 use tokio::time::timeout;
 
 use crate::client::Client;
-use crate::config::span;
-use crate::engine::{Awaited, Caller, check_member};
+use crate::engine::{Awaited, check_member};
 use crate::error::{BackupError, CallError};
 use crate::handle::{Effect, Handle, repeat};
-use crate::input::Reply;
 use crate::states::Machine;
-
-/// The event loop ends a client's call when its time is over. If it stands still, the caller gives up so much later.
-const GRACE: Duration = Duration::from_millis(100);
 
 /// A handle of one group at one node. Any member takes commands and queries. Clones are cheap.
 ///
@@ -72,7 +65,30 @@ impl<S: Machine> Group<S> {
         Group { timeout, ..self }
     }
 
-    /// A new client, which applies each command once and tries again by itself.
+    /// A new client of this node's replica. It has the same type as the client of a single [`Node`](raft_net::Node), so code that is
+    /// written for one group runs on a shard unchanged: commands, all kinds of reads, the feed, membership changes and backups.
+    ///
+    /// Keep the client, and clone it for further tasks: each new one opens a session of its own.
+    ///
+    /// ```no_run
+    /// # use raft_net_groups::raft_net::{Client, ClientError, Node};
+    /// # use raft_net_groups::{Group, Machine};
+    /// async fn add_one<S: Machine<Command = u64, Response = u64>>(client: &Client<S>) -> Result<u64, ClientError> {
+    ///     client.propose(1).await
+    /// }
+    ///
+    /// # async fn both<S: Machine<Command = u64, Response = u64>>(node: Node<S>, shard: Group<S>) -> Result<(), ClientError> {
+    /// add_one(&node.client()).await?;
+    /// add_one(&shard.connect()).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn connect(&self) -> raft_net::Client<S> {
+        connect(Arc::new(self.clone()), self.timeout)
+    }
+
+    /// A client with commands and linearizable queries only, whose errors are [`CallError`]s. Prefer [`connect`](Group::connect).
     #[must_use]
     pub fn client(&self) -> Client<S> {
         Client::new(self.clone())
@@ -116,13 +132,15 @@ impl<S: Machine> Group<S> {
 
     /// Sends a query, until it is answered or the time is over. A stale one wakes no quiet group.
     pub async fn query(&self, query: S::Query, consistency: Consistency) -> Result<S::Answer, CallError> {
-        match consistency {
-            Consistency::Linearizable => {
-                let ask = Ask::Query(AnyQuery::new::<S>(query));
-                Ok(self.call_as_client(ask, Effect::None, Caller::Query).await?.open())
-            }
-            Consistency::Stale => self.inspect(check_member, move |applier| applier.query(query)).await,
-        }
+        let query = AnyQuery::new::<S>(query);
+        let ask = match consistency {
+            Consistency::Linearizable => Ask::Query(query),
+            Consistency::Stale => Ask::Read(query, Bound::None),
+        };
+        let (Answer::Answer(answer) | Answer::Read(answer, _)) = self.call(ask).await? else {
+            unreachable!("a query ends in an answer")
+        };
+        Ok(answer.open())
     }
 
     /// The status of this node's replica. It wakes no quiet group.
@@ -219,41 +237,15 @@ impl<S: Machine> Group<S> {
 
     async fn save(&self, place: Place, consistency: Consistency) -> Result<LogId, BackupError> {
         let taken_at = since_1970();
-        let frozen = self.repeat_in_time(|| self.freeze(consistency)).await;
-        save(frozen.map_err(BackupError::Call)?, taken_at, place).await.map_err(BackupError::Write)
+        let frozen = timeout(self.timeout, self.call(ask_for_backup(consistency))).await;
+        let frozen =
+            frozen.unwrap_or(Err(CallError::Refused(Refused::TimedOut))).map_err(BackupError::Call)?;
+        save(frozen, taken_at, place).await.map_err(BackupError::Write)
     }
 
-    /// Fails with `Starting` if the replica has started meanwhile: then its state may be older than the one that has caught up.
-    async fn freeze(&self, consistency: Consistency) -> Result<Backup<S::Image>, CallError> {
-        let (id, (reply, mut started)) = (self.id, oneshot::channel());
-        let watched = self.handle.call(Effect::None, move |engine| match engine.groups.replica(id) {
-            Ok(_) | Err(GroupError::Starting(_)) => {
-                engine.waiters.insert(id, Awaited::Started, reply);
-                Ok(())
-            }
-            Err(error) => Err(error),
-        });
-        watched.await?;
-        self.catch_up(consistency).await?;
-        let backup = self.inspect(|_, _| Ok(()), Applier::backup).await?;
-        if started.try_recv().is_ok() { Err(GroupError::Starting(id).into()) } else { Ok(backup) }
-    }
-
-    /// Waits until the state has an entry that is later than the call, or all that this node knows to be committed.
-    async fn catch_up(&self, consistency: Consistency) -> Result<(), CallError> {
-        let may_pass = |error: &CallError| matches!(error, CallError::Refused(_) | CallError::UnknownOutcome);
-        if consistency == Consistency::Linearizable {
-            // No session has this id.
-            return repeat(self.timeout, may_pass, || self.close_session(SessionId(0))).await;
-        }
-        let known = repeat(self.timeout, may_pass, || self.status()).await?.raft;
-        let check = || async {
-            // A newcomer knows of no entry, and its empty state is no backup.
-            let is_applied =
-                self.status().await?.raft.applied >= known.commit.min(known.durable).max(Index(1));
-            is_applied.then_some(()).ok_or(CallError::Refused(Refused::TimedOut))
-        };
-        repeat(self.timeout, may_pass, check).await
+    /// A call of the group's service, within the time of this handle.
+    pub(crate) async fn call(&self, ask: Ask) -> Result<Answer, CallError> {
+        self.serve(ask, self.timeout).await?.map_err(CallError::of)
     }
 
     fn try_once(
@@ -268,52 +260,6 @@ impl<S: Machine> Group<S> {
                 Err(error) => _ = reply.send(Err(error)),
             }
         })
-    }
-
-    pub(crate) fn call_as_client<T: Send + 'static>(
-        &self,
-        ask: Ask,
-        effect: Effect,
-        caller: fn(Reply<T>) -> Caller,
-    ) -> impl Future<Output = Result<T, CallError>> + Send {
-        let (id, began, limit) = (self.id, std::time::Instant::now(), self.timeout);
-        self.handle.ask(limit.saturating_add(GRACE), effect, move |engine, reply| {
-            let (now, left) = (engine.now(), span(limit.saturating_sub(began.elapsed())));
-            engine.callers.begin(&mut engine.groups, now, id, (ask, caller(reply)), left);
-        })
-    }
-
-    /// Calls `read` between two batches of commands, if the replica passes the `check`.
-    async fn inspect<T: Send + 'static>(
-        &self,
-        check: fn(&Groups<S>, GroupId) -> Result<(), CallError>,
-        read: impl FnOnce(&mut Applier<S>) -> Result<T, StoreError> + Clone + Send + 'static,
-    ) -> Result<T, CallError> {
-        let id = self.id;
-        let inspect = move || {
-            let (read, (reply, answer)) = (read.clone(), oneshot::channel());
-            let asked = self.handle.ask(self.timeout, Effect::None, move |engine, taken| {
-                let read = |applier: &mut Applier<S>| _ = reply.send(read(applier));
-                let checked = check(&engine.groups, id);
-                let _ = taken.send(checked.and_then(|()| Ok(engine.groups.inspect(engine.now(), id, read)?)));
-            });
-            async move {
-                asked.await?;
-                // Without an answer the replica has ended. The next try finds out why.
-                let result = answer.await.map_err(|_| GroupError::Starting(id))?;
-                Ok(result.map_err(|error| GroupError::Stopped(id, Box::new(Stop::Replica(error.into()))))?)
-            }
-        };
-        self.repeat_in_time(inspect).await
-    }
-
-    /// Makes a call without an effect again while the replica starts, and gives it up when the time is over.
-    async fn repeat_in_time<T, F: Future<Output = Result<T, CallError>>>(
-        &self,
-        call: impl FnMut() -> F,
-    ) -> Result<T, CallError> {
-        let answered = timeout(self.timeout, repeat(self.timeout, |_| false, call)).await;
-        answered.unwrap_or(Err(CallError::Refused(Refused::TimedOut)))
     }
 }
 

@@ -91,7 +91,11 @@ impl<S: Machine> Handle<S> {
     }
 
     async fn send(&self, limit: Duration, request: Request<S>) -> Result<(), CallError> {
-        let permit = timeout(limit, Arc::clone(&self.room).acquire_owned()).await;
+        // There is nearly always room, and then no timer is needed.
+        let permit = match Arc::clone(&self.room).try_acquire_owned() {
+            Ok(permit) => Ok(Ok(permit)),
+            Err(_) => timeout(limit, Arc::clone(&self.room).acquire_owned()).await,
+        };
         let permit =
             permit.map_err(|_| CallError::Refused(Refused::TimedOut))?.map_err(|_| CallError::Stopped)?;
         self.inputs.send(Input::Request(request, Some(permit))).map_err(|_| CallError::Stopped)
@@ -126,20 +130,22 @@ impl<S: Machine> Handle<S> {
                 Err(error) => _ = reply.send(Err(error.into())),
             }
         };
-        self.exchange_until_stopped(limit, Box::new(request), answer)
+        self.unless_stopped(
+            self.exchange(limit, Effect::Possible, Box::new(request), answer),
+            CallError::UnknownOutcome,
+        )
     }
 
     /// For a long wait: an event loop that hangs drops no reply.
-    async fn exchange_until_stopped<T>(
+    pub(crate) async fn unless_stopped<T>(
         &self,
-        limit: Duration,
-        request: Request<S>,
-        answer: oneshot::Receiver<Result<T, CallError>>,
+        call: impl Future<Output = Result<T, CallError>>,
+        error: CallError,
     ) -> Result<T, CallError> {
         tokio::select! {
             biased;
-            result = self.exchange(limit, Effect::Possible, request, answer) => result,
-            _ = self.until_stopped() => Err(CallError::UnknownOutcome),
+            result = call => result,
+            _ = self.until_stopped() => Err(error),
         }
     }
 }

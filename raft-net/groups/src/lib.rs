@@ -10,9 +10,10 @@
 //! Each machine is a member of one ordinary cluster, the *root*, which has the keys and the addresses. A [`GroupNode`] hosts the replicas of
 //! the groups beside it.
 //!
-//! Architecture Invariant: this crate has no rule of Raft or of durability. Those are in [`raft_groups`], and the tries of a client are those
-//! of a single node.
+//! Architecture Invariant: this crate has no rule of Raft or of durability. Those are in [`raft_groups`], and the clients of a group are served
+//! by the same code as those of a single node.
 
+mod backend;
 mod client;
 mod config;
 mod counters;

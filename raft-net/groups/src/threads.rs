@@ -6,7 +6,7 @@ mod worker;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use raft_core::journal::Batch;
@@ -14,7 +14,7 @@ use raft_groups::{Job, JobKind};
 use raft_net::shared::Files;
 
 use self::pool::Pool;
-use self::worker::Worker;
+use self::worker::{Worker, catch_panic};
 use crate::config::GroupsConfig;
 use crate::input::Input;
 use crate::states::{Machine, States};
@@ -74,6 +74,17 @@ impl<S: Machine> Threads<S> {
         }
         let pool = self.pool_of(&job);
         pool.jobs.send(job).map(|()| pool.load += 1).err().map(|unsent| unsent.0)
+    }
+
+    /// Applies the commands of a quick state machine on this thread, unless those have used up the time of this round.
+    pub(crate) fn apply_in_place(&mut self, apply: &mut dyn FnMut()) -> Result<(), String> {
+        if self.spent >= SLICE {
+            return Ok(());
+        }
+        let began = Instant::now();
+        let applied = catch_panic(apply);
+        self.spent += began.elapsed();
+        applied
     }
 
     /// A job has come back from its pool.

@@ -1,6 +1,7 @@
 //! The calls of a replica, by the id of its group.
 
 use alloc::boxed::Box;
+use alloc::vec::Vec;
 
 use raft_core::replica::{Applier, Replica, SessionId, SessionRequest, StateMachine, Ticket};
 use raft_core::{ChangeId, Instant, Limit, NodeId, Refused, Target};
@@ -10,6 +11,7 @@ use super::group::Group;
 use super::node::Node;
 use crate::action::GroupId;
 use crate::error::GroupError;
+use crate::job::Inspection;
 use crate::memory::Use;
 
 /// Each call fails with a [`GroupError`] if the replica does not run. Each ticket ends in one [`Reply`](crate::Action::Reply).
@@ -96,18 +98,31 @@ impl<S: StateMachine> Groups<S> {
         group: GroupId,
         inspect: impl FnOnce(&mut Applier<S>) + Send + 'static,
     ) -> Result<(), GroupError> {
+        self.inspections(now, group).map(|inspections| inspections.push(Box::new(inspect)))
+    }
+
+    /// Whether [`inspect`](Groups::inspect) would take a call now.
+    #[doc(hidden)]
+    pub fn check_inspection(&mut self, now: Instant, group: GroupId) -> Result<(), GroupError> {
+        self.inspections(now, group).map(drop)
+    }
+
+    fn inspections(&mut self, now: Instant, group: GroupId) -> Result<&mut Vec<Inspection<S>>, GroupError> {
         let (group, node) = self.find(now, group)?;
-        let Some(running) = group.wake(node) else { return Err(group.refusal()) };
+        let id = group.seat.group;
+        if group.wake(node).is_none() {
+            return Err(group.refusal());
+        }
+        let running = group.phase.running().expect("it has just been woken");
         if running.replica.is_damaged()
             || running.replica.applied() < running.replica.raft().snapshot_last().index
         {
-            return Err(group.refusal());
+            return Err(GroupError::Starting(id));
         }
         if running.inspections.len() >= node.options.replica.tickets_max {
             return Err(GroupError::Refused(Refused::Busy(Limit::Tickets)));
         }
-        running.inspections.push(Box::new(inspect));
-        Ok(())
+        Ok(&mut running.inspections)
     }
 
     pub(super) fn call<T>(

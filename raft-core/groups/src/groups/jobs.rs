@@ -10,7 +10,7 @@ use super::Groups;
 use super::group::{Group, Running};
 use super::lifecycle::Phase;
 use super::node::Node;
-use crate::action::{Action, Event, Tapped};
+use crate::action::{Action, Cue, Event, Signal, Tapped};
 use crate::error::Stop;
 use crate::job::{Done, Job, JobKind, Parts, Task};
 use crate::log::Reading;
@@ -33,7 +33,7 @@ impl<S: StateMachine> Groups<S> {
         if self.node.has_failed {
             return;
         }
-        if let Done::Read(_, reading) = &done {
+        if let Done::Read(_, reading) | Done::Page(.., reading) = &done {
             self.find_damage(reading);
         }
         let (seat, slot, done) = match (of, done) {
@@ -65,6 +65,7 @@ impl<S: StateMachine> Groups<S> {
             group.files.extend(is_created.then_some(serial));
         }
         group.touch(node);
+        group.catch_up_on_writes();
         if kind == JobKind::Files && matches!(done, Done::Worked(..)) {
             group.handle_done(node, done);
             let has_failed = group.replica().is_some_and(|replica| replica.stopped().is_some());
@@ -112,7 +113,10 @@ impl<S: StateMachine> Group<S> {
         match (&mut self.phase, done) {
             (Phase::Running(running), Done::Worked(applier, worked)) => {
                 running.applier = Some(applier);
-                worked.into_iter().for_each(|worked| running.replica.handle_worked(now, worked));
+                if let Some(worked) = worked {
+                    running.skipped.note(&worked, running.replica.raft().standing().log_start);
+                    running.replica.handle_worked(now, worked);
+                }
             }
             (Phase::Running(running), Done::Written(written)) => {
                 node.writing.end_if(id, || true);
@@ -154,6 +158,9 @@ impl<S: StateMachine> Group<S> {
             (Phase::Starting | Phase::Running(_), Done::Failed(what)) => self.stop(node, Stop::Failed(what)),
             (Phase::Cleaning, Done::Failed(what)) => {
                 node.tell(id, Event::Stopped(Box::new(Stop::Failed(what))))
+            }
+            (_, Done::Page(call, page, _)) => {
+                node.out.push_back(Action::Service(id, Signal(Cue::Page(call, *page))))
             }
             // The replica that wanted it has ended.
             _ => {}

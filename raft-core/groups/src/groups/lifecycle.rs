@@ -218,6 +218,7 @@ impl<S: StateMachine> Group<S> {
 
     /// Ends the replica, if it runs, as a crash would. Its requests get their replies.
     fn halt(&mut self, node: &mut Node<S>, next: Phase<S>) {
+        self.drop_writes(node);
         if let Phase::Running(Running { mut replica, .. }) = mem::replace(&mut self.phase, next) {
             replica.handle_disk_failed(node.now);
             while let Some(action) = replica.poll_action() {

@@ -10,7 +10,7 @@ use raft_core::{Entry, Epoch, Instant, Member, NodeId, Span};
 use super::Groups;
 use super::group::Group;
 use super::node::Node;
-
+use crate::action::{Action, Cue, Signal};
 use crate::memory::Use;
 use crate::peers::{Arrival, Note};
 use crate::transfers::Route;
@@ -48,6 +48,12 @@ impl<S: StateMachine> Groups<S> {
                 Arrival::Note(id, incarnation, note) => {
                     if let Some(group) = self.groups.get_mut(&id) {
                         group.handle_note(node, Member { id: from, incarnation }, note);
+                    }
+                }
+                Arrival::Service(id, [incarnation, to], note) => {
+                    if self.groups.get(&id).is_some_and(|group| group.seat.member.incarnation == to) {
+                        let cue = Cue::Note(Member { id: from, incarnation }, note);
+                        node.out.push_back(Action::Service(id, Signal(cue)));
                     }
                 }
             }

@@ -82,6 +82,7 @@ impl<S: StateMachine> Groups<S> {
             }
             if upkeep.rounds.is_multiple_of(SEAL_TIMEOUTS) {
                 self.seal();
+                self.shrink_writes();
             }
             if self.upkeep.rounds.is_multiple_of(RETRY_TIMEOUTS) {
                 self.retry_snapshots();

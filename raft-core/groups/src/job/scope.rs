@@ -62,7 +62,7 @@ impl<S: StateMachine> Scope<'_, S> {
                     .map_err(|error| format!("its store can't be removed: {error}"))?;
                 Done::Removed
             }
-            Task::Read(..) | Task::Reserve(..) | Task::Check(_) | Task::Done(_) => {
+            Task::Read(..) | Task::Page(..) | Task::Reserve(..) | Task::Check(_) | Task::Done(_) => {
                 unreachable!("they need no scope")
             }
         })

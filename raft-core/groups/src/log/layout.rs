@@ -5,16 +5,16 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use raft_core::shared::snapshot_serial;
+use raft_core::shared::{append_numbers, append_payload, snapshot_serial};
 use raft_core::snapshot::SnapshotMeta;
 use raft_core::{
-    Boot, Entry, FeatureLevel, HardState, Identity, Index, Knowledge, LogId, Member, Payload, Span, Term,
+    Boot, Entry, FeatureLevel, HardState, Heard, Identity, Index, Knowledge, LogId, Member, Payload, Span,
+    Term,
 };
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::possible::is_possible;
-use crate::record;
 
 pub(super) const MAGIC: &[u8; 8] = b"RAFTgrps";
 /// A table has this version until it needs a record of the kind [`kind::GRANT`], so that release 0.1.2 can open it until then.
@@ -87,10 +87,31 @@ pub(super) struct Row {
 }
 
 /// Where a group's log ends. By Log Matching (Raft §5.3) that determines all of it.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Head {
     pub(super) last: LogId,
     pub(super) knowledge: Knowledge,
+}
+
+impl Head {
+    /// The most bytes of a record with this knowledge.
+    pub(super) fn bytes_max(knowledge: &Knowledge) -> usize {
+        56 + 71 * knowledge.heard.len()
+    }
+
+    /// Writes what postcard writes for `(slot, head)`, which is how it is read. Each write has a head, and serde would take longer for it
+    /// than for the entries.
+    pub(super) fn encode(&self, slot: Slot, out: &mut Vec<u8>) {
+        let Head { last, knowledge: Knowledge { commit, has_other_voters, heard } } = self;
+        append_numbers(
+            [slot.0, last.term.0, last.index.0, commit.0, (*has_other_voters).into(), heard.len() as u64],
+            out,
+        );
+        for (member, Heard { boot, nonce, term, acknowledged, voted }) in heard {
+            append_numbers([member.id.0, member.incarnation.0, boot.0, nonce.0, term.0], out);
+            append_numbers([acknowledged.term.0, acknowledged.index.0, (*voted).into()], out);
+        }
+    }
 }
 
 /// Consecutive entries of one term.
@@ -107,8 +128,9 @@ impl Run {
     }
 
     pub(super) fn encode(&self, slot: Slot, entries: &[Entry], out: &mut Vec<u8>) {
-        record::encode(&(slot, self), out);
-        entries.iter().for_each(|entry| record::encode(&entry.payload, out));
+        let Run { previous, last } = self;
+        append_numbers([slot.0, previous.term.0, previous.index.0, last.term.0, last.index.0], out);
+        entries.iter().for_each(|entry| append_payload(&entry.payload, out));
     }
 
     /// The slot and the run of a record, and the bytes of its payloads.

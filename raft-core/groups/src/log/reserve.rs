@@ -167,7 +167,7 @@ impl Log {
         let files = self.reserve.files.len().saturating_sub(self.files_for_table() + 1);
         let reserved = files as u64 * self.reserve.file_bytes;
         let sectors = open.map_or(0, |open| u64::from(open.sectors - open.used)).max(reserved / bytes_of(1));
-        let overhead = BATCH_OVERHEAD_BYTES + GROUP_OVERHEAD_BYTES * self.heads.len() as u64;
-        bytes == 0 || self.draft.len() as u64 + bytes + overhead <= sectors * CONTENT as u64
+        let overhead = BATCH_OVERHEAD_BYTES + GROUP_OVERHEAD_BYTES * self.staged.heads.len() as u64;
+        bytes == 0 || self.batch_bytes() as u64 + bytes + overhead <= sectors * CONTENT as u64
     }
 }

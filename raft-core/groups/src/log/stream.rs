@@ -40,6 +40,8 @@ pub(super) struct Stream {
     pub(super) extents: VecDeque<Extent>,
     pub(super) configurations: Vec<(LogId, Configuration)>,
     pub(super) unsaved: Unsaved,
+    /// The batch that is being completed has its head.
+    pub(super) has_head: bool,
     /// It has a gap, and no other voter can fill it. All that is left of it is kept.
     pub(super) is_lost: bool,
 }
@@ -51,6 +53,7 @@ impl Stream {
             extents: VecDeque::new(),
             configurations: Vec::new(),
             unsaved: Unsaved::Nothing,
+            has_head: false,
             is_lost: false,
         }
     }

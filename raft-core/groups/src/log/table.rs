@@ -41,7 +41,7 @@ impl Log {
         let mut has_grants = false;
         for slot in self.unsaved.drain(..) {
             match self.streams.get_mut(&slot).map(|stream| (mem::take(&mut stream.unsaved), &stream.row)) {
-                Some((Unsaved::Head, row)) => draft.push_value(kind::HEAD, &(slot, &row.head)),
+                Some((Unsaved::Head, row)) => _ = draft.push(kind::HEAD, |out| row.head.encode(slot, out)),
                 other => has_grants |= push_row(&mut draft, slot, other.map(|(_, row)| row)),
             }
         }

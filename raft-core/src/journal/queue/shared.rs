@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use core::mem;
 
 use super::{Journal, LogFiles, Position, UnderWay};
+use crate::entry::{Entry, Payload};
 use crate::error::RestoreError;
 use crate::heard::Knowledge;
 use crate::journal::hard_state::{HardStateRecord, LogMark};
@@ -126,6 +127,17 @@ fn check_snapshot(home: Home, named: &SnapshotMeta, directory: &dyn Directory) -
 impl Journal {
     pub(crate) fn has_write(&self) -> bool {
         !self.queue.is_empty()
+    }
+
+    /// The first entry of the next write, if that write only appends commands.
+    pub(crate) fn next_append(&self) -> Option<&Entry> {
+        let Write { hard_state, truncate_from, append, install, discard_through, .. } =
+            &self.queue.front()?.write;
+        let only_appends =
+            hard_state.is_none() && truncate_from.is_none() && install.is_none() && discard_through.is_none();
+        append.first().filter(|_| {
+            only_appends && append.iter().all(|entry| matches!(entry.payload, Payload::Command(_)))
+        })
     }
 
     pub(crate) fn knowledge(&self) -> &Knowledge {

@@ -98,10 +98,8 @@ impl<S: Machine> Worker<S> {
 
     pub(super) fn run(&mut self, job: &mut Job<S>) {
         self.began = Instant::now();
-        // The panic drops the state, so nothing calls that again.
-        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| job.run(self))) {
-            let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref().copied());
-            job.fail(&format!("it has panicked: {}", text.unwrap_or("see the log")));
+        if let Err(what) = catch_panic(&mut || job.run(self)) {
+            job.fail(&what);
         }
         if let Err(what) = self.files.release() {
             self.report(&what);
@@ -112,6 +110,14 @@ impl<S: Machine> Worker<S> {
     fn report(&self, what: &str) {
         let _ = self.inputs.send(Input::DiskFailed(what.into()));
     }
+}
+
+/// After a panic the replica stops, so nothing calls its state machine again.
+pub(super) fn catch_panic(call: &mut dyn FnMut()) -> Result<(), String> {
+    catch_unwind(AssertUnwindSafe(call)).map_err(|panic| {
+        let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref().copied());
+        format!("it has panicked: {}", text.unwrap_or("see the log"))
+    })
 }
 
 impl<S: Machine> Host<S> for Worker<S> {

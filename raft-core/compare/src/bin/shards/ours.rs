@@ -5,6 +5,7 @@ mod forming;
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -87,6 +88,7 @@ impl Node for Ours {
     }
 
     fn perform(files: &mut Files, work: &mut Work) -> Result {
+        files.writes_zeros = matches!(work, Work::Batch(_));
         match work {
             Work::Batch(batch) => batch.ops.iter().try_for_each(|op| files.perform(op))?,
             Work::Job(job) => job.run(files),
@@ -117,7 +119,8 @@ impl Node for Ours {
     fn round(&mut self, clients: &mut Clients, out: &mut Output<Ours>) -> Result<Duration> {
         let now = self.now();
         self.groups.tick(now);
-        while let Some(action) = self.groups.poll_action() {
+        let mut guard = |_, apply: &mut dyn FnMut()| catch_unwind(AssertUnwindSafe(apply)).map_err(|_| "it has panicked".into());
+        while let Some(action) = self.groups.poll_action_applying(&mut guard) {
             match action {
                 Action::Disk(batch) => (out.write, self.is_writing) = (Some(Work::Batch(batch)), true),
                 Action::Job(job) if job.kind() == JobKind::Files || job.group().is_none() => {

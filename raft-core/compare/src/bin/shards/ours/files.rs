@@ -22,11 +22,13 @@ const ZEROS: usize = 256 << 10;
 pub struct Files {
     path: PathBuf,
     open: BTreeMap<String, File>,
+    /// As in raft-net, only the files of batches are filled with zeros. Those of jobs are only allocated.
+    pub writes_zeros: bool,
 }
 
 impl Files {
     pub fn new(path: &Path) -> Files {
-        Files { path: path.into(), open: BTreeMap::new() }
+        Files { path: path.into(), open: BTreeMap::new(), writes_zeros: true }
     }
 
     pub fn for_another_thread(&self) -> Files {
@@ -38,7 +40,7 @@ impl Files {
             SYNCS.fetch_add(1, Relaxed);
         }
         match op {
-            DiskOp::Create { file, bytes } => create(&self.path.join(file), *bytes),
+            DiskOp::Create { file, bytes } => create(&self.path.join(file), *bytes, self.writes_zeros),
             DiskOp::Write { file, offset, bytes } => self.file(file)?.write_all_at(bytes, *offset),
             DiskOp::Sync { file } => self.file(file)?.sync_data(),
             DiskOp::SyncDirectory => File::open(&self.path)?.sync_all(),
@@ -99,10 +101,13 @@ fn read_failed(error: io::Error) -> ReadFailed {
 }
 
 /// The zeros are written, so that later syncs write no metadata.
-fn create(path: &Path, bytes: u64) -> io::Result<()> {
+fn create(path: &Path, bytes: u64, writes_zeros: bool) -> io::Result<()> {
     let file = File::create(path)?;
     if bytes > 0 {
         fallocate(&file, FallocateFlags::empty(), 0, bytes)?;
+    }
+    if !writes_zeros {
+        return Ok(());
     }
     let zeros = vec![0; ZEROS.min(bytes as usize)];
     (0..bytes)

@@ -1,0 +1,217 @@
+//! One turn of a replica: it takes its events, its actions are performed, and the node notes what it needs next.
+
+use alloc::boxed::Box;
+use core::mem;
+
+use raft_core::message::Message;
+use raft_core::replica::{ActionOf, Replica, ReplicaAction, StateMachine};
+use raft_core::{Span, Wanted};
+
+use super::group::Group;
+use super::node::Node;
+use crate::action::{Action, Cue, Event, Signal};
+use crate::error::Stop;
+use crate::job::{Guard, Task};
+use crate::memory::Use;
+
+/// After this many actions, a group goes to the end of the line.
+const TURN_ACTIONS_MAX: usize = 64;
+
+impl<S: StateMachine> Group<S> {
+    pub(super) fn take_turn(&mut self, node: &mut Node<S>, guard: &mut Guard<'_>) {
+        (self.is_ready, self.writing.is_undisturbed) = (false, false);
+        self.catch_up_on_writes();
+        let Some(running) = self.phase.running() else { return self.go_on(node) };
+        self.moves.pass_presence(node, &mut running.replica);
+        node.pass_disk_state(&mut running.replica, &mut self.refuses_commands);
+        self.take_events(node);
+        self.answer_requests(node);
+        self.leave_low_disk(node);
+        self.raise_feature_level(node);
+        for _ in 0..TURN_ACTIONS_MAX {
+            match self.phase.running().and_then(|running| running.replica.poll_action()) {
+                // The most frequent action is large, and is not moved.
+                Some(ReplicaAction::Send(ref envelope))
+                    if !matches!(envelope.message, Message::SnapshotChunk(_)) =>
+                {
+                    node.send(envelope)
+                }
+                Some(action) => self.perform(node, action),
+                None if self.apply_in_place(node, guard) => {}
+                None => return self.end_turn(node),
+            }
+        }
+        self.touch(node);
+    }
+
+    /// Applies a few committed entries without a job, if the host allows that. Returns whether it has.
+    fn apply_in_place(&mut self, node: &mut Node<S>, guard: &mut Guard<'_>) -> bool {
+        let Some(running) = self.phase.running().filter(|running| running.replica.can_apply_in_place())
+        else {
+            return false;
+        };
+        let (replica, Some(applier)) = (&mut running.replica, &mut running.applier) else { return false };
+        let mut has_applied = false;
+        let guarded = guard(self.seat.group, &mut || {
+            let log_start = replica.raft().standing().log_start;
+            replica.apply_in_place(applier, &mut |index| running.skipped.push(index, log_start));
+            has_applied = true;
+        });
+        if let Err(what) = guarded {
+            self.stop(node, Stop::Failed(what));
+            return false;
+        }
+        has_applied
+    }
+
+    pub(super) fn perform(&mut self, node: &mut Node<S>, action: ActionOf<S>) {
+        let id = self.seat.group;
+        match action {
+            ReplicaAction::Send(envelope) => match (&envelope.message, self.phase.running()) {
+                (Message::SnapshotChunk(chunk), Some(running))
+                    if !chunk.bytes.is_empty() && !node.take_turn_to_send(running.replica.raft()) =>
+                {
+                    running.late_chunks.push(envelope)
+                }
+                _ => node.send(&envelope),
+            },
+            ReplicaAction::Reply(ticket, outcome) => node.out.push_back(Action::Reply(id, ticket, outcome)),
+            ReplicaAction::RoleChanged(change) => {
+                if mem::replace(&mut self.knows_leader, change.leader.is_some()) != change.leader.is_some() {
+                    self.role_changed = node.now;
+                }
+                if self.knows_leader {
+                    self.entering.note_leader(node.now);
+                }
+                node.tell(id, Event::RoleChanged(change));
+            }
+            ReplicaAction::ChangeEnded(change, outcome) => {
+                self.entering.note_ended(change);
+                node.tell(id, Event::ChangeEnded(change, outcome));
+            }
+            ReplicaAction::Receive(job) => self.begin_job(node, Task::Receive(job.ops)),
+            ReplicaAction::TakeSnapshot(job) => {
+                node.writing.keep(node.now, id);
+                self.replica().into_iter().for_each(|replica| node.keep_copy(replica));
+                self.begin_job(node, Task::Snapshot(Box::new(job)));
+            }
+            ReplicaAction::Load(job) => match (&job.request().wanted, self.phase.running()) {
+                (Wanted::Entries { .. }, Some(running)) => running.loads.push(job.request().clone()),
+                (Wanted::Chunk { .. }, Some(running)) => running.chunks.push(job),
+                (_, None) => {}
+            },
+            ReplicaAction::Disk(_) | ReplicaAction::RestoreSnapshot(_) => {
+                unreachable!("a detached replica on a shared log has no such action")
+            }
+        }
+    }
+
+    /// The replica has no further action.
+    fn end_turn(&mut self, node: &mut Node<S>) {
+        if node.log.is_disk_full() && self.replica().is_some_and(Replica::wants_snapshot) {
+            self.handle_no_space(node, false);
+        }
+        let Some(running) = self.phase.running() else { return };
+        if let Some(reason) = running.replica.stopped().cloned() {
+            return self.handle_stop(node, reason);
+        }
+        // The job comes first, because beginning a snapshot changes which permits the group still needs.
+        if let Some(job) =
+            running.poll_job((self.seat, self.slot), |replica| node.take_turn_to_write(replica))
+        {
+            self.hand_out(node, job);
+        }
+        self.send_chunks(node);
+        self.trim_memory(node);
+        self.release_permits(node);
+        self.queue_writes(node);
+        self.arm_timer(node);
+        // Loads take the memory that is left, so the group is counted before them.
+        self.count(node);
+        self.begin_loads(node);
+        if mem::take(&mut self.is_followed) {
+            node.out.push_back(Action::Service(self.seat.group, Signal(Cue::Turn)));
+        }
+    }
+
+    /// Sends the pieces of its snapshot that were read, and reads the next ones, if it is this group's turn to send.
+    fn send_chunks(&mut self, node: &mut Node<S>) {
+        let Some(running) = self.phase.running() else { return };
+        if (running.chunks.is_empty() && running.late_chunks.is_empty())
+            || !node.take_turn_to_send(running.replica.raft())
+        {
+            return;
+        }
+        node.keep_copy(&running.replica);
+        for envelope in mem::take(&mut running.late_chunks) {
+            node.send(&envelope);
+        }
+        for job in mem::take(&mut running.chunks) {
+            self.begin_job(node, Task::LoadChunk(Box::new(job)));
+        }
+    }
+
+    fn trim_memory(&mut self, node: &mut Node<S>) {
+        let Some(replica) = self.phase.running().map(|running| &mut running.replica) else { return };
+        if replica.raft().is_quiet() || node.memory.common(Use::Cache) == 0 {
+            replica.shrink_to_fit();
+        } else if !self.is_followed {
+            // A feed that waits takes the new entries from memory after this turn.
+            replica.evict_used();
+        }
+        if replica.raft().is_quiet() {
+            node.log.shrink_to_fit(self.slot);
+            self.inbox.envelopes.shrink_to_fit();
+        }
+    }
+
+    /// Ends the group's turns at the things that only a few groups may do at a time, if it no longer needs them.
+    fn release_permits(&mut self, node: &mut Node<S>) {
+        let (id, Some(running)) = (self.seat.group, self.phase.running()) else { return };
+        node.loading.end_if(id, || {
+            // A turn to read beyond the memory limit lasts until those entries are applied.
+            let is_used_up =
+                self.loading == 0 && running.applier.is_some() && mem::take(&mut running.has_loaded);
+            is_used_up || (self.loading == 0 && running.loads.is_empty() && !running.has_loaded)
+        });
+        let (replica, raft) = (&running.replica, running.replica.raft());
+        let is_led = || {
+            raft.is_leader() || raft.leader().is_some_and(|leader| node.peers.present.contains(&leader.id))
+        };
+        node.waking.end_if(id, || {
+            raft.is_quiet()
+                || (is_led() && replica.applied() == raft.standing().last.index)
+                || raft.is_outside()
+        });
+        // Until it is quiet, its heartbeats are a part of the load.
+        node.electing.end_if(id, || raft.is_quiet() || raft.is_outside());
+        node.writing.end_if(id, || !replica.is_taking_snapshot() && !replica.wants_snapshot());
+        node.copying.end_if(id, || !replica.has_copy() && !replica.wants_snapshot());
+        node.sending.end_if(id, || !raft.is_sending_snapshot());
+        node.receiving.end_if(id, || !raft.is_receiving_snapshot());
+    }
+
+    /// Reviews the open moves, and sets the timer for them and for the replica.
+    fn arm_timer(&mut self, node: &mut Node<S>) {
+        let Some(replica) = self.phase.running().map(|running| &running.replica) else { return };
+        let raft = replica.raft();
+        self.entering.review_call(node, raft);
+        let asks_at = self.entering.asks_at();
+        let searches_at = self.moves.advance(node, raft, asks_at.is_some());
+        let due = [replica.next_tick(), asks_at, searches_at].into_iter().flatten().min();
+        if let Some(at) = due.filter(|_| !self.inbox.is_tick_due) {
+            // The heartbeats of leaders that fill a link would keep them from ever falling quiet.
+            let is_slowed = node.peers.is_congested && raft.is_leader();
+            let at = if is_slowed { at.max(node.now.plus(Span(node.timeout().0 / 2))) } else { at };
+            node.set_timer(self.seat.group, &mut self.timer, at);
+        }
+    }
+
+    fn begin_loads(&mut self, node: &mut Node<S>) {
+        if let Some(running) = self.phase.running().filter(|running| !running.loads.is_empty()) {
+            for request in mem::take(&mut running.loads) {
+                self.load(node, request);
+            }
+        }
+    }
+}
