@@ -227,10 +227,12 @@ impl<S: Machine> Engine<S> {
                 self.counted.syncs += syncs;
                 self.groups.handle_batch_done(now);
             }
-            Input::JobDone(job) => {
-                self.under_way -= 1;
-                self.threads.note_done(&job);
-                self.groups.handle_job(now, job);
+            Input::JobsDone(batch) => {
+                for job in batch.take() {
+                    self.under_way -= 1;
+                    self.threads.note_done(&job);
+                    self.groups.handle_job(now, job);
+                }
             }
             Input::DiskLow(is_low) => self.groups.handle_disk_low(is_low),
             Input::DiskFailed(what) => self.fail(StopReason::DiskFailed(what)),
@@ -334,5 +336,6 @@ impl<S: Machine> Engine<S> {
                 _ => {}
             }
         }
+        self.threads.submit_jobs();
     }
 }

@@ -7,6 +7,7 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use crate::engine::Engine;
 use crate::error::CallError;
 use crate::states::Machine;
+use crate::threads::Finished;
 use crate::transport::News;
 
 pub(crate) type Reply<T> = oneshot::Sender<Result<T, CallError>>;
@@ -19,7 +20,7 @@ pub(crate) enum Input<S: Machine> {
     BatchDone {
         syncs: u64,
     },
-    JobDone(Job<S>),
+    JobsDone(Finished<Job<S>>),
     /// The free space has fallen below the reserve, or is back above it.
     DiskLow(bool),
     DiskFailed(String),

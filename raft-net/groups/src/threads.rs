@@ -1,6 +1,7 @@
 //! The thread of the log, and a pool for each kind of job.
 
 mod pool;
+mod queues;
 mod worker;
 
 use std::convert::Infallible;
@@ -14,6 +15,7 @@ use raft_groups::{Job, JobKind};
 use raft_net::shared::Files;
 
 use self::pool::Pool;
+pub(crate) use self::queues::Finished;
 use self::worker::{Worker, catch_panic};
 use crate::config::GroupsConfig;
 use crate::input::Input;
@@ -65,15 +67,22 @@ impl<S: Machine> Threads<S> {
         let _ = self.batches.send(batch);
     }
 
-    /// Returns the job if it has ended already.
+    /// Returns the job if it has ended already. Otherwise it waits for [`submit_jobs`](Threads::submit_jobs).
     pub(crate) fn run(&mut self, mut job: Job<S>) -> Option<Job<S>> {
         if job.kind() == JobKind::Apply && S::IS_QUICK && self.spent < SLICE {
             self.inline.run(&mut job);
             self.spent += self.inline.began.elapsed();
             return Some(job);
         }
-        let pool = self.pool_of(&job);
-        pool.jobs.send(job).map(|()| pool.load += 1).err().map(|unsent| unsent.0)
+        self.pool_of(&job).add_job(job);
+        None
+    }
+
+    /// Hands the new jobs of each pool to its threads, as one batch.
+    pub(crate) fn submit_jobs(&mut self) {
+        for pool in [&mut self.applies, &mut self.reads, &mut self.files] {
+            pool.submit_batch();
+        }
     }
 
     /// Applies the commands of a quick state machine on this thread, unless those have used up the time of this round.
@@ -121,9 +130,6 @@ impl<S: Machine> Threads<S> {
     /// Ends all writing, and the threads. The channel closes when they have ended.
     pub(crate) fn close(self) -> Receiver<Infallible> {
         self.inline.files.closer()();
-        self.applies.close();
-        self.reads.close();
-        self.files.close();
         self.ended
     }
 }

@@ -2,11 +2,11 @@
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
-use std::sync::mpsc::{self, Receiver, Sender};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 
 use raft_groups::{Job, JobKind};
 
+use super::queues::Waiting;
 use super::spawn;
 use super::worker::Worker;
 use crate::pulse::Pulse;
@@ -15,8 +15,9 @@ use crate::states::Machine;
 pub(super) struct Pool<S: Machine> {
     name: &'static str,
     kind: JobKind,
-    pub(super) jobs: Sender<Job<S>>,
-    queue: Arc<Mutex<Receiver<Job<S>>>>,
+    /// The jobs of this round of the event loop. The threads get them together.
+    batch: Vec<Job<S>>,
+    queue: Arc<Waiting<Job<S>>>,
     /// Jobs that wait or run.
     pub(super) load: usize,
     /// Their number is fixed, since the watchdog knows a thread by its place.
@@ -45,12 +46,23 @@ impl<S: Machine> Pool<S> {
         spares: usize,
         model: &Worker<S>,
     ) -> io::Result<Pool<S>> {
-        let ((jobs, queue), places) = (mpsc::channel(), (0..threads + spares).map(|_| None).collect());
-        let mut pool = Pool { name, kind, jobs, queue: Arc::new(Mutex::new(queue)), load: 0, places };
+        let (queue, places) = (Arc::new(Waiting::new()), (0..threads + spares).map(|_| None).collect());
+        let mut pool = Pool { name, kind, batch: Vec::new(), queue, load: 0, places };
         for _ in 0..threads {
             pool.add_thread(model)?;
         }
         Ok(pool)
+    }
+
+    pub(super) fn add_job(&mut self, job: Job<S>) {
+        self.batch.push(job);
+        self.load += 1;
+    }
+
+    pub(super) fn submit_batch(&mut self) {
+        if !self.batch.is_empty() {
+            self.queue.submit(&mut self.batch);
+        }
     }
 
     fn add_thread(&mut self, model: &Worker<S>) -> io::Result<()> {
@@ -103,17 +115,18 @@ impl<S: Machine> Pool<S> {
     pub(super) fn operations(&self) -> impl Iterator<Item = Option<u64>> {
         self.places.iter().map(|place| (place.as_ref()?.operation)())
     }
+}
 
-    /// Drops the jobs that wait. Otherwise a stuck thread would keep the stores of other groups open.
-    pub(super) fn close(self) {
-        drop(self.jobs);
-        while next(&self.queue).is_some() {}
+/// Drops the jobs that wait. Otherwise a stuck thread would keep the stores of other groups open.
+impl<S: Machine> Drop for Pool<S> {
+    fn drop(&mut self) {
+        self.queue.close();
     }
 }
 
-fn serve<S: Machine>(mut worker: Worker<S>, queue: &Mutex<Receiver<Job<S>>>, signs: &Signs) {
+fn serve<S: Machine>(mut worker: Worker<S>, queue: &Waiting<Job<S>>, signs: &Signs) {
     while !signs.is_replaced.load(SeqCst)
-        && let Some(job) = next(queue)
+        && let Some(job) = queue.next()
     {
         signs.pulse.begin();
         if !worker.serve(job) {
@@ -121,8 +134,4 @@ fn serve<S: Machine>(mut worker: Worker<S>, queue: &Mutex<Receiver<Job<S>>>, sig
         }
         signs.pulse.end();
     }
-}
-
-fn next<S: Machine>(queue: &Mutex<Receiver<Job<S>>>) -> Option<Job<S>> {
-    queue.lock().ok()?.recv().ok()
 }

@@ -12,6 +12,7 @@ use raft_groups::{Host, Job, Seat, free_reserve};
 use raft_net::shared::Files;
 
 use super::SLICE;
+use super::queues::Returns;
 use crate::input::Input;
 use crate::states::{Machine, States};
 
@@ -26,6 +27,7 @@ pub(super) struct Worker<S: Machine> {
     kept: (u64, u64),
     states: Arc<dyn States<S>>,
     inputs: Sender<Input<S>>,
+    returns: Returns<Job<S>>,
     /// When its job began.
     pub(super) began: Instant,
     /// The last field, so it is dropped after the lock of the directory.
@@ -40,7 +42,7 @@ impl<S: Machine> Worker<S> {
         inputs: Sender<Input<S>>,
         runs: Sender<Infallible>,
     ) -> Worker<S> {
-        Worker { files, kept, states, inputs, began: Instant::now(), runs }
+        Worker { files, kept, states, inputs, returns: Returns::new(), began: Instant::now(), runs }
     }
 
     /// A worker for another thread.
@@ -93,7 +95,7 @@ impl<S: Machine> Worker<S> {
     /// Runs a job, and gives it back. Returns whether the event loop is still there.
     pub(super) fn serve(&mut self, mut job: Job<S>) -> bool {
         self.run(&mut job);
-        self.inputs.send(Input::JobDone(job)).is_ok()
+        self.returns.add(job).is_none_or(|batch| self.inputs.send(Input::JobsDone(batch)).is_ok())
     }
 
     pub(super) fn run(&mut self, job: &mut Job<S>) {
@@ -106,8 +108,9 @@ impl<S: Machine> Worker<S> {
         }
     }
 
-    /// The event loop learns of a failure before it gets the job back.
-    fn report(&self, what: &str) {
+    /// The event loop learns of a failure before it gets the job back, so the job must not join a batch that was sent earlier.
+    fn report(&mut self, what: &str) {
+        self.returns = Returns::new();
         let _ = self.inputs.send(Input::DiskFailed(what.into()));
     }
 }
