@@ -71,7 +71,13 @@ impl Recent {
 
     /// Discards the runs that have entries before an index.
     pub(crate) fn forget_before(&mut self, index: Index) {
-        self.0.retain(|run| run.first >= index);
+        // The runs are nearly always in order, and removing from the front is much cheaper than `retain`.
+        while self.0.front().is_some_and(|run| run.first < index) {
+            self.0.pop_front();
+        }
+        if self.0.len() > 1 {
+            self.0.retain(|run| run.first >= index);
+        }
     }
 
     /// Discards the runs that have entries at an index or after it.

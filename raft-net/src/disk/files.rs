@@ -5,7 +5,7 @@ pub(super) mod shared;
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
+use std::io::{self, ErrorKind};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -24,6 +24,9 @@ const OPEN_FILES_MAX: usize = 8;
 
 /// Bytes of zeros written at once.
 const ZEROS: usize = 256 << 10;
+
+/// The most bytes read at once.
+const READ_BYTES_MAX: u64 = 256 << 10;
 
 /// A file is synced after this many written bytes, even without a request. Otherwise one late sync would write all the bytes at
 /// once, and the next batch of the journal on the same disk would wait for it.
@@ -285,10 +288,8 @@ impl DataReader {
     /// Reads `count` bytes of a file from `offset` on, or fewer if the file ends before.
     pub(crate) fn bytes(&self, file: &str, offset: u64, count: u64) -> Result<Vec<u8>, ReadFailed> {
         let read = || {
-            let mut opened = descriptors::wait_for_one(|| File::open(self.path.join(file)))?;
-            let mut bytes = Vec::new();
-            opened.seek(SeekFrom::Start(offset))?;
-            (&opened).take(count).read_to_end(&mut bytes)?;
+            let opened = descriptors::wait_for_one(|| File::open(self.path.join(file)))?;
+            let bytes = read_range(&opened, offset, count)?;
             if (bytes.len() as u64) < count && removal::is_removed(&opened) {
                 return Err(ErrorKind::NotFound.into());
             }
@@ -329,6 +330,24 @@ impl Directory for DataReader {
     fn has_room(&self, bytes: u64) -> bool {
         super::room::free_bytes(&self.path).is_some_and(|free| free >= bytes)
     }
+}
+
+/// A short range takes one system call. `read_to_end` would take six for a single sector.
+fn read_range(file: &File, offset: u64, count: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    while (bytes.len() as u64) < count {
+        // A caller may ask for much more than the file has, so the buffer grows in steps.
+        let filled = bytes.len();
+        bytes.resize(filled + (count - filled as u64).min(READ_BYTES_MAX) as usize, 0);
+        let result = file.read_at(&mut bytes[filled..], offset + filled as u64);
+        bytes.truncate(filled + *result.as_ref().unwrap_or(&0));
+        match result {
+            Ok(0) => break,
+            Err(error) if error.kind() != ErrorKind::Interrupted => return Err(error),
+            Ok(_) | Err(_) => {}
+        }
+    }
+    Ok(bytes)
 }
 
 pub(super) fn read_failed(error: io::Error) -> ReadFailed {

@@ -119,7 +119,9 @@ impl Node for Ours {
     fn round(&mut self, clients: &mut Clients, out: &mut Output<Ours>) -> Result<Duration> {
         let now = self.now();
         self.groups.tick(now);
-        let mut guard = |_, apply: &mut dyn FnMut()| catch_unwind(AssertUnwindSafe(apply)).map_err(|_| "it has panicked".into());
+        let mut guard = |_, apply: &mut dyn FnMut()| {
+            catch_unwind(AssertUnwindSafe(apply)).map_err(|_| "it has panicked".into())
+        };
         while let Some(action) = self.groups.poll_action_applying(&mut guard) {
             match action {
                 Action::Disk(batch) => (out.write, self.is_writing) = (Some(Work::Batch(batch)), true),

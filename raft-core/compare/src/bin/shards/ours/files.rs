@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
+use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering::Relaxed;
@@ -85,9 +85,16 @@ impl Directory for Files {
     }
 
     fn read(&self, file: &str, offset: u64, count: u64) -> Result<Vec<u8>, ReadFailed> {
-        let (mut file, mut bytes) = (File::open(self.path.join(file)).map_err(read_failed)?, Vec::new());
-        file.seek(SeekFrom::Start(offset)).map_err(read_failed)?;
-        file.take(count).read_to_end(&mut bytes).map_err(read_failed)?;
+        let (file, mut bytes) = (File::open(self.path.join(file)).map_err(read_failed)?, Vec::new());
+        while (bytes.len() as u64) < count {
+            let filled = bytes.len();
+            bytes.resize(filled + (count - filled as u64).min(ZEROS as u64) as usize, 0);
+            let added = file.read_at(&mut bytes[filled..], offset + filled as u64).map_err(read_failed)?;
+            bytes.truncate(filled + added);
+            if added == 0 {
+                break;
+            }
+        }
         Ok(bytes)
     }
 }
