@@ -25,6 +25,7 @@ use rustix::time::{ClockId, clock_gettime};
 
 pub mod cluster;
 pub mod frame;
+pub mod lockstep;
 #[cfg(feature = "cores")]
 pub mod noraft;
 pub mod ours;
