@@ -65,7 +65,7 @@ pub use queue::Journal;
 #[cfg(feature = "groups")]
 #[doc(hidden)]
 pub use queue::shared::{SharedStart, SharedWrite, snapshot_serial};
-pub use recovery::Recovery;
+pub use recovery::{CrashRecovery, Recovery};
 pub(crate) use scrub::{Cursor, LogFile};
 pub use scrub::{DamagedFile, ScrubJob, Scrubbed};
 pub(crate) use snapshot::can_hold;

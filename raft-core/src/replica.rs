@@ -50,7 +50,7 @@ pub use self::action::{ActionOf, ReplicaAction};
 pub use self::applier::Applier;
 pub use self::backup::{Backup, restore};
 pub use self::begin_with::begin_with;
-pub use self::bootstrap::{Bootstrap, BootstrapError, index_after_loss};
+pub use self::bootstrap::{Bootstrap, BootstrapError, ForcedBootstrap, index_after_loss};
 pub use self::config::ReplicaConfig;
 pub use self::detached::DetachError;
 pub use self::format::{Format, Versioned};

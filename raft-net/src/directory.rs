@@ -10,8 +10,8 @@
 //! ```
 //!
 //! [`initialise_set`] initialises all directories of a cluster on one machine. On several machines there are two steps. First
-//! [`generate`] on each machine returns a public [`MemberRecord`]. Then [`bootstrap`] on each machine writes a [`FoundingRecord`]
-//! that lists all members. If a crash interrupts `bootstrap`, call it again. If a crash interrupts `generate`, wipe the directory
+//! [`generate`] on each machine returns a public [`MemberRecord`]. Then [`create_cluster`] on each machine writes a [`FoundingRecord`]
+//! that lists all members. If a crash interrupts `create_cluster`, call it again. If a crash interrupts `generate`, wipe the directory
 //! and call it again. A member that comes later gets its directory from [`prepare`], or in two steps from [`generate`] and [`join`].
 
 mod anew;
@@ -49,9 +49,16 @@ use crate::secure::{ClusterSecret, KeyError, PrivateKey};
 
 #[doc(hidden)]
 pub use crate::compat::directory::*;
+/// The name `ForcedBootstrapPlan` says what this is, and is preferred to [`Recover`].
+pub use anew::Recover as ForcedBootstrapPlan;
 pub(crate) use anew::found_anew_with;
+/// The name `plan_forced_bootstrap` says what this does, and is preferred to [`recover`]. A normal start needs neither.
+pub use anew::recover as plan_forced_bootstrap;
 pub use anew::{FoundAnew, Recover, found_anew, recover};
 pub use beginning::{found_with, restore};
+/// The name `create_cluster` can't be mistaken for a forced bootstrap, and is preferred to [`bootstrap`]. It never touches a directory
+/// that has data.
+pub use bootstrap as create_cluster;
 pub use record::{FoundingRecord, MemberRecord};
 
 const PRIVATE_KEY: &str = names::TWICE[0];

@@ -9,7 +9,26 @@ use raft_core::{Config, ConfigError, FeatureLevel, Span};
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Options {
-    /// The settings of each replica. The default has quiescence, and lower limits than that of a single group.
+    /// The settings of each replica. Thousands of replicas share the node's memory and disk, so these defaults differ from those of a
+    /// single group. All others are equal.
+    ///
+    /// | setting | single group | here |
+    /// |---|---|---|
+    /// | `raft.quiescence` | false | true |
+    /// | `raft.window_bytes_max` | 1 MiB | 256 KiB |
+    /// | `raft.uncommitted_bytes_max` | 16 MiB | 1 MiB |
+    /// | `raft.unsynced_bytes_max` | 16 MiB | 512 KiB |
+    /// | `raft.apply_bytes_max` | 4 MiB | 256 KiB |
+    /// | `raft.cache_bytes_max` | 16 MiB | 16 KiB |
+    /// | `raft.pinned_bytes_max` | 64 MiB | 16 MiB |
+    /// | `raft.trailing_entries` | 1,024 | 0 |
+    /// | `raft.reads_max` | 16,384 | 4,096 |
+    /// | `raft.proposals_max` | 65,536 | 4,096 |
+    /// | `tickets_max` | 65,536 | 4,096 |
+    /// | `sessions_max` | 65,536 | 1,024 |
+    /// | `session_bytes_max` | 64 MiB | 4 MiB |
+    /// | `snapshot_after_bytes` | 16 MiB | 4 MiB |
+    /// | `snapshot_after_terms` | 1,024 | 64 |
     pub replica: ReplicaConfig,
     /// Replicas on this node.
     pub groups_max: usize,

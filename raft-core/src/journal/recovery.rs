@@ -60,6 +60,10 @@ pub struct Recovery {
     resumed_file: Option<String>,
 }
 
+/// The same type as [`Recovery`], under a name that can't be mistaken for disaster recovery. Every normal start runs it, and it
+/// changes neither the membership nor any intact entry.
+pub type CrashRecovery = Recovery;
+
 impl Recovery {
     /// Reads a directory, with no more than one segment in memory at a time, and plans the operations that make it safe to build
     /// on. Nothing is changed yet.

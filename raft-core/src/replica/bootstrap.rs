@@ -115,6 +115,10 @@ impl From<StoreError> for BootstrapError {
 /// Does one operation on the data directory. The error says what has failed.
 pub(super) type Perform<'a> = dyn FnMut(DiskOp) -> Result<(), String> + 'a;
 
+/// The same type as [`Bootstrap`], under a name that can't be mistaken for the creation of a new cluster. **It may lose acknowledged
+/// writes.**
+pub type ForcedBootstrap<S> = Bootstrap<S>;
+
 /// A forced bootstrap: makes the member of a directory the only voter of a new epoch, with all that is whole in its snapshots, its log
 /// and its store. The directory may be that of a last survivor, damaged or not, or a copy. **Acknowledged writes may be lost.**
 ///

@@ -34,6 +34,9 @@ pub struct GroupsConfig {
 
 impl GroupsConfig {
     /// The defaults, with the election timeout and the heartbeat interval of the root.
+    ///
+    /// A group has lower limits than a single [`Node`](raft_net::Node), and an idle group sends no heartbeats: [`Options::replica`] lists
+    /// each difference. Also, a command has at most 1 MiB here, while a `Node` allows 1 KiB more for the key beside a value of that size.
     #[must_use]
     pub fn new(root: NodeConfig) -> GroupsConfig {
         let mut options = Options::default();

@@ -131,6 +131,8 @@ impl<S: Machine> Group<S> {
     }
 
     /// Sends a query, until it is answered or the time is over. A stale one wakes no quiet group.
+    ///
+    /// [`Node::query`](raft_net::Node::query) makes only one try. The clients of [`connect`](Group::connect) and of a node behave alike.
     pub async fn query(&self, query: S::Query, consistency: Consistency) -> Result<S::Answer, CallError> {
         let query = AnyQuery::new::<S>(query);
         let ask = match consistency {

@@ -29,6 +29,10 @@ pub struct Recovery {
     found: Recovered,
 }
 
+/// The same type as [`Recovery`], under a name that can't be mistaken for disaster recovery. Every normal start runs it, and it
+/// changes neither the membership of a group nor any intact entry.
+pub type CrashRecovery = Recovery;
+
 impl Recovery {
     /// Reads the directory of a node, and changes nothing. An empty one becomes that of `owner`.
     ///

@@ -4,6 +4,7 @@
 // Tests start in the order of their names, and this one takes the longest.
 mod adversity;
 mod calls;
+mod client;
 #[cfg(target_os = "linux")]
 mod disasters;
 mod failures;
