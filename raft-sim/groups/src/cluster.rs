@@ -6,6 +6,7 @@ mod leases;
 mod lifecycle;
 mod links;
 mod records;
+mod services;
 mod trouble;
 
 use std::cell::RefCell;
@@ -15,15 +16,19 @@ use std::rc::Weak;
 use raft_core::Instant;
 use raft_core::journal::DiskOp;
 use raft_core::replica::{Outcome, OutcomeOf, Replica, Ticket};
-use raft_groups::{Action, Groups, Job, JobKind, Recovery};
+use raft_groups::{Action, GroupId, Groups, Job, JobKind, Recovery, Services};
+use raft_node::Call;
 use raft_sim_world::disk_ops::recorded;
 
 pub(crate) use self::disk::{Disk, Fuse, Mishap, Work};
 use self::records::Watch;
+use self::services::OpenCall;
+pub(crate) use self::services::Purpose;
 pub(crate) use self::trouble::Trouble;
 use crate::env::Env;
 use crate::hosted::{Hosted, State};
 use crate::judge::{Judge, Phase, SeatRecord, id_of};
+use crate::load::readers;
 use crate::plan::{Plan, Rate, TIMEOUT, TRUE_RATE};
 use crate::service::{Ended, Service};
 
@@ -67,6 +72,8 @@ pub(crate) struct Machine {
     has_table: bool,
     /// What waits for a trouble to end.
     parked: Vec<Event>,
+    /// By group.
+    states: BTreeMap<usize, Weak<RefCell<dyn State>>>,
 }
 
 pub(crate) struct Process {
@@ -74,8 +81,8 @@ pub(crate) struct Process {
     clock: Clock,
     /// When it ticks and polls next.
     due: u64,
-    /// By group.
-    states: BTreeMap<usize, Weak<RefCell<dyn State>>>,
+    services: Services,
+    pub(crate) calls: BTreeMap<(GroupId, Call), OpenCall>,
 }
 
 /// It starts with an offset, and runs at a rate in parts per million of true time.
@@ -261,10 +268,14 @@ impl<'a> Cluster<'a> {
         node: usize,
         call: impl FnOnce(&mut Groups<Hosted>, Instant) -> T,
     ) -> Option<T> {
+        self.call_process(node, |process, now| call(&mut process.groups, now))
+    }
+
+    fn call_process<T>(&mut self, node: usize, call: impl FnOnce(&mut Process, Instant) -> T) -> Option<T> {
         let (machine, now) = (&mut self.machines[node], self.env.now);
         let process = if machine.takes_calls() { machine.process.as_mut()? } else { return None };
         self.env.running = (None, Some(node));
-        let result = call(&mut process.groups, process.clock.at(now));
+        let result = call(process, process.clock.at(now));
         process.due = process.due.min(now + self.env.dice.pick(&[0, 100, 500]));
         for tapped in process.groups.tap() {
             if self.env.is_tracing() {
@@ -303,19 +314,23 @@ impl<'a> Cluster<'a> {
     fn poll(&mut self, node: usize) {
         self.events += 1;
         self.call(node, |groups, now| (groups.next_tick() <= now).then(|| groups.tick(now)));
+        self.tick_services(node);
         for actions in 0.. {
             if actions == ACTIONS_MAX || self.events > EVENTS_MAX + self.plan.storm / 10 {
                 return self.env.breach("busy-loop", None, node, format_args!("has work without end"));
             }
-            let Some(action) = self.call(node, |groups, _| groups.poll_action()).flatten() else { break };
-            self.perform(node, action);
+            let Some(action) = self.poll_action(node) else { break };
+            if let Some(action) = self.intercept(node, action) {
+                self.perform(node, action);
+            }
         }
         self.judge.polled(&mut self.env, node);
         let Some(mut process) = self.machines[node].process.take() else { return };
         while let Some((to, bytes)) = process.groups.poll_transmit(process.clock.at(self.env.now)) {
             self.send(node, to.0 as usize - 1, bytes);
         }
-        process.due = process.clock.when(process.groups.next_tick()).max(self.env.now + 1);
+        let tick = process.services.next_tick().into_iter().fold(process.groups.next_tick(), Instant::min);
+        process.due = process.clock.when(tick).max(self.env.now + 1);
         if self.events.is_multiple_of(BOUNDS_EVERY) {
             self.judge.check_node(&mut self.env, node, &process.groups, &self.plan.settings);
         }
@@ -339,6 +354,10 @@ impl<'a> Cluster<'a> {
             Action::Event(id, event) => {
                 self.record_changes(node, self.judge.numbers[&id]);
                 self.judge.event(&mut self.env, node, self.judge.numbers[&id], &event);
+                // A replica that has just started has an older state than its service may remember.
+                if matches!(event, raft_groups::Event::Started(_)) && self.uses_services() {
+                    (0..3).for_each(|_| readers::read(self, self.judge.numbers[&id], node));
+                }
             }
             _ => {}
         }
@@ -361,7 +380,7 @@ impl<'a> Cluster<'a> {
         }
         let how = match outcome {
             Outcome::Done(response) => Ended::Response(response),
-            Outcome::Answer(answer, _) => Ended::Answer(answer),
+            Outcome::Answer(answer, _) => Ended::Answer(answer.take()),
             Outcome::Lost | Outcome::Refused(_) => Ended::Refused,
             Outcome::Unknown | Outcome::Expired | Outcome::Opened(_) | Outcome::Closed => Ended::Unknown,
         };

@@ -13,10 +13,14 @@ use raft_core::Index;
 use raft_core::replica::store::{Mark, Store, StoreError, Stored};
 use raft_core::replica::{Now, StateMachine, Time};
 use raft_core::snapshot::{Sink, Source, SourceError};
+use send_wrapper::SendWrapper;
 use xxhash_rust::xxh3::xxh3_64;
 
 pub(crate) type Shared = Rc<RefCell<dyn State>>;
 pub(crate) type Frozen = Mutex<dyn Fn(&mut dyn Sink) -> Result<(), StoreError> + Send>;
+type Query = SendWrapper<Rc<dyn Any>>;
+/// An answer of any type.
+pub(crate) type Opaque = SendWrapper<Box<dyn Any>>;
 type Around = Box<dyn Fn(&mut dyn FnMut())>;
 
 thread_local! {
@@ -44,6 +48,9 @@ pub(crate) struct Visit {
 
 /// The payload of a panic that is a fault.
 pub(crate) struct Planned;
+
+/// A query for the index of the last command, which [`Hosted`] answers for any state machine.
+pub(crate) struct LastIndex;
 
 /// A state machine in a run.
 pub struct Hosted {
@@ -78,6 +85,11 @@ impl Hosted {
         VISIT.with_borrow_mut(|visit| visit.steps.push((index, command)));
     }
 
+    fn answer(&self, query: &dyn Any) -> Result<Opaque, StoreError> {
+        let answer = if query.is::<LastIndex>() { Box::new(self.last) } else { self.inner().query(query)? };
+        Ok(SendWrapper::new(answer))
+    }
+
     fn image(&self) -> Result<(Index, Arc<Frozen>), StoreError> {
         let image = self.inner().freeze()?;
         VISIT.with_borrow_mut(|visit| visit.image = Some(Arc::downgrade(&image)));
@@ -98,16 +110,16 @@ impl StateMachine for Hosted {
     /// Padding may follow the command.
     type Command = Bytes;
     type Response = Vec<u8>;
-    type Query = Rc<dyn Any>;
-    type Answer = Box<dyn Any>;
+    type Query = Query;
+    type Answer = Opaque;
     type Image = (Index, Arc<Frozen>);
 
     fn apply(&mut self, index: Index, command: Bytes) -> Vec<u8> {
         Store::apply(self, index, command).expect(IN_MEMORY)
     }
 
-    fn query(&self, query: Rc<dyn Any>) -> Box<dyn Any> {
-        self.inner().query(&*query).expect(IN_MEMORY)
+    fn query(&self, query: Query) -> Opaque {
+        self.answer(&**query).expect(IN_MEMORY)
     }
 
     fn freeze(&self) -> Self::Image {
@@ -183,8 +195,8 @@ impl Store<Hosted> for Hosted {
         self.inner().sync()
     }
 
-    fn query(&mut self, query: Rc<dyn Any>) -> Result<Box<dyn Any>, StoreError> {
-        self.inner().query(&*query)
+    fn query(&mut self, query: Query) -> Result<Opaque, StoreError> {
+        self.answer(&**query)
     }
 
     fn freeze(&mut self) -> Result<(Index, Arc<Frozen>), StoreError> {

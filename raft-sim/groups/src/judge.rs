@@ -1,5 +1,6 @@
 //! The rules of safety. Each group has oracles of its own, and a record of each of its replicas.
 
+mod answers;
 mod bounds;
 mod disks;
 pub(crate) mod excuses;
@@ -16,6 +17,7 @@ use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_oracles::oracle::{self, Oracles};
 use raft_sim_world::trace::What;
 
+use self::answers::Given;
 pub(crate) use self::disks::DiskRecord;
 use self::excuses::Unaware;
 use self::moves::Calls;
@@ -40,6 +42,7 @@ pub(crate) struct GroupRecord {
     pub(crate) session: Option<SessionId>,
     /// By the hash of each command in a session: where it was applied.
     pub(crate) once: BTreeMap<u64, Option<Index>>,
+    commands: BTreeMap<Index, Given>,
     /// The latest time of its states under load.
     pub(crate) time: Time,
     /// The built-in service makes its snapshots this much longer.
@@ -120,6 +123,7 @@ impl Judge {
                 calls: Calls::default(),
                 session: None,
                 once: BTreeMap::new(),
+                commands: BTreeMap::new(),
                 time: Time::default(),
                 ballast: 0,
                 diverges: false,
@@ -354,6 +358,7 @@ impl GroupRecord {
     /// A state machine has applied a command with this hash, or its state was replaced.
     pub(crate) fn stepped(&mut self, env: &mut Env, node: usize, index: Index, command: Option<u64>) {
         if let Some(hash) = command {
+            self.commands.entry(index).or_insert(Given { hash, at: env.now });
             env.record(self.number, node, || What::Applied {
                 index: index.0,
                 command: format!("{hash:016x}"),

@@ -3,7 +3,7 @@
 //! ```text
 //! plan.rs -> script.rs -> report.rs          what a seed means; the stages of a run; its result and its trace
 //!    |- load.rs, operator.rs, faults.rs     act on the cluster
-//!    `- cluster.rs                          a host for each `Groups`, with disks and links; tells the judge what happens
+//!    `- cluster.rs                          a host for each `Groups` and its `Services`, with disks and links; tells the judge what happens
 //!          |- hosted.rs, service.rs         any state machine, and its clients
 //!          `- judge.rs <- medium.rs         the rules; the bytes that survive a power loss
 //! ```

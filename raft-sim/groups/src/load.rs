@@ -1,15 +1,21 @@
 //! The clients of all groups, and the rule `availability`: a group with a healthy majority does what its clients keep asking for.
 
+pub(crate) mod readers;
 mod sessions;
 
 use std::collections::BTreeMap;
 
+use raft_core::replica::erased::{AnyCommand, AnyQuery};
+use raft_node::{Ask, ClientId};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_world::choices::{Choices, Draw};
 use raft_sim_world::trace::{OperationEnd, What};
+use send_wrapper::SendWrapper;
+use xxhash_rust::xxh3::xxh3_64;
 
 use self::sessions::{OPENING, Sessions};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Purpose};
+use crate::hosted::Hosted;
 use crate::judge::node_of;
 use crate::plan::{PADDING_BYTES_MAX, TIMEOUT};
 use crate::service::{Ended, Request, Wish};
@@ -69,6 +75,9 @@ impl Load {
                 (dice.place(cluster.plan.nodes()), dice.one_in(2), 1 + dice.below(most));
             let node = cluster.leader(group).filter(|_| is_at_leader).unwrap_or(any);
             self.demand(cluster, group, Wish::Write);
+            if cluster.uses_services() {
+                readers::read(cluster, group, any);
+            }
             for _ in 0..count {
                 let dice = &mut cluster.env.dice;
                 let padding = if is_flood || dice.one_in(4) { dice.below(PADDING_BYTES_MAX) } else { 0 };
@@ -135,8 +144,7 @@ impl Load {
         wish: Wish,
         padding: u64,
     ) -> bool {
-        let (id, now, operation) =
-            (cluster.judge.groups[group].id, cluster.env.now, *self.operations.entry(group).or_default());
+        let (now, operation) = (cluster.env.now, *self.operations.entry(group).or_default());
         let route = match cluster.plan.requests.as_ref().filter(|_| !self.is_closing) {
             Some(listed) => listed.get(operation as usize).copied().zip(cluster.leader(group)),
             None => Some((cluster.env.dice.split().0, node)),
@@ -161,29 +169,67 @@ impl Load {
             });
             cluster.env.record(group, node, || What::Requested { client, asks });
         }
-        let is_query = matches!(request, Request::Query(_));
-        let mut in_session = None;
         if let Request::Command(bytes) = &mut request {
             bytes.resize(bytes.len() + padding as usize, b'.');
-            if cluster.plan.has_sessions && cluster.env.dice.one_in(2) {
-                in_session = self.sessions.begin(cluster, group, node, number, bytes);
+        }
+        if cluster.uses_services() && cluster.env.dice.one_in(2) {
+            self.call_service(cluster, group, node, number, request);
+        } else {
+            self.try_once(cluster, group, node, number, request);
+        }
+        true
+    }
+
+    /// The node's service repeats the request until it has an outcome, or its time is over.
+    fn call_service(
+        &mut self,
+        cluster: &mut Cluster<'_>,
+        group: usize,
+        node: usize,
+        number: u64,
+        request: Request,
+    ) {
+        let ask = match request {
+            Request::Command(bytes) => {
+                cluster.judge.groups[group].once.insert(xxh3_64(&bytes), None);
+                Ask::Command(ClientId(cluster.env.dice.below(2)), AnyCommand::new::<Hosted>(bytes.into()))
             }
+            Request::Query(query) => Ask::Query(AnyQuery::new::<Hosted>(SendWrapper::new(query))),
+        };
+        if !cluster.begin_call(node, group, ask, Purpose::Request(number)) {
+            self.end(cluster, number, Ended::Refused);
+        }
+    }
+
+    fn try_once(
+        &mut self,
+        cluster: &mut Cluster<'_>,
+        group: usize,
+        node: usize,
+        number: u64,
+        request: Request,
+    ) {
+        let (id, is_query) = (cluster.judge.groups[group].id, matches!(request, Request::Query(_)));
+        let mut in_session = None;
+        if let Request::Command(bytes) = &request
+            && cluster.plan.has_sessions
+            && cluster.env.dice.one_in(2)
+        {
+            in_session = self.sessions.begin(cluster, group, node, number, bytes);
         }
         let ticket = cluster.call(node, |groups, now| match request {
             Request::Command(bytes) => groups.propose(now, id, in_session, &bytes.into()),
-            Request::Query(query) => groups.query(now, id, query),
+            Request::Query(query) => groups.query(now, id, SendWrapper::new(query)),
         });
         let (Some(Ok(ticket)), record) = (ticket, &mut cluster.judge.groups[group]) else {
             self.sessions.end(cluster, group, number, Ended::Refused);
-            self.end(cluster, number, Ended::Refused);
-            return true;
+            return self.end(cluster, number, Ended::Refused);
         };
 
         record.ticket_given(&mut cluster.env, node, ticket, number);
         if is_query {
             record.oracles.read_asked(node, ticket);
         }
-        true
     }
 
     pub(crate) fn take_replies(&mut self, cluster: &mut Cluster<'_>) {

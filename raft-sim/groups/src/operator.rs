@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raft_core::{Member, Target};
 use raft_groups::GroupId;
+use raft_node::{Amendment, Ask};
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Purpose};
 use crate::judge::{Phase, id_of, node_of};
 
 /// A replica that stops more often is replaced.
@@ -205,6 +206,16 @@ impl Operator {
                 {
                     _ = target.voters.insert(member)
                 }
+                // Half of the newcomers are added by a member, and do not ask themselves.
+                (Some(member), true) if cluster.uses_services() && member.incarnation.0 % 2 == 0 => {
+                    let has_predecessor = members.iter().any(|it| it.id == member.id && *it != member);
+                    amend(
+                        cluster,
+                        group,
+                        if has_predecessor { Some(node) } else { instead_of },
+                        Some(member),
+                    );
+                }
                 (Some(member), true) if self.asked.get(&member) != Some(&start) => {
                     if enter(cluster, group, node, instead_of) {
                         self.asked.insert(member, start);
@@ -217,15 +228,31 @@ impl Operator {
                 (Some(_) | None, _) => {}
             }
         }
-        if let Some(leader) = cluster
-            .leader(group)
-            .filter(|_| !target.voters.iter().eq(members) && target.voters.len() == wanted.len())
+        if target.voters.iter().eq(members) || target.voters.len() != wanted.len() {
+            return;
+        }
+        if cluster.uses_services() && instead_of.is_some() {
+            amend(cluster, group, instead_of, None);
+        } else if let Some(leader) = cluster.leader(group)
             && let Some(Ok(_)) =
                 cluster.call(leader, |groups, now| groups.change_membership(now, id, target.clone()))
         {
             cluster.judge.groups[group].calls.targets.push(target.voters);
             cluster.env.note(group, leader, "operator: changes the members");
         }
+    }
+}
+
+/// Asks any member for a change, in one round of four. Earlier calls may still be open.
+fn amend(cluster: &mut Cluster<'_>, group: usize, leaving: Option<usize>, newcomer: Option<Member>) {
+    let members = Vec::from_iter(cluster.judge.groups[group].members());
+    let node = node_of(cluster.env.dice.pick(&members));
+    let newcomer = newcomer.map(|member| (member, String::new()));
+    let amendment = Amendment { leaving: leaving.map(id_of), newcomer, is_learner: false };
+    if cluster.env.dice.one_in(4) && cluster.machines[node].takes_calls() {
+        cluster.env.note(group, node, "operator: asks a member for a change");
+        cluster.judge.groups[group].calls.amendments.push(amendment.clone());
+        cluster.begin_call(node, group, Ask::Amend(amendment.clone()), Purpose::Amend(amendment));
     }
 }
 

@@ -49,6 +49,12 @@ pub struct Plan {
     /// Whether the operator moves, restarts and deletes groups. Otherwise it only creates and repairs them.
     pub(crate) has_operator: bool,
     pub(crate) has_sessions: bool,
+    /// Whether a share of the requests and of the moves goes through the `Services` of the nodes.
+    #[serde(default)]
+    pub(crate) has_services: bool,
+    /// Whether the nodes poll with `poll_action_applying`.
+    #[serde(default)]
+    pub(crate) applies_in_place: bool,
     /// In a shrunk plan: the seeds of the only requests of each group, which are sent to its leader in this order.
     pub(crate) requests: Option<Vec<u64>>,
     /// The longest times of a healthy datagram and of a healthy sync.
@@ -178,6 +184,8 @@ impl Plan {
             stages: stages.into_iter().filter(|stage| has_faults || *stage == Stage::Rest).collect(),
             has_operator: has_faults,
             has_sessions: false,
+            has_services: false,
+            applies_in_place: false,
             requests: None,
             delay: dice.pick(&[200, 2_000, 10_000]),
             sync: dice.pick(&[200, 2_000, 8_000]),
@@ -186,7 +194,7 @@ impl Plan {
         }
     }
 
-    /// The plan of a seed for the built-in service. Only that has sessions, and the stages that test nothing but raft-groups itself.
+    /// The plan of a seed for the built-in service. Only that has sessions and `Services`, and the stages that test nothing but raft-groups itself.
     #[must_use]
     pub fn built_in(seed: u64) -> Plan {
         let mut plan = Plan::new(seed, &Wishes { clients: Some(CLIENTS_MAX), ..Wishes::default() }, 0, 0);
@@ -203,6 +211,7 @@ impl Plan {
             plan.settings.fit_to_long_commands();
         }
         plan.settings.scrub_pause = dice.one_in(4).then_some(2 * TIMEOUT);
+        (plan.has_services, plan.applies_in_place) = (dice.one_in(2), dice.one_in(2));
         plan
     }
 

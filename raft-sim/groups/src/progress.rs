@@ -60,7 +60,7 @@ pub(crate) fn caught_up(cluster: &Cluster<'_>, group: usize, node: usize) -> Res
     need(has_all, "catching-up", Some(group), Some(node), "lacks committed entries")
 }
 
-/// Each healthy replica of those groups is repaired, has applied all, and is quiet; and no healthy node writes.
+/// Each healthy replica of those groups is repaired, has applied all, and is quiet; and no healthy node writes or has an open call.
 pub(crate) fn at_rest(cluster: &Cluster<'_>) -> Result<(), Lack> {
     let is_long_ago = |time: u64| time + SILENT_TIMEOUTS * TIMEOUT <= cluster.env.now;
     running(cluster).and_then(|()| led(cluster))?;
@@ -87,6 +87,9 @@ pub(crate) fn at_rest(cluster: &Cluster<'_>) -> Result<(), Lack> {
     }
     let mut sound = (0..cluster.plan.nodes()).filter(|node| cluster.machines[*node].troubles.is_empty());
     sound.try_for_each(|node| {
+        let call = cluster.machines[node].process.as_ref().and_then(|process| process.calls.keys().next());
+        let group = call.map(|(id, _)| cluster.judge.numbers[id]);
+        need(call.is_none(), "tickets", group, Some(node), "does not end a call of its service")?;
         need(is_long_ago(cluster.judge.disks[node].wrote), "quiet", None, Some(node), "still writes")
     })
 }

@@ -44,7 +44,11 @@ fn long_the_first_seeds_pass_and_meet_what_the_rules_are_about() {
         "fault: a datagram meets a full queue",
         "fault: the writing of a snapshot hangs",
         "fault: a job waits for a thread",
+        "judged: a backup",
+        "judged: a bounded read",
         "judged: a drain",
+        "judged: a membership call at any member",
+        "judged: a page of a feed",
         "judged: a replacement beside lasting faults",
         "judged: a group that a return must not wake",
         "judged: a quiet group has lost its leader",
@@ -53,6 +57,7 @@ fn long_the_first_seeds_pass_and_meet_what_the_rules_are_about() {
         "seen: a replica is removed",
         "seen: a replica is repaired",
         "seen: a segment is collected",
+        "seen: commands are applied in place",
     ] {
         assert!(met.contains(what), "no run has met `{what}`");
     }

@@ -1,18 +1,21 @@
-//! Runs a job in one step, between the syncs of the batches. It comes back later.
+//! Runs a job in one step, between the syncs of the batches. It comes back later. Also applies commands in place, without a job.
 
+use std::any::Any;
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::rc::{Rc, Weak};
 
 use raft_core::journal::{Directory, DiskOp, ReadFailed};
 use raft_core::replica::store::StoreError;
-use raft_groups::{Host, Job, JobKind, Seat};
+use raft_groups::{Action, GroupId, Host, Job, JobKind, Seat};
 use raft_sim_oracles::failure::Breach;
 
 use super::{Cluster, Event, Mishap, Trouble, Work};
 use crate::hosted::{Hosted, Planned, VISIT, Visit};
 use crate::judge::Phase;
 use crate::plan::TIMEOUT;
+
+const INJECTED: &str = "the simulator has injected a failure";
 
 struct Hand<'a, 'c> {
     cluster: &'a mut Cluster<'c>,
@@ -27,13 +30,37 @@ impl Cluster<'_> {
         if job.kind() == JobKind::Apply { 200 } else { self.sync_time(node) }
     }
 
-    pub(super) fn run_job(&mut self, node: usize, mut job: Job<Hosted>, since: u64) {
-        let (machine, group) = (&self.machines[node], job.group().map(|id| self.judge.numbers[&id]));
+    /// The next action of a node. In some plans, its state machines may apply commands within this call.
+    pub(super) fn poll_action(&mut self, node: usize) -> Option<Action<Hosted>> {
+        if !self.plan.applies_in_place {
+            return self.call(node, |groups, _| groups.poll_action())?;
+        }
+        let mut process = self.machines[node].process.take()?;
+        let action = process.groups.poll_action_applying(&mut |id, apply| self.guard(node, id, apply));
+        self.machines[node].process = Some(process);
+        self.call(node, |_, _| action)?
+    }
+
+    /// It declines now and then, so that jobs and the event loop take turns at one state machine.
+    fn guard(&mut self, node: usize, id: GroupId, apply: &mut dyn FnMut()) -> Result<(), String> {
+        let group = self.judge.numbers[&id];
+        if self.machines[node].has(Trouble::Stuck(group)) || self.env.dice.one_in(8) {
+            return Ok(());
+        }
+        self.env.count("seen: commands are applied in place");
+        self.begin_visit(node, Some(group));
+        let panic = catch_unwind(AssertUnwindSafe(apply)).err();
+        let has_failed = self.is_planned(node, Some(group), panic);
+        self.visited(node, group, VISIT.take(), has_failed);
+        self.env.running = (None, Some(node));
+        if has_failed { Err(INJECTED.into()) } else { Ok(()) }
+    }
+
+    fn begin_visit(&mut self, node: usize, group: Option<usize>) {
+        let machine = &self.machines[node];
         let has = |trouble: fn(usize) -> Trouble| group.is_some_and(|group| machine.has(trouble(group)));
         VISIT.set(Visit {
-            state: group
-                .and_then(|group| machine.process.as_ref()?.states.get(&group))
-                .and_then(Weak::upgrade),
+            state: group.and_then(|group| machine.states.get(&group)).and_then(Weak::upgrade),
             panics: has(Trouble::Panics),
             difference: u64::from(has(Trouble::Diverges)) << node,
             ballast: group.map_or(0, |group| self.judge.groups[group].ballast),
@@ -41,6 +68,21 @@ impl Cluster<'_> {
             ..Visit::default()
         });
         self.env.running = (group, Some(node));
+    }
+
+    /// Whether a state machine has failed as planned. Any other panic ends the run.
+    fn is_planned(&mut self, node: usize, group: Option<usize>, panic: Option<Box<dyn Any + Send>>) -> bool {
+        let Some(panic) = panic else { return false };
+        if !panic.is::<Planned>() {
+            resume_unwind(panic);
+        }
+        self.env.note(group, node, "fault: the simulator makes a state machine fail");
+        true
+    }
+
+    pub(super) fn run_job(&mut self, node: usize, mut job: Job<Hosted>, since: u64) {
+        let group = job.group().map(|id| self.judge.numbers[&id]);
+        self.begin_visit(node, group);
         let mut hand = Hand {
             is_hurried: self.env.dice.one_in(8),
             cluster: self,
@@ -51,12 +93,8 @@ impl Cluster<'_> {
         let panic = catch_unwind(AssertUnwindSafe(|| job.run(&mut hand))).err();
         let (mishap, has_refused, mut visit) = (hand.mishap, hand.has_refused.get(), VISIT.take());
         let may_stop = has_refused || panic.is_some();
-        if let Some(panic) = panic {
-            if !panic.is::<Planned>() {
-                resume_unwind(panic);
-            }
-            self.env.note(group, node, "fault: the simulator makes a state machine fail");
-            job.fail("the simulator has injected a failure");
+        if self.is_planned(node, group, panic) {
+            job.fail(INJECTED);
         }
         if has_refused {
             self.env.note(group, node, "fault: a read is refused");
@@ -97,8 +135,8 @@ impl Cluster<'_> {
         for (index, command) in visit.steps.into_iter().filter(|(_, command)| is_kept || command.is_some()) {
             group.stepped(env, node, index, command);
         }
-        if let (Some(state), Some(process), true) = (visit.state, &mut self.machines[node].process, is_kept) {
-            process.states.insert(number, Rc::downgrade(&state));
+        if let Some(state) = visit.state.filter(|_| is_kept) {
+            self.machines[node].states.insert(number, Rc::downgrade(&state));
             if let Err(failure) = self.service.worked(number, node, state.borrow_mut().as_any()) {
                 group.fail(env, Breach::from(failure).at(node));
             }

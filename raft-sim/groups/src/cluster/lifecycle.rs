@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use raft_core::journal::DiskOp;
 use raft_core::{Incarnation, Member};
-use raft_groups::{Groups, OpenError, Recovery, free_reserve};
+use raft_groups::{Groups, OpenError, Recovery, Services, free_reserve};
 use raft_sim_world::disk::{SECTOR, VirtualDisk};
 use raft_sim_world::disk_ops::is_sync;
 use raft_sim_world::trace::What;
 
-use super::{Clock, Cluster, Event, Mishap, Process, Trouble, Work};
+use super::{Clock, Cluster, Event, Mishap, Process, Purpose, Trouble, Work};
 use crate::judge::id_of;
 use crate::plan::{TIMEOUT, TRUE_RATE};
 use crate::service::Ended;
@@ -108,7 +108,8 @@ impl Cluster<'_> {
             self.env.count("fault: a process has a clock that drifts");
         }
         let groups = recovery.finish(clock.at(due), self.env.dice.roll());
-        machine.process = Some(Process { groups, clock, due, states: BTreeMap::new() });
+        machine.process =
+            Some(Process { groups, clock, due, services: Services::default(), calls: BTreeMap::new() });
         machine.starts += 1;
         let nodes: Vec<_> = (0..self.plan.nodes()).map(id_of).collect();
         self.call(node, |groups, now| groups.set_peers(now, &nodes));
@@ -123,7 +124,12 @@ impl Cluster<'_> {
             Mishap::Error => self.env.note(None, node, "fault: a process ends with a failed disk"),
         }
         let machine = &mut self.machines[node];
-        (machine.process, machine.recovery, machine.ops, machine.parked) = Default::default();
+        for open in machine.process.take().into_iter().flat_map(|process| process.calls.into_values()) {
+            if let Purpose::Request(number) = open.purpose {
+                self.replies.push((number, Ended::Unknown));
+            }
+        }
+        (machine.recovery, machine.ops, machine.parked) = Default::default();
         self.queue.retain(|_, (at, event)| *at != node || matches!(event, Event::Datagram(..)));
         self.judge.groups.iter_mut().for_each(|group| group.ended(node));
         for seat in self.judge.seats_at(node) {

@@ -85,7 +85,8 @@ impl GroupRecord {
             failure.what = failure.what.replace(&member.to_string(), &member.id.to_string());
         }
         // These rules remember what was committed before the rest.
-        let is_of_history = failure.kind == FailureKind::Linearizability || failure.oracle == "stale-read";
+        let is_of_history = failure.kind == FailureKind::Linearizability
+            || ["stale-read", "freshness"].contains(&&*failure.oracle);
         let may_follow = (!self.has_rested || is_of_history) && !NEVER_EXCUSED.contains(&&*failure.oracle);
         match self.exemption.filter(|_| may_follow) {
             _ if self.is_void => {}

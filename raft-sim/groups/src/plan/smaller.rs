@@ -9,12 +9,14 @@ use super::{Plan, STORM_MIN, TRUE_RATE};
 const OTHER_SEEDS: u64 = 8;
 
 /// Each takes one part out of a plan.
-const PARTS: [fn(&mut Plan); 8] = [
+const PARTS: [fn(&mut Plan); 10] = [
     |plan| plan.stages.clear(),
     |plan| plan.faults.clear(),
     |plan| plan.groups = 1,
     |plan| plan.has_operator = false,
     |plan| plan.has_sessions = false,
+    |plan| plan.has_services = false,
+    |plan| plan.applies_in_place = false,
     |plan| plan.rate = None,
     |plan| plan.clock_rates.fill(TRUE_RATE),
     |plan| plan.settings.lease_drift_ppm = None,
