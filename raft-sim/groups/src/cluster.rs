@@ -28,7 +28,7 @@ pub(crate) use self::trouble::Trouble;
 use crate::env::Env;
 use crate::hosted::{Hosted, State};
 use crate::judge::{Judge, Phase, SeatRecord, id_of};
-use crate::load::readers;
+use crate::load::calls;
 use crate::plan::{Plan, Rate, TIMEOUT, TRUE_RATE};
 use crate::service::{Ended, Service};
 
@@ -356,7 +356,7 @@ impl<'a> Cluster<'a> {
                 self.judge.event(&mut self.env, node, self.judge.numbers[&id], &event);
                 // A replica that has just started has an older state than its service may remember.
                 if matches!(event, raft_groups::Event::Started(_)) && self.uses_services() {
-                    (0..3).for_each(|_| readers::read(self, self.judge.numbers[&id], node));
+                    (0..3).for_each(|_| calls::read(self, self.judge.numbers[&id], node));
                 }
             }
             _ => {}

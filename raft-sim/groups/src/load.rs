@@ -1,21 +1,17 @@
 //! The clients of all groups, and the rule `availability`: a group with a healthy majority does what its clients keep asking for.
 
-pub(crate) mod readers;
+pub(crate) mod calls;
 mod sessions;
 
 use std::collections::BTreeMap;
 
-use raft_core::replica::erased::{AnyCommand, AnyQuery};
-use raft_node::{Ask, ClientId};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_world::choices::{Choices, Draw};
 use raft_sim_world::trace::{OperationEnd, What};
 use send_wrapper::SendWrapper;
-use xxhash_rust::xxh3::xxh3_64;
 
 use self::sessions::{OPENING, Sessions};
-use crate::cluster::{Cluster, Purpose};
-use crate::hosted::Hosted;
+use crate::cluster::Cluster;
 use crate::judge::node_of;
 use crate::plan::{PADDING_BYTES_MAX, TIMEOUT};
 use crate::service::{Ended, Request, Wish};
@@ -76,7 +72,7 @@ impl Load {
             let node = cluster.leader(group).filter(|_| is_at_leader).unwrap_or(any);
             self.demand(cluster, group, Wish::Write);
             if cluster.uses_services() {
-                readers::read(cluster, group, any);
+                calls::read(cluster, group, any);
             }
             for _ in 0..count {
                 let dice = &mut cluster.env.dice;
@@ -173,42 +169,9 @@ impl Load {
             bytes.resize(bytes.len() + padding as usize, b'.');
         }
         if cluster.uses_services() && cluster.env.dice.one_in(2) {
-            self.call_service(cluster, group, node, number, request);
-        } else {
-            self.try_once(cluster, group, node, number, request);
+            calls::request(cluster, group, node, number, request);
+            return true;
         }
-        true
-    }
-
-    /// The node's service repeats the request until it has an outcome, or its time is over.
-    fn call_service(
-        &mut self,
-        cluster: &mut Cluster<'_>,
-        group: usize,
-        node: usize,
-        number: u64,
-        request: Request,
-    ) {
-        let ask = match request {
-            Request::Command(bytes) => {
-                cluster.judge.groups[group].once.insert(xxh3_64(&bytes), None);
-                Ask::Command(ClientId(cluster.env.dice.below(2)), AnyCommand::new::<Hosted>(bytes.into()))
-            }
-            Request::Query(query) => Ask::Query(AnyQuery::new::<Hosted>(SendWrapper::new(query))),
-        };
-        if !cluster.begin_call(node, group, ask, Purpose::Request(number)) {
-            self.end(cluster, number, Ended::Refused);
-        }
-    }
-
-    fn try_once(
-        &mut self,
-        cluster: &mut Cluster<'_>,
-        group: usize,
-        node: usize,
-        number: u64,
-        request: Request,
-    ) {
         let (id, is_query) = (cluster.judge.groups[group].id, matches!(request, Request::Query(_)));
         let mut in_session = None;
         if let Request::Command(bytes) = &request
@@ -223,13 +186,15 @@ impl Load {
         });
         let (Some(Ok(ticket)), record) = (ticket, &mut cluster.judge.groups[group]) else {
             self.sessions.end(cluster, group, number, Ended::Refused);
-            return self.end(cluster, number, Ended::Refused);
+            self.end(cluster, number, Ended::Refused);
+            return true;
         };
 
         record.ticket_given(&mut cluster.env, node, ticket, number);
         if is_query {
             record.oracles.read_asked(node, ticket);
         }
+        true
     }
 
     pub(crate) fn take_replies(&mut self, cluster: &mut Cluster<'_>) {

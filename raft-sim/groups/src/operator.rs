@@ -209,12 +209,8 @@ impl Operator {
                 // Half of the newcomers are added by a member, and do not ask themselves.
                 (Some(member), true) if cluster.uses_services() && member.incarnation.0 % 2 == 0 => {
                     let has_predecessor = members.iter().any(|it| it.id == member.id && *it != member);
-                    amend(
-                        cluster,
-                        group,
-                        if has_predecessor { Some(node) } else { instead_of },
-                        Some(member),
-                    );
+                    let leaving = if has_predecessor { Some(node) } else { instead_of };
+                    amend(cluster, group, leaving, Some(member));
                 }
                 (Some(member), true) if self.asked.get(&member) != Some(&start) => {
                     if enter(cluster, group, node, instead_of) {
@@ -243,9 +239,11 @@ impl Operator {
     }
 }
 
-/// Asks any member for a change, in one round of four. Earlier calls may still be open.
+/// Asks any member for a change, in one round of four. Earlier calls may still be open. Some newcomers are removed right after the call.
 fn amend(cluster: &mut Cluster<'_>, group: usize, leaving: Option<usize>, newcomer: Option<Member>) {
     let members = Vec::from_iter(cluster.judge.groups[group].members());
+    let is_in_storm = cluster.env.now < cluster.plan.storm;
+    let lost = newcomer.filter(|it| is_in_storm && !members.contains(it) && cluster.env.dice.one_in(4));
     let node = node_of(cluster.env.dice.pick(&members));
     let newcomer = newcomer.map(|member| (member, String::new()));
     let amendment = Amendment { leaving: leaving.map(id_of), newcomer, is_learner: false };
@@ -253,6 +251,7 @@ fn amend(cluster: &mut Cluster<'_>, group: usize, leaving: Option<usize>, newcom
         cluster.env.note(group, node, "operator: asks a member for a change");
         cluster.judge.groups[group].calls.amendments.push(amendment.clone());
         cluster.begin_call(node, group, Ask::Amend(amendment.clone()), Purpose::Amend(amendment));
+        lost.into_iter().for_each(|newcomer| _ = remove(cluster, group, node_of(newcomer)));
     }
 }
 

@@ -34,15 +34,17 @@ impl Cluster<'_> {
         self.plan.has_services && !self.is_resting
     }
 
-    /// Returns false if the node takes no calls.
-    pub(crate) fn begin_call(&mut self, node: usize, group: usize, ask: Ask, purpose: Purpose) -> bool {
+    /// A node that is down or paused refuses the call.
+    pub(crate) fn begin_call(&mut self, node: usize, group: usize, ask: Ask, purpose: Purpose) {
+        if let (Purpose::Request(number), false) = (&purpose, self.machines[node].takes_calls()) {
+            return self.replies.push((*number, Ended::Refused));
+        }
         let (id, limit) = (self.judge.groups[group].id, Span(self.env.dice.pick(&[1, 4, 16]) * TIMEOUT));
-        let begun = self.call_process(node, |process, now| {
+        self.call_process(node, |process, now| {
             let call = process.services.begin(&mut process.groups, now, id, ask, limit);
             process.calls.insert((id, call), OpenCall { purpose, inspected: None });
         });
         self.perform_duties(node);
-        begun.is_some()
     }
 
     /// The operator abandons a membership call whose newcomer it has removed.
@@ -76,15 +78,9 @@ impl Cluster<'_> {
         while let Some(process) = &mut self.machines[node].process
             && let Some((id, call, duty)) = process.services.poll()
         {
-            let Some(open) = process.calls.get_mut(&(id, call)).filter(|open| open.inspected.is_none())
-            else {
+            let Some(open) = process.calls.get_mut(&(id, call)) else {
                 let group = self.judge.numbers[&id];
-                return self.env.breach(
-                    "tickets",
-                    group,
-                    node,
-                    format_args!("ends {call:?}, which is not open"),
-                );
+                return self.env.breach("tickets", group, node, format_args!("ends {call:?} twice"));
             };
             match duty {
                 Duty::End(result) => self.end_call(node, (id, call), result),

@@ -1,17 +1,31 @@
-//! The calls of a service that are in no history: bounded reads, feeds and backups.
+//! The share of the load that goes through the `Services` of a node.
 
 use std::rc::Rc;
 
-use raft_core::replica::erased::AnyQuery;
+use raft_core::replica::erased::{AnyCommand, AnyQuery};
 use raft_core::{Index, Span};
-use raft_node::{Ask, Bound};
+use raft_node::{Ask, Bound, ClientId};
 use send_wrapper::SendWrapper;
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::cluster::{Cluster, Purpose};
 use crate::hosted::{Hosted, LastIndex};
 use crate::plan::{TIMEOUT, TRUE_RATE};
+use crate::service::Request;
 
-/// Begins one such call.
+/// The service repeats the request with this number until it has an outcome, or its time is over.
+pub(super) fn request(cluster: &mut Cluster<'_>, group: usize, node: usize, number: u64, request: Request) {
+    let ask = match request {
+        Request::Command(bytes) => {
+            cluster.judge.groups[group].once.insert(xxh3_64(&bytes), None);
+            Ask::Command(ClientId(cluster.env.dice.below(2)), AnyCommand::new::<Hosted>(bytes.into()))
+        }
+        Request::Query(query) => Ask::Query(AnyQuery::new::<Hosted>(SendWrapper::new(query))),
+    };
+    cluster.begin_call(node, group, ask, Purpose::Request(number));
+}
+
+/// Begins a bounded read, a backup or a page of a feed. These are in no history.
 pub(crate) fn read(cluster: &mut Cluster<'_>, group: usize, node: usize) {
     let standing = cluster.replica(node, group).map(|replica| replica.raft().standing());
     let (record, dice, now) = (&cluster.judge.groups[group], &mut cluster.env.dice, cluster.env.now);
