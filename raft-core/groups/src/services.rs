@@ -120,6 +120,12 @@ impl Services {
             };
             let door = &mut Door { groups, now, group };
             desk.timer = None;
+            // `enter` and `change_membership` bypass the service, so an abandoned change would block them until `catch_up_timeout`.
+            if desk.service.has_change() {
+                desk.used = now;
+                desk.service.note_heard(now, |member| door.groups.present().contains(&member.id));
+                desk.service.make_way(now, None, door);
+            }
             if desk.used.plus(IDLE_AFTER) <= now
                 && let Some(last) = desk.service.shrink_to_fit(door)
             {

@@ -106,6 +106,12 @@ impl Service {
         self.changes.begun.values_mut().filter(brings).for_each(|change| change.heard = now);
     }
 
+    /// Whether the replica works on a change that this service has begun.
+    #[must_use]
+    pub fn has_change(&self) -> bool {
+        !self.changes.begun.is_empty()
+    }
+
     /// The targets of the changes that wait for the voters.
     pub(crate) fn waiting_targets(&self) -> impl Iterator<Item = &Target> {
         self.changes.attempts.iter().map(|attempt| &attempt.target)
@@ -124,7 +130,7 @@ impl Service {
     }
 
     /// Another change is wanted, which may remove a member. *Silent* is whoever was not heard for a third of a caller's patience.
-    pub(crate) fn make_way(&mut self, now: Instant, leaving: Option<NodeId>, server: &mut dyn Server) {
+    pub fn make_way(&mut self, now: Instant, leaving: Option<NodeId>, server: &mut dyn Server) {
         let is_silent = |heard: Instant| now.since(heard).0 >= self.patience.0 / 3;
         // By then even a caller that is only cut off has given up.
         let is_abandoned = now.since(self.amendments.wanted_at()) >= self.patience;
