@@ -29,7 +29,7 @@ pub(super) fn request(cluster: &mut Cluster<'_>, group: usize, node: usize, numb
 pub(crate) fn read(cluster: &mut Cluster<'_>, group: usize, node: usize) {
     let standing = cluster.replica(node, group).map(|replica| replica.raft().standing());
     let (record, dice, now) = (&cluster.judge.groups[group], &mut cluster.env.dice, cluster.env.now);
-    let age = dice.pick(&[TIMEOUT / 10, TIMEOUT, 30 * TIMEOUT]);
+    let age = dice.pick(&[TIMEOUT / 10, 3 * TIMEOUT, 8 * TIMEOUT]);
     let (latest, older) = (record.applied_before(now), record.applied_before(now.saturating_sub(age)));
     let query = AnyQuery::new::<Hosted>(SendWrapper::new(Rc::new(LastIndex)));
     let (ask, purpose) = match dice.below(8) {
