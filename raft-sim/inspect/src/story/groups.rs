@@ -14,6 +14,8 @@ pub(super) const RULES: &[Rule] = &[
     rule("removed", "Removal is not final", "A removed replica never returns, and leaves no file or store.", OWN, "groups/judge.rs"),
     rule("exactly-once", "Command applied twice", "A command in a session is applied at one index.", OWN, "groups/judge.rs"),
     rule("tickets", "Request did not end once", "Each request ends exactly once, also when its replica ends.", OWN, "groups/judge.rs"),
+    rule("freshness", "Bounded read or backup is too old", "A bounded read or a backup has all commands that its bound promises.", OWN, "groups/judge/answers.rs"),
+    rule("feed", "Feed differs from the applied commands", "A page of a feed has exactly the commands that were applied between its indexes.", OWN, "groups/judge/answers.rs"),
     rule("lease", "Lease not backed by a majority", "While a leader has a lease, a majority refuses to vote for another candidate.", "thesis §6.4.1", "groups/cluster/leases.rs"),
     rule("store-calls", "Open store opened or removed", "A store is closed before it is opened again or removed.", OWN, "groups/cluster/jobs.rs"),
     rule("core", "Internal invariant violated", "`Groups::check_invariants` holds between any two calls.", OWN, "groups/cluster.rs"),
