@@ -87,11 +87,11 @@ impl Services {
             Action::Reply(group, ticket, outcome)
                 if self.desks.get(&group).is_some_and(|desk| desk.service.has(ticket)) =>
             {
-                let outcome = match outcome {
-                    // The replica has ended, and may start again. The next try finds out.
-                    Outcome::Refused(Refused::Stopped) => Outcome::Refused(Refused::NotLeader(None)),
-                    outcome => erase_outcome::<S>(outcome),
-                };
+                let mut outcome = erase_outcome::<S>(outcome);
+                // The replica has ended, and may start again. The next try finds out.
+                if let Outcome::Refused(refused @ Refused::Stopped) = &mut outcome {
+                    *refused = Refused::NotLeader(None);
+                }
                 self.serve(&mut Door { groups, now, group }, |service, door| {
                     service.handle_reply(now, ticket, outcome, door)
                 });
