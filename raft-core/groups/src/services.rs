@@ -87,11 +87,11 @@ impl Services {
             Action::Reply(group, ticket, outcome)
                 if self.desks.get(&group).is_some_and(|desk| desk.service.has(ticket)) =>
             {
-                let outcome = match outcome {
-                    // The replica has ended, and may start again. The next try finds out.
-                    Outcome::Refused(Refused::Stopped) => Outcome::Refused(Refused::NotLeader(None)),
-                    outcome => erase_outcome::<S>(outcome),
-                };
+                let mut outcome = erase_outcome::<S>(outcome);
+                // The replica has ended, and may start again. The next try finds out.
+                if let Outcome::Refused(refused @ Refused::Stopped) = &mut outcome {
+                    *refused = Refused::NotLeader(None);
+                }
                 self.serve(&mut Door { groups, now, group }, |service, door| {
                     service.handle_reply(now, ticket, outcome, door)
                 });
@@ -120,6 +120,12 @@ impl Services {
             };
             let door = &mut Door { groups, now, group };
             desk.timer = None;
+            // `enter` and `change_membership` bypass the service, so an abandoned change would block them until `catch_up_timeout`.
+            if desk.service.has_change() {
+                desk.used = now;
+                desk.service.note_heard(now, |member| door.groups.present().contains(&member.id));
+                desk.service.make_way(now, None, door);
+            }
             if desk.used.plus(IDLE_AFTER) <= now
                 && let Some(last) = desk.service.shrink_to_fit(door)
             {

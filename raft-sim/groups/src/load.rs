@@ -1,5 +1,6 @@
 //! The clients of all groups, and the rule `availability`: a group with a healthy majority does what its clients keep asking for.
 
+pub(crate) mod calls;
 mod sessions;
 
 use std::collections::BTreeMap;
@@ -7,6 +8,7 @@ use std::collections::BTreeMap;
 use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_world::choices::{Choices, Draw};
 use raft_sim_world::trace::{OperationEnd, What};
+use send_wrapper::SendWrapper;
 
 use self::sessions::{OPENING, Sessions};
 use crate::cluster::Cluster;
@@ -69,6 +71,9 @@ impl Load {
                 (dice.place(cluster.plan.nodes()), dice.one_in(2), 1 + dice.below(most));
             let node = cluster.leader(group).filter(|_| is_at_leader).unwrap_or(any);
             self.demand(cluster, group, Wish::Write);
+            if cluster.uses_services() {
+                calls::read(cluster, group, any);
+            }
             for _ in 0..count {
                 let dice = &mut cluster.env.dice;
                 let padding = if is_flood || dice.one_in(4) { dice.below(PADDING_BYTES_MAX) } else { 0 };
@@ -135,8 +140,7 @@ impl Load {
         wish: Wish,
         padding: u64,
     ) -> bool {
-        let (id, now, operation) =
-            (cluster.judge.groups[group].id, cluster.env.now, *self.operations.entry(group).or_default());
+        let (now, operation) = (cluster.env.now, *self.operations.entry(group).or_default());
         let route = match cluster.plan.requests.as_ref().filter(|_| !self.is_closing) {
             Some(listed) => listed.get(operation as usize).copied().zip(cluster.leader(group)),
             None => Some((cluster.env.dice.split().0, node)),
@@ -161,17 +165,24 @@ impl Load {
             });
             cluster.env.record(group, node, || What::Requested { client, asks });
         }
-        let is_query = matches!(request, Request::Query(_));
-        let mut in_session = None;
         if let Request::Command(bytes) = &mut request {
             bytes.resize(bytes.len() + padding as usize, b'.');
-            if cluster.plan.has_sessions && cluster.env.dice.one_in(2) {
-                in_session = self.sessions.begin(cluster, group, node, number, bytes);
-            }
+        }
+        if cluster.uses_services() && cluster.env.dice.one_in(2) {
+            calls::request(cluster, group, node, number, request);
+            return true;
+        }
+        let (id, is_query) = (cluster.judge.groups[group].id, matches!(request, Request::Query(_)));
+        let mut in_session = None;
+        if let Request::Command(bytes) = &request
+            && cluster.plan.has_sessions
+            && cluster.env.dice.one_in(2)
+        {
+            in_session = self.sessions.begin(cluster, group, node, number, bytes);
         }
         let ticket = cluster.call(node, |groups, now| match request {
             Request::Command(bytes) => groups.propose(now, id, in_session, &bytes.into()),
-            Request::Query(query) => groups.query(now, id, query),
+            Request::Query(query) => groups.query(now, id, SendWrapper::new(query)),
         });
         let (Some(Ok(ticket)), record) = (ticket, &mut cluster.judge.groups[group]) else {
             self.sessions.end(cluster, group, number, Ended::Refused);
