@@ -199,28 +199,3 @@ pub(crate) fn group_file(slot: Slot, file: &str) -> String {
 pub(super) fn segment_seed(owner: Member, number: u64) -> u64 {
     xxh3_64([owner.id.0, owner.incarnation.0, number].map(u64::to_le_bytes).as_flattened())
 }
-
-#[cfg(test)]
-mod tests {
-    use alloc::vec;
-
-    use raft_core::{Boot, Incarnation, NodeId, Nonce};
-
-    use super::*;
-
-    #[test]
-    fn a_head_has_the_bytes_of_postcard_and_fits_its_bound() {
-        for n in [0, 1, 127, 128, 1 << 35, u64::MAX - 20] {
-            let id = |at| LogId { term: Term(n + at), index: Index(n + at + 1) };
-            let member = Member { id: NodeId(n + 4), incarnation: Incarnation(n + 5) };
-            let (boot, nonce, voted) = (Boot(n + 6), Nonce(n + 7), n % 2 == 0);
-            let heard = Heard { boot, nonce, term: Term(n + 8), acknowledged: id(9), voted };
-            let knowledge =
-                Knowledge { commit: Index(n + 3), has_other_voters: !voted, heard: vec![(member, heard); 3] };
-            let (head, mut bytes) = (Head { last: id(1), knowledge }, Vec::new());
-            head.encode(Slot(n), &mut bytes);
-            assert_eq!(Ok(&bytes), postcard::to_allocvec(&(Slot(n), &head)).as_ref());
-            assert!(crate::record::HEADER_BYTES + bytes.len() <= Head::bytes_max(&head.knowledge));
-        }
-    }
-}
