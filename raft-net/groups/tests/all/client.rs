@@ -25,7 +25,7 @@ async fn voters(node: &Node, id: GroupId) -> Vec<u64> {
 /// Writes at one member, and reads in each way at another one.
 async fn write_and_read(writer: &TokenClient, reader: &TokenClient) {
     let (before, index) = reader.inspect(()).await.unwrap();
-    assert_eq!(before, []);
+    assert!(before.is_empty());
     let mut feed = reader.feed(index.next());
     for token in 0..3 {
         assert_eq!(writer.propose(token).await, Ok(token as usize));
