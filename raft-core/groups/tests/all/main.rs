@@ -9,6 +9,7 @@ mod known_defects;
 mod leases;
 mod moves;
 mod peers;
+mod reader;
 mod recovery;
 mod scale;
 mod space;

@@ -10,6 +10,7 @@ mod disasters;
 mod failures;
 mod on_disk;
 mod process;
+mod reader;
 mod recovery;
 #[cfg(unix)]
 mod reports;
