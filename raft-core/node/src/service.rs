@@ -151,6 +151,7 @@ impl Service {
         outcome: OutcomeOf<Erased>,
         server: &mut dyn Server,
     ) {
+        self.release_answered_read(ticket, server);
         self.clients.handle_reply(now, ticket, outcome, server);
     }
 

@@ -180,6 +180,11 @@ impl Clients {
         self.tickets.contains_key(&ticket)
     }
 
+    /// The call that this ticket is a try of.
+    pub(super) fn call_of(&self, ticket: Ticket) -> Option<Call> {
+        if let Purpose::Try(call) = self.tickets.get(&ticket)? { Some(*call) } else { None }
+    }
+
     pub(super) fn handle_reply(
         &mut self,
         now: Instant,

@@ -5,6 +5,7 @@
 
 use alloc::collections::BTreeMap;
 
+use raft_core::replica::Ticket;
 use raft_core::replica::erased::AnyQuery;
 use raft_core::{Boot, Instant, Span};
 
@@ -92,6 +93,19 @@ impl Service {
             self.out.push_back(Served::Inspect(*call, Inspection::Read(query)));
             false
         });
+    }
+
+    /// The replica may have applied the index of a read after it answered the query of this ticket. That answer would lack the index,
+    /// so the state is read again.
+    pub(super) fn release_answered_read(&mut self, ticket: Ticket, server: &dyn Server) {
+        if self.reads.has_open()
+            && let Some(call) = self.clients.call_of(ticket)
+            && let Some(&(_, Bound::Index(index))) = self.reads.open.get(&call)
+            && let Ok(view) = server.view()
+            && index <= view.applied
+        {
+            self.release_reads(&view);
+        }
     }
 
     /// Notes the end of a read that has become linearizable. Returns what the host must do, unless the call was only a renewal.
