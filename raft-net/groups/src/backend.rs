@@ -23,7 +23,12 @@ impl<S: Machine> Group<S> {
     pub(crate) async fn serve(&self, ask: Ask, limit: Duration) -> Result<Served, CallError> {
         let began = Instant::now();
         if let Ask::Command(..) = ask {
-            return self.serve_once(ask, Effect::Possible, began, limit).await;
+            let served = self.serve_once(ask, Effect::Possible, began, limit);
+            return if limit == Duration::MAX {
+                self.handle.unless_stopped(served, CallError::UnknownOutcome).await
+            } else {
+                served.await
+            };
         }
         loop {
             let effect = if let Ask::Amend(_) = ask { Effect::Possible } else { Effect::None };
