@@ -43,6 +43,11 @@ pub trait Server {
     fn change_membership(&mut self, target: &Target) -> Result<ChangeId, Refused>;
     fn cancel_change(&mut self, change: ChangeId) -> Result<(), Refused>;
 
+    /// Whether a replica that was removed still tries to serve calls.
+    fn serves_after_removal(&self) -> bool {
+        true
+    }
+
     /// Adds the addresses that a target lacks. Returns how much longer than usual the host may need before it accepts the change.
     fn prepare_change(&mut self, _target: &mut Target) -> Result<Span, String> {
         Ok(Span(0))

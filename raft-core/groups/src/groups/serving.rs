@@ -101,6 +101,10 @@ impl<S: StateMachine + 'static> Server for Door<'_, S> {
         self.groups.cancel_change(self.now, self.group, change).map_err(refusal)
     }
 
+    fn serves_after_removal(&self) -> bool {
+        false
+    }
+
     fn send_note(&mut self, to: Member, note: Vec<u8>) -> Result<(), Unamended> {
         let peers = &mut self.groups.node.peers;
         if peers.is_of_old_release(to.id) {

@@ -138,6 +138,7 @@ impl Service {
         asking.ask_at = now.plus(ASK_EVERY);
         let (amendment, raft, is_removed) = match server.view() {
             Ok(view) => (asking.amendment.clone(), view.raft, view.is_removed),
+            Err(Refused::Stopped) if asking.asked.is_none() => return self.refuse_amendment(call),
             Err(Refused::Stopped) => {
                 return self.note_progress(now, call, Progress::Failed(Unamended::Stopped));
             }
@@ -150,6 +151,9 @@ impl Service {
         };
         if is_removed && amendment.leaving == Some(own.id) && is_reached() {
             return self.note_progress(now, call, Progress::Done(raft.status().commit));
+        }
+        if is_removed && asking.asked.is_none() && !server.serves_after_removal() {
+            return self.refuse_amendment(call);
         }
         let Some(leader) = raft.leader() else { return };
         if asking.asked.is_none_or(|(_, asked_in, _)| asked_in != term) {
@@ -169,6 +173,12 @@ impl Service {
         if let Err(error) = self.send_amend(now, leader, question, server) {
             self.note_progress(now, call, Progress::Failed(error));
         }
+    }
+
+    /// Ends a call that no leader was asked about, so it had no effect.
+    fn refuse_amendment(&mut self, call: Call) {
+        self.amendments.asking.remove(&call);
+        self.out.push_back(Served::Ended(call, Err(Unanswered::Refused(Refused::Stopped))));
     }
 
     fn handle_answer(&mut self, now: Instant, from: Member, number: u64, progress: Progress) {
