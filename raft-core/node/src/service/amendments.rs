@@ -300,6 +300,11 @@ impl Service {
             Ok(ChangeOutcome::Cancelled) => Some(Progress::Failed(Unamended::Cancelled)),
             Ok(ChangeOutcome::TimedOut) => Some(Progress::Failed(Unamended::NotCaughtUp)),
             Err(Unchanged::Contact(what)) => Some(Progress::Failed(Unamended::Contact(what))),
+            // The host has begun a change without this service. The caller keeps waiting, and its next question tries again.
+            Err(Unchanged::Refused(Refused::Membership(MembershipRefused::UnderWay))) => {
+                self.answer(now, question, Progress::UnderWay, server);
+                None
+            }
             Err(Unchanged::Refused(refused)) => lasting(refused).map(Progress::Failed),
         };
         self.end_question(now, question, progress, server);
