@@ -7,7 +7,7 @@ use core::cmp::Reverse;
 
 use raft_core::replica::erased::erase_outcome;
 use raft_core::replica::{Outcome, StateMachine};
-use raft_core::{Instant, Refused, Span};
+use raft_core::{ChangeId, Instant, Refused, Span};
 use raft_node::{Answer, Ask, Call, ClientId, Inspection, Served, Service, Unanswered, Unfed};
 
 use crate::Map;
@@ -147,6 +147,12 @@ impl Services {
     /// The next thing that the host must do for a call.
     pub fn poll(&mut self) -> Option<(GroupId, Call, Duty)> {
         self.duties.pop_front()
+    }
+
+    /// The membership change under way that the service of a group has begun.
+    #[must_use]
+    pub fn change(&self, group: GroupId) -> Option<ChangeId> {
+        self.desks.get(&group)?.service.change()
     }
 
     /// Whether a command, a query or a linearizable backup is open. It looks at each service.

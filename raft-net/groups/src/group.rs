@@ -190,12 +190,14 @@ impl<S: Machine> Group<S> {
         if let Event::ChangeEnded(_, outcome) = event { Ok(outcome) } else { Err(CallError::UnknownOutcome) }
     }
 
-    /// Gives up the [change](Group::change_membership) under way, as long as its newcomers catch up.
+    /// Gives up the [change](Group::change_membership) under way, as long as its newcomers catch up. At the leader, it also gives up
+    /// the change of a [client](raft_net::Client::add_member).
     pub async fn cancel_change(&self) -> Result<(), CallError> {
         let id = self.id;
         let cancelled = self.handle.call(Effect::Possible, move |engine| {
+            let change = engine.waiters.change(id).or_else(|| engine.callers.services.change(id));
             // No change has the number 0, so the replica refuses that.
-            engine.groups.cancel_change(engine.now(), id, engine.waiters.change(id).unwrap_or(ChangeId(0)))
+            engine.groups.cancel_change(engine.now(), id, change.unwrap_or(ChangeId(0)))
         });
         cancelled.await
     }

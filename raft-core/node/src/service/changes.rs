@@ -112,6 +112,12 @@ impl Service {
         !self.changes.begun.is_empty()
     }
 
+    /// That change.
+    #[must_use]
+    pub fn change(&self) -> Option<ChangeId> {
+        self.changes.begun.keys().next_back().copied()
+    }
+
     /// The targets of the changes that wait for the voters.
     pub(crate) fn waiting_targets(&self) -> impl Iterator<Item = &Target> {
         self.changes.attempts.iter().map(|attempt| &attempt.target)
