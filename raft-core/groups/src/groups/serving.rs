@@ -1,11 +1,12 @@
 //! One replica as the [service](crate::Services) of its group sees it.
 
 use alloc::boxed::Box;
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use raft_core::replica::erased::{AnyCommand, AnyQuery};
 use raft_core::replica::{SessionId, SessionRequest, StateMachine, Ticket};
-use raft_core::{ChangeId, Config, Instant, Member, Refused, Target};
+use raft_core::{ChangeId, Config, Instant, Member, Refused, Span, Target};
 use raft_node::{Call, PagePlan, Server, Unamended, View};
 
 use super::Groups;
@@ -99,6 +100,15 @@ impl<S: StateMachine + 'static> Server for Door<'_, S> {
 
     fn cancel_change(&mut self, change: ChangeId) -> Result<(), Refused> {
         self.groups.cancel_change(self.now, self.group, change).map_err(refusal)
+    }
+
+    /// An address comes from the record of a root member, whose incarnation is not that of any replica of the group.
+    fn prepare_change(&mut self, target: &mut Target) -> Result<Span, String> {
+        if target.addresses.is_empty() {
+            Ok(Span(0))
+        } else {
+            Err("a multi-Raft group takes no MemberRecord; give it the Member from GroupNode::join".into())
+        }
     }
 
     fn serves_after_removal(&self) -> bool {
