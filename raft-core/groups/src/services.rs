@@ -132,6 +132,10 @@ impl Services {
                 self.last_number = self.last_number.max(last);
                 self.desks.swap_remove(&group);
             } else {
+                // A call may end in a tick, or lose its caller, without any event. So the idle timer runs as long as one is open.
+                if desk.used.plus(IDLE_AFTER) <= now && desk.service.review_calls() {
+                    desk.used = now;
+                }
                 desk.service.tick(now, &|call| is_awaited(group, call), door);
                 self.settle(door);
             }

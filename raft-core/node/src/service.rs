@@ -229,6 +229,12 @@ impl Service {
         !self.clients.is_idle()
     }
 
+    /// Makes the next tick look for feeds and backups whose callers have gone. Returns whether any call is open.
+    pub fn review_calls(&mut self) -> bool {
+        self.waits.sweep_soon();
+        self.next_tick().is_some()
+    }
+
     /// Frees spare memory. Returns the last number in use if the service remembers nothing that matters, so that the host may drop it.
     pub fn shrink_to_fit(&mut self, server: &dyn Server) -> Option<u64> {
         self.out.shrink_to_fit();

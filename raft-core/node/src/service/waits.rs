@@ -31,6 +31,10 @@ impl Waits {
         self.sweep_at = Some(self.sweep_at.map_or(at, |earlier| earlier.min(at)));
     }
 
+    pub(super) fn sweep_soon(&mut self) {
+        self.sweep_at = Some(Instant(0));
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.waiting.is_empty()
     }
