@@ -130,6 +130,7 @@ impl Services {
                 && let Some(last) = desk.service.shrink_to_fit(door)
             {
                 self.last_number = self.last_number.max(last);
+                door.swap_fresh_at(desk.service.fresh_at());
                 self.desks.swap_remove(&group);
             } else {
                 // A call may end in a tick, or lose its caller, without any event. So the idle timer runs as long as one is open.
@@ -206,11 +207,12 @@ impl Services {
         });
     }
 
-    fn open<S: StateMachine>(&mut self, door: &Door<'_, S>) {
-        let service = || Service::new(door.groups.raft_config(), self.last_number);
-        self.desks
-            .entry(door.group)
-            .or_insert_with(|| Box::new(Desk { service: service(), timer: None, used: door.now }));
+    fn open<S: StateMachine>(&mut self, door: &mut Door<'_, S>) {
+        self.desks.entry(door.group).or_insert_with(|| {
+            let service = Service::new(door.groups.raft_config(), self.last_number);
+            let service = service.with_fresh_at(door.swap_fresh_at(None));
+            Box::new(Desk { service, timer: None, used: door.now })
+        });
     }
 
     /// Calls the service of a group, if it has one.

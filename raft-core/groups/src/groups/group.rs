@@ -6,7 +6,7 @@ use core::mem;
 
 use raft_core::message::Envelope;
 use raft_core::replica::{Applier, LoadJob, Replica, StateMachine};
-use raft_core::{Instant, LoadRequest};
+use raft_core::{Boot, Instant, LoadRequest};
 use raft_node::Skipped;
 
 use super::entering::Entering;
@@ -67,6 +67,8 @@ pub(super) struct Running<S: StateMachine> {
     pub(super) applier: Option<Box<Applier<S>>>,
     /// For feeds.
     pub(super) skipped: Skipped,
+    /// For bounded reads, while the group has no service.
+    pub(super) fresh_at: Option<(Boot, Instant)>,
     pub(super) inspections: Vec<Inspection<S>>,
     /// Inspections and work alternate.
     was_inspected: bool,
@@ -86,6 +88,7 @@ impl<S: StateMachine> Running<S> {
             skipped: Skipped::after(replica.applied()),
             replica,
             applier: Some(applier),
+            fresh_at: None,
             inspections: Vec::new(),
             was_inspected: false,
             chunks: Vec::new(),

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use raft_core::replica::erased::{AnyCommand, AnyQuery};
 use raft_core::replica::{SessionId, SessionRequest, StateMachine, Ticket};
-use raft_core::{ChangeId, Config, Instant, Member, Refused, Span, Target};
+use raft_core::{Boot, ChangeId, Config, Instant, Member, Refused, Span, Target};
 use raft_node::{Call, PagePlan, Server, Unamended, View};
 
 use super::Groups;
@@ -41,6 +41,12 @@ impl<S: StateMachine> Door<'_, S> {
         if let Some(group) = self.groups.groups.get_mut(&self.group) {
             group.is_followed = true;
         }
+    }
+
+    /// Swaps what the replica keeps for bounded reads between two of its services.
+    pub(crate) fn swap_fresh_at(&mut self, fresh_at: Option<(Boot, Instant)>) -> Option<(Boot, Instant)> {
+        let running = self.groups.groups.get_mut(&self.group)?.phase.running()?;
+        core::mem::replace(&mut running.fresh_at, fresh_at)
     }
 
     /// A quiet replica finds out whether it still has a leader, and one that waits for its start goes first.

@@ -37,6 +37,19 @@ impl Reads {
 }
 
 impl Service {
+    /// The state has all that was acknowledged before this time, in this boot. A host that drops the service keeps it for the next one.
+    #[must_use]
+    pub fn fresh_at(&self) -> Option<(Boot, Instant)> {
+        self.reads.fresh_at
+    }
+
+    /// Takes over [`fresh_at`](Service::fresh_at) from an earlier service of the same replica.
+    #[must_use]
+    pub fn with_fresh_at(mut self, fresh_at: Option<(Boot, Instant)>) -> Service {
+        self.reads.fresh_at = fresh_at;
+        self
+    }
+
     /// Answers a query from a state within a bound.
     pub(super) fn read(
         &mut self,
