@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 
 use raft_core::snapshot::{Discard, SnapshotMeta};
 use raft_core::{
-    ClusterId, Configuration, Entry, Epoch, HardState, Identity, Index, Knowledge, LogId, Payload, Term,
-    Write,
+    ClusterId, Configuration, Entry, Epoch, HardState, Heard, Identity, Index, Knowledge, LogId, Nonce,
+    Payload, Term, Write,
 };
 use raft_groups::log::{Log, Reading, Slot};
 use raft_sim::disk::VirtualDisk;
@@ -71,6 +71,16 @@ struct World<'a> {
 /// The byte that the commands of a group are filled with.
 fn letter(slot: Slot) -> u8 {
     0x80 | slot.0 as u8
+}
+
+/// The head of a group has its letter too: as a varint, this nonce begins with that byte eight times.
+fn knowledge(slot: Slot) -> Knowledge {
+    let nonce = Nonce((0..8).fold(1, |nonce, _| nonce << 7 | slot.0 & 0x7f));
+    Knowledge {
+        has_other_voters: true,
+        heard: vec![(OWNER, Heard { nonce, ..Heard::default() })],
+        ..Knowledge::default()
+    }
 }
 
 /// All that a log has, read back from the disk.
@@ -153,7 +163,7 @@ impl World<'_> {
                 self.write(slot, &model, what, size)
             };
             if self.log.stage(slot, &write, 1) {
-                self.log.stage_head(slot, &Knowledge { has_other_voters: true, ..Knowledge::default() });
+                self.log.stage_head(slot, &knowledge(slot));
             }
             model.apply(&write);
             self.models.insert(slot, model);

@@ -9,9 +9,10 @@ use raft_core::replica::erased::{AnyApplier, AnyCommand, AnyMachine};
 use raft_core::replica::recording::Recorder;
 use raft_core::replica::{Outcome, ReplicaAction, ReplicaConfig, Ticket};
 use raft_core::wire::{Encoder, WireConfig};
-use raft_core::{Boot, Configuration, Epoch, Index, Instant, NodeId, Target, Term};
+use raft_core::{Boot, Configuration, Epoch, Index, Instant, NodeId, Span, Target, Term};
 use raft_node::{
-    Action, Amendment, Call, Contact, Fed, Limits, Node, Notice, Peer, Readings, Record, Space, Unfed,
+    Action, Amendment, Ask, Call, Contact, Limits, Node, Notice, Peer, Readings, Record, Served, Space,
+    Unanswered, Unfed,
 };
 
 use super::world::{Command, Counter, identity, member};
@@ -165,8 +166,17 @@ impl Cluster {
                         }
                         Action::Send(to, payload) => send(to.id.0, &payload),
                         Action::SetPeers(table) => *peers = table,
-                        Action::Amended(call, result) => _ = ended.insert(call, format!("{result:?}")),
-                        Action::Changed(call, result) => _ = ended.insert(call, format!("{result:?}")),
+                        Action::Served(Served::Ended(call, result)) => {
+                            let result = match result {
+                                Ok(_) => "Ok(())".to_owned(),
+                                Err(Unanswered::Unamended(error)) => format!("Err({error:?})"),
+                                Err(error) => format!("Err({error:?})"),
+                            };
+                            ended.insert(call, result);
+                        }
+                        Action::Served(Served::Changed(call, result)) => {
+                            _ = ended.insert(call, format!("{result:?}"))
+                        }
                         _ => {}
                     }
                 }
@@ -186,7 +196,7 @@ impl Cluster {
 
     fn call(&mut self, at: u64, amendment: Amendment) -> Call {
         let now = Instant(self.now);
-        self.at(at).node.amend(now, amendment)
+        self.at(at).node.call(now, Ask::Amend(amendment), Span::from_millis(10_000))
     }
 
     fn call_and_leave(&mut self, at: u64, amendment: Amendment) {
@@ -327,10 +337,9 @@ fn the_feed_names_its_first_index_only_after_the_snapshot_is_restored() {
     let first = node.replica().raft().snapshot_last().index.next();
 
     cluster.start_with(follower, files);
-    assert!(cluster.at(follower).node.feed(Index(1)).is_none());
-    cluster.pass(500);
-    let answer = cluster.at(follower).node.feed(Index(1));
-    assert!(matches!(answer, Some(Fed::Now(Err(Unfed::Gone(named)))) if named == first));
+    let now = Instant(cluster.now);
+    let call = cluster.at(follower).node.call(now, Ask::Feed(Index(1)), Span::from_millis(10_000));
+    assert_eq!(cluster.wait(follower, call).0, format!("Err({:?})", Unanswered::Unfed(Unfed::Gone(first))));
 }
 
 /// A member that has joined knows the others only from its log, so its core has nobody to call.
