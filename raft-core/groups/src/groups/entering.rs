@@ -37,13 +37,19 @@ pub(super) struct Entering {
     withdraws_until: Instant,
     /// At a leader: the requests that wait until a majority has confirmed its leadership.
     requests: Vec<Request>,
-    /// At a leader: the change that is under way for a newcomer, and when that newcomer last asked.
-    change: Option<(Member, ChangeId)>,
-    asked: Instant,
-    /// The node that this change replaces.
-    replaced: Option<NodeId>,
+    /// At a leader: the change that is under way for a newcomer.
+    change: Option<Box<Change>>,
     /// The digest of the state before the first entry, if this replica has started from that state.
     pub(super) initial_digest: Option<u64>,
+}
+
+struct Change {
+    id: ChangeId,
+    newcomer: Member,
+    /// When the newcomer last asked.
+    asked: Instant,
+    /// The node that it replaces.
+    replaced: Option<NodeId>,
 }
 
 struct Call {
@@ -126,13 +132,13 @@ impl Entering {
     }
 
     pub(super) fn note_ended(&mut self, change: ChangeId) {
-        self.change.take_if(|(_, own)| *own == change);
+        self.change.take_if(|own| own.id == change);
     }
 
     /// Undoes the change for a newcomer that has gone or stopped. It would keep the group awake, and all other changes would be refused.
     pub(super) fn drop_silent_newcomer<S: StateMachine>(&mut self, node: &Node<S>, replica: &mut Replica<S>) {
-        if let Some((newcomer, _)) = self.change
-            && node.now.since(self.asked).0 > SILENT_TIMEOUTS * node.timeout().0
+        if let Some(&Change { newcomer, asked, .. }) = self.change.as_deref()
+            && node.now.since(asked).0 > SILENT_TIMEOUTS * node.timeout().0
         {
             self.give_up(node.now, replica, newcomer);
         }
@@ -146,8 +152,8 @@ impl Entering {
         newcomer: Member,
     ) {
         self.requests.retain(|request| request.from != newcomer);
-        if let Some((_, change)) = self.change.take_if(|(member, _)| *member == newcomer) {
-            let _ = replica.cancel_change(now, change);
+        if let Some(change) = self.change.take_if(|change| change.newcomer == newcomer) {
+            let _ = replica.cancel_change(now, change.id);
         }
     }
 
@@ -186,7 +192,7 @@ impl Entering {
             let is_wrong = ask.basis.is_none() && replaced.as_ref().is_some_and(has_member);
             return if is_wrong { Err(EnterRefusal::AlreadyVoter) } else { Ok(false) };
         }
-        let is_under_way = self.change.is_some_and(|(member, _)| member == *from);
+        let is_under_way = self.change.as_ref().is_some_and(|change| change.newcomer == *from);
         if !is_under_way && ask.basis.is_some_and(|basis| may_have_voted(raft, *from, basis.commit)) {
             return Err(EnterRefusal::Outdated);
         }
@@ -232,15 +238,17 @@ impl<S: StateMachine> Group<S> {
         let (entering, Some(running)) = (&mut self.entering, self.phase.running()) else { return };
         // A quiet follower then finds out whether its leader is still there.
         running.replica.wake(node.now);
-        match entering.change {
+        match entering.change.as_deref_mut() {
             // A later call wants another place.
-            Some((member, _)) if member == from && entering.replaced != ask.instead_of => {
-                entering.give_up(node.now, &mut running.replica, member)
+            Some(change) if change.newcomer == from && change.replaced != ask.instead_of => {
+                entering.give_up(node.now, &mut running.replica, from)
             }
-            Some((member, _)) if member == from => entering.asked = node.now,
+            Some(change) if change.newcomer == from => change.asked = node.now,
             // A newcomer that has gone must not hold up the next one.
-            Some((member, _)) if member.id != node.id && !node.peers.present.contains(&member.id) => {
-                entering.give_up(node.now, &mut running.replica, member)
+            Some(&mut Change { newcomer, .. })
+                if newcomer.id != node.id && !node.peers.present.contains(&newcomer.id) =>
+            {
+                entering.give_up(node.now, &mut running.replica, newcomer)
             }
             Some(_) | None => {}
         }
@@ -269,9 +277,9 @@ impl<S: StateMachine> Group<S> {
             if verdict == Ok(true) && (is_of_old_release || basis.renews(ask.basis, patience)) {
                 let target = target(raft.configuration(), from, ask.instead_of);
                 match running.replica.change_membership(now, target) {
-                    Ok(change) => {
-                        (entering.change, entering.asked) = (Some((from, change)), now);
-                        entering.replaced = ask.instead_of;
+                    Ok(id) => {
+                        let change = Change { id, newcomer: from, asked: now, replaced: ask.instead_of };
+                        entering.change = Some(Box::new(change));
                     }
                     // A leader that was quiet takes no voter away before the remaining ones have answered.
                     Err(Refused::Membership(MembershipRefused::NoQuorum)) if now < until => {

@@ -72,14 +72,19 @@ pub(super) struct Running<S: StateMachine> {
     pub(super) inspections: Vec<Inspection<S>>,
     /// Inspections and work alternate.
     was_inspected: bool,
-    /// Pieces of its snapshot that wait for the turn to send.
-    pub(super) chunks: Vec<LoadJob>,
-    /// The same for those that were read in an earlier turn.
-    pub(super) late_chunks: Vec<Envelope>,
+    pub(super) chunks: Option<Box<Chunks>>,
     /// Reads of entries that wait for the end of its turn, or for memory.
     pub(super) loads: Vec<LoadRequest>,
     /// It has used its turn to read beyond the room. The turn ends when those entries are applied.
     pub(super) has_loaded: bool,
+}
+
+/// Pieces of a replica's snapshot that wait for its turn to send.
+#[derive(Default)]
+pub(super) struct Chunks {
+    pub(super) unread: Vec<LoadJob>,
+    /// These were read in an earlier turn.
+    pub(super) unsent: Vec<Envelope>,
 }
 
 impl<S: StateMachine> Running<S> {
@@ -91,8 +96,7 @@ impl<S: StateMachine> Running<S> {
             fresh_at: None,
             inspections: Vec::new(),
             was_inspected: false,
-            chunks: Vec::new(),
-            late_chunks: Vec::new(),
+            chunks: None,
             loads: Vec::new(),
             has_loaded: false,
         }

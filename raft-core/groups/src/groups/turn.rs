@@ -71,7 +71,7 @@ impl<S: StateMachine> Group<S> {
                 (Message::SnapshotChunk(chunk), Some(running))
                     if !chunk.bytes.is_empty() && !node.take_turn_to_send(running.replica.raft()) =>
                 {
-                    running.late_chunks.push(envelope)
+                    running.chunks.get_or_insert_default().unsent.push(envelope)
                 }
                 _ => node.send(&envelope),
             },
@@ -97,7 +97,9 @@ impl<S: StateMachine> Group<S> {
             }
             ReplicaAction::Load(job) => match (&job.request().wanted, self.phase.running()) {
                 (Wanted::Entries { .. }, Some(running)) => running.loads.push(job.request().clone()),
-                (Wanted::Chunk { .. }, Some(running)) => running.chunks.push(job),
+                (Wanted::Chunk { .. }, Some(running)) => {
+                    running.chunks.get_or_insert_default().unread.push(job)
+                }
                 (_, None) => {}
             },
             ReplicaAction::Disk(_) | ReplicaAction::RestoreSnapshot(_) => {
@@ -137,16 +139,14 @@ impl<S: StateMachine> Group<S> {
     /// Sends the pieces of its snapshot that were read, and reads the next ones, if it is this group's turn to send.
     fn send_chunks(&mut self, node: &mut Node<S>) {
         let Some(running) = self.phase.running() else { return };
-        if (running.chunks.is_empty() && running.late_chunks.is_empty())
-            || !node.take_turn_to_send(running.replica.raft())
-        {
+        let Some(chunks) = running.chunks.take_if(|_| node.take_turn_to_send(running.replica.raft())) else {
             return;
-        }
+        };
         node.keep_copy(&running.replica);
-        for envelope in mem::take(&mut running.late_chunks) {
+        for envelope in chunks.unsent {
             node.send(&envelope);
         }
-        for job in mem::take(&mut running.chunks) {
+        for job in chunks.unread {
             self.begin_job(node, Task::LoadChunk(Box::new(job)));
         }
     }
