@@ -68,7 +68,7 @@ pub(super) struct Running<S: StateMachine> {
     /// For feeds.
     pub(super) skipped: Skipped,
     /// For bounded reads, while the group has no service.
-    pub(super) fresh_at: Option<(Boot, Instant)>,
+    pub(super) fresh_at: Option<Box<(Boot, Instant)>>,
     pub(super) inspections: Vec<Inspection<S>>,
     /// Inspections and work alternate.
     was_inspected: bool,

@@ -46,7 +46,7 @@ impl<S: StateMachine> Door<'_, S> {
     /// Swaps what the replica keeps for bounded reads between two of its services.
     pub(crate) fn swap_fresh_at(&mut self, fresh_at: Option<(Boot, Instant)>) -> Option<(Boot, Instant)> {
         let running = self.groups.groups.get_mut(&self.group)?.phase.running()?;
-        core::mem::replace(&mut running.fresh_at, fresh_at)
+        core::mem::replace(&mut running.fresh_at, fresh_at.map(Box::new)).map(|kept| *kept)
     }
 
     /// A quiet replica finds out whether it still has a leader, and one that waits for its start goes first.
