@@ -287,10 +287,25 @@ impl DataReader {
 
     /// Reads `count` bytes of a file from `offset` on, or fewer if the file ends before.
     pub(crate) fn bytes(&self, file: &str, offset: u64, count: u64) -> Result<Vec<u8>, ReadFailed> {
+        self.bytes_reusing(&mut None, file, offset, count)
+    }
+
+    /// The same, and the file stays open in `last` for the next call.
+    fn bytes_reusing(
+        &self,
+        last: &mut Option<(String, File)>,
+        file: &str,
+        offset: u64,
+        count: u64,
+    ) -> Result<Vec<u8>, ReadFailed> {
         let read = || {
-            let opened = descriptors::wait_for_one(|| File::open(self.path.join(file)))?;
-            let bytes = read_range(&opened, offset, count)?;
-            if (bytes.len() as u64) < count && removal::is_removed(&opened) {
+            let kept = last.take().filter(|(name, _)| name == file);
+            let (_, opened) = last.insert(match kept {
+                Some(kept) => kept,
+                None => (file.into(), descriptors::wait_for_one(|| File::open(self.path.join(file)))?),
+            });
+            let bytes = read_range(opened, offset, count)?;
+            if (bytes.len() as u64) < count && removal::is_removed(opened) {
                 return Err(ErrorKind::NotFound.into());
             }
             Ok(bytes)

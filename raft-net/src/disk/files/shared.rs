@@ -1,5 +1,6 @@
 //! The directory of a log that many groups share. Any thread of a pool may write any of its files.
 
+use std::cell::RefCell;
 use std::fs::{DirBuilder, File};
 use std::io::{self, ErrorKind};
 use std::os::fd::AsRawFd;
@@ -20,6 +21,9 @@ use crate::error::{DirectoryError, failed};
 pub struct Files {
     reader: DataReader,
     writer: Option<DataFiles>,
+    /// The file of the last read. The entries of a group are scattered over a segment, and to open it costs more than to read one of them.
+    /// It is closed by each write and by [`release`](Files::release), so that it holds neither a descriptor nor disk space for long.
+    last_read: RefCell<Option<(String, File)>>,
 }
 
 impl Files {
@@ -35,25 +39,27 @@ impl Files {
         writer.remover = Some(removal::Remover::start().map_err(unopened)?);
         let reader =
             DataReader { path: path.to_path_buf(), hidden: &[lock::NAME], activity: writer.activity() };
-        Ok(Files { reader, writer: Some(writer) })
+        Ok(Files::of(reader, Some(writer)))
+    }
+
+    fn of(reader: DataReader, writer: Option<DataFiles>) -> Files {
+        Files { reader, writer, last_read: RefCell::default() }
     }
 
     /// For a thread that only reads. It does not keep the lock.
     pub fn for_reader(&self, name: &'static str) -> Files {
-        Files { reader: self.reader.for_another_thread(name), writer: None }
+        Files::of(self.reader.for_another_thread(name), None)
     }
 
     /// For a thread that writes snapshots.
     pub fn for_writer(&self, name: &'static str) -> io::Result<Files> {
         let writer = self.writer.as_ref().ok_or(ErrorKind::PermissionDenied)?.for_another_thread(name)?;
-        Ok(Files {
-            reader: DataReader { activity: writer.activity(), ..self.reader.clone() },
-            writer: Some(writer),
-        })
+        Ok(Files::of(DataReader { activity: writer.activity(), ..self.reader.clone() }, Some(writer)))
     }
 
     /// Performs one operation. A file to remove may be missing. After the first failure, no thread performs another one.
     pub fn perform(&mut self, op: &DiskOp) -> Result<(), String> {
+        self.last_read.take();
         perform_one(self.writer.as_mut().ok_or("a thread that only reads was given a write")?, op)
     }
 
@@ -72,6 +78,7 @@ impl Files {
         {
             return Ok(false);
         }
+        self.last_read.take();
         let writer = self.writer.as_mut().ok_or("a thread that only reads was given a write")?;
         writer.perform_if_room(op).map_err(|error| format!("{}: {error}", describe(op, writer)))
     }
@@ -103,6 +110,7 @@ impl Files {
 
     /// Syncs and closes all open files. The next write may be on another thread, whose handle would not learn of a failure of this one.
     pub fn release(&mut self) -> Result<(), String> {
+        self.last_read.take();
         let Some(writer) = &mut self.writer else { return Ok(()) };
         writer.close_synced();
         while let Some(file) = writer.open.keys().next().cloned() {
@@ -145,6 +153,6 @@ impl Directory for Files {
     }
 
     fn read(&self, file: &str, offset: u64, bytes: u64) -> Result<Vec<u8>, ReadFailed> {
-        self.reader.bytes(file, offset, bytes)
+        self.reader.bytes_reusing(&mut self.last_read.borrow_mut(), file, offset, bytes)
     }
 }

@@ -93,6 +93,7 @@ impl Node for Ours {
             Work::Batch(batch) => batch.ops.iter().try_for_each(|op| files.perform(op))?,
             Work::Job(job) => job.run(files),
         }
+        files.last_read.take();
         Ok(())
     }
 
@@ -133,6 +134,7 @@ impl Node for Ours {
                         LOADS.fetch_add(1, Relaxed);
                     }
                     job.run(&mut self.files);
+                    self.files.last_read.take();
                     self.groups.handle_job(now, job);
                 }
                 Action::Reply(id, _, Outcome::Done(number)) => {

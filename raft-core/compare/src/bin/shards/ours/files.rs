@@ -1,5 +1,6 @@
 //! A directory, written and read with the system calls that raft-net uses.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -24,11 +25,13 @@ pub struct Files {
     open: BTreeMap<String, File>,
     /// As in raft-net, only the files of batches are filled with zeros. Those of jobs are only allocated.
     pub writes_zeros: bool,
+    /// As in raft-net, the file of the last read stays open until the job ends.
+    pub last_read: RefCell<Option<(String, File)>>,
 }
 
 impl Files {
     pub fn new(path: &Path) -> Files {
-        Files { path: path.into(), open: BTreeMap::new(), writes_zeros: true }
+        Files { path: path.into(), open: BTreeMap::new(), writes_zeros: true, last_read: RefCell::default() }
     }
 
     pub fn for_another_thread(&self) -> Files {
@@ -85,7 +88,12 @@ impl Directory for Files {
     }
 
     fn read(&self, file: &str, offset: u64, count: u64) -> Result<Vec<u8>, ReadFailed> {
-        let (file, mut bytes) = (File::open(self.path.join(file)).map_err(read_failed)?, Vec::new());
+        let (mut last, mut bytes) = (self.last_read.borrow_mut(), Vec::new());
+        let kept = match last.take().filter(|(name, _)| name == file) {
+            Some(kept) => kept,
+            None => (file.into(), File::open(self.path.join(file)).map_err(read_failed)?),
+        };
+        let (_, file) = last.insert(kept);
         while (bytes.len() as u64) < count {
             let filled = bytes.len();
             bytes.resize(filled + (count - filled as u64).min(ZEROS as u64) as usize, 0);
