@@ -170,6 +170,7 @@ impl Service {
         self.reads.forget_freshness();
         self.changes.clear();
         self.amendments.forget_questions();
+        self.waits.restart_backups();
     }
 
     /// Runs the timers that are due. A call for which `is_awaited` returns false gets no further try.

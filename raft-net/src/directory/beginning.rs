@@ -126,6 +126,7 @@ fn open_marked(
 }
 
 /// A reader as the source of a backup.
+#[cfg_attr(not(feature = "groups"), allow(unreachable_pub))]
 pub struct Stream<'a>(pub &'a mut dyn Read);
 
 impl Source for Stream<'_> {

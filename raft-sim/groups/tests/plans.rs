@@ -45,6 +45,17 @@ fn the_plans_of_fixed_defects_pass() {
 }
 
 #[test]
+fn long_the_plans_of_known_defects_fail() {
+    for (name, rule) in
+        [("change-waits-for-a-lost-disk", "moves"), ("overload-outlasts-its-cause", "succession")]
+    {
+        let path = format!("{}/../bugs/defects/groups/{name}.json", env!("CARGO_MANIFEST_DIR"));
+        let plan = Plan::from_json(&std::fs::read_to_string(&path).unwrap()).unwrap();
+        assert_eq!(run(&plan).failure.map(|failure| failure.oracle).as_deref(), Some(rule), "{path}");
+    }
+}
+
+#[test]
 fn a_plan_comes_back_from_its_file_however_that_was_saved() {
     for plan in (0..200).map(Plan::built_in) {
         let saved_on_windows = format!("\u{feff}{}", plan.to_json().replace('\n', "\r\n"));

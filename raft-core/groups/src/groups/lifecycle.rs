@@ -69,6 +69,12 @@ impl<S: StateMachine> Groups<S> {
     /// # Errors
     /// [`GroupError::Exists`], [`GroupError::Removing`], or as [`found`](Groups::found).
     pub fn join(&mut self, now: Instant, group: GroupId, tag: u64) -> Result<(), GroupError> {
+        // Otherwise the host would take the end of the last replica for that of the new one.
+        let is_removal =
+            |action: &Action<S>| matches!(action, Action::Event(id, Event::Removed) if *id == group);
+        if self.node.out.iter().any(is_removal) {
+            return Err(GroupError::Removing(group));
+        }
         self.create(now, group, tag, None)
     }
 

@@ -1,6 +1,7 @@
 //! The feeds and the stale backups that wait until the replica has applied an entry.
 
 use alloc::collections::{BTreeMap, VecDeque};
+use core::mem;
 
 use raft_core::{Index, Instant, Refused};
 
@@ -12,6 +13,8 @@ pub(super) enum Purpose {
     Feed,
     /// Its index is 0 until the replica has been asked what it knows to be committed.
     Backup,
+    /// A backup that waits until those entries are applied. That may take any time, so its deadline does not count.
+    Replay,
 }
 
 #[derive(Default)]
@@ -29,6 +32,16 @@ impl Waits {
         self.waiting.insert((index, call), (purpose, deadline));
         let at = if self.waiting.len() > self.sweep_from { Instant(0) } else { deadline };
         self.sweep_at = Some(self.sweep_at.map_or(at, |earlier| earlier.min(at)));
+    }
+
+    /// A replica that starts again may have lost entries, so each backup asks anew what it must wait for.
+    pub(super) fn restart_backups(&mut self) {
+        for ((index, call), (purpose, deadline)) in mem::take(&mut self.waiting) {
+            match purpose {
+                Purpose::Feed => self.insert(index, call, purpose, deadline),
+                Purpose::Backup | Purpose::Replay => self.insert(Index(0), call, Purpose::Backup, deadline),
+            }
+        }
     }
 
     pub(super) fn sweep_soon(&mut self) {
@@ -53,15 +66,18 @@ impl Waits {
             return;
         }
         self.waiting.retain(|&(index, call), &mut (purpose, deadline)| {
-            let goes_on = now < deadline && is_awaited(call);
+            let goes_on = (now < deadline || purpose == Purpose::Replay) && is_awaited(call);
             match purpose {
                 _ if goes_on => {}
                 Purpose::Feed => out.push_back(Served::Ended(call, Ok(Answer::Page(Page::empty(index))))),
-                Purpose::Backup => out.push_back(Served::Ended(call, Err(Unanswered::NoState))),
+                Purpose::Backup | Purpose::Replay => {
+                    out.push_back(Served::Ended(call, Err(Unanswered::NoState)))
+                }
             }
             goes_on
         });
-        self.sweep_at = self.waiting.values().map(|(_, deadline)| *deadline).min();
+        let timed = self.waiting.values().filter(|(purpose, _)| *purpose != Purpose::Replay);
+        self.sweep_at = timed.map(|(_, deadline)| *deadline).min();
         self.sweep_from = 2 * self.waiting.len();
     }
 
@@ -77,13 +93,19 @@ impl Waits {
                 // of no committed entry has only its empty state, which is no backup.
                 let standing = view.raft.standing();
                 let known = standing.commit.min(standing.durable);
-                let deadline = if known > Index(0) { Instant(u64::MAX) } else { deadline };
+                let purpose = if known > Index(0) { Purpose::Replay } else { purpose };
                 self.waiting.pop_first();
                 self.waiting.insert((known.max(Index(1)), call), (purpose, deadline));
                 return self.poll(server);
             }
-            (Ok(view), Purpose::Backup) if view.applied < index => return None,
-            (Ok(_), Purpose::Backup) => Served::Inspect(call, Inspection::Backup),
+            (Ok(view), Purpose::Backup | Purpose::Replay) if view.applied < index => {
+                // A damaged replica applies nothing until a leader has repaired it, and there may never be one.
+                if view.is_damaged {
+                    self.insert(index, call, Purpose::Backup, deadline);
+                }
+                return None;
+            }
+            (Ok(_), Purpose::Backup | Purpose::Replay) => Served::Inspect(call, Inspection::Backup),
         };
         self.waiting.pop_first();
         Some(served)
