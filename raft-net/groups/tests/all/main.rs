@@ -5,12 +5,12 @@
 mod adversity;
 mod calls;
 mod client;
+mod client_edges;
 #[cfg(target_os = "linux")]
 mod disasters;
 mod failures;
 mod on_disk;
 mod process;
-mod reader;
 mod recovery;
 #[cfg(unix)]
 mod reports;
