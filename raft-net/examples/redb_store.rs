@@ -178,7 +178,7 @@ async fn order_once(nodes: &[Shop]) -> Fallible<()> {
 
 /// Makes the member of a directory the only one of a new epoch.
 fn recover(config: &NodeConfig, store: &Path, lost_time: Duration) -> Fallible<()> {
-    let bootstrap = directory::recover(config, OnDisk(Redb::open(store, Warehouse)?))?;
+    let bootstrap = directory::plan_forced_bootstrap(config, OnDisk(Redb::open(store, Warehouse)?))?;
     println!("{}", bootstrap.report());
     bootstrap.perform(lost_time)?;
     Ok(())

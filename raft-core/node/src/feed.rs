@@ -138,11 +138,11 @@ impl Skipped {
 
     /// Call it with each result of the applier.
     pub fn note<S: StateMachine>(&mut self, worked: &Worked<S>, log_start: Index) {
-        if let Some(last) = worked.restored() {
+        if let Some(last) = worked.restored_through() {
             *self = Skipped::after(last);
         }
         worked
-            .entries()
+            .applied_entries()
             .filter(|(_, is_skipped)| *is_skipped)
             .for_each(|(index, _)| self.push(index, log_start));
     }

@@ -130,19 +130,33 @@ impl Replica<Erased> {
     }
 }
 
-#[doc(hidden)]
-impl<S: StateMachine> Worked<S> {
+impl Worked<Erased> {
     /// The index of each entry that was applied, and whether a session has kept its command from the state machine.
     #[inline]
     pub fn entries(&self) -> impl ExactSizeIterator<Item = (Index, bool)> {
-        let entries = if let Done::Applied { entries, .. } = &self.done { &entries[..] } else { &[] };
-        entries.iter().map(|entry| (entry.id.index, entry.is_skipped))
+        self.applied_entries()
     }
 
     /// The last index of the snapshot that has replaced the state.
     #[inline]
     #[must_use]
     pub fn restored(&self) -> Option<Index> {
+        self.restored_through()
+    }
+}
+
+/// The same two for any state machine.
+#[doc(hidden)]
+impl<S: StateMachine> Worked<S> {
+    #[inline]
+    pub fn applied_entries(&self) -> impl ExactSizeIterator<Item = (Index, bool)> {
+        let entries = if let Done::Applied { entries, .. } = &self.done { &entries[..] } else { &[] };
+        entries.iter().map(|entry| (entry.id.index, entry.is_skipped))
+    }
+
+    #[inline]
+    #[must_use]
+    pub fn restored_through(&self) -> Option<Index> {
         if let Done::Restored(last, Ok(_)) = &self.done { Some(last.index) } else { None }
     }
 }
@@ -171,6 +185,10 @@ impl AnyApplier {
 
     pub fn query(&mut self, query: AnyQuery) -> Result<AnyAnswer, StoreError> {
         self.0.query(query)
+    }
+
+    pub fn backup(&mut self) -> Result<Backup<AnyImage>, StoreError> {
+        self.0.backup()
     }
 
     pub fn sync(&mut self) -> Result<(), StoreError> {

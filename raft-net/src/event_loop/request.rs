@@ -15,10 +15,9 @@ use super::applying::Stale;
 use crate::directory::FoundingRecord;
 use crate::disk::CallReply;
 use crate::error::{ChangeError, ProposeError, QueryError};
-use crate::node::FeatureLevels;
 use crate::secure::Connection;
 use crate::sequence::Sequence;
-use crate::status::LogLine;
+use crate::status::{FeatureLevels, LogLine};
 
 /// The channel for an answer. Its receiver may be dropped by then, which is not an error.
 type Reply<T> = oneshot::Sender<T>;

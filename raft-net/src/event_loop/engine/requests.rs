@@ -12,8 +12,7 @@ use crate::directory::{FoundingRecord, MemberRecord};
 use crate::error::ChangeError;
 use crate::event_loop::Stale;
 use crate::event_loop::request::{Caller, Proposal, Request, Waiter};
-use crate::node::FeatureLevels;
-use crate::status::{LogLine, ScrubFigures};
+use crate::status::{FeatureLevels, LogLine, ScrubFigures};
 
 /// The most entries of the log in one answer.
 const LOG_LINES_MAX: usize = 10_000;
