@@ -4,6 +4,7 @@ mod error;
 
 use std::fmt;
 use std::marker::PhantomData;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -177,12 +178,14 @@ pub trait Backend: Send + Sync {
 /// A new client of the replica behind a backend.
 #[cfg_attr(not(feature = "groups"), allow(unreachable_pub))]
 pub fn connect<S: StateMachine>(backend: Arc<dyn Backend>, timeout: Duration) -> Client<S> {
-    Client { shared: Arc::new(Shared { id: backend.next_client(), backend }), node: PhantomData, timeout }
+    let shared = Shared { id: backend.next_client(), backend: AssertUnwindSafe(backend) };
+    Client { shared: Arc::new(shared), node: PhantomData, timeout }
 }
 
 /// What the clones of a client share, without the types of the state machine.
 pub(crate) struct Shared {
-    pub(crate) backend: Arc<dyn Backend>,
+    /// A backend only passes requests to an event loop, so a caller's panic can't leave it half changed.
+    pub(crate) backend: AssertUnwindSafe<Arc<dyn Backend>>,
     id: ClientId,
 }
 

@@ -49,12 +49,10 @@ use crate::secure::{ClusterSecret, KeyError, PrivateKey};
 
 #[doc(hidden)]
 pub use crate::compat::directory::*;
-/// The name `ForcedBootstrapPlan` says what this is, and is preferred to [`Recover`].
-pub use anew::Recover as ForcedBootstrapPlan;
 pub(crate) use anew::found_anew_with;
 /// The name `plan_forced_bootstrap` says what this does, and is preferred to [`recover`]. A normal start needs neither.
 pub use anew::recover as plan_forced_bootstrap;
-pub use anew::{FoundAnew, Recover, found_anew, recover};
+pub use anew::{ForcedBootstrapPlan, FoundAnew, Recover, found_anew, recover};
 pub use beginning::{found_with, restore};
 /// The name `create_cluster` can't be mistaken for a forced bootstrap, and is preferred to [`bootstrap`]. It never touches a directory
 /// that has data.

@@ -141,8 +141,8 @@ impl<S: StateMachine> fmt::Debug for Feed<S> {
 struct Pages {
     backend: Arc<dyn Backend>,
     page: Page,
-    /// It outlasts a dropped future, so a feed has one request at a time.
-    asked: Option<Boxed<'static, Result<Answer, Unanswered>>>,
+    /// It outlasts a dropped future, so a feed has one request at a time. The second box keeps a `Feed` free of interior mutability.
+    asked: Option<Box<Boxed<'static, Result<Answer, Unanswered>>>>,
 }
 
 impl Pages {
@@ -168,7 +168,7 @@ impl Pages {
 
     /// None if the replica has stopped.
     async fn ask(&mut self) -> Option<Result<Page, Unfed>> {
-        let call = || Arc::clone(&self.backend).call(Ask::Feed(self.page.next), Duration::MAX);
+        let call = || Box::new(Arc::clone(&self.backend).call(Ask::Feed(self.page.next), Duration::MAX));
         let answer = self.asked.get_or_insert_with(call).await;
         self.asked = None;
         match answer {

@@ -102,12 +102,10 @@ pub use error::{ChangeError, DirectoryError, ProposeError, QueryError, StartErro
 pub use feed::{Feed, FeedError};
 pub use leaders::{Leaders, Leadership};
 pub use members::{MemberError, Newcomer};
-pub use node::{Consistency, Node};
+pub use node::{Consistency, FeatureLevels, Node};
 #[doc(hidden)]
 pub use sequence::Sequence;
-pub use status::{
-    DiskFigures, FeatureLevels, LogLine, NetworkFigures, NodeStatus, SafetyProof, ScrubFigures,
-};
+pub use status::{DiskFigures, LogLine, NetworkFigures, NodeStatus, SafetyProof, ScrubFigures};
 
 // With these, a program needs no dependency on raft-core of its own.
 pub use raft_core;

@@ -19,7 +19,7 @@ use crate::handle::Handle;
 use crate::leaders::Leaders;
 use crate::secure::Connection;
 use crate::sequence::Sequence;
-use crate::status::{FeatureLevels, LogLine, NodeStatus};
+use crate::status::{LogLine, NodeStatus};
 use crate::transport::{Noise, Transport};
 
 /// How fresh the answer to a query is.
@@ -31,6 +31,19 @@ pub enum Consistency {
     /// The answer comes from the state of this node, without a message. It may be old. While a store
     /// [does not fit its log](crate::store::Misfit), the query waits for its repair.
     Stale,
+}
+
+/// The feature levels of a node: see [`Node::change_feature_level`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FeatureLevels {
+    /// The level that the cluster uses, as far as this node knows.
+    pub in_force: FeatureLevel,
+    /// The highest level that this node knows.
+    pub known: FeatureLevel,
+    /// The level that a version must know to start from this node's data directory. After the cluster's
+    /// level was lowered, it falls once a snapshot has replaced the earlier entries.
+    pub needed: FeatureLevel,
 }
 
 /// A handle of a running node. Clones are cheap. When the last handle is dropped, the node shuts down, without a handover.
@@ -226,7 +239,8 @@ where
     /// # Errors
     /// The node has stopped.
     pub async fn feature_levels(&self) -> Result<FeatureLevels, Stopped> {
-        self.handle.ask(|reply| Request::FeatureLevels { reply }).await
+        let [in_force, known, needed] = self.handle.ask(|reply| Request::FeatureLevels { reply }).await?;
+        Ok(FeatureLevels { in_force, known, needed })
     }
 
     /// The setting that does not fit the deployment, by what this node has met lately; usually none. Ask each node: some advice

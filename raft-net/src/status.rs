@@ -5,8 +5,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use raft_core::{
-    Boot, ClusterId, Configuration, Entry, Epoch, FeatureLevel, Index, Member, Payload, Status, Term,
-    Violation,
+    Boot, ClusterId, Configuration, Entry, Epoch, Index, Member, Payload, Status, Term, Violation,
 };
 
 use crate::error::StopReason;
@@ -166,17 +165,4 @@ pub struct ScrubFigures {
     pub bytes: u64,
     /// Files that were found damaged. One that is not replaced yet counts in each round.
     pub damaged_files: u64,
-}
-
-/// The feature levels of a node: see [`Node::change_feature_level`](crate::Node::change_feature_level).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct FeatureLevels {
-    /// The level that the cluster uses, as far as this node knows.
-    pub in_force: FeatureLevel,
-    /// The highest level that this node knows.
-    pub known: FeatureLevel,
-    /// The level that a version must know to start from this node's data directory. After the cluster's
-    /// level was lowered, it falls once a snapshot has replaced the earlier entries.
-    pub needed: FeatureLevel,
 }

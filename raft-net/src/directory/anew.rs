@@ -16,6 +16,9 @@ pub struct Recover<S> {
     bootstrap: Bootstrap<S>,
 }
 
+/// The same type as [`Recover`], under a name that can't be mistaken for a normal start.
+pub type ForcedBootstrapPlan<S> = Recover<S>;
+
 /// For a cluster that has lost most of its voters for ever, or goes back to a copy of one directory: makes the member of this directory
 /// the only voter of a new epoch. It keeps all that is whole in the directory and in the store, and no index or session comes again.
 /// **Acknowledged writes may be lost.** `docs/backups.md` has the procedure.

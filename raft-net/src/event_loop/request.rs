@@ -17,7 +17,7 @@ use crate::disk::CallReply;
 use crate::error::{ChangeError, ProposeError, QueryError};
 use crate::secure::Connection;
 use crate::sequence::Sequence;
-use crate::status::{FeatureLevels, LogLine};
+use crate::status::LogLine;
 
 /// The channel for an answer. Its receiver may be dropped by then, which is not an error.
 type Reply<T> = oneshot::Sender<T>;
@@ -65,8 +65,9 @@ pub(crate) enum Request {
         level: FeatureLevel,
         reply: Reply<Result<ChangeOutcome, ChangeError>>,
     },
+    /// The level in force, the known one and the needed one.
     FeatureLevels {
-        reply: Reply<FeatureLevels>,
+        reply: Reply<[FeatureLevel; 3]>,
     },
     Advice {
         reply: Reply<Option<Advice>>,

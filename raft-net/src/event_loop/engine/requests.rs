@@ -12,7 +12,7 @@ use crate::directory::{FoundingRecord, MemberRecord};
 use crate::error::ChangeError;
 use crate::event_loop::Stale;
 use crate::event_loop::request::{Caller, Proposal, Request, Waiter};
-use crate::status::{FeatureLevels, LogLine, ScrubFigures};
+use crate::status::{LogLine, ScrubFigures};
 
 /// The most entries of the log in one answer.
 const LOG_LINES_MAX: usize = 10_000;
@@ -64,7 +64,7 @@ impl Engine {
             Request::FeatureLevels { reply } => {
                 let raft = self.node.replica().raft();
                 let (in_force, needed) = (raft.feature_level(), raft.needed_feature_level());
-                let _ = reply.send(FeatureLevels { in_force, known: self.known_level, needed });
+                let _ = reply.send([in_force, self.known_level, needed]);
             }
             Request::LeadershipEnd { reply } => {
                 _ = reply.send(self.node.replica().raft().last_leadership_end());
