@@ -6,50 +6,27 @@ use std::task::{Context, Waker};
 use std::time::Duration;
 
 use raft_core::{Incarnation, Member, Target};
-use raft_net::{ClientError, Freshness, MemberError, NodeId, Plain, PlainMachine, directory};
-use raft_net_groups::Seat;
+use raft_net::{ClientError, Freshness, MemberError, NodeId, directory};
 use raft_net_support::nodes::Cluster;
 use raft_net_support::waiting::until;
-use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
-use crate::site::{Node, at, config, found, launch, start_all, stop_all};
+use crate::site::{Node, QUERY_HOOKS, at, config, empty, found, launch, start_all, stop_all};
 
 /// A member that no node has a replica for, so it never catches up.
 const ABSENT: Member = Member { id: NodeId(9), incarnation: Incarnation(9) };
 
-/// Counts its commands. A query first runs the closure that it carries.
-#[derive(Clone, Default, Serialize, Deserialize)]
-struct Counter(u64);
+/// The first tokens of the groups that have hooks. No other test uses them.
+const NEIGHBOUR: u64 = 1 << 60;
+const READER: u64 = NEIGHBOUR + 1;
+const HUNG: u64 = NEIGHBOUR + 2;
 
-type Hook = Arc<dyn Fn() + Send + Sync>;
-
-impl PlainMachine for Counter {
-    type Command = ();
-    type Response = ();
-    type Query = Hook;
-    type Answer = u64;
-    const IS_QUICK: bool = true;
-
-    fn apply(&mut self, (): ()) {
-        self.0 += 1;
-    }
-
-    fn query(&self, hook: Hook) -> u64 {
-        hook();
-        self.0
-    }
-}
-
-fn counter(_: &Seat) -> Plain<Counter> {
-    Plain::default()
-}
-
-/// A query that waits at the barrier twice when it first runs: to say that it has begun, and to be released.
-fn gated() -> (Hook, Arc<Barrier>) {
-    let (gate, once) = (Arc::new(Barrier::new(2)), std::sync::Once::new());
+/// The next query of a group waits at the barrier twice: to say that it has begun, and to be released.
+fn gate_next_query(first_token: u64) -> Arc<Barrier> {
+    let gate = Arc::new(Barrier::new(2));
     let inner = Arc::clone(&gate);
-    (Arc::new(move || once.call_once(|| _ = (inner.wait(), inner.wait()))), gate)
+    QUERY_HOOKS.lock().unwrap().push((first_token, Box::new(move || _ = (inner.wait(), inner.wait()))));
+    gate
 }
 
 /// Sends the request of a call, without waiting for its result.
@@ -66,31 +43,31 @@ async fn has_learner(node: &Node, id: raft_net_groups::GroupId) -> bool {
 #[tokio::test]
 async fn a_read_after_an_index_has_that_index_if_it_is_applied_in_place_meanwhile() {
     let cluster = Cluster::initialised(1);
-    let (node, _) = launch(&cluster, config(&cluster, 1), counter).await.unwrap();
+    let (node, _) = launch(&cluster, config(&cluster, 1), empty).await.unwrap();
     let [other, group] = [node.found(0).await, node.found(1).await].map(|it| at(&node, it.unwrap().id()));
     let (neighbour, client) = (other.connect(), group.connect());
-    neighbour.propose(()).await.unwrap();
-    client.propose(()).await.unwrap();
+    neighbour.propose(NEIGHBOUR).await.unwrap();
+    client.propose(READER).await.unwrap();
     let next = client.applied().await.unwrap().next();
 
     // The event loop is held, so that the next two requests share a round.
-    let (hold, loop_gate) = gated();
-    let _held = begin(neighbour.read(hold, Freshness::Any));
+    let loop_gate = gate_next_query(NEIGHBOUR);
+    let _held = begin(neighbour.read((), Freshness::Any));
     loop_gate.wait();
     // The first one uses up the time of that round, so the second one runs on another thread.
-    let _slow =
-        begin(neighbour.read(Arc::new(|| std::thread::sleep(Duration::from_millis(20))), Freshness::Any));
-    let (query, query_gate) = gated();
-    let read = begin(client.read(query, Freshness::After(next)));
+    QUERY_HOOKS.lock().unwrap().push((NEIGHBOUR, Box::new(|| std::thread::sleep(Duration::from_millis(20)))));
+    let _slow = begin(neighbour.read((), Freshness::Any));
+    let query_gate = gate_next_query(READER);
+    let read = begin(client.read((), Freshness::After(next)));
     loop_gate.wait();
     query_gate.wait();
 
-    let write = begin(client.propose(()));
+    let write = begin(client.propose(0));
     until("the command is committed", async || group.status().await.unwrap().raft.commit >= next).await;
     query_gate.wait();
     write.await.unwrap();
     assert_eq!(client.applied().await, Ok(next));
-    assert_eq!(read.await, Ok(2));
+    assert_eq!(read.await, Ok(vec![READER, 0]));
 }
 
 #[tokio::test]
@@ -112,13 +89,13 @@ async fn a_command_without_a_time_limit_ends_when_a_hung_node_stops() {
     let cluster = Cluster::initialised(1);
     let mut config = config(&cluster, 1);
     config.disk.stop_after = Duration::from_secs(2);
-    let (node, _) = launch(&cluster, config, counter).await.unwrap();
+    let (node, _) = launch(&cluster, config, empty).await.unwrap();
     let client = node.found(0).await.unwrap().connect().with_timeout(Duration::MAX);
-    client.propose(()).await.unwrap();
-    let (hang, gate) = gated();
-    let query = begin(client.query(hang));
+    client.propose(HUNG).await.unwrap();
+    let gate = gate_next_query(HUNG);
+    let query = begin(client.query(()));
     gate.wait();
-    let command = begin(client.propose(()));
+    let command = begin(client.propose(0));
     node.stopped().await;
     assert!(query.await.is_err());
     let ended = timeout(Duration::from_secs(5), command).await;

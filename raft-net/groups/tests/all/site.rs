@@ -1,6 +1,6 @@
 //! Nodes in this process, and their state machine.
 
-use std::sync::Barrier;
+use std::sync::{Barrier, Mutex};
 use std::time::Duration;
 
 use raft_net::{NodeConfig, NodeId, Plain, PlainMachine, Span};
@@ -17,6 +17,10 @@ pub(crate) const POISON: u64 = u64::MAX;
 /// To apply this token waits for the [`GATE`].
 pub(crate) const GATED: u64 = u64::MAX - 1;
 pub(crate) static GATE: Barrier = Barrier::new(2);
+
+/// A query first runs, and removes, the first of these hooks whose token is the first one of its state.
+pub(crate) static QUERY_HOOKS: Mutex<Vec<(u64, Hook)>> = Mutex::new(Vec::new());
+pub(crate) type Hook = Box<dyn FnOnce() + Send>;
 
 /// All that was ever added, in order.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -40,6 +44,12 @@ impl PlainMachine for Tokens {
     }
 
     fn query(&self, (): ()) -> Vec<u64> {
+        let mut hooks = QUERY_HOOKS.lock().unwrap();
+        if let Some(at) = hooks.iter().position(|(token, _)| self.0.first() == Some(token)) {
+            let (_, hook) = hooks.remove(at);
+            drop(hooks);
+            hook();
+        }
         self.0.clone()
     }
 }
