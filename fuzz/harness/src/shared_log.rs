@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use raft_core::snapshot::{Discard, SnapshotMeta};
 use raft_core::{
-    ClusterId, Configuration, Entry, Epoch, HardState, Heard, Identity, Index, Knowledge, LogId, Nonce,
+    Boot, ClusterId, Configuration, Entry, Epoch, HardState, Heard, Identity, Index, Knowledge, LogId, Nonce,
     Payload, Term, Write,
 };
 use raft_groups::log::{Log, Reading, Slot};
@@ -73,14 +73,12 @@ fn letter(slot: Slot) -> u8 {
     0x80 | slot.0 as u8
 }
 
-/// The head of a group has its letter too: as a varint, this nonce begins with that byte eight times.
+/// The head of a group has its letter too: as a varint, the mark begins with that byte eight times. There are two marks, because the
+/// header of a sector may split one.
 fn knowledge(slot: Slot) -> Knowledge {
-    let nonce = Nonce((0..8).fold(1, |nonce, _| nonce << 7 | slot.0 & 0x7f));
-    Knowledge {
-        has_other_voters: true,
-        heard: vec![(OWNER, Heard { nonce, ..Heard::default() })],
-        ..Knowledge::default()
-    }
+    let mark = (0..8).fold(1, |mark, _| mark << 7 | slot.0 & 0x7f);
+    let heard = Heard { boot: Boot(mark), nonce: Nonce(mark), ..Heard::default() };
+    Knowledge { has_other_voters: true, heard: vec![(OWNER, heard)], ..Knowledge::default() }
 }
 
 /// All that a log has, read back from the disk.
