@@ -14,7 +14,8 @@ use super::{Bound, Call, Inspection, Served, Server, Service, Unanswered, View};
 
 #[derive(Default)]
 pub(super) struct Reads {
-    /// The state has all that was acknowledged before this time. That holds only in this boot, since a start applies the log anew.
+    /// The state includes every command that was acknowledged before this time. That holds only until the replica restarts, because it
+    /// then replays its log from an older state.
     fresh_at: Option<(Boot, Instant)>,
     /// Those that have become linearizable, and when they began.
     open: BTreeMap<Call, (Instant, Bound)>,
@@ -37,7 +38,8 @@ impl Reads {
 }
 
 impl Service {
-    /// The state has all that was acknowledged before this time, in this boot. A host that drops the service keeps it for the next one.
+    /// In this boot, the state includes every command that was acknowledged before this time. A host that drops an idle service passes the
+    /// value to the next service, so that bounded reads still need no quorum.
     #[must_use]
     pub fn fresh_at(&self) -> Option<(Boot, Instant)> {
         self.reads.fresh_at

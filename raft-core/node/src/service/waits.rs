@@ -34,7 +34,7 @@ impl Waits {
         self.sweep_at = Some(self.sweep_at.map_or(at, |earlier| earlier.min(at)));
     }
 
-    /// A replica that starts again may have lost entries, so each backup asks anew what it must wait for.
+    /// A restarted replica may have lost entries, so each waiting backup looks up the commit index again.
     pub(super) fn restart_backups(&mut self) {
         for ((index, call), (purpose, deadline)) in mem::take(&mut self.waiting) {
             match purpose {
