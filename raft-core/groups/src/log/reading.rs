@@ -55,14 +55,17 @@ impl Reading {
         let is_near = |a: Place, b: Place| {
             a.segment == b.segment && b.at.checked_sub(a.at + a.bytes).is_some_and(|gap| gap <= GAP_BYTES_MAX)
         };
+        // A load after a restart has many short reads of one segment, so its name is made once.
+        let mut named: Option<(u64, String)> = None;
         for runs in self.runs.chunk_by_mut(|a, b| is_near(a.extent.place, b.extent.place)) {
             let (first, last) = (runs[0].extent.place, runs[runs.len() - 1].extent.place);
             let (start, end) = (first.at / CONTENT as u32, (last.at + last.bytes).div_ceil(CONTENT as u32));
-            let file = segment_file(first.segment);
-            let bytes = match directory.read_borrowed(&file, bytes_of(start), bytes_of(end - start)) {
+            named.take_if(|(segment, _)| *segment != first.segment);
+            let (_, file) = named.get_or_insert_with(|| (first.segment, segment_file(first.segment)));
+            let bytes = match directory.read_borrowed(file, bytes_of(start), bytes_of(end - start)) {
                 Ok(bytes) => bytes,
                 Err(ReadFailed::Missing) => continue,
-                Err(ReadFailed::Failed(what)) => return self.refused = Some((file, what)),
+                Err(ReadFailed::Failed(what)) => return self.refused = Some((file.clone(), what)),
             };
             let frames = Frames::read(segment_seed(self.owner, first.segment), start, &bytes);
             for run in runs {

@@ -126,7 +126,7 @@ impl<S: Machine> Drop for Pool<S> {
 
 fn serve<S: Machine>(mut worker: Worker<S>, queue: &Waiting<Job<S>>, signs: &Signs) {
     while !signs.is_replaced.load(SeqCst)
-        && let Some(job) = queue.next()
+        && let Some(job) = queue.next(|| worker.release_files())
     {
         signs.pulse.begin();
         if !worker.serve(job) {

@@ -26,8 +26,12 @@ impl<T> Waiting<T> {
         if count == 1 { self.has_changed.notify_one() } else { self.has_changed.notify_all() }
     }
 
-    /// Waits for a job. Returns `None` once the pool is closed.
-    pub(super) fn next(&self) -> Option<T> {
+    /// Takes a job. If none is there, it calls `before_waiting` and waits. Returns `None` once the pool is closed.
+    pub(super) fn next(&self, before_waiting: impl FnOnce()) -> Option<T> {
+        if let Some(job) = lock(&self.jobs).as_mut()?.pop_front() {
+            return Some(job);
+        }
+        before_waiting();
         let is_empty = |jobs: &mut Option<VecDeque<T>>| jobs.as_ref().is_some_and(VecDeque::is_empty);
         self.has_changed.wait_while(lock(&self.jobs), is_empty).ok()?.as_mut()?.pop_front()
     }

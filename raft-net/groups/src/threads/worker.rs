@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use raft_core::journal::{Batch, Directory, DiskOp, ReadFailed};
 use raft_core::replica::store::StoreError;
-use raft_groups::{Host, Job, Seat, free_reserve};
+use raft_groups::{Host, Job, JobKind, Seat, free_reserve};
 use raft_net::shared::Files;
 
 use super::SLICE;
@@ -103,6 +103,13 @@ impl<S: Machine> Worker<S> {
         if let Err(what) = catch_panic(&mut || job.run(self)) {
             job.fail(&what);
         }
+        // After a restart, thousands of reads in a row use the same segment. It stays open until the thread has no job.
+        if job.kind() != JobKind::Read {
+            self.release_files();
+        }
+    }
+
+    pub(super) fn release_files(&mut self) {
         if let Err(what) = self.files.release() {
             self.report(&what);
         }

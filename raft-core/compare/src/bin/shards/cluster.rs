@@ -42,6 +42,10 @@ pub trait Node: Send + Sized {
     fn is_leader(&self, group: usize) -> bool;
     /// A recent state of a replica. Ask again after a round for a newer one.
     fn poll_state(&mut self, group: usize) -> Result<Tally>;
+    /// Whether a restarted replica has applied what it knows to be committed. Asking must cost next to nothing, because it is timed.
+    fn has_replayed(&mut self, group: usize, commands: u64) -> Result<bool> {
+        Ok(self.poll_state(group)?.commands >= commands)
+    }
 }
 
 pub struct Output<N: Node> {

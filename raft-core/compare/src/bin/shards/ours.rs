@@ -134,7 +134,6 @@ impl Node for Ours {
                         LOADS.fetch_add(1, Relaxed);
                     }
                     job.run(&mut self.files);
-                    self.files.last_read.take();
                     self.groups.handle_job(now, job);
                 }
                 Action::Reply(id, _, Outcome::Done(number)) => {
@@ -158,6 +157,7 @@ impl Node for Ours {
             self.active = reading;
             out.outbox.push(to.0 as usize - 1, |out| out.extend_from_slice(datagram));
         }
+        self.files.last_read.take();
         Ok(Duration::from_micros(self.groups.next_tick().since(self.now()).0))
     }
 
@@ -174,6 +174,14 @@ impl Node for Ours {
         match asked {
             Ok(()) | Err(GroupError::Starting(_)) => Ok(self.states[group]),
             Err(error) => Err(error.into()),
+        }
+    }
+
+    /// An inspection is a job, and its result comes one look late. So it only serves to start a replica ahead of its turn.
+    fn has_replayed(&mut self, group: usize, commands: u64) -> Result<bool> {
+        match self.groups.replica(self.ids[group]) {
+            Ok(replica) => Ok(replica.applied().0 >= replica.raft().standing().commit.0.max(commands)),
+            Err(_) => self.poll_state(group).map(|_| false),
         }
     }
 }

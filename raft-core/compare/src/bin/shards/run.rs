@@ -96,10 +96,11 @@ fn restart<N: Node>(settings: &Settings, groups: usize, path: &Path) -> Result<F
     let mut cluster = Cluster::<N>::open(settings, groups, path)?;
     let opened = start.time.elapsed();
     // A commit index is saved with the next entry. So the last command needs an election, which would only measure a timer.
-    cluster.run_each("replaying", |host, group| {
+    cluster.run_each("replaying", |host, group| host.node.has_replayed(group, FIRST_COMMANDS - 1))?;
+    let end = Meter::read()?;
+    cluster.run_each("checking the replayed states", |host, group| {
         Ok(host.node.poll_state(group)?.commands >= FIRST_COMMANDS - 1)
     })?;
-    let end = Meter::read()?;
     Ok(vec![
         ("restart: logs open, ms", opened.as_secs_f64() * 1e3),
         ("restart: all replayed, ms", (end.time - start.time).as_secs_f64() * 1e3),

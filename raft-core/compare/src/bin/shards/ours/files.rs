@@ -25,7 +25,7 @@ pub struct Files {
     open: BTreeMap<String, File>,
     /// As in raft-net, only the files of batches are filled with zeros. Those of jobs are only allocated.
     pub writes_zeros: bool,
-    /// As in raft-net, the file of the last read stays open until the job ends.
+    /// As in raft-net, the file of the last read stays open while further jobs wait.
     pub last_read: RefCell<Option<(String, File)>>,
 }
 
