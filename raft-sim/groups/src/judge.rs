@@ -92,6 +92,8 @@ pub(crate) struct SeatRecord {
     pub(crate) frozen_at: u64,
     /// When it has last taken a piece of a snapshot, and sent one.
     chunks: [Option<u64>; 2],
+    /// The member whose turn covered its pieces at the last check.
+    receiver: Option<Member>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -276,6 +278,7 @@ impl GroupRecord {
             image: None,
             frozen_at: 0,
             chunks: [None; 2],
+            receiver: None,
         })
     }
 

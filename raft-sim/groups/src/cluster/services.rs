@@ -17,6 +17,8 @@ pub(crate) enum Purpose {
     Request(u64),
     /// A bounded read or a backup, which must have the commands through this index.
     Fresh(Index),
+    /// The same for an index that no entry had when the read began, so the read may be refused.
+    Ahead(Index),
     /// A page that begins at this index.
     Feed(Index),
     Amend(Amendment),
@@ -110,7 +112,10 @@ impl Cluster<'_> {
                 };
                 self.replies.push((number, how));
             }
-            (Purpose::Fresh(promised), result) => group.check_freshness(env, node, promised, result),
+            (Purpose::Ahead(_), Err(_)) => {}
+            (Purpose::Fresh(promised) | Purpose::Ahead(promised), result) => {
+                group.check_freshness(env, node, promised, result);
+            }
             (Purpose::Feed(from), Ok(Answer::Page(page))) => group.check_page(env, node, from, &page),
             (Purpose::Amend(amendment), Ok(_)) => group.amended(env, &amendment),
             (Purpose::Feed(_) | Purpose::Amend(_), _) => {}

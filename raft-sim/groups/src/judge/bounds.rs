@@ -25,7 +25,14 @@ impl Judge {
     ) {
         let (mut bytes, mut copies, mut stuck) = (0, [0; 5], 0);
         for group in &mut self.groups {
-            let (Some(seat), Ok(replica)) = (&group.seats[node], groups.replica(group.id)) else { continue };
+            let (Some(seat), Ok(replica)) = (&mut group.seats[node], groups.replica(group.id)) else {
+                continue;
+            };
+            // A group sends to all members under the turn of its first receiver. When that changes, earlier pieces were of another turn.
+            let receiver = replica.raft().snapshot_receiver();
+            if std::mem::replace(&mut seat.receiver, receiver).is_some_and(|last| Some(last) != receiver) {
+                seat.chunks[1] = None;
+            }
             let (raft, [takes, sends]) =
                 (replica.raft(), seat.chunks.map(|at| at.is_some_and(|at| env.now < at + TIMEOUT / 10)));
             bytes += replica.held_bytes();
@@ -36,9 +43,9 @@ impl Judge {
             // A voter that has lost its snapshot abstains, and knows no members.
             let kind = is_voter(seat.member).max(usize::from(raft.standing().abstaining));
             copies[1 + kind] += usize::from(takes && raft.is_receiving_snapshot());
-            raft.snapshot_receiver()
-                .into_iter()
-                .for_each(|to| copies[3 + is_voter(to)] += usize::from(sends));
+            if let Some(to) = receiver {
+                copies[3 + is_voter(to)] += usize::from(sends);
+            }
             if raft.is_leader() && raft.configuration().members().nth(1).is_none() {
                 group.ask(env, node, |oracles| oracles.claims_commit(node, raft.standing().commit));
             }

@@ -37,7 +37,12 @@ pub(crate) fn read(cluster: &mut Cluster<'_>, group: usize, node: usize) {
             let on_its_clock = Span(age * cluster.plan.clock_rates[node] / TRUE_RATE);
             (Ask::Read(query, Bound::Age(on_its_clock)), Purpose::Fresh(older))
         }
-        3 => (Ask::Read(query, Bound::Index(latest)), Purpose::Fresh(latest)),
+        3 if age < TIMEOUT => (Ask::Read(query, Bound::Index(latest)), Purpose::Fresh(latest)),
+        3 => {
+            // One of the writes that follow may get this index, while the read is under way.
+            let ahead = Index(standing.map_or(latest, |it| it.last.index.max(latest)).0 + 1);
+            (Ask::Read(query, Bound::Index(ahead)), Purpose::Ahead(ahead))
+        }
         4 => (Ask::LinearizableBackup, Purpose::Fresh(latest)),
         5 => (Ask::StaleBackup, Purpose::Fresh(standing.map_or(Index(0), |it| it.commit.min(it.durable)))),
         _ => (Ask::Feed(older.next()), Purpose::Feed(older.next())),
