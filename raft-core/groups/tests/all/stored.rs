@@ -3,7 +3,12 @@
 use std::fs;
 use std::path::Path;
 
-use raft_core::journal::Files;
+use raft_core::journal::{DiskOp, Files};
+use raft_core::{
+    Boot, ClusterId, Epoch, Heard, Identity, Incarnation, Index, Knowledge, LogId, Member, NodeId, Nonce,
+    Term,
+};
+use raft_groups::log::Log;
 use raft_groups::{OpenError, Recovery};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
@@ -82,4 +87,53 @@ fn the_table_survives_unless_both_copies_lose_one_sector() {
 #[test]
 fn the_directory_of_another_node_is_refused() {
     assert!(matches!(Recovery::start(small(), owner(1), &version_1()), Err(OpenError::Foreign { .. })));
+}
+
+/// A head is encoded by hand and decoded by postcard, so the two must agree on each field and each length of a number.
+#[test]
+fn a_head_reads_back_with_numbers_of_every_length() {
+    fn perform(files: &mut Files, ops: &[DiskOp]) {
+        for op in ops {
+            match op {
+                DiskOp::Create { file, bytes } => _ = files.insert(file.clone(), vec![0; *bytes as usize]),
+                DiskOp::Write { file, offset, bytes } => {
+                    let (file, start) = (files.get_mut(file).unwrap(), *offset as usize);
+                    file.resize(file.len().max(start + bytes.len()), 0);
+                    file[start..start + bytes.len()].copy_from_slice(bytes);
+                }
+                DiskOp::Remove { file } => _ = files.remove(file),
+                DiskOp::Sync { .. } | DiskOp::SyncDirectory => {}
+            }
+        }
+    }
+    let recover = |files: &mut Files| {
+        let found = Log::recover(files, owner(0), 64 << 10, 16 << 10).unwrap();
+        perform(files, &found.ops);
+        found.log
+    };
+    let flush = |log: &mut Log, files: &mut Files| {
+        while let Some(batch) = log.poll_batch() {
+            perform(files, &batch.ops);
+            log.handle_batch_done();
+        }
+    };
+    for bits in 0..60 {
+        let number = |field: u64| (1 << bits) + field;
+        let heard = |peer: u64| {
+            let member = Member { id: NodeId(number(peer)), incarnation: Incarnation(u64::MAX >> bits) };
+            let acknowledged = LogId { term: Term(number(4)), index: Index(number(5)) };
+            let (boot, nonce, term) = (Boot(number(6)), Nonce(number(7)), Term(number(8)));
+            (member, Heard { boot, nonce, term, acknowledged, voted: peer == 1 })
+        };
+        let heard = (0..bits % 4).map(heard).collect();
+        let knowledge = Knowledge { commit: Index(0), has_other_voters: bits % 2 == 0, heard };
+
+        let mut files = Files::new();
+        let mut log = recover(&mut files);
+        let slot = log.create(Identity { cluster: ClusterId(1), epoch: Epoch(0), member: owner(0) }, 0, None);
+        flush(&mut log, &mut files);
+        log.stage_head(slot, &knowledge);
+        flush(&mut log, &mut files);
+        assert_eq!(recover(&mut files).start(slot).unwrap().knowledge, knowledge, "{bits} bits");
+    }
 }
