@@ -46,9 +46,11 @@ fn the_plans_of_fixed_defects_pass() {
 
 #[test]
 fn long_the_plans_of_known_defects_fail() {
-    for (name, rule) in
-        [("change-waits-for-a-lost-disk", "moves"), ("overload-outlasts-its-cause", "succession")]
-    {
+    for (name, rule) in [
+        ("change-waits-for-a-lost-disk", "moves"),
+        ("light-group-loses-its-leader", "fair-share"),
+        ("overload-outlasts-its-cause", "succession"),
+    ] {
         let path = format!("{}/../bugs/defects/groups/{name}.json", env!("CARGO_MANIFEST_DIR"));
         let plan = Plan::from_json(&std::fs::read_to_string(&path).unwrap()).unwrap();
         assert_eq!(run(&plan).failure.map(|failure| failure.oracle).as_deref(), Some(rule), "{path}");
