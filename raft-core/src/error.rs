@@ -432,8 +432,9 @@ impl fmt::Display for RestoreError {
             }
             RestoreError::Damaged { file, offset, what } => write!(
                 f,
-                "{file}: damaged at byte {offset}: {what}; this was synced, so recover as a damaged node, \
-                 which abstains from elections until its peers have repaired it"
+                "{file}: damaged at byte {offset}: {what}; these bytes were synced. If a majority of the other voters is \
+                 left, start the node as usual (OnDamage::Abstain), and they repair it. Otherwise do not start it: copy the directory, \
+                 and force a bootstrap (raft-kv recover, or directory::recover)"
             ),
             RestoreError::HardStateLost { slot } => write!(
                 f,

@@ -10,7 +10,7 @@ use metrics::{Counter, Gauge, Histogram, counter, gauge, histogram};
 use raft_core::replica::Worked;
 use raft_core::replica::erased::Erased;
 use raft_core::wire::LinkFigures;
-use raft_core::{ClusterId, Member, NodeId, RoleName, Span};
+use raft_core::{ClusterId, Configuration, Member, NodeId, RoleName, Span};
 
 use self::labels::Labels;
 pub use self::labels::label_all_clusters;
@@ -30,6 +30,8 @@ pub(crate) struct Counters {
     commit: Gauge,
     applied: Gauge,
     is_leader: Gauge,
+    has_leader: Gauge,
+    abstaining: Gauge,
     safety_broken: Gauge,
     disk_low: Gauge,
     elections: Total,
@@ -49,6 +51,8 @@ pub(crate) struct Counters {
     dropped: BTreeMap<&'static str, Total>,
     violations: BTreeMap<&'static str, Total>,
     links: BTreeMap<NodeId, LinkCounters>,
+    /// Whether each node that a configuration has named is a member, and whether it votes.
+    members: BTreeMap<NodeId, [Gauge; 2]>,
 }
 
 /// A counter for a figure that begins at 0 with each start. The series goes on where an earlier start in this process has left it.
@@ -142,6 +146,8 @@ impl Counters {
             commit: gauge!("raft_commit_index", labels.common()),
             applied: gauge!("raft_applied_index", labels.common()),
             is_leader: gauge!("raft_is_leader", labels.common()),
+            has_leader: gauge!("raft_has_leader", labels.common()),
+            abstaining: gauge!("raft_abstaining", labels.common()),
             safety_broken: gauge!("raft_safety_broken", labels.common()),
             disk_low: gauge!("raft_disk_low", labels.common()),
             elections: Total::new(counter!("raft_elections_total", labels.common())),
@@ -161,6 +167,7 @@ impl Counters {
             dropped: BTreeMap::new(),
             violations: BTreeMap::new(),
             links: BTreeMap::new(),
+            members: BTreeMap::new(),
             labels,
         };
         for outcome in OUTCOMES {
@@ -209,6 +216,11 @@ impl Counters {
         self.damaged_files.set(figures.damaged_files);
     }
 
+    /// The peers may repair the damage between two scrapes, so a gauge alone would not show it.
+    pub(crate) fn damaged_at_start(&self) {
+        self.damaged_files.counter.increment(1);
+    }
+
     /// Sets how many datagrams and messages were dropped for a reason.
     pub(crate) fn dropped(&mut self, reason: &'static str, total: u64) {
         let labels = || self.labels.with("reason", reason);
@@ -240,12 +252,28 @@ impl Counters {
         }
     }
 
+    /// A recorder can't remove a series, so a former member keeps its two, with the value 0.
+    fn publish_members(&mut self, configuration: &Configuration) {
+        for Member { id, .. } in configuration.members() {
+            let gauge = |name| gauge!(name, self.labels.with("peer", &id.0.to_string()));
+            self.members.entry(id).or_insert_with(|| ["raft_member", "raft_voter"].map(gauge));
+        }
+        for (id, [is_member, is_voter]) in &self.members {
+            let with_id = || configuration.members().filter(|member| member.id == *id);
+            is_member.set(u8::from(with_id().next().is_some()));
+            is_voter.set(u8::from(with_id().any(|member| configuration.is_voter(member))));
+        }
+    }
+
     /// Copies the figures of a status to the metrics.
     pub(crate) fn publish(&mut self, status: &NodeStatus) {
         self.term.set(status.raft.term.0 as f64);
         self.commit.set(status.raft.commit.0 as f64);
         self.applied.set(status.raft.applied.0 as f64);
         self.is_leader.set(if status.raft.role == RoleName::Leader { 1.0 } else { 0.0 });
+        self.has_leader.set(u8::from(status.raft.leader.is_some()));
+        self.abstaining.set(u8::from(status.raft.abstaining));
+        self.publish_members(&status.configuration);
         self.safety_broken.set(if status.safety_broken.is_empty() { 0.0 } else { 1.0 });
         self.disk_low.set(if status.disk.is_low { 1.0 } else { 0.0 });
         for (id, link) in &self.links {

@@ -23,7 +23,6 @@ use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use raft_core::compat::Translate;
@@ -43,6 +42,7 @@ use crate::counters::Counters;
 use crate::directory::{self, FoundingRecord, MemberRecord, Opened};
 use crate::disk::{self, DataFiles, DataReader, Disk, Jobs};
 use crate::error::{StartError, StopReason};
+use crate::positions::Positions;
 use crate::recording::Recording;
 use crate::secure::{PrivateKey, SEAL_BYTES};
 use crate::status::NodeStatus;
@@ -102,7 +102,7 @@ pub(crate) fn start(
     transport: OpenTransport<'_>,
     requests: mpsc::Receiver<Request>,
     contacts: watch::Sender<BTreeMap<Member, Contact>>,
-    applied: Arc<AtomicU64>,
+    positions: Arc<Positions>,
 ) -> Result<watch::Receiver<NodeStatus>, StartError> {
     let Recovered { config, files, reader, key, founding, build, clock, replica, applier, is_quick } =
         recovered;
@@ -160,9 +160,13 @@ pub(crate) fn start(
         .map_err(no_thread)?;
     let recording =
         Recording::start(config.record.map(|record| (record, build)), node.replica_mut(), &applier, clock);
-    applied.store(node.replica().applied().0, Ordering::Release);
+    positions.applied.store(node.replica().applied());
+    positions.known_commit.store(node.replica().raft().known_commit());
     let counters = Counters::new(identity.cluster, identity.member.id);
-    let state = State::new(applier, applied, counters.of_state());
+    if node.replica().raft().standing().abstaining {
+        counters.damaged_at_start();
+    }
+    let state = State::new(applier, Arc::clone(&positions), counters.of_state());
     let parts = Parts {
         node,
         network,
@@ -173,6 +177,7 @@ pub(crate) fn start(
         space,
         disk_timeouts: config.disk,
         contacts,
+        positions,
     };
     let (engine, status) = Engine::new(parts);
     let span = tracing::info_span!("raft", node = identity.member.id.0);

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use raft_core::compat::Translate;
 use raft_core::replica::erased::{AnyAnswer, AnyCommand, AnyMachine, AnyQuery, AnyResponse};
 use raft_core::replica::{SessionId, SessionRequest};
-use raft_core::{Index, Limit, Member, Refused};
+use raft_core::{Limit, Member, Refused};
 use raft_node::{Answer, Ask, ClientId, Unanswered};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
@@ -22,6 +22,7 @@ use crate::config::NodeConfig;
 use crate::contact::Contact;
 use crate::error::{ChangeError, ProposeError, QueryError, StartError, StopReason, Stopped};
 use crate::event_loop::{self, OpenTransport, Proposal, Request, Stale, StaleAsker};
+use crate::positions::Positions;
 use crate::sequence::Sequence;
 use crate::status::NodeStatus;
 
@@ -56,8 +57,7 @@ pub(crate) struct Handle {
     requests: mpsc::Sender<Request>,
     status: watch::Receiver<NodeStatus>,
     contacts: watch::Receiver<BTreeMap<Member, Contact>>,
-    /// The index of the state. It is set before any answer from that state leaves.
-    applied: Arc<AtomicU64>,
+    pub(crate) positions: Arc<Positions>,
     /// Numbers the clients.
     clients: AtomicU64,
     /// Clients that were dropped while the event loop took no request.
@@ -81,14 +81,14 @@ impl Handle {
             let patience = Duration::from_micros(raft_node::patience(config.replica.raft.election_timeout).0);
             let recovered = event_loop::recover(config, state, translate).await?;
             let launch: Launch = Box::new(move |transport| {
-                let applied = Arc::default();
-                let status = event_loop::start(recovered, transport, inbox, told, Arc::clone(&applied))?;
+                let positions = Arc::default();
+                let status = event_loop::start(recovered, transport, inbox, told, Arc::clone(&positions))?;
                 let (clients, dropped) = Default::default();
                 Ok(Arc::new(Handle {
                     requests,
                     status,
                     contacts,
-                    applied,
+                    positions,
                     clients,
                     dropped,
                     stale,
@@ -102,10 +102,6 @@ impl Handle {
     /// How long a call that repeats itself goes on by default.
     pub(crate) fn patience(&self) -> Duration {
         self.patience
-    }
-
-    pub(crate) fn applied(&self) -> Index {
-        Index(self.applied.load(Ordering::Acquire))
     }
 
     pub(crate) fn status(&self) -> NodeStatus {

@@ -82,6 +82,7 @@ mod handle;
 mod leaders;
 mod members;
 pub mod node;
+mod positions;
 mod recording;
 pub mod secure;
 mod sequence;

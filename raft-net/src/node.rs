@@ -28,7 +28,8 @@ pub enum Consistency {
     /// The answer contains every command that any node had acknowledged when the query was made.
     #[default]
     Linearizable,
-    /// The answer comes from the state of this node, without a message. It may be old. While a store
+    /// The answer comes from the state of this node, without a message. It may be old, and even empty: at a node that has just started or
+    /// joined, or whose damaged log is not repaired yet. [`Freshness`](crate::Freshness) bounds its age. While a store
     /// [does not fit its log](crate::store::Misfit), the query waits for its repair.
     Stale,
 }
@@ -320,6 +321,24 @@ where
         self.handle.ask(|reply| Request::Scrubbed { reply }).await
     }
 
+    /// Takes a snapshot at this node now, and compacts the log. Returns the last entry of a snapshot that covers all that was applied
+    /// before the call. Use it to free the disk space of deleted data, to shorten the next start, or before a downgrade.
+    ///
+    /// The snapshot waits while a follower receives the current one, and while the disk has no space for it, so give the call a timeout.
+    /// Dropping the future does not cancel the snapshot.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub async fn take_snapshot(&self) -> Result<Index, Stopped> {
+        let (applied, mut status) = (self.applied(), self.watch_status());
+        if status.borrow().raft.snapshot.index < applied {
+            self.handle.send(Request::TakeSnapshot).await?;
+        }
+        let has_ended = |now: &NodeStatus| now.raft.snapshot.index >= applied || now.stopped.is_some();
+        let last = status.wait_for(has_ended).await.map_err(|_| Stopped)?.raft.snapshot.index;
+        if last >= applied { Ok(last) } else { Err(Stopped) }
+    }
+
     /// Does not listen to a member any more, nor send to it, until this node stops: for a member that disturbs the others, because it is
     /// broken or in wrong hands. To the others this is a network failure, so it is always safe. Then remove the member.
     ///
@@ -340,7 +359,21 @@ where
     /// [`Freshness::After`](crate::Freshness::After).
     #[must_use]
     pub fn applied(&self) -> Index {
-        self.handle.applied()
+        self.handle.positions.applied.load()
+    }
+
+    /// The last entry of the snapshot that has last replaced the state, or 0. It serves raft-kv, and is no part of the API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn restored(&self) -> Index {
+        self.handle.positions.restored.load()
+    }
+
+    /// The highest index that this node knows to be committed, even if its log lacks that entry. It serves raft-kv, and is no part of the API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn known_commit(&self) -> Index {
+        self.handle.positions.known_commit.load()
     }
 
     /// The last published status, at most some milliseconds old.

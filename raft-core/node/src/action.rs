@@ -35,8 +35,6 @@ pub enum Action {
 /// Something that an operator may want to know. The node needs nothing done about it.
 #[derive(Clone, Debug)]
 pub enum Notice {
-    /// A try of a client has ended, with an outcome of this [name](outcome_name).
-    Tried(&'static str),
     /// A change that this node has made as the leader has ended.
     ChangeEnded(ChangeId, ChangeOutcome),
     /// This node was a member, and is none any more.

@@ -23,7 +23,7 @@ use self::leaving::Leaving;
 pub use self::payloads::Received;
 use self::pings::Pings;
 use self::reach::Reach;
-use crate::action::{Action, Notice, outcome_name};
+use crate::action::{Action, Notice};
 use crate::config::Config;
 use crate::contact::{Peer, Record};
 use crate::feed::Skipped;
@@ -182,9 +182,7 @@ impl Node {
             }
             match self.replica.poll_action() {
                 Some(ReplicaAction::Reply(ticket, outcome)) if self.service.has(ticket) => {
-                    let name = outcome_name(&outcome);
                     self.serve(now, |service, door| service.handle_reply(now, ticket, outcome, door));
-                    return Some(Action::Notice(Notice::Tried(name)));
                 }
                 Some(ReplicaAction::ChangeEnded(id, outcome)) => {
                     self.notify(Notice::ChangeEnded(id, outcome));

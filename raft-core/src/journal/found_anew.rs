@@ -126,9 +126,8 @@ impl Founding {
     pub(crate) fn anew(restored: &Restored, random: u64) -> Result<Founding, FoundAnewError> {
         let before = restored.configuration();
         let (me, old) = (restored.identity().member, restored.hard_state());
-        // Damage may have taken the configuration that has added it.
-        let has_remains = old.abstaining && restored.last().index > Index(0);
-        if !before.names(me) && !has_remains {
+        // Damage may have taken the configuration that has added it. If it has taken all entries, the report says that nothing is kept.
+        if !before.names(me) && !old.abstaining {
             return Err(FoundAnewError::NoMember);
         }
         let epoch = restored.epoch.max(before.epoch).after(random, old.abstaining);

@@ -30,7 +30,7 @@ const INDEX_MAX: u64 = 1 << 62;
 /// An incoming snapshot. It stays when role or term change: another leader with the same snapshot continues the transfer.
 #[derive(Clone)]
 pub(crate) struct Receiving {
-    snapshot: SnapshotMeta,
+    pub(super) snapshot: SnapshotMeta,
     /// See [`Chunk::transfer`].
     transfer: u64,
     /// All bytes before this offset are handed to the disk, or are in `pieces`.

@@ -157,7 +157,11 @@ impl Node {
     /// `trailing_entries`, and for those that the disk does not have yet: they must still be written. Those after `needed` stay too.
     /// None stays in a damaged file.
     pub(super) fn compact(&mut self, snapshot: SnapshotMeta, needed: Option<Index>) {
-        let kept = Index(snapshot.last.index.0.saturating_sub(self.config.trailing_entries));
+        // After the feature level was lowered, trailing entries of the higher level would keep an older version from starting.
+        let (highest, _) = self.configurations.highest_level(self.log.base().index, self.log.last().index);
+        let is_lowered = highest > self.configurations.latest().1.feature_level;
+        let trailing = if is_lowered { 0 } else { self.config.trailing_entries };
+        let kept = Index(snapshot.last.index.0.saturating_sub(trailing));
         let too_old = self.log.before_last_bytes(TRAILING_BYTES_MAX);
         let kept = too_old.map_or(kept, |too_old| kept.max(too_old.min(snapshot.last.index)));
         let kept = kept.min(needed.unwrap_or(kept)).max(self.decay.discards(snapshot.last.index));

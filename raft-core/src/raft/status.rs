@@ -49,6 +49,16 @@ impl Raft {
         }
     }
 
+    /// The highest index that this node knows to be committed. A follower that catches up may not have that entry yet.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn known_commit(&self) -> Index {
+        let Role::Follower(follower) = &self.role else { return self.node.commit };
+        let incoming = self.node.receiving.iter().map(|receiving| receiving.snapshot.last.index);
+        let of_leader = incoming.fold(follower.leader_commit, Index::max);
+        if follower.leader.is_some() { of_leader.max(self.node.commit) } else { self.node.commit }
+    }
+
     /// A summary of the node's state.
     #[must_use]
     pub fn status(&self) -> Status {

@@ -17,7 +17,7 @@ pub struct Verified {
     pub damaged_segments: Vec<(String, u64)>,
 }
 
-/// Reads the shared log and all snapshots of a stopped node, and changes none of them. It blocks meanwhile. It needs neither the root's
+/// Reads the shared log and all snapshots of a stopped node, and changes nothing, so the mount may be read-only. It blocks meanwhile. It needs neither the root's
 /// directory nor the state machine, and does not check stores.
 ///
 /// # Errors
@@ -28,8 +28,7 @@ pub fn verify(config: &GroupsConfig) -> Result<Verified, StartError> {
     if !config.directory.is_dir() {
         return Err(no_log());
     }
-    let files = Files::open(&config.directory, config.disk.faults.clone())
-        .map_err(|error| StartError::Node(error.into()))?;
+    let files = Files::open_to_read(&config.directory).map_err(|error| StartError::Node(error.into()))?;
     let owner = Member { id: config.root.id, incarnation: Incarnation(0) };
     let recovery = Recovery::start(config.options.clone(), owner, &files)
         .map_err(|error| StartError::Log(config.directory.clone(), error))?;

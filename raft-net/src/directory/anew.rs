@@ -161,7 +161,7 @@ impl Survivor {
         if !exists(directory, PRIVATE_KEY) && read::is_unused(directory) {
             return Err(DirectoryError::NotInitialised(directory.to_path_buf()));
         }
-        let lock = lock::take(directory)?;
+        let lock = lock::take_to_plan(directory)?;
         let (reader, (member, _), founding) = identify(directory, check)?;
         let files = DataFiles::new(directory.to_path_buf(), lock, faults)
             .map_err(|error| failed(directory, "open", error))?;

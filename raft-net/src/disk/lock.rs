@@ -18,7 +18,7 @@ const PAUSE: Duration = Duration::from_millis(10);
 #[derive(Debug)]
 pub(crate) struct Lock {
     /// A file that people and other programs see. Somebody may remove it.
-    _file: File,
+    _file: Option<File>,
     /// The directory itself, which nobody can replace while it has files. Some network file systems can't lock it.
     _directory: File,
 }
@@ -36,13 +36,28 @@ pub(crate) fn take(directory: &Path) -> Result<Lock, DirectoryError> {
     })?;
     let itself = File::open(directory).map_err(|error| failed(directory, "open", error))?;
     match try_lock(&file) {
-        Ok(true) if try_lock(&itself).unwrap_or(true) => Ok(Lock { _file: file, _directory: itself }),
+        Ok(true) if try_lock(&itself).unwrap_or(true) => Ok(Lock { _file: Some(file), _directory: itself }),
         Ok(_) => Err(DirectoryError::Locked(directory.to_path_buf())),
         Err(error) => Err(failed(&path, "lock", error)),
     }
 }
 
-/// Whether a process has locked a directory. Creates nothing.
+/// As [`take`], for a caller that first only reads. A directory that can't be written needs no lock, as long as nobody serves it.
+pub(crate) fn take_to_plan(directory: &Path) -> Result<Lock, DirectoryError> {
+    let unwritable = [ErrorKind::ReadOnlyFilesystem, ErrorKind::PermissionDenied];
+    match take(directory) {
+        Err(DirectoryError::Io { error, .. }) if unwritable.contains(&error.kind()) => {
+            if is_held(directory)? {
+                return Err(DirectoryError::Locked(directory.to_path_buf()));
+            }
+            let itself = File::open(directory).map_err(|error| failed(directory, "open", error))?;
+            Ok(Lock { _file: None, _directory: itself })
+        }
+        taken => taken,
+    }
+}
+
+/// Whether a process has locked a directory. It creates nothing, and works on a read-only mount.
 pub(crate) fn is_held(directory: &Path) -> Result<bool, DirectoryError> {
     match File::open(directory) {
         Ok(itself) if !try_lock(&itself).unwrap_or(true) => return Ok(true),
@@ -51,9 +66,10 @@ pub(crate) fn is_held(directory: &Path) -> Result<bool, DirectoryError> {
         Err(error) => return Err(failed(directory, "open", error)),
     }
     let path = directory.join(NAME);
-    match File::options().write(true).open(&path) {
+    match File::open(&path) {
         Ok(file) => {
-            let is_free = try_lock(&file);
+            // On NFS, only a shared lock works without the right to write.
+            let is_free = fs4::fs_std::FileExt::try_lock_shared(&file);
             is_free.map(|free| !free).map_err(|error| failed(&path, "try its lock", error))
         }
         // It was never served.

@@ -3,7 +3,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak, mpsc};
 use std::time::{Duration, Instant};
 use std::{io, thread};
@@ -20,6 +20,7 @@ use tokio::time::Sleep;
 
 use crate::counters::StateCounters;
 use crate::disk::{CallReply, DataReader};
+use crate::positions::Positions;
 use crate::status::NodeStatus;
 
 /// A work ends after so long, and its clients get their answers. Once quick calls have taken so long in one round of the event loop,
@@ -72,21 +73,24 @@ pub(super) enum Report {
 /// The state machine, and where its progress shows.
 pub(super) struct State {
     applier: AnyApplier,
-    applied: Arc<AtomicU64>,
+    positions: Arc<Positions>,
     counters: StateCounters,
 }
 
 impl State {
-    pub(super) fn new(applier: AnyApplier, applied: Arc<AtomicU64>, counters: StateCounters) -> State {
+    pub(super) fn new(applier: AnyApplier, positions: Arc<Positions>, counters: StateCounters) -> State {
         counters.sessions(applier.session_count());
-        State { applier, applied, counters }
+        State { applier, positions, counters }
     }
 
     fn work(&mut self, work: Work<Erased>, read: &mut ReadBytes<'_>) -> Worked<Erased> {
         let began = Instant::now();
         let worked = self.applier.run(work, read, &mut || began.elapsed() >= SLICE);
         if worked.entries().len() > 0 || worked.restored().is_some() {
-            self.applied.store(self.applier.applied().0, Ordering::Release);
+            if let Some(last) = worked.restored() {
+                self.positions.restored.store(last);
+            }
+            self.positions.applied.store(self.applier.applied());
             self.counters.worked(&worked, began.elapsed());
             self.counters.sessions(self.applier.session_count());
         }

@@ -31,6 +31,7 @@ use crate::counters::Counters;
 use crate::disk::scrubbing::ScrubReport;
 use crate::disk::{Activity, Answer, BatchReport, Disk, JobDone, Jobs};
 use crate::error::{ChangeError, StopReason};
+use crate::positions::Positions;
 use crate::recording::Recording;
 use crate::status::{DiskFigures, NetworkFigures, NodeStatus, ScrubFigures};
 
@@ -48,6 +49,7 @@ pub(super) struct Parts {
     pub(super) space: Option<watch::Receiver<Space>>,
     pub(super) disk_timeouts: DiskConfig,
     pub(super) contacts: watch::Sender<BTreeMap<Member, Contact>>,
+    pub(super) positions: Arc<Positions>,
 }
 
 /// Gives the node its events, and performs its actions. It decides nothing.
@@ -65,6 +67,7 @@ pub(super) struct Engine {
     disk_timeouts: DiskConfig,
     /// What the peers say of themselves.
     contacts: watch::Sender<BTreeMap<Member, Contact>>,
+    positions: Arc<Positions>,
     waiters: BTreeMap<Ticket, Waiter>,
     callers: BTreeMap<Call, Caller>,
     /// Feeds may wait for ever, so they do not count as open requests.
@@ -96,8 +99,7 @@ pub(super) struct Engine {
 
 impl Engine {
     pub(super) fn new(parts: Parts) -> (Engine, watch::Receiver<NodeStatus>) {
-        let Parts { node, network, known_level, clock, counters, threads, space, disk_timeouts, contacts } =
-            parts;
+        let Parts { node, network, known_level, clock, counters, threads, space, disk_timeouts, .. } = parts;
         let replica = node.replica();
         let raft = replica.status();
         let identity = replica.raft().identity();
@@ -127,7 +129,8 @@ impl Engine {
             threads,
             space,
             disk_timeouts,
-            contacts,
+            contacts: parts.contacts,
+            positions: parts.positions,
             waiters: BTreeMap::new(),
             callers: BTreeMap::new(),
             feeds: BTreeMap::new(),
@@ -322,6 +325,14 @@ impl Engine {
         let (Served::Ended(call, _) | Served::Changed(call, _)) = end else { return };
         match (end, self.callers.remove(&call).or_else(|| self.feeds.remove(&call))) {
             (Served::Ended(_, result), Some(Caller::Call(reply, began))) => {
+                // A client's call counts once, however many tries it has taken.
+                match &result {
+                    Ok(raft_node::Answer::Response(_)) => self.counters.outcome("done"),
+                    Ok(raft_node::Answer::Answer(_)) => self.counters.outcome("answered"),
+                    Err(Unanswered::Refused(_)) => self.counters.outcome("refused"),
+                    Err(Unanswered::Unknown) => self.counters.outcome("unknown"),
+                    Ok(_) | Err(_) => {}
+                }
                 if let Some(began) = began.filter(|_| result.is_ok()) {
                     self.counters.proposal(self.clock.now().since(began));
                 } else if matches!(result, Ok(raft_node::Answer::Amended) | Err(Unanswered::Unamended(_))) {

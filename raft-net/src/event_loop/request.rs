@@ -86,6 +86,7 @@ pub(crate) enum Request {
     Record {
         reply: Reply<FoundingRecord>,
     },
+    TakeSnapshot,
     Ignore {
         id: NodeId,
     },
@@ -157,6 +158,7 @@ impl Request {
             | Request::FeatureLevels { .. }
             | Request::Advice { .. }
             | Request::LeadershipEnd { .. }
+            | Request::TakeSnapshot
             | Request::Ignore { .. }
             | Request::SetAddress { .. }
             | Request::ExpectLoss { .. }

@@ -104,7 +104,7 @@ pub enum Unanswered {
     Unknown,
     /// A read names an index that the cluster has not reached: its entries end at this one.
     Ahead(Index),
-    /// The replica has no state to back up yet, or waits for a copy of it.
+    /// The replica has no state to back up yet, has lost a part of its log, or waits for a copy of the state.
     NoState,
     /// A multi-Raft host has no replica of the group, or its replica has left the group.
     NotMember,

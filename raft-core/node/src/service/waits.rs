@@ -88,6 +88,10 @@ impl Waits {
             (Err(Refused::Stopped), _) => Served::Ended(call, Err(Unanswered::Refused(Refused::Stopped))),
             (Err(_), _) => return None,
             (Ok(view), Purpose::Feed) => page(&view, call, index)?,
+            // Its log was cut, so its state may lack any number of commands that it had acknowledged.
+            (Ok(view), Purpose::Backup | Purpose::Replay) if view.raft.standing().abstaining => {
+                Served::Ended(call, Err(Unanswered::NoState))
+            }
             (Ok(view), Purpose::Backup) if index == Index(0) => {
                 // A replica that has just started has not read its snapshot and its log yet, and that may take any time. One that knows
                 // of no committed entry has only its empty state, which is no backup.

@@ -42,6 +42,14 @@ impl Files {
         Ok(Files::of(reader, Some(writer)))
     }
 
+    /// Opens a directory only for reading, so it may be on a read-only mount. It fails if a process serves the directory.
+    pub fn open_to_read(path: &Path) -> Result<Files, DirectoryError> {
+        if lock::is_held(path)? {
+            return Err(DirectoryError::Locked(path.to_path_buf()));
+        }
+        Ok(Files::of(DataReader::new(path.to_path_buf(), &[lock::NAME]), None))
+    }
+
     fn of(reader: DataReader, writer: Option<DataFiles>) -> Files {
         Files { reader, writer, last_read: RefCell::default() }
     }

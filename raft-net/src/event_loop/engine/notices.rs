@@ -10,7 +10,6 @@ use crate::contact::Contact;
 impl Engine {
     pub(super) fn take_notice(&mut self, notice: Notice) {
         match notice {
-            Notice::Tried(outcome) => self.counters.outcome(outcome),
             Notice::ChangeEnded(id, outcome) => {
                 tracing::info!(%id, %outcome, "membership change");
                 self.publish(self.clock.now());

@@ -20,6 +20,7 @@ impl Engine {
         self.is_published = true;
         let mut raft = self.node.replica().status();
         raft.applied = self.node.replica().applied();
+        self.positions.known_commit.store(self.node.replica().raft().known_commit());
         self.disk.entries += raft.durable.0.saturating_sub(self.durable.0);
         self.durable = raft.durable;
         let Figures { datagrams_in, datagrams_out, datagrams_unsent, dropped } = self.figures();

@@ -84,6 +84,7 @@ impl Engine {
                 let members = self.node.records().into_iter().map(MemberRecord::of_node).collect();
                 drop(reply.send(FoundingRecord { cluster, epoch, feature_level, members }));
             }
+            Request::TakeSnapshot => self.node.replica_mut().take_snapshot(),
             Request::Ignore { id } => self.node.ignore(id),
             Request::SetAddress { id, address } => self.node.set_address(id, address),
             Request::ExpectLoss { percent, reply } => _ = reply.send(self.node.expect_loss(percent)),
@@ -113,7 +114,10 @@ impl Engine {
     fn wait(&mut self, ticket: Result<Ticket, Refused>, waiter: Waiter) {
         match ticket {
             Ok(ticket) => _ = self.waiters.insert(ticket, waiter),
-            Err(refused) => waiter.answer(Outcome::Refused(refused)),
+            Err(refused) => {
+                self.counters.outcome("refused");
+                waiter.answer(Outcome::Refused(refused));
+            }
         }
     }
 }

@@ -10,7 +10,10 @@ use super::{header, row};
 const TOP: &str = "# Metrics
 
 A `Node` reports these to the recorder of [`metrics`](https://docs.rs/metrics) that is installed when it starts. raft-kv serves them at `/metrics`,
-and has a [dashboard](../raft-net/kv/deploy/grafana.json).
+together with [metrics of its own](../raft-net/kv/README.md#monitoring), and has alert rules and a dashboard.
+
+The types are those that raft-kv and `metrics-exporter-prometheus` export by default. A summary has a label `quantile`, and the series `_sum` and `_count`.
+The node records each sample, so in your own program the exporter's `set_buckets` turns the summaries into histograms.
 
 | label | is on |
 |---|---|
@@ -53,11 +56,11 @@ impl Recorder for Rows {
     }
 
     fn describe_histogram(&self, name: KeyName, _: Option<Unit>, meaning: SharedString) {
-        self.add(&name, "histogram", &meaning);
+        self.add(&name, "summary", &meaning);
     }
 
     fn register_histogram(&self, key: &Key, _: &Metadata<'_>) -> Histogram {
-        self.check(key, "histogram", Histogram::noop())
+        self.check(key, "summary", Histogram::noop())
     }
 }
 
@@ -66,5 +69,5 @@ pub(super) async fn page() -> String {
     let rows = Rows::default();
     let _installed = metrics::set_default_local_recorder(&rows);
     Cluster::started(1).await.stop_all().await;
-    format!("{TOP}{}{}", header(&["metric", "kind", "meaning"]), rows.0.take())
+    format!("{TOP}{}{}", header(&["metric", "type", "meaning"]), rows.0.take())
 }
