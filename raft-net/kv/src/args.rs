@@ -19,12 +19,15 @@ pub(crate) struct Arguments {
     /// What to do.
     #[command(subcommand)]
     pub(crate) action: Action,
+    /// Output format. With json, an error is one object on standard error.
+    #[arg(short, long, global = true, default_value = "table")]
+    pub(crate) output: Output,
 }
 
 const EXIT_CODES: &str = "\
 Exit codes: 0 ok, 1 other, 2 usage or configuration, 3 disk failed or full, 4 data directory refused (damaged beyond what peers \
 can repair, not initialised, another node's, in use), 5 address can't be listened on, 6 key does not exist, 7 unavailable and nothing happened, \
-8 outcome unknown, 9 conflict.";
+8 outcome unknown, 9 conflict, 10 status has found a problem.";
 
 fn after_help() -> String {
     format!("{EXIT_CODES}\n\nTry it: {} demo", program::name())
@@ -65,7 +68,7 @@ pub(crate) enum Action {
     /// Create the data directories of a new cluster: identities, keys and founding record.
     #[command(subcommand)]
     Init(InitAction),
-    /// Show the state of every node.
+    /// Show the state of every node, and compare the nodes. A problem ends with exit code 10, and a missing leader with 7.
     Status {
         /// Show the link of each node to each peer instead: round trip, loss, window and queue.
         #[arg(long)]
@@ -86,6 +89,8 @@ pub(crate) enum Action {
     Backup(BackupArguments),
     /// Create the data directory of a new cluster's only node from a backup. Then start it, and add nodes.
     Restore(RestoreArguments),
+    /// Take a snapshot at each given node now, and compact its log.
+    Snapshot(ClientArguments),
     /// List keys and their values, in order.
     List(ListArguments),
     /// Print each change of keys as it happens, until Ctrl-C.
@@ -243,7 +248,7 @@ pub(crate) struct ServeArguments {
     /// A read fails if no majority has confirmed it after this time.
     #[arg(long, value_name = "MS")]
     pub(crate) read_timeout_ms: Option<u64>,
-    /// Let a leader answer reads alone. Right only if the rates of all clocks differ by at most so many parts per million, and all nodes have one election timeout.
+    /// Let a leader answer reads alone. Right only if the rates of all clocks differ by at most so many parts per million.
     #[arg(long, value_name = "PPM")]
     pub(crate) lease_drift_ppm: Option<u64>,
     /// Don't forward commands to the leader: redirect clients to it.
@@ -252,10 +257,13 @@ pub(crate) struct ServeArguments {
     /// Disk space, beside that for the next snapshot, below which the node takes only deletions; 0 turns this off.
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(..=1 << 30))]
     pub(crate) disk_reserve_mib: Option<u64>,
+    /// After a signal to stop, fail /readyz and go on serving for this long, so that a load balancer can take the node out.
+    #[arg(long, value_name = "MS")]
+    pub(crate) drain_ms: Option<u64>,
     /// Log format.
     #[arg(long, value_enum, value_name = "FORM")]
     pub(crate) log_format: Option<LogFormat>,
-    /// File with the token that clients must send.
+    /// File with the token that clients must send, or with two during a rotation. SIGHUP reads it again.
     #[arg(long, value_name = "FILE", value_parser = path())]
     pub(crate) token_file: Option<PathBuf>,
     /// File with the secret that all nodes share.
@@ -317,6 +325,12 @@ pub(crate) struct RestoreArguments {
     /// The address at which other nodes will reach it.
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:7001", value_parser = address())]
     pub(crate) raft: String,
+    /// Its address for HTTP clients, for the commands that are printed. The default is port 8001 on the host of --raft.
+    #[arg(long, value_name = "HOST:PORT", value_parser = address())]
+    pub(crate) http: Option<String>,
+    /// File with the token of the clients, for the commands that are printed.
+    #[arg(long, env = "RAFT_KV_TOKEN_FILE", value_name = "FILE", value_parser = path())]
+    pub(crate) token_file: Option<PathBuf>,
 }
 
 /// `list`.
@@ -329,8 +343,11 @@ pub(crate) struct ListArguments {
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub(crate) limit: u64,
     /// Only keys after this one.
-    #[arg(long, value_name = "KEY")]
+    #[arg(long, value_name = "KEY", allow_hyphen_values = true)]
     pub(crate) after: Option<String>,
+    /// List the keys as they were at this index, which the first page of the list has.
+    #[arg(long, value_name = "INDEX")]
+    pub(crate) at: Option<u64>,
     #[command(flatten)]
     pub(crate) client: ClientArguments,
 }
@@ -403,9 +420,6 @@ pub(crate) enum JournalAction {
         /// The data directory of a node that does not run.
         #[arg(value_parser = path())]
         directory: PathBuf,
-        /// Output format.
-        #[arg(short, long, default_value = "table")]
-        output: Output,
     },
 }
 
@@ -425,13 +439,17 @@ pub(crate) struct ClientArguments {
     /// File with the token, if the nodes require one.
     #[arg(long, env = "RAFT_KV_TOKEN_FILE", value_name = "FILE", value_parser = path())]
     pub(crate) token_file: Option<PathBuf>,
-    /// Output format.
-    #[arg(short, long, default_value = "table")]
-    pub(crate) output: Output,
     /// Give up after this time. Without it: 20 s for each node, and 620 s while a new node catches up. For `watch`: how long it
     /// looks for another node, by default 10 s.
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=1 << 24).map(Duration::from_secs))]
     pub(crate) timeout: Option<Duration>,
+}
+
+impl ClientArguments {
+    /// A hint of a node, whose commands get the nodes and the token of this call.
+    pub(crate) fn in_hint(&self, hint: &str) -> String {
+        program::in_hint(hint, &self.nodes.join(","), self.token_file.as_deref())
+    }
 }
 
 /// The format of results.
@@ -541,9 +559,6 @@ pub(crate) struct BenchArguments {
     /// Record each node to a file of this directory, to see what that costs.
     #[arg(long, value_name = "DIR", value_parser = path())]
     pub(crate) record: Option<PathBuf>,
-    /// Output format.
-    #[arg(short, long, default_value = "table")]
-    pub(crate) output: Output,
 }
 
 /// A protocol of the benchmark's clients.

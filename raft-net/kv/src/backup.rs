@@ -2,7 +2,7 @@
 //! that it is whole.
 //!
 //! ```text
-//! {"raft-kv-backup":1,"cluster":"2c5d…","term":3,"index":40}      all commands through entry 40 are in it
+//! {"raft-kv-backup":1,"cluster":"2c5d…","term":3,"index":40}      it is the state after entry 40
 //! {"key":"a","value":"hello","version":17}
 //! {"keys":1,"digest":"90f1…"}                                     the digest that GET /state showed
 //! ```
@@ -18,15 +18,17 @@ use raft_core::{Index, LogId, NodeId, Term};
 use raft_net::directory;
 use raft_net::secure::ClusterSecret;
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::args::{BackupArguments, RestoreArguments};
 use crate::client::{Question, download, read_token};
 use crate::commands::good;
-use crate::config::addresses::resolve;
+use crate::config::addresses::{is_loopback_host, resolve, without_port};
 use crate::exit::{Exit, Fatal};
 use crate::files::NewFile;
-use crate::print::{complain, say};
+use crate::print::{complain, formatted, say, show};
+use crate::program::{self, token_flag, word};
 use crate::store::{Held, Store};
 
 /// The format that this version writes and reads.
@@ -149,7 +151,10 @@ fn read(text: &str) -> Result<(Head, Store), String> {
             pairs.push((key.into_owned(), Held { value: value.into_owned(), version }));
             continue;
         }
-        let end: End = serde_json::from_str(text).map_err(|error| format!("line {number}: {error}"))?;
+        let end: End = match serde_json::from_str(text) {
+            Err(error) if error.is_eof() && lines.clone().next().is_none() => break,
+            end => end.map_err(|error| format!("line {number}: {error}"))?,
+        };
         let count = pairs.len() as u64;
         let store = Store::of_pairs(pairs.into_iter());
         if (count, store.len() as u64, digest_of(&store)) != (end.keys, end.keys, end.digest) {
@@ -162,7 +167,7 @@ fn read(text: &str) -> Result<(Head, Store), String> {
             None => Ok((head, store)),
         };
     }
-    Err(String::from("it is cut off: its last line is missing"))
+    Err(String::from("it is cut off: its last line is missing; take another copy, or an earlier backup"))
 }
 
 /// `backup`: gets a backup and checks it. Only then it is written, to a new file, a pipe or standard output.
@@ -174,26 +179,31 @@ pub(crate) async fn take(arguments: BackupArguments) -> Result<(), Fatal> {
     let token = read_token(client.token_file.as_deref())?;
     let question =
         Question::get(if stale { "/backup?consistency=stale" } else { "/backup" }).within(client.timeout);
-    let mut bytes = Vec::new();
-    download(&client.nodes, token.as_deref(), &question, &mut bytes).await?.map(good).transpose()?;
+    let downloaded = download(&client.nodes, token.as_deref(), &question).await?;
+    let bytes = downloaded.or_else(|refusal| good(&client, refusal).map(|_| Vec::new()))?;
     let (head, store) =
         str::from_utf8(&bytes).map_err(|error| error.to_string()).and_then(read).map_err(refused)?;
     let (keys, digest) = (store.len(), digest_of(&store));
-    let summary = format!("{}: {keys} keys, through entry {}, digest {digest}", file.display(), head.index);
+    let json =
+        json!({"keys": keys, "index": head.index, "digest": digest, "cluster": head.cluster, "stale": stale});
+    let caution = if stale { "; it is stale, so later writes may be missing" } else { "" };
+    let text =
+        format!("{}: {keys} keys, through entry {}, digest {digest}{caution}\n", file.display(), head.index);
+    let summary = formatted(&json, text);
     let mut out: Box<dyn Write> = match place {
         Place::NewFile => {
             // From here on, a signal lets the file be finished or removed.
             let _signals = [SignalKind::interrupt(), SignalKind::terminate()].map(signal);
             // It has all keys and values.
             NewFile::write(&file, 0o600, &bytes).map_err(io)?;
-            say(summary + "\n");
+            say(summary);
             return Ok(());
         }
         Place::StandardOutput => Box::new(io::stdout()),
         Place::Pipe => Box::new(File::options().write(true).open(&file).map_err(io)?),
     };
     out.write_all(&bytes).and_then(|()| out.flush()).map_err(io)?;
-    complain(summary);
+    complain(summary.trim_end());
     Ok(())
 }
 
@@ -220,7 +230,7 @@ impl Place {
 
 /// `restore`: creates the data directory of a new cluster's only node from a backup.
 pub(crate) async fn restore(arguments: RestoreArguments) -> Result<(), Fatal> {
-    let RestoreArguments { file, data, id, raft } = arguments;
+    let RestoreArguments { file, data, id, raft, http, token_file } = arguments;
     let refused = |what: String| Fatal::new(Exit::Other, format!("{}: {what}", file.display()));
     let (head, store) = read_file(&file).map_err(refused)?;
     let address = resolve(&raft).await.ok_or_else(|| {
@@ -233,13 +243,32 @@ pub(crate) async fn restore(arguments: RestoreArguments) -> Result<(), Fatal> {
     let last = LogId { term: Term(head.term), index: index_after_loss(store.newest().max(head.index)) };
     let cluster =
         directory::found_with(&data, (NodeId(id), Some(address)), &secret, (&store, last))?.cluster.0;
-    let (keys, data) = (store.len(), data.display());
-    say(format!(
-        "{data}: {keys} keys, in a new cluster with one node. Start it:\n\n\
-         \x20 raft-kv serve --id {id} --data {data} --raft {raft} --http 127.0.0.1:8001\n\n\
-         Then start others with empty directories, and bring them in: raft-kv add.\n\
-         In configuration files that name the old cluster, write: cluster = \"{cluster:016x}\"\n"
-    ));
+    let (keys, cluster, secret_file) = (store.len(), format!("{cluster:016x}"), data.join("cluster-secret"));
+    let json = json!({"keys": keys, "cluster": cluster, "index": last.index.0, "secret_file": secret_file.display().to_string()});
+    let http = http.unwrap_or_else(|| format!("{}:8001", without_port(&raft)));
+    // Nodes on several machines need a token, because a new member gets the secret over HTTP.
+    let placeholder = (!is_loopback_host(without_port(&raft))).then_some(Path::new("TOKEN-FILE"));
+    let token = token_flag(token_file.as_deref().or(placeholder));
+    let [program, raft, http] = [program::name(), word(raft), word(http)];
+    let [data, secret_file] = [&data, &secret_file].map(|path| word(path.display()));
+    let text = format!(
+        "{data}: {keys} keys, in a new cluster with one node. Do not restore on the other nodes too: each would become a cluster of its own.
+
+Start this node:
+
+  {program} serve --id {id} --data {data} --raft {raft} --http {http}{token}
+
+Start each other node with an empty directory, and add it:
+
+  {program} serve --id NEW-ID --data NEW-DIRECTORY --raft NEW-RAFT --http NEW-HTTP{token}
+  {program} add NEW-HTTP --node {http}{token}
+
+If the nodes have configuration files, write this in each of them: cluster = \"{cluster}\"
+Then start this node with its file too, so that it uses the same secret_file as the others. With the command above it has a new secret,
+{secret_file}, and refuses nodes that have the old one.
+"
+    );
+    show(&json, text);
     Ok(())
 }
 
@@ -268,7 +297,7 @@ mod tests {
     fn a_backup_that_was_cut_or_changed_is_refused() {
         let (_, text) = backup(200);
         let cut = &text[..text.len() / 2];
-        assert!(read(cut).is_err());
+        assert!(read(cut).unwrap_err().contains("cut off"));
         let whole_lines = &text[..=text[..text.len() - 1].rfind('\n').unwrap()];
         assert!(read(whole_lines).unwrap_err().contains("cut off"));
         let changed = text.replacen("\"version\":7", "\"version\":8", 1);

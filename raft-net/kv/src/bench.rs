@@ -12,13 +12,13 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::args::{BenchArguments, Output, Via};
+use crate::args::{BenchArguments, Via};
 use crate::client::{Question, ask};
 use crate::config::NodeAddresses;
 use crate::exit::{Exit, Fatal};
 use crate::init;
 use crate::nodes::{Nodes, Temporary};
-use crate::print::{say, table};
+use crate::print::{is_json, say, say_indented, table};
 use crate::report::StateReport;
 
 use self::load::{Kind, Load};
@@ -97,13 +97,10 @@ pub(crate) async fn run(arguments: BenchArguments) -> Result<(), Fatal> {
     let result = measure(&arguments, &mut nodes, temporary.path()).await;
     nodes.stop().await;
     let report = result?;
-    match arguments.output {
-        Output::Table => say(describe(&report)),
-        Output::Json => {
-            let text = serde_json::to_string_pretty(&report)
-                .map_err(|error| Fatal::new(Exit::Other, format!("the report can't be written: {error}")))?;
-            say(format!("{text}\n"));
-        }
+    if is_json() {
+        say_indented(&report)
+    } else {
+        say(describe(&report))
     }
     Ok(())
 }

@@ -10,7 +10,6 @@ use hyper_util::rt::TokioIo;
 use rustix::net::sockopt;
 use serde::de::DeserializeOwned;
 use tokio::net::TcpStream;
-use tokio::task::JoinSet;
 
 use crate::config::addresses::{host_of, port_of};
 use crate::exit::{Exit, Fatal};
@@ -56,8 +55,8 @@ impl Question {
         Question { patience: patience.unwrap_or(self.patience), ..self }
     }
 
-    /// The same request, whose answer comes when a new node has caught up.
-    pub(crate) fn for_newcomer(self) -> Question {
+    /// The same request, whose answer comes when a new node has caught up or a snapshot is written.
+    pub(crate) fn for_long_work(self) -> Question {
         Question { patience: NEWCOMER_TIMEOUT, ..self }
     }
 }
@@ -69,6 +68,8 @@ pub(crate) struct Answer {
     pub(crate) node: String,
     pub(crate) status: u16,
     pub(crate) location: Option<String>,
+    /// The number in its `ETag`.
+    pub(crate) version: Option<u64>,
     pub(crate) body: Bytes,
 }
 
@@ -154,10 +155,14 @@ async fn begin(node: &str, token: Option<&str>, question: &Question) -> Result<R
 
 async fn whole(node: &str, response: Response<Incoming>) -> Result<Answer, NoAnswer> {
     let (head, body) = response.into_parts();
-    let location = head.headers.get(header::LOCATION).and_then(|value| value.to_str().ok()).map(String::from);
+    let text = |name| head.headers.get(name).and_then(|value| value.to_str().ok());
+    let location = text(header::LOCATION).map(String::from);
+    // A proxy that compresses makes the tag weak.
+    let version =
+        text(header::ETAG).and_then(|tag| tag.trim_start_matches("W/").trim_matches('"').parse().ok());
     let body = Limited::new(body, ANSWER_BYTES_MAX).collect().await;
     let body = body.map_err(|error| NoAnswer::Unknown(format!("{node}: {error}")))?.to_bytes();
-    Ok(Answer { node: node.to_owned(), status: head.status.as_u16(), location, body })
+    Ok(Answer { node: node.to_owned(), status: head.status.as_u16(), location, version, body })
 }
 
 /// Ends the connection if the other machine does not answer any more, or its link is down.
@@ -185,36 +190,33 @@ fn request(
     request.body(Full::new(Bytes::from(question.body.clone())))
 }
 
-/// Writes the body of an answer to `out`, from the first node that has one. Returns a node's answer if that is no success.
+/// The body of an answer, from the first node that sends all of it. If no node does, it returns the first refusal.
 pub(crate) async fn download(
     nodes: &[String],
     token: Option<&str>,
     question: &Question,
-    out: &mut impl std::io::Write,
-) -> Result<Option<Answer>, Fatal> {
+) -> Result<Result<Vec<u8>, Answer>, Fatal> {
     let (mut refusal, mut failures) = (None, Vec::new());
     for node in nodes {
-        let broken = |why: &dyn std::fmt::Display| {
-            Fatal::new(Exit::Other, format!("{node}: the answer broke off: {why}"))
-        };
         match stream(node, token, question).await {
-            Ok(Ok(mut body)) => {
-                while let Some(frame) = tokio::time::timeout(question.patience, body.frame())
-                    .await
-                    .map_err(|error| broken(&error))?
-                {
-                    if let Some(piece) = frame.map_err(|error| broken(&error))?.data_ref() {
-                        out.write_all(piece)
-                            .map_err(|error| Fatal::io("the answer can't be written", &error))?;
-                    }
-                }
-                return Ok(None);
-            }
+            Ok(Ok(body)) => match receive(body, question.patience).await {
+                Ok(bytes) => return Ok(Ok(bytes)),
+                Err(why) => failures.push(format!("{node}: the answer broke off: {why}")),
+            },
             Ok(Err(answer)) => refusal = refusal.or(Some(answer)),
             Err(NoAnswer::NotSent(why) | NoAnswer::Unknown(why)) => failures.push(why),
         }
     }
-    refusal.map(Some).ok_or_else(|| nobody_answers(&failures))
+    refusal.map(Err).ok_or_else(|| nobody_answers(&failures))
+}
+
+/// Reads a body of any length. `patience` limits the wait for each piece.
+async fn receive(mut body: Incoming, patience: Duration) -> Result<Vec<u8>, axum::BoxError> {
+    let mut bytes = Vec::new();
+    while let Some(frame) = tokio::time::timeout(patience, body.frame()).await? {
+        bytes.extend_from_slice(&frame?.into_data().unwrap_or_default());
+    }
+    Ok(bytes)
 }
 
 /// Tries the nodes in order until one can handle the request. Follows redirects to the leader.
@@ -249,61 +251,26 @@ pub(crate) fn unknown(why: &str) -> Fatal {
     Fatal::new(Exit::Unknown, format!("{why}; the command was sent, and may or may not be applied"))
 }
 
-/// Sends a request to one node, and waits for the answer until the timeout.
-pub(crate) async fn ask_within(
-    timeout: Duration,
-    node: &str,
-    token: Option<&str>,
-    question: &Question,
-) -> Result<Answer, NoAnswer> {
-    ask(node, token, &Question { patience: timeout, ..question.clone() }).await
-}
-
-/// Sends a request to all nodes at once. Returns the first good answer, or else another one. A node that hangs causes no
-/// delay if another one answers.
-pub(crate) async fn ask_fastest(
-    timeout: Duration,
-    nodes: &[String],
-    token: Option<&str>,
-    question: &Question,
-    is_good: impl Fn(&Answer) -> bool,
-) -> Result<Answer, Fatal> {
-    let mut asked = JoinSet::new();
-    for node in nodes {
-        let (node, token, question) = (node.clone(), token.map(String::from), question.clone());
-        asked.spawn(async move { ask_within(timeout, &node, token.as_deref(), &question).await });
-    }
-    let (mut other, mut failures) = (None, Vec::new());
-    while let Some(answer) = asked.join_next().await {
-        match answer {
-            Ok(Ok(answer)) if is_good(&answer) => return Ok(answer),
-            Ok(Ok(answer)) => other = Some(answer),
-            Ok(Err(NoAnswer::NotSent(why) | NoAnswer::Unknown(why))) => failures.push(why),
-            Err(died) => failures.push(died.to_string()),
-        }
-    }
-    other.ok_or_else(|| nobody_answers(&failures))
-}
-
 /// No node was reached, for these reasons.
 pub(crate) fn nobody_answers(failures: &[String]) -> Fatal {
     let what = format!("no node answers ({}); name running ones with --node HOST:PORT", failures.join("; "));
     Fatal::new(Exit::Unavailable, what)
 }
 
-/// Reads the token from a file.
+/// Reads the token from a file. If that has two during a rotation, it is the first one.
 pub(crate) fn read_token(file: Option<&Path>) -> Result<Option<String>, Fatal> {
     let Some(file) = file else { return Ok(None) };
     let text = files::read_text(file).map_err(|error| {
         Fatal::new(Exit::Usage, format!("{}: {error}; check --token-file", file.display()))
     })?;
-    if !text.trim().bytes().all(|byte| byte.is_ascii_graphic()) {
+    let token = files::lines(&text).next().unwrap_or_default();
+    if !token.bytes().all(|byte| byte.is_ascii_graphic()) {
         return Err(Fatal::new(
             Exit::Usage,
             format!("{}: a token is one word of ASCII; check --token-file", file.display()),
         ));
     }
-    Ok(Some(String::from(text.trim())))
+    Ok(Some(String::from(token)))
 }
 
 /// The path of a key.

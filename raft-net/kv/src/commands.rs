@@ -4,15 +4,14 @@ use hyper::Method;
 use serde_json::Value;
 
 use crate::args::{
-    ChangeArguments, ClientArguments, DelArguments, GetArguments, IncrArguments, ListArguments, Output,
-    PutArguments,
+    ChangeArguments, ClientArguments, DelArguments, GetArguments, IncrArguments, ListArguments, PutArguments,
 };
 use crate::client::{Answer, Question, ask_any, encoded, nobody_answers, path_of, read_token, unknown};
 use crate::command::{ParseError, RequestId, quoted};
 use crate::exit::{Exit, Fatal};
 use crate::failure::{FailureBody, Kind};
-use crate::print::{say, table};
-use crate::program::in_hint;
+use crate::print::{is_json, say, table};
+use crate::program::word;
 
 /// `get`.
 pub(crate) async fn get(arguments: GetArguments) -> Result<(), Fatal> {
@@ -25,8 +24,7 @@ pub(crate) async fn get(arguments: GetArguments) -> Result<(), Fatal> {
     let question = Question::get(format!("{}{consistency}", path_of(&arguments.key)));
     let answer = send(&arguments.client, &question).await?;
     let pair: Value = answer.json()?;
-    show(&arguments.client, &answer, pair[&arguments.key].as_str().unwrap_or(""));
-    Ok(())
+    show(&answer, pair[&arguments.key].as_str().unwrap_or(""))
 }
 
 /// `put`.
@@ -37,10 +35,7 @@ pub(crate) async fn put(arguments: PutArguments) -> Result<(), Fatal> {
         headers: headers(&arguments.change),
         ..Question::new(Method::POST, "/key", Value::Object(pair).to_string())
     };
-    let answer = send(&arguments.client, &question).await?;
-    answer.json::<Value>()?; // A proxy may answer 200 by itself.
-    show(&arguments.client, &answer, &arguments.value);
-    Ok(())
+    show(&send(&arguments.client, &question).await?, &arguments.value)
 }
 
 /// `del`.
@@ -49,10 +44,7 @@ pub(crate) async fn del(arguments: DelArguments) -> Result<(), Fatal> {
         headers: headers(&arguments.change),
         ..Question::new(Method::DELETE, path_of(&arguments.key), String::new())
     };
-    let answer = send(&arguments.client, &question).await?;
-    answer.json::<Value>()?;
-    show(&arguments.client, &answer, &format!("{} deleted", arguments.key));
-    Ok(())
+    show(&send(&arguments.client, &question).await?, &format!("{} deleted", arguments.key))
 }
 
 /// `incr`.
@@ -75,30 +67,30 @@ pub(crate) async fn incr(arguments: IncrArguments) -> Result<(), Fatal> {
     };
     let answer = send(&arguments.client, &question).await?;
     let reply: Value = answer.json()?;
-    show(&arguments.client, &answer, reply["value"].as_str().unwrap_or(""));
+    show_body(&answer, format!("{}\n", reply["value"].as_str().unwrap_or("")));
     Ok(())
 }
 
 /// `list`.
 pub(crate) async fn list(arguments: ListArguments) -> Result<(), Fatal> {
-    let ListArguments { prefix, limit, after, client } = arguments;
+    let ListArguments { prefix, limit, after, at, client } = arguments;
     let mut path = format!("/keys?limit={limit}&prefix={}", encoded(&prefix));
     if let Some(after) = &after {
         path += &format!("&after={}", encoded(after));
     }
-    let answer = send(&client, &Question::get(path)).await?;
-    if client.output == Output::Json {
-        say(String::from_utf8_lossy(&answer.body));
-        return Ok(());
+    if let Some(index) = at {
+        path += &format!("&at={index}");
     }
+    let answer = send(&client, &Question::get(path)).await?;
     let list: Value = answer.json()?;
     let text = |value: &Value| quoted(value.as_str().unwrap_or(""));
     let row = |entry: &Value| vec![text(&entry["key"]), text(&entry["value"]), entry["version"].to_string()];
-    let rows: Vec<Vec<String>> = list["keys"].as_array().into_iter().flatten().map(row).collect();
-    say(table(&["KEY", "VALUE", "VERSION"], &rows));
-    if list["more"] == true {
-        say(format!("there are more: --after {}\n", rows.last().map_or("", |row| &row[0])));
+    let keys = list["keys"].as_array().map_or(&[][..], Vec::as_slice);
+    let mut text = table(&["KEY", "VALUE", "VERSION"], &keys.iter().map(row).collect::<Vec<_>>());
+    if let Some(last) = keys.last().and_then(|last| last["key"].as_str()).filter(|_| list["more"] == true) {
+        text += &format!("there are more: --after {} --at {}\n", word(last), list["index"]);
     }
+    show_body(&answer, text);
     Ok(())
 }
 
@@ -118,7 +110,7 @@ fn headers(change: &ChangeArguments) -> Vec<(&'static str, String)> {
 
 /// Sends a request. Every answer that is not a success is an error.
 pub(crate) async fn send(client: &ClientArguments, question: &Question) -> Result<Answer, Fatal> {
-    good(ask_nodes(client, question).await?)
+    good(client, ask_nodes(client, question).await?)
 }
 
 /// Sends a request to the nodes of the command line, within its `--timeout`.
@@ -136,16 +128,17 @@ pub(crate) async fn ask_nodes(client: &ClientArguments, question: &Question) -> 
 }
 
 /// Returns a successful answer. Any other answer becomes an error with the node's text.
-pub(crate) fn good(answer: Answer) -> Result<Answer, Fatal> {
+pub(crate) fn good(client: &ClientArguments, answer: Answer) -> Result<Answer, Fatal> {
     let exit = Kind::exit_of_status(answer.status);
     if exit == Exit::Ok {
         return Ok(answer);
     }
     let what = match serde_json::from_slice::<FailureBody>(&answer.body) {
-        Ok(body) => match body.value {
-            Some(value) => format!("{}; it is {}; {}", body.error, quoted(&value), in_hint(&body.hint)),
-            None => format!("{}; {}", body.error, in_hint(&body.hint)),
-        },
+        Ok(FailureBody { error, hint, value: Some(value), version, .. }) => {
+            let version = version.map_or(String::new(), |version| format!(", with version {version}"));
+            format!("{error}; it is {}{version}; {}", quoted(&value), client.in_hint(&hint))
+        }
+        Ok(FailureBody { error, hint, .. }) => format!("{error}; {}", client.in_hint(&hint)),
         Err(_) => {
             let what = format!(
                 "the node answered {}; is this a raft-kv node, or does a proxy refuse the request?",
@@ -161,9 +154,18 @@ pub(crate) fn good(answer: Answer) -> Result<Answer, Fatal> {
     Err(Fatal::new(exit, what))
 }
 
-fn show(client: &ClientArguments, answer: &Answer, text: &str) {
-    match client.output {
-        Output::Table => say(format!("{text}\n")),
-        Output::Json => say(format!("{}\n", String::from_utf8_lossy(&answer.body))),
-    }
+/// Prints the node's own JSON, or the text.
+pub(crate) fn show_body(answer: &Answer, text: String) {
+    say(if is_json() { String::from_utf8_lossy(&answer.body).into_owned() } else { text });
+}
+
+/// Prints the answer about one key. Its JSON gets the version, which HTTP has only in the `ETag`.
+fn show(answer: &Answer, text: &str) -> Result<(), Fatal> {
+    let fields: serde_json::Map<String, Value> = answer.json()?; // A proxy may answer 200 by itself.
+    // The key is the name of a field, and may be `version` itself.
+    let name = if fields.contains_key("version") { "key_version" } else { "version" };
+    let (pair, version) = (Value::from(fields).to_string(), Value::from(answer.version));
+    let json = format!("{},\"{name}\":{version}}}", &pair[..pair.len() - 1]);
+    say(format!("{}\n", if is_json() { &json } else { text }));
+    Ok(())
 }

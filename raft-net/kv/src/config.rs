@@ -7,6 +7,7 @@
 pub(crate) mod addresses;
 mod links;
 mod source;
+mod tokens;
 
 use std::fmt;
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -24,9 +25,10 @@ use serde::{Deserialize, Serialize};
 pub(crate) use addresses::NodeAddresses;
 use addresses::{port_of, preferred};
 use links::Links;
+pub(crate) use tokens::Tokens;
 
-use crate::files;
 use crate::print::complain;
+use crate::{files, program};
 
 /// 16 MiB of log.
 const SNAPSHOT_AFTER_KIB: u64 = 16 << 10;
@@ -42,83 +44,63 @@ pub(crate) const NODES_MAX: usize = 64;
 #[serde(deny_unknown_fields)]
 pub(crate) struct FileConfig {
     /// The number of this node.
-    #[serde(alias = "node_id", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "node_id")]
     pub(crate) id: Option<u64>,
     /// The data directory, relative to the file.
-    #[serde(alias = "state_dir", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "state_dir")]
     pub(crate) data: Option<PathBuf>,
     /// The address for HTTP clients. Default: this node's `http` in `nodes`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) http: Option<String>,
     /// The address for the other nodes (UDP). Default: this node's `raft` in `nodes`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) raft: Option<String>,
     /// The address for the line protocol. Default: this node's `line` in `nodes`. Without both, there is no line protocol.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) line: Option<String>,
     /// The log file, relative to this file, or `-` for standard output. Default: standard error.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) log_file: Option<PathBuf>,
     /// The log level: error, warn, info, debug or trace.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) log_level: Option<String>,
     /// The form of the log: text, or json with one object a line.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) log_format: Option<LogFormat>,
     /// A follower without a leader campaigns after one to two of these timeouts.
-    #[serde(alias = "election_timeout_millis", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "election_timeout_millis")]
     pub(crate) election_timeout_ms: Option<u64>,
     /// The time between two heartbeats of a leader.
-    #[serde(alias = "heartbeat_interval_millis", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "heartbeat_interval_millis")]
     pub(crate) heartbeat_ms: Option<u64>,
     /// A snapshot is taken when the log has grown by this size. It covers that part of the log.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) snapshot_after_kib: Option<u64>,
     /// The largest snapshot that a node takes or accepts.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) snapshot_max_mib: Option<u64>,
     /// How far the log may grow while a node catches up, before a new snapshot makes it begin anew.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) pinned_mib: Option<u64>,
     /// The longest datagram that is sent.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) datagram_bytes_max: Option<u64>,
     /// What a leader sends to a follower before it waits for an answer.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) window_kib: Option<u64>,
     /// The share of datagrams that the links lose by chance.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) loss_percent: Option<u64>,
     /// A write whose outcome is not known after this time is answered as unknown.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) write_timeout_ms: Option<u64>,
     /// A read fails if no majority has confirmed it after this time.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) read_timeout_ms: Option<u64>,
     /// Turns leases on, with this bound for the clocks.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) lease_drift_ppm: Option<u64>,
     /// Room on the disk that is kept in reserve. With less, the node takes only deletions. 0 turns this off.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) disk_reserve_mib: Option<u64>,
+    /// After a signal to stop, the node fails `/readyz` and goes on serving for this long. Default: 0.
+    pub(crate) drain_ms: Option<u64>,
     /// The newest file of the flight recorder, relative to this file. Default: no recording.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) record: Option<PathBuf>,
     /// Room for the files of the flight recorder.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) record_mib: Option<u64>,
     /// Whether a follower forwards commands to the leader. Default: true.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) forwarding: Option<bool>,
     /// The file with the token that clients must send, relative to this file. Required for addresses other than loopback.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) token_file: Option<PathBuf>,
     /// The file with the secret that all nodes share, relative to this file. During a rotation it has a second line with another
     /// secret.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) secret_file: Option<PathBuf>,
     /// The number of the cluster, as `init` wrote it. If set, the data directory must have the same one.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) cluster: Option<String>,
     /// A field of ORaft that has no meaning here: raft-net/kv/README.md says how long requests wait.
     #[serde(default, rename = "request_timeout_millis", skip_serializing)]
@@ -186,8 +168,10 @@ pub(crate) struct Settings {
     pub(crate) record: Option<(PathBuf, u64)>,
     /// Whether a follower forwards commands to the leader.
     pub(crate) forwarding: bool,
-    /// The token that clients must send, if there is one.
-    pub(crate) token: Option<String>,
+    /// How long it still serves after it was told to stop.
+    pub(crate) drain: Duration,
+    /// The tokens that clients may send, if they need one.
+    pub(crate) tokens: Tokens,
     /// The secrets that all nodes share. None if the node was started without other nodes: it gets one with its cluster, and keeps it in
     /// its data directory.
     pub(crate) secrets: Option<ClusterSecrets>,
@@ -208,6 +192,31 @@ impl Settings {
     /// How long a request waits for a leader. An election begins within two timeouts.
     pub(crate) fn leader_patience(&self) -> Duration {
         self.timeouts(3, Duration::from_secs(3))
+    }
+
+    /// The settings that should be the same on all nodes, by their names in the configuration. 0 means off.
+    pub(crate) fn shared(&self) -> [(&'static str, u64); 5] {
+        [
+            ("election_timeout_ms", self.election_timeout_ms),
+            ("heartbeat_ms", self.heartbeat_ms),
+            ("snapshot_max_mib", self.snapshot_max_mib),
+            ("lease_drift_ppm", self.links.lease_drift_ppm.unwrap_or(0)),
+            ("loss_percent", self.links.loss_percent().into()),
+        ]
+    }
+
+    /// The command that makes this node a member of the cluster of `nodes`, for a hint. `subcommand` is `add` or `replace`.
+    pub(crate) fn joining_command(&self, subcommand: &str, nodes: &[NodeAddresses]) -> String {
+        let own = self.own.http.clone().unwrap_or_else(|| self.http.to_string());
+        let others = nodes.iter().filter(|node| node.id != self.id).filter_map(|node| node.http.as_deref());
+        let others = others.collect::<Vec<_>>().join(",");
+        let others = if others.is_empty() { "ANOTHER-NODE" } else { &others };
+        format!("raft-kv {subcommand} {} --node {}", program::word(own), program::word(others))
+    }
+
+    /// A hint for the log of this node, whose commands get its token.
+    pub(crate) fn in_hint(&self, hint: &str) -> String {
+        program::in_hint(hint, &self.http.to_string(), self.tokens.file())
     }
 }
 
@@ -333,9 +342,9 @@ impl Source {
             self.fault("log_level", &format!("is {level:?}"), "use error, warn, info, debug or trace")
         })?;
         self.within("record_mib", config.record_mib, 1..=1 << 30)?;
-        let (token, secrets, cluster) = (self.token()?, self.secrets()?, self.cluster()?);
+        let (tokens, secrets, cluster) = (self.tokens()?, self.secrets()?, self.cluster()?);
         for (field, address) in [("http", Some(http)), ("line", line)] {
-            if address.is_some_and(|address| !address.ip().is_loopback()) && token.is_none() {
+            if address.is_some_and(|address| !address.ip().is_loopback()) && tokens.file().is_none() {
                 let what = "is not a loopback address, and there is no token";
                 return Err(self.fault(
                     field,
@@ -365,7 +374,10 @@ impl Source {
                 .unwrap_or(DISK_RESERVE_MIB),
             record: config.record.clone().map(|file| (file, config.record_mib.unwrap_or(RECORD_MIB))),
             forwarding: config.forwarding.unwrap_or(true),
-            token,
+            drain: Duration::from_millis(
+                self.within("drain_ms", config.drain_ms, 0..=3_600_000)?.unwrap_or(0),
+            ),
+            tokens,
             secrets,
             cluster,
             own,
@@ -458,20 +470,10 @@ impl Source {
         Ok(mib)
     }
 
-    fn token(&self) -> Result<Option<String>, ConfigError> {
-        let Some(file) = &self.config.token_file else { return Ok(None) };
-        let text = files::read_text(file).map_err(|error| {
-            let what = format!("{} can't be read: {error}", file.display());
-            self.fault("token_file", &what, "write the token into it, readable by this user only")
-        })?;
+    fn tokens(&self) -> Result<Tokens, ConfigError> {
+        let Some(file) = &self.config.token_file else { return Ok(Tokens::default()) };
         warn_if_public(file);
-        let token = text.trim();
-        let is_good = (16..=256).contains(&token.len()) && token.bytes().all(|byte| byte.is_ascii_graphic());
-        if !is_good {
-            let what = format!("{}: the token is not 16 to 256 visible ASCII characters", file.display());
-            return Err(self.fault("token_file", &what, "make one: openssl rand -hex 16"));
-        }
-        Ok(Some(String::from(token)))
+        Tokens::read(file).map_err(|(what, cure)| self.fault("token_file", &what, cure))
     }
 
     fn secrets(&self) -> Result<Option<ClusterSecrets>, ConfigError> {

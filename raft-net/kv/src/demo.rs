@@ -4,6 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
@@ -12,8 +13,8 @@ use crate::client::{Question, ask};
 use crate::config::NodeAddresses;
 use crate::exit::{Exit, Fatal};
 use crate::init;
-use crate::nodes::{Nodes, Temporary};
-use crate::print::say;
+use crate::nodes::{Nodes, Running, Temporary};
+use crate::print::{is_json, say, show};
 use crate::program;
 use crate::report::StateReport;
 
@@ -47,15 +48,13 @@ pub(crate) async fn run(arguments: DemoArguments) -> Result<(), Fatal> {
         Ok(false) => Ok(()),
         Err(fatal) => Err(fatal),
     };
-    say("\nstopping all nodes ... ");
+    say(if is_json() { "" } else { "\nstopping all nodes ... " });
     let killed = nodes.stop().await;
-    match killed.as_slice() {
-        [] => say("done.\n"),
-        killed => {
-            let killed: Vec<String> = killed.iter().map(ToString::to_string).collect();
-            say(format!("done; did not stop by themselves and were killed: nodes {}.\n", killed.join(", ")));
-        }
-    }
+    let text = match killed.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ").as_str() {
+        "" => String::from("done.\n"),
+        killed => format!("done; did not stop by themselves and were killed: nodes {killed}.\n"),
+    };
+    show(&json!({"killed": killed}), text);
     result
 }
 
@@ -183,11 +182,13 @@ async fn introduce(nodes: &Nodes, directory: &Path, is_kept: bool, began: Instan
         http = first.settings.http,
         other = last.settings.http,
         pid = last.pid,
-        config = last.config.display(),
+        config = program::word(last.config.display()),
         directory = directory.display(),
         kept = if is_kept { "" } else { ", and are removed at the end (--data DIR keeps them)" },
     ));
-    say(text);
+    let of_node = |node: &Running| json!({"id": node.settings.id, "pid": node.pid, "http": node.settings.http, "line": node.settings.line});
+    let running: Vec<_> = nodes.running.iter().map(of_node).collect();
+    show(&json!({"nodes": running, "directory": directory.display().to_string()}), text);
 }
 
 /// Reports nodes that end, until a signal comes or all nodes have ended.
@@ -201,12 +202,13 @@ async fn watch(nodes: &mut Nodes, ends: &mut Ends) -> Result<(), Fatal> {
         let is_quorum = alive > all / 2;
         let config =
             nodes.running.iter().find(|node| node.settings.id == id).map(|node| node.config.display());
-        let config = config.map(|config| config.to_string()).unwrap_or_default();
-        say(format!(
+        let config = config.map(program::word).unwrap_or_default();
+        let text = format!(
             "node {id} ended ({how}); {alive} of {all} run here{}. Start it: {} serve --config {config}\n",
             if is_quorum { ", and the cluster goes on" } else { ": too few to commit anything" },
             program::name(),
-        ));
+        );
+        show(&json!({"ended": id, "running": alive}), text);
         if alive == 0 {
             return Err(Fatal::new(Exit::Other, "all nodes have ended"));
         }

@@ -32,6 +32,8 @@ pub(crate) enum Exit {
     Unknown,
     /// The state does not allow the command: a compare-and-set or `If-Match` failed, or a value is not a number.
     Conflict,
+    /// `status` has printed a problem, although there is a leader.
+    Unhealthy,
     /// A replay found something. Its codes are those of the simulator.
     Replay(FailureKind),
 }
@@ -50,6 +52,7 @@ impl Exit {
             Exit::Unavailable => 7,
             Exit::Unknown => 8,
             Exit::Conflict => 9,
+            Exit::Unhealthy => 10,
             Exit::Replay(kind) => kind.exit_code(),
         }
     }

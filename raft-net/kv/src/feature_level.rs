@@ -2,14 +2,12 @@
 
 use hyper::Method;
 
-use crate::args::{ClientArguments, Output};
+use crate::args::ClientArguments;
 use crate::client::{Answer, Question};
-use crate::commands::{ask_nodes, good};
+use crate::commands::{ask_nodes, good, show_body};
 use crate::exit::{Exit, Fatal};
 use crate::failure::FailureBody;
 use crate::level::{Level, WantedLevel};
-use crate::print::say;
-use crate::program;
 use crate::report::LevelReport;
 
 const PATH: &str = "/feature-level";
@@ -26,12 +24,8 @@ pub(crate) async fn run(level: Option<Level>, client: ClientArguments) -> Result
     };
     let answer = ask_nodes(&client, &question).await?;
     check_route(&answer)?;
-    let answer = good(answer)?;
-    let report: LevelReport = answer.json()?;
-    match client.output {
-        Output::Json => say(String::from_utf8_lossy(&answer.body)),
-        Output::Table => say(describe(report)),
-    }
+    let answer = good(&client, answer)?;
+    show_body(&answer, client.in_hint(&describe(answer.json()?)));
     Ok(())
 }
 
@@ -56,13 +50,11 @@ fn describe(LevelReport { id, level, latest, needed }: LevelReport) -> String {
          needed  {needed}  a version must know this level to start from the data of node {id}\n"
     );
     if level < latest {
-        text +=
-            &program::in_hint("\nTo raise it once all members are upgraded: raft-kv feature-level latest\n");
+        text += "\nTo raise it once all members are upgraded: raft-kv feature-level latest\n";
     }
     if needed > level {
         text += &format!(
-            "Before a downgrade, wait until \"needed\" is {level} on each node. It falls after further \
-             writes,\nwhen a snapshot has replaced the older entries.\n"
+            "Before a downgrade, \"needed\" must be {level} on each node. A snapshot lowers it: raft-kv snapshot\n"
         );
     }
     text

@@ -32,7 +32,7 @@ use crate::long;
 use crate::service::setup::SetupRequest;
 use crate::service::{Reply, Service};
 
-pub(crate) use guard::{Access, guard, is_same};
+pub(crate) use guard::{Access, guard};
 pub(crate) use keys::pair;
 pub(crate) use observe::page;
 pub(crate) use server::serve;
@@ -42,13 +42,13 @@ const BODY_BYTES_MAX: usize = 2 << 20;
 
 const ROUTES: &str = "routes: GET /, POST /command, POST /session, DELETE /session/{id}, POST /key, GET|DELETE /key/{k}, GET /keys, /watch, \
     /backup, /state, /connections, /log, /livez, /readyz, /metrics, GET|POST|PUT /members, DELETE /members/{id}, \
-    POST /members/{id}/ignore, /transfer/{id}, /step-down, /connect, /setup, /shutdown, \
+    POST /members/{id}/ignore, /transfer/{id}, /step-down, /connect, /setup, /snapshot, /shutdown, \
     GET|PUT /feature-level";
 
 /// All routes.
 pub(crate) fn router(service: Arc<Service>) -> Router {
     let nodes = Arc::clone(&service);
-    let access = Access::new(service.settings().token.clone(), move || nodes.nodes());
+    let access = Access::new(service.settings().tokens.clone(), move || nodes.nodes());
     Router::new()
         .route("/", get(observe::page))
         .route("/command", post(command::run))
@@ -74,6 +74,7 @@ pub(crate) fn router(service: Arc<Service>) -> Router {
         .route("/connect", post(members::connect))
         .route("/setup", post(members::set_up))
         .route("/feature-level", get(feature_level::show).put(feature_level::change))
+        .route("/snapshot", post(snapshot))
         .route("/shutdown", post(shutdown))
         .fallback(no_route)
         .method_not_allowed_fallback(wrong_method)
@@ -105,6 +106,12 @@ async fn shutdown(State(service): State<Arc<Service>>, request: Request) -> Resu
     let wanted = SetupRequest::parse(&body(request.into_body()).await?)?;
     let stopping = service.stop_nodes(&wanted).await?;
     Ok(json(&Stopping { stopping }))
+}
+
+/// `POST /snapshot`.
+async fn snapshot(State(service): State<Arc<Service>>) -> Result<Response, Failure> {
+    let index = service.take_snapshot().await?;
+    Ok(json(&serde_json::json!({"id": service.settings().id, "index": index})))
 }
 
 async fn no_route(method: Method, uri: Uri) -> Failure {

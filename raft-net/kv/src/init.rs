@@ -6,14 +6,15 @@ use std::path::{Path, PathBuf};
 use raft_core::NodeId;
 use raft_net::directory::{self, FoundingRecord, MemberRecord};
 use raft_net::secure::ClusterSecret;
+use serde_json::json;
 use zeroize::Zeroizing;
 
 use crate::args::InitAction;
 use crate::config::{FileConfig, NodeAddresses};
 use crate::exit::{Exit, Fatal};
 use crate::files::{self, NewFile};
-use crate::print::{say, try_say};
-use crate::program;
+use crate::print::{formatted, show, try_say};
+use crate::program::{self, word};
 
 /// The name of the file with the secret that `init cluster` writes.
 const SECRET: &str = "cluster-secret";
@@ -23,20 +24,23 @@ pub(crate) fn run(action: InitAction) -> Result<(), Fatal> {
     match action {
         InitAction::Cluster { data, nodes, if_needed } => {
             // The configuration of a node is written last. So if all of them exist, nothing is missing.
-            if if_needed
-                && nodes
-                    .iter()
-                    .all(|node| config_of(&data, node.id).metadata().is_ok_and(|file| file.len() > 0))
-            {
-                return Ok(());
+            let configs: Vec<PathBuf> = nodes.iter().map(|node| config_of(&data, node.id)).collect();
+            let is_new =
+                !if_needed || !configs.iter().all(|file| file.metadata().is_ok_and(|file| file.len() > 0));
+            let configs: Vec<String> = configs.iter().map(|file| file.display().to_string()).collect();
+            let mut text = String::new();
+            if is_new {
+                cluster(&data, &nodes)?;
+                text.extend(
+                    configs.iter().map(|file| format!("{} serve --config {}\n", program::name(), word(file))),
+                );
             }
-            cluster(&data, &nodes)?;
-            for node in &nodes {
-                say(format!("{} serve --config {}\n", program::name(), config_of(&data, node.id).display()));
-            }
+            show(&json!({"created": is_new, "configs": configs}), text);
             Ok(())
         }
-        InitAction::Secret { file } => secret(&file),
+        InitAction::Secret { file } => {
+            secret(&file).map(|()| show(&json!({"file": file.display().to_string()}), ""))
+        }
         InitAction::Node { id, data } => {
             if id == 0 {
                 return Err(Fatal::new(Exit::Usage, "--id: ids are from 1 up"));
@@ -48,9 +52,9 @@ pub(crate) fn run(action: InitAction) -> Result<(), Fatal> {
                     .map_or(String::new(), |record| format!("; its line is:\n{record}"));
                 Fatal::new(exit, what + &line)
             })?;
-            try_say(format!("{record}\n")).map_err(|error| {
-                Fatal::io(format!("this line can't be written:\n{record}\nstandard output"), &error)
-            })
+            try_say(formatted(&json!({"member": record.to_string()}), format!("{record}\n"))).map_err(
+                |error| Fatal::io(format!("this line can't be written:\n{record}\nstandard output"), &error),
+            )
         }
         InitAction::Record { members } => {
             let text = read(&members)?;
@@ -61,7 +65,8 @@ pub(crate) fn run(action: InitAction) -> Result<(), Fatal> {
             };
             let records =
                 text.lines().map(str::parse::<MemberRecord>).collect::<Result<_, _>>().map_err(wrong)?;
-            say(FoundingRecord::new(records).map_err(wrong)?.to_string());
+            let record = FoundingRecord::new(records).map_err(wrong)?.to_string();
+            show(&json!({"record": record}), &record);
             Ok(())
         }
         InitAction::Found { data, record } => {
@@ -69,7 +74,9 @@ pub(crate) fn run(action: InitAction) -> Result<(), Fatal> {
                 let what = format!("{}: {what}; it is what `init record` printed", record.display());
                 Fatal::new(Exit::Usage, what)
             })?;
-            Ok(directory::bootstrap(&data, &founding)?)
+            directory::bootstrap(&data, &founding)?;
+            show(&json!({"cluster": format!("{:016x}", founding.cluster.0)}), "");
+            Ok(())
         }
     }
 }

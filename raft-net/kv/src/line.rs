@@ -14,20 +14,20 @@
 //! A command with an unknown outcome may still take effect, even after a later one. So the commands that were sent behind it are
 //! refused, and the connection ends with the last of them.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
-use tokio::net::TcpStream;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 use crate::accept::{Busy, Door, Guest, has_unread, told};
 use crate::command::{Wants, quoted};
 use crate::failure::{Failure, Kind};
-use crate::http::is_same;
-use crate::long;
 use crate::service::Service;
 use crate::service::turn::{Run, Turn};
+use crate::{long, monitoring};
 
 /// A connection that has not said anything, or not the token, is closed after this time, and any other after the second one. The clients of the line
 /// protocol are people and scripts, and each connection costs the node a descriptor.
@@ -41,6 +41,8 @@ const TOKEN_BYTES_MAX: u64 = 4 << 10;
 /// unread bytes is reset, and the reset may arrive before the last answer.
 const FAREWELL_BYTES_MAX: usize = 64 << 20;
 const FAREWELL_PATIENCE: Duration = Duration::from_secs(2);
+/// The same for a connection that is refused. These are served one at a time.
+const REFUSAL_PATIENCE: Duration = Duration::from_millis(100);
 
 const HELP: &str =
     "put k v | get k | del k | incr k [n] | cas k old new | session | SESSION.SEQUENCE put k v | quit";
@@ -61,6 +63,22 @@ pub(crate) async fn serve(mut door: Door, service: Arc<Service>, stop: watch::Re
     door.wait_empty().await;
 }
 
+/// Answers each connection with one error, while the node has no service. Otherwise its clients would wait without a word.
+pub(crate) async fn refuse_all(listener: &TcpListener, failure: Failure) -> Infallible {
+    loop {
+        let refused = async {
+            let (mut stream, _) = listener.accept().await?;
+            stream.write_all(format!("Error: {}\n", failure.line()).as_bytes()).await?;
+            stream.shutdown().await?;
+            tokio::time::timeout(REFUSAL_PATIENCE, tokio::io::copy(&mut stream, &mut tokio::io::sink()))
+                .await?
+        };
+        if refused.await.is_err() {
+            tokio::time::sleep(REFUSAL_PATIENCE).await;
+        }
+    }
+}
+
 async fn converse(
     stream: TcpStream,
     service: &Service,
@@ -69,7 +87,8 @@ async fn converse(
 ) -> std::io::Result<()> {
     let (read, mut write) = stream.into_split();
     let mut read = BufReader::new(read);
-    let mut is_trusted = service.settings().token.is_none();
+    let (tokens, mut shown) = (&service.settings().tokens, String::new());
+    let mut is_trusted = tokens.accept(&shown);
     let mut line = Vec::new();
     let (mut is_known, mut has_unknown, mut turns) = (false, false, Turns::default());
     loop {
@@ -80,6 +99,8 @@ async fn converse(
             next = read_line(&mut read, &mut line, if is_trusted { LINE_BYTES_MAX } else { TOKEN_BYTES_MAX }) => next?,
         };
         let busy: Busy = guest.work();
+        // A rotation may have withdrawn its token.
+        is_trusted = tokens.accept(&shown);
         let turn = turns.next(read.buffer());
         let answer = match next {
             Line::End => return Ok(()),
@@ -94,12 +115,12 @@ async fn converse(
                 ("quit" | "exit", _) => return hang_up(read, write, stop).await,
                 ("help", _) => Ok(String::from(HELP)),
                 (text, false) => {
-                    let token = service.settings().token.as_deref().unwrap_or("");
-                    is_trusted = text.strip_prefix("auth ").is_some_and(|shown| is_same(shown.trim(), token));
+                    shown = text.strip_prefix("auth ").unwrap_or_default().trim().to_owned();
+                    is_trusted = tokens.accept(&shown);
                     if is_trusted { Ok(String::from("welcome")) } else { Err(unauthorized()) }
                 }
                 (_, true) if has_unknown => Err(Failure::after_unknown()),
-                (text, true) => run(service, text, turn).await,
+                (text, true) => run(service, text, turn).await.inspect(|_| monitoring::count_request(200)),
             },
             Line::HasNoEnd => {
                 let error = "the line has no end, so it may be a part of what was meant";
@@ -119,7 +140,10 @@ async fn converse(
         let is_last = has_unknown && !has_more();
         let mut answer = match answer {
             Ok(answer) => format!("Ok: {answer}"),
-            Err(failure) => format!("Error: {}", failure.line()),
+            Err(failure) => {
+                monitoring::count_request(failure.kind.status());
+                format!("Error: {}", failure.line())
+            }
         };
         answer.push('\n');
         drop(busy);

@@ -21,6 +21,7 @@ mod line;
 mod log;
 mod long;
 mod membership;
+mod monitoring;
 mod newcomer;
 mod nodes;
 mod print;
@@ -31,10 +32,10 @@ mod report;
 mod runtime;
 mod serve;
 mod service;
+mod snapshot;
 mod status;
 mod store;
 mod supervisor;
-mod upkeep;
 mod verify;
 mod watch;
 
@@ -42,12 +43,13 @@ use std::process::ExitCode;
 
 use clap::Parser;
 
-use args::{Action, Arguments, JournalAction};
+use args::{Action, Arguments, JournalAction, Output};
 use exit::{Exit, Fatal};
-use print::{check_said, complain};
+use print::{check_said, complain, formatted};
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse_from(args::translated(std::env::args_os().collect()));
+    print::choose_json(arguments.output == Output::Json);
     let runtime = match runtime::for_action(&arguments.action) {
         Ok(runtime) => runtime,
         Err(error) => {
@@ -62,7 +64,8 @@ fn main() -> ExitCode {
     match result.and_then(|()| check_said()) {
         Ok(()) => Exit::Ok.into(),
         Err(Fatal { exit, what }) => {
-            complain(format!("raft-kv: {what}"));
+            let json = serde_json::json!({"error": what, "exit_code": exit.number()});
+            complain(formatted(&json, format!("raft-kv: {what}")).trim_end());
             exit.into()
         }
     }
@@ -77,6 +80,7 @@ async fn run(action: Action) -> Result<(), Fatal> {
         Action::Recover { directory, yes } => recover::run(&directory, yes),
         Action::Backup(arguments) => backup::take(arguments).await,
         Action::Restore(arguments) => backup::restore(arguments).await,
+        Action::Snapshot(client) => snapshot::run(client).await,
         Action::List(arguments) => commands::list(arguments).await,
         Action::Watch(arguments) => watch::run(arguments).await,
         Action::Members(client) => membership::members(client).await,
@@ -90,7 +94,7 @@ async fn run(action: Action) -> Result<(), Fatal> {
         Action::Put(arguments) => commands::put(arguments).await,
         Action::Del(arguments) => commands::del(arguments).await,
         Action::Incr(arguments) => commands::incr(arguments).await,
-        Action::Journal(JournalAction::Verify { directory, output }) => verify::run(&directory, output),
+        Action::Journal(JournalAction::Verify { directory }) => verify::run(&directory),
         Action::Replay(arguments) => replay::run(&arguments),
         Action::Bench(arguments) => bench::run(arguments).await,
     }

@@ -6,11 +6,11 @@ use std::time::Duration;
 use hyper::Method;
 use tokio::time::Instant;
 
-use crate::args::{ClientArguments, Output};
+use crate::args::ClientArguments;
 use crate::client::{self, Answer, NoAnswer, Question, read_token};
-use crate::commands::send;
+use crate::commands::{send, show_body};
 use crate::exit::{Exit, Fatal};
-use crate::print::{complain, say, table};
+use crate::print::{complain, table};
 use crate::report::MemberReport;
 use crate::service::members::Introduced;
 
@@ -94,7 +94,7 @@ pub(crate) async fn transfer(to: Option<u64>, client: ClientArguments) -> Result
 async fn bring_in(client: &ClientArguments, path: &str, node: Introduced) -> Result<(), Fatal> {
     let body = serde_json::to_string(&node).unwrap_or_default();
     tokio::select! {
-        done = ask(client, Question::new(Method::POST, path, body).for_newcomer()) => done,
+        done = ask(client, Question::new(Method::POST, path, body).for_long_work()) => done,
         never = tell_progress(client) => match never {},
     }
 }
@@ -134,9 +134,9 @@ async fn list(client: &ClientArguments) -> Result<Vec<MemberReport>, Fatal> {
 async fn ask(client: &ClientArguments, question: Question) -> Result<(), Fatal> {
     let answer = send(client, &question).await?;
     let members: Vec<MemberReport> = answer.json()?;
-    match client.output {
-        Output::Json => say(String::from_utf8_lossy(&answer.body)),
-        Output::Table => say(members_table(&members)),
+    show_body(&answer, members_table(&members));
+    if question.method == Method::GET && !members.iter().any(|member| member.leads) {
+        complain(format!("raft-kv: {} knows no leader, so its list may be out of date", answer.node));
     }
     Ok(())
 }

@@ -33,7 +33,6 @@ use crate::config::addresses::resolve;
 use crate::exit::{Exit, Fatal};
 use crate::failure::{Failure, Kind};
 use crate::http::{self, Access, body, json};
-use crate::program::in_hint;
 use crate::report::{Alone, Introduction, Invitation, MemberReport, Waiting};
 use crate::service::Service;
 use crate::service::members::{Introduced, check_cofounder};
@@ -46,10 +45,6 @@ const START_PATIENCE: Duration = Duration::from_secs(30);
 const RESERVED_FOR: Duration = Duration::from_secs(30);
 /// How long two newcomers try to agree on who founds their cluster.
 const AGREE_PATIENCE: Duration = Duration::from_secs(10);
-
-/// The next step, for people.
-const HINT: &str = "at a member of a cluster: raft-kv add THIS-NODE, or here: raft-kv connect OTHER-NODE; to found a cluster of this node \
-                    alone: POST /setup; if it was a member and its disk is lost, at another member: raft-kv replace THIS-NODE";
 
 /// What a failure says first if the founding has succeeded.
 const FOUNDED: &str = "this node has founded a cluster";
@@ -104,7 +99,7 @@ impl Newcomer {
             node = self.settings.id,
             http = %self.settings.http,
             "this node belongs to no cluster yet; {}",
-            in_hint(HINT)
+            self.settings.in_hint(&self.hint())
         );
         let mut joined = self.joined.subscribe();
         tokio::spawn(http::serve(door, self.router()));
@@ -113,13 +108,25 @@ impl Newcomer {
         let _ = joined.wait_for(|joined| *joined).await;
     }
 
+    /// The next step, for people.
+    fn hint(&self) -> String {
+        let command = |subcommand| self.settings.joining_command(subcommand, &self.settings.nodes);
+        format!(
+            "to add it to a cluster: {}; if it was a member and its disk is lost: {}; to begin a cluster with another new node: {}; \
+             to begin one alone: POST /setup",
+            command("add"),
+            command("replace"),
+            command("connect")
+        )
+    }
+
     /// A receiver that becomes true when the node belongs to a cluster.
     pub(crate) fn joined(&self) -> watch::Receiver<bool> {
         self.joined.subscribe()
     }
 
     fn router(self: &Arc<Newcomer>) -> Router {
-        let access = Access::new(self.settings.token.clone(), Vec::new);
+        let access = Access::new(self.settings.tokens.clone(), Vec::new);
         let lone = Router::new()
             .route("/readyz", get(async || "ok\n"))
             .route("/key/{*key}", get(async || Failure::absent()).delete(async || Failure::absent()))
@@ -139,7 +146,7 @@ impl Newcomer {
             .route("/setup", post(setup))
             .route("/connect", post(connect))
             .route("/livez", get(async || "ok\n"))
-            .fallback(async || not_yet())
+            .fallback(async |State(newcomer): State<Arc<Newcomer>>| not_yet(newcomer.hint()))
             .layer(axum::middleware::from_fn_with_state(Arc::new(access), http::guard))
             .with_state(Arc::clone(self))
     }
@@ -205,20 +212,19 @@ impl Newcomer {
         let record: FoundingRecord = invitation.record.parse().map_err(wrong)?;
         let secret: ClusterSecret =
             invitation.secret.parse().map_err(|error| wrong(format!("its secret: {error}")))?;
-        let refuse = |setting: &str| {
+        let refuse = |setting: &str, hint: String| {
             let error = format!("the cluster has another {setting} than this node's settings");
-            Err(Failure::new(
-                Kind::Conflict,
-                error,
-                "correct the settings of the new node, and start it again",
-            ))
+            Err(Failure::new(Kind::Conflict, error, hint))
         };
         if self.settings.cluster.is_some_and(|cluster| cluster != record.cluster) {
-            return refuse("cluster number");
+            let hint = format!("start the new node again with: cluster = \"{:016x}\"", record.cluster.0);
+            return refuse("cluster number", hint);
         }
         let is_ours = |ours: &ClusterSecrets| *ours.current.to_text() == *secret.to_text();
         if self.settings.secrets.as_ref().is_some_and(|ours| !is_ours(ours)) {
-            return refuse("secret");
+            let hint = "copy the leader's secret over the secret_file of the new node, and start that again; a leader without a \
+                        secret_file, as after a restore, has it in the file cluster-secret of its data directory";
+            return refuse("secret", String::from(hint));
         }
         self.become_member(|data| directory::join(data, &record, &secret))
     }
@@ -239,7 +245,8 @@ impl Newcomer {
 
     /// Introduces this node to another one. If neither belongs to a cluster, this one founds it.
     async fn connect(&self, url: &str) -> Result<Vec<MemberReport>, Failure> {
-        let (token, deadline) = (self.settings.token.as_deref(), Instant::now() + AGREE_PATIENCE);
+        let token = self.settings.tokens.first();
+        let (token, deadline) = (token.as_deref(), Instant::now() + AGREE_PATIENCE);
         loop {
             if *self.plans() == Plans::Member {
                 return self.service().await?.connect(url).await;
@@ -301,14 +308,15 @@ fn internal(what: String) -> Failure {
     Failure::new(Kind::Unavailable, what, "see the log of this node")
 }
 
-fn not_yet() -> Failure {
-    Failure::new(Kind::Unavailable, "this node belongs to no cluster yet", HINT)
+/// The answer to a client.
+pub(crate) fn not_yet(hint: impl Into<String>) -> Failure {
+    Failure::new(Kind::Unavailable, "this node belongs to no cluster yet", hint)
 }
 
 async fn state(State(newcomer): State<Arc<Newcomer>>) -> Response {
     let member = newcomer.record.member;
     let incarnation = format!("{:016x}", member.incarnation.0);
-    json(&Waiting { id: member.id.0, incarnation, role: Alone::Newcomer, hint: String::from(HINT) })
+    json(&Waiting { id: member.id.0, incarnation, role: Alone::Newcomer, hint: newcomer.hint() })
 }
 
 async fn introduce(State(newcomer): State<Arc<Newcomer>>) -> Response {

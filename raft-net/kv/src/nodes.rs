@@ -81,7 +81,7 @@ impl Nodes {
         let question = Question::get("/readyz");
         for at in 0..self.running.len() {
             let http = self.running[at].settings.http.to_string();
-            let token = self.running[at].settings.token.clone();
+            let token = self.running[at].settings.tokens.first();
             loop {
                 let asked = ask(&http, token.as_deref(), &question);
                 tokio::select! {

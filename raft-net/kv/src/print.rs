@@ -2,6 +2,9 @@
 
 use std::io::{self, ErrorKind, Write as _};
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use serde::Serialize;
 
 use crate::exit::Fatal;
 use crate::log;
@@ -11,6 +14,33 @@ const ALIGNED_MAX: usize = 80;
 
 /// The first error of [`say`].
 static UNSAID: OnceLock<io::Error> = OnceLock::new();
+
+static IS_JSON: AtomicBool = AtomicBool::new(false);
+
+/// Chooses JSON or text for all results of this process.
+pub(crate) fn choose_json(is_json: bool) {
+    IS_JSON.store(is_json, Ordering::Relaxed);
+}
+
+pub(crate) fn is_json() -> bool {
+    IS_JSON.load(Ordering::Relaxed)
+}
+
+/// A result in the chosen format: one line of JSON, or the text.
+pub(crate) fn formatted(json: &serde_json::Value, text: impl Into<String>) -> String {
+    if is_json() { format!("{json}\n") } else { text.into() }
+}
+
+/// Prints a result in the chosen format.
+pub(crate) fn show(json: &serde_json::Value, text: impl Into<String>) {
+    say(formatted(json, text));
+}
+
+/// Prints a long result as indented JSON.
+pub(crate) fn say_indented(value: &impl Serialize) {
+    // Structs of strings and numbers can always be written.
+    say(serde_json::to_string_pretty(value).unwrap_or_default() + "\n");
+}
 
 /// Prints a text. An error is kept for [`check_said`]. A closed pipe, as in `raft-kv status | head -1`, is none.
 pub(crate) fn say(text: impl AsRef<str>) {

@@ -1,34 +1,50 @@
-//! `recover`: founds a cluster anew from one data directory, after most nodes were lost for ever, or from a copy.
+//! `recover`: forces a bootstrap from one data directory, after most nodes were lost for ever, or from a copy.
 
 use std::path::Path;
 
 use raft_core::journal::JournalConfig;
 use raft_core::replica::ReplicaConfig;
 use raft_net::compat;
+use serde_json::json;
 
 use crate::backup::index_after_loss;
 use crate::exit::{Exit, Fatal};
-use crate::print::say;
-use crate::program::in_hint;
+use crate::print::show;
+use crate::program;
 use crate::store::{Store, early};
 
 /// Shows what is kept and what may be lost, and does it only with `is_sure`.
 pub(crate) fn run(path: &Path, is_sure: bool) -> Result<(), Fatal> {
     let anew = compat::found_anew_translating(path, &JournalConfig::default(), early::mark_deletion)?;
-    say(format!("{}\n\n", anew.report));
-    if anew.report.has_lost_all() {
-        let what = "nothing would be kept, so nothing was changed; keep the directory, and recover from that of another node, or restore a backup";
+    let (report, program) = (anew.report.clone(), program::name());
+    let members: Vec<u64> = report.before.members().map(|member| member.id.0).collect();
+    let tell = |is_done: bool, next: &str| {
+        let json = json!({
+            "done": is_done, "epoch": report.epoch.0, "last_term": report.last.term.0, "last_index": report.last.index.0,
+            "known_commit": report.known_commit.0, "damaged": report.abstained, "members": members,
+        });
+        show(&json, format!("{report}\n\n{next}"));
+    };
+    if report.has_lost_all() {
+        tell(false, "");
+        let what = "the log is damaged and nothing would be kept, so nothing was changed; keep the directory, and recover from that of \
+                    another node, or restore a backup";
         return Err(Fatal::new(Exit::Directory, format!("{}: {what}", path.display())));
     }
     if !is_sure {
-        say(in_hint(
+        let next = format!(
             "Nothing has changed yet. NODES THAT ARE ONLY OUT OF REACH ARE NOT LOST: bring them back instead. If they are lost for ever,\n\
-             copy the directory, do it with --yes, start this node, and bring new ones in: raft-kv serve on each, then raft-kv add.\n",
-        ));
+             copy the directory, and then run:\n\n  {program} recover {} --yes\n",
+            program::word(path.display())
+        );
+        tell(false, &next);
         return Ok(());
     }
-    let ahead = index_after_loss(anew.report.last.index.0);
-    anew.perform_ahead(Store::default(), &ReplicaConfig::default(), ahead)?;
-    say(in_hint("Done. Start this node, and bring new ones in: raft-kv serve on each, then raft-kv add.\n"));
+    anew.perform_ahead(Store::default(), &ReplicaConfig::default(), index_after_loss(report.last.index.0))?;
+    let next = format!(
+        "Done. Start this node with the same settings as before. Start each other node with its settings and an empty data directory.\n\
+         Then add it by its HTTP address, with --token-file if the nodes have a token:\n\n  {program} add NEW-NODE --node THIS-NODE\n"
+    );
+    tell(true, &next);
     Ok(())
 }

@@ -6,10 +6,11 @@ use std::time::{Duration, UNIX_EPOCH};
 use raft_core::replica::recording::{Ending, FormatError, Head};
 use raft_net::RecordConfig;
 use raft_sim_oracles::recording::{self, Print, Replay};
+use serde_json::json;
 
 use crate::args::ReplayArguments;
 use crate::exit::{Exit, Fatal};
-use crate::print::say;
+use crate::print::{is_json, say, show};
 use crate::store::Store;
 
 /// Replays the recordings, oldest first, up to the first failure.
@@ -19,7 +20,9 @@ pub(crate) fn run(arguments: &ReplayArguments) -> Result<(), Fatal> {
     for path in &files {
         let refused = |what: String| Fatal::new(Exit::Usage, format!("{}: {what}", path.display()));
         let file = std::fs::read(path).map_err(|error| refused(error.to_string()))?;
-        let print = arguments.text.then(|| -> Print<'_> { Box::new(|line| say(format!("{line}\n"))) });
+        let print = arguments
+            .text
+            .then(|| -> Print<'_> { Box::new(|line| show(&json!({"event": line}), format!("{line}\n"))) });
         let error = match recording::replay::<Store>(&file, print) {
             Ok(replay) => {
                 before = Some(judge(path, replay, before.as_ref())?);
@@ -32,7 +35,9 @@ pub(crate) fn run(arguments: &ReplayArguments) -> Result<(), Fatal> {
             FormatError::Empty | FormatError::NoImage(Ending::Cut | Ending::Whole) => files.len() > 1,
             // After an upgrade, the older ones are of the version before.
             FormatError::Unreadable { head: Some(head), .. } => {
-                say(describe(path, head));
+                if !is_json() {
+                    say(describe(path, head));
+                }
                 *path != arguments.file && head.build != RecordConfig::build()
             }
             FormatError::Unreadable { head: None, .. }
@@ -43,7 +48,8 @@ pub(crate) fn run(arguments: &ReplayArguments) -> Result<(), Fatal> {
         if !may_skip {
             return Err(refused(error.to_string()));
         }
-        say(format!("{}: nothing to replay: {error}\n\n", path.display()));
+        let json = json!({"file": path.display().to_string(), "skipped": error.to_string()});
+        show(&json, format!("{}: nothing to replay: {error}\n\n", path.display()));
     }
     Ok(())
 }
@@ -54,7 +60,12 @@ fn judge(path: &Path, mut replay: Replay, before: Option<&Replay>) -> Result<Rep
     if let Some(before) = before.filter(|before| before.head.build == RecordConfig::build()) {
         replay.check_follows(before);
     }
-    say(format!("{}{replay}\n", describe(path, &replay.head)));
+    let Replay { head, events, failure, .. } = &replay;
+    let json = json!({
+        "file": path.display().to_string(), "node": head.member.id.0, "boot": head.boot.0, "part": head.number, "events": events,
+        "failure": failure.as_ref().map(|failure| json!({"rule": failure.oracle, "what": failure.what})),
+    });
+    show(&json, format!("{}{replay}\n", describe(path, head)));
     match &replay.failure {
         Some(failure) => Err(Fatal::new(Exit::Replay(failure.kind), format!("{}: failed", path.display()))),
         None => Ok(replay),

@@ -1,8 +1,14 @@
 //! The state of a node as JSON. The service writes it; the command line and the status page read it.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::config::NodeAddresses;
+
+/// What to do about nodes that were meant to be one cluster, and are not.
+pub(crate) const ONE_CLUSTER: &str = "if they are meant to be one, keep the node whose keys are right, start the others with empty data \
+                                      directories, and add them; docs/runbook.md has the steps";
 
 /// `GET /state`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,6 +21,15 @@ pub(crate) struct StateReport {
     pub(crate) boot: u64,
     /// The cluster.
     pub(crate) cluster: String,
+    /// The epoch of the cluster, which changes with each `recover`. Earlier releases do not tell it.
+    #[serde(default)]
+    pub(crate) epoch: Option<u32>,
+    /// Why it serves no clients, although it runs. Usually none.
+    #[serde(default)]
+    pub(crate) trouble: Option<TroubleReport>,
+    /// Its settings that should be the same on all nodes.
+    #[serde(default)]
+    pub(crate) settings: BTreeMap<String, u64>,
     /// follower, pre-candidate, candidate or leader; stopped if it stopped itself.
     pub(crate) role: String,
     /// Its term.
@@ -75,6 +90,28 @@ pub(crate) struct StateReport {
     pub(crate) pid: u32,
     /// All nodes of the cluster.
     pub(crate) nodes: Vec<NodeAddresses>,
+}
+
+/// Why a node serves no clients.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct TroubleReport {
+    pub(crate) kind: TroubleKind,
+    /// What is wrong.
+    pub(crate) what: String,
+    /// What to do.
+    pub(crate) hint: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum TroubleKind {
+    Removed,
+    Damaged,
+    Joining,
+    CatchingUp,
+    /// A kind of a later version.
+    #[serde(other)]
+    Other,
 }
 
 /// `GET /state` of a node that belongs to no cluster yet.
@@ -250,7 +287,7 @@ pub(crate) struct ConnectionReport {
     /// The age of the session, if there is one.
     pub(crate) session_age_ms: Option<u64>,
     /// Counters by name, such as the datagrams sent.
-    pub(crate) counters: std::collections::BTreeMap<String, u64>,
+    pub(crate) counters: BTreeMap<String, u64>,
     /// It is not in the node's configuration: it has just left, or may be about to join.
     #[serde(default)]
     pub(crate) is_no_member: bool,

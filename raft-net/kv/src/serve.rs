@@ -4,7 +4,6 @@ use std::net::{SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
-use metrics_exporter_prometheus::PrometheusBuilder;
 use rustix::process::Signal as Number;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
@@ -13,14 +12,15 @@ use tokio::sync::watch;
 
 use crate::accept::{Door, GRACE, bind, connections_max, told};
 use crate::args::ServeArguments;
-use crate::config::{Settings, Source, addresses};
+use crate::config::{Settings, Source, Tokens, addresses};
 use crate::exit::{Exit, Fatal};
 use crate::log::{self, LogFile};
-use crate::newcomer::{Newcomer, listed};
+use crate::monitoring::Metrics;
+use crate::newcomer::{Newcomer, listed, not_yet};
 use crate::print::complain;
 use crate::service::{Service, names};
 use crate::store::{self, Store};
-use crate::{http, line, program, supervisor, upkeep};
+use crate::{http, line, supervisor};
 use raft_core::{NodeId, RestoreError, RoleName, Span};
 use raft_net::secure::ClusterSecrets;
 use raft_net::{DirectoryError, Node, NodeConfig, RecordConfig, StartError, StopReason, compat, directory};
@@ -46,14 +46,13 @@ pub(crate) async fn run(arguments: ServeArguments) -> Result<(), Fatal> {
         Some(address) => Some(bind("the line protocol", address).await?),
         None => None,
     };
-    let metrics = PrometheusBuilder::new()
-        .install_recorder()
-        .map_err(|error| Fatal::new(Exit::Other, format!("metrics can't be recorded: {error}")))?;
+    let metrics = Metrics::install(settings.id)?;
     let mut ends = Ends::new(until_stdin_ends)?;
-    tokio::spawn(reopen_on_hangup(log_file, listen(SignalKind::hangup())?));
+    tokio::spawn(reopen_on_hangup(log_file, settings.tokens.clone(), listen(SignalKind::hangup())?));
     let (ready, service) = watch::channel(None);
     let door = (http_listener, connections);
-    let Some(http_listener) = introduced(&settings, door, service, &mut ends).await? else {
+    let Some(http_listener) = introduced(&settings, door, line_listener.as_ref(), service, &mut ends).await?
+    else {
         return Ok(());
     };
     let started = tokio::select! {
@@ -61,12 +60,12 @@ pub(crate) async fn run(arguments: ServeArguments) -> Result<(), Fatal> {
         () = ends.next() => return Ok(()),
     };
     let (node, secrets) = started?;
-    let upkeep = tokio::spawn(upkeep::run(metrics.clone(), upkeep::EVERY));
-    tokio::spawn(upkeep::watch_peers(node.clone()));
-    let (service, mut asked) = Service::new(node.clone(), settings, secrets, Some(metrics));
+    let (service, mut asked) = Service::new(node.clone(), settings, secrets, metrics);
     ready.send_replace(Some(Arc::clone(&service)));
     tokio::spawn(listed::finish(Arc::clone(&service)));
+    tokio::spawn(listed::watch_strangers(Arc::clone(&service)));
     tokio::spawn(Arc::clone(&service).follow_names());
+    tokio::spawn(Arc::clone(&service).review_health());
 
     let (stop, stopped) = watch::channel(false);
     let grace = service.settings().timeouts(2, GRACE);
@@ -80,9 +79,19 @@ pub(crate) async fn run(arguments: ServeArguments) -> Result<(), Fatal> {
     tracing::info!(node = settings.id, http = %settings.http, raft = %settings.raft, "serving");
     supervisor::tell("READY=1");
 
+    let told_to_stop = async {
+        tokio::select! {
+            () = ends.next() => {}
+            () = told(&mut asked) => {}
+        }
+        if !settings.drain.is_zero() {
+            tracing::info!(time = ?settings.drain, "not ready any more, but still serving; another signal ends the wait");
+            service.begin_draining();
+            let _ = tokio::time::timeout(settings.drain, ends.next()).await;
+        }
+    };
     let reason = tokio::select! {
-        () = ends.next() => None,
-        () = told(&mut asked) => None,
+        () = told_to_stop => None,
         reason = node.stopped() => Some(reason),
     };
     // The others need not wait for an election timeout. A node without a successor stops all the same.
@@ -101,7 +110,6 @@ pub(crate) async fn run(arguments: ServeArguments) -> Result<(), Fatal> {
         let _ = line.await;
     }
     node.shutdown().await;
-    upkeep.abort();
     match reason {
         None => {
             tracing::info!("stopped in order");
@@ -118,10 +126,11 @@ fn listen(kind: SignalKind) -> Result<Signal, Fatal> {
     signal(kind).map_err(|error| Fatal::io("signals can't be received", &error))
 }
 
-/// After a SIGHUP, the log file is opened again, so that it can be renamed and replaced.
-async fn reopen_on_hangup(file: Option<LogFile>, mut hangup: Signal) {
+/// After a SIGHUP, the log file is opened again, so that it can be renamed and replaced, and the tokens are read again.
+async fn reopen_on_hangup(file: Option<LogFile>, tokens: Tokens, mut hangup: Signal) {
     while hangup.recv().await.is_some() {
         file.iter().for_each(LogFile::reopen);
+        tokens.reload();
     }
 }
 
@@ -153,6 +162,7 @@ impl Ends {
 async fn introduced(
     settings: &Settings,
     (listener, connections): (TcpListener, u32),
+    line_listener: Option<&TcpListener>,
     service: watch::Receiver<Option<Arc<Service>>>,
     ends: &mut Ends,
 ) -> Result<Option<TcpListener>, Fatal> {
@@ -172,8 +182,11 @@ async fn introduced(
     let newcomer = Newcomer::new(settings.clone(), service)?;
     supervisor::tell("READY=1");
     let door = Door::new(TcpListener::from_std(own).map_err(unusable)?, connections, newcomer.joined());
+    let refusal = not_yet("GET /state at its HTTP address says what to do");
+    let refuse_lines = async { Some(line::refuse_all(line_listener?, refusal).await) };
     tokio::select! {
         () = newcomer.wait(door) => Ok(Some(next)),
+        Some(never) = refuse_lines => match never {},
         () = ends.next() => Ok(None),
     }
 }
@@ -265,12 +278,10 @@ fn is_loss(error: &DirectoryError) -> bool {
 
 /// How a node goes on whose directory can't be used any more.
 fn replacement(settings: &Settings) -> String {
-    let http = settings.own.http.clone().unwrap_or_else(|| settings.http.to_string());
-    let data = settings.data.display();
-    let program = program::name();
     format!(
-        "\nif its data is lost for ever, and a majority of the other nodes runs: move the files of {data} away, start the node again, and then: \
-         {program} replace {http} --node ANOTHER-NODE"
+        "\nif its data is lost for ever, and a majority of the other nodes runs: move the files of {} away, start the node again, and then: {}",
+        settings.data.display(),
+        settings.in_hint(&settings.joining_command("replace", &settings.nodes))
     )
 }
 

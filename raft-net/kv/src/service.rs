@@ -4,6 +4,7 @@ mod advice;
 mod elections;
 mod failures;
 mod feature_level;
+mod health;
 mod many;
 pub(crate) mod members;
 pub(crate) mod names;
@@ -12,28 +13,31 @@ pub(crate) mod setup;
 pub(crate) mod turn;
 pub(crate) mod watch;
 
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use metrics_exporter_prometheus::PrometheusHandle;
 use raft_core::replica::SessionId;
 use raft_core::{FeatureLevel, Refused};
 use raft_net::secure::ClusterSecrets;
-use raft_net::{Client, ClientError, Freshness, Index, Node, ProposeError, QueryError};
+use raft_net::{Client, ClientError, Freshness, Index, Node, NodeStatus, ProposeError, QueryError};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch as flag;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use self::elections::Elections;
+use self::many::PagedStates;
 use self::turn::Turn;
 use crate::command::{self, Ask, RequestId, Wants};
 use crate::config::Settings;
 use crate::failure::{Failure, Kind};
+use crate::monitoring::Metrics;
 use crate::report::TimingReport;
 use crate::store::{Answer, Command, Condition, Held, Query, Response, Store};
 
-/// A waiting request tries again after this time, even if the status did not change.
-const LOOK_AGAIN: Duration = Duration::from_millis(50);
+/// A refused request tries again after this time, which doubles with each try, or as soon as there is another leader.
+const FIRST_PAUSE: Duration = Duration::from_millis(10);
+const PAUSE_MAX: Duration = Duration::from_millis(500);
 
 /// How fresh the answer to a read is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
@@ -106,9 +110,13 @@ pub(crate) struct Service {
     secrets: ClusterSecrets,
     started: Instant,
     elections: Elections,
-    metrics: Option<PrometheusHandle>,
+    metrics: Metrics,
     stop: flag::Sender<bool>,
     writes: Mutex<TimingReport>,
+    /// A node that has not applied this entry is catching up.
+    due_index: AtomicU64,
+    is_draining: AtomicBool,
+    paged_states: Mutex<PagedStates>,
 }
 
 impl Service {
@@ -117,13 +125,16 @@ impl Service {
         node: Node<Store>,
         settings: Settings,
         secrets: ClusterSecrets,
-        metrics: Option<PrometheusHandle>,
+        metrics: Metrics,
     ) -> (Arc<Service>, flag::Receiver<bool>) {
         let (stop, stopped) = flag::channel(false);
         let elections = Elections::watch(node.watch_status());
         (
             Arc::new(Service {
                 reader: node.client().with_timeout(settings.links.read_timeout(settings.election_timeout_ms)),
+                due_index: AtomicU64::new(node.known_commit().0),
+                is_draining: AtomicBool::new(false),
+                paged_states: Mutex::default(),
                 node,
                 settings,
                 secrets,
@@ -177,9 +188,9 @@ impl Service {
         command: &Command,
         turn: Option<&Turn>,
     ) -> Result<Response, Failure> {
-        let wait = self.wait(turn);
+        let mut wait = self.wait(turn);
         loop {
-            self.check_member()?;
+            self.check_serves(turn).await?;
             let result = match id {
                 None => self.node.propose(command.clone()).await,
                 Some(id) => self.node.propose_in(id.request(), command.clone()).await,
@@ -210,9 +221,9 @@ impl Service {
     /// Opens a session.
     pub(crate) async fn open_session(&self, turn: Option<&Turn>) -> Result<Reply, Failure> {
         wait_for(turn).await;
-        let wait = self.wait(turn);
+        let mut wait = self.wait(turn);
         loop {
-            self.check_member()?;
+            self.check_serves(turn).await?;
             match self.node.open_session().await {
                 Ok(session) => return Ok(Reply { session: Some(session.0), ..Reply::default() }),
                 Err(error) => wait.or_fail(self.propose_failure(error)).await?,
@@ -224,9 +235,10 @@ impl Service {
     pub(crate) async fn close_session(&self, session: u64) -> Result<Reply, Failure> {
         // The feature level may have been raised a moment ago.
         if self.node.feature_levels().await.is_ok_and(|now| now.in_force < FeatureLevel::CLOSED_SESSIONS) {
-            self.catch_up().await;
+            self.catch_up().await?;
         }
-        let (wait, mut is_unknown) = (self.wait(None), false);
+        self.check_serves(None).await?;
+        let (mut wait, mut is_unknown) = (self.wait(None), false);
         loop {
             match self.node.close_session(SessionId(session)).await {
                 Ok(()) => return Ok(Reply { session: Some(session), ..Reply::default() }),
@@ -271,6 +283,11 @@ impl Service {
         query: Query,
         consistency: Consistency,
     ) -> Result<Answer, Failure> {
+        if consistency == Consistency::Stale {
+            self.check_state(turn).await?;
+        } else {
+            self.check_serves(turn).await?;
+        }
         // The node itself would wait for a leader, as long as a read may take.
         let is_in_vain =
             turn.is_some_and(Turn::has_waited_in_vain) && self.node.status().raft.leader.is_none();
@@ -282,7 +299,7 @@ impl Service {
                 return self.read_within(query, freshness, turn, is_in_vain).await;
             }
         };
-        let wait = self.wait(turn);
+        let mut wait = self.wait(turn);
         loop {
             match self.node.query(query.clone(), consistency).await {
                 Ok(answer) => return Ok(answer),
@@ -312,7 +329,7 @@ impl Service {
                 Err(self.query_failure(QueryError::Refused(refused)).1)
             }
             Err(ClientError::Ahead { last, .. }) => {
-                let error = format!("min_version is above {}, the highest version of this cluster", last.0);
+                let error = format!("the version is above {}, the highest version of this cluster", last.0);
                 Err(Failure::new(
                     Kind::BadRequest,
                     error,
@@ -327,7 +344,7 @@ impl Service {
     fn wait<'a>(&'a self, turn: Option<&'a Turn>) -> Wait<'a> {
         let has_time = !turn.is_some_and(Turn::has_waited_in_vain);
         let patience = if has_time { self.settings.leader_patience() } else { Duration::ZERO };
-        Wait { node: &self.node, deadline: Instant::now() + patience, turn }
+        Wait { node: &self.node, deadline: Instant::now() + patience, pause: FIRST_PAUSE, turn }
     }
 }
 
@@ -335,25 +352,28 @@ impl Service {
 struct Wait<'a> {
     node: &'a Node<Store>,
     deadline: Instant,
+    pause: Duration,
     turn: Option<&'a Turn>,
 }
 
 impl Wait<'_> {
     /// Waits a little if a retry may succeed and the request certainly had no effect. Otherwise returns the failure.
-    async fn or_fail(&self, (is_passing, failure): (bool, Failure)) -> Result<(), Failure> {
+    async fn or_fail(&mut self, (is_passing, failure): (bool, Failure)) -> Result<(), Failure> {
         if !is_passing {
             return Err(failure);
         }
-        if Instant::now() >= self.deadline {
+        let mut status = self.node.watch_status();
+        let (leader, again) = (status.borrow().raft.leader, Instant::now() + self.pause);
+        self.pause = (2 * self.pause).min(PAUSE_MAX);
+        let _ = timeout_at(again.min(self.deadline), status.wait_for(|now| now.raft.leader != leader)).await;
+        // Without a leader, another try would only be refused, and counted as a further request.
+        let is_news = |now: &NodeStatus| now.raft.leader.is_some() || now.is_removed || now.stopped.is_some();
+        if Instant::now() >= self.deadline
+            || timeout_at(self.deadline, status.wait_for(is_news)).await.is_err()
+        {
             self.turn.inspect(|turn| turn.note_waited_in_vain());
             return Err(failure);
         }
-        let mut status = self.node.watch_status();
-        // A clone has seen nothing yet, and would not wait.
-        status.mark_unchanged();
-        let again = (Instant::now() + LOOK_AGAIN).min(self.deadline);
-        // After a change or the timeout, the request is tried again.
-        let _ = tokio::time::timeout_at(again, status.changed()).await;
         Ok(())
     }
 }

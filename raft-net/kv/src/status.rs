@@ -1,108 +1,172 @@
-//! `status`: the state of every node, as each tells it.
+//! `status`: the state of every node, as each tells it, and what is wrong with them.
 
+mod findings;
 mod links;
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
+use futures_util::future::join_all;
 use serde::Serialize;
 
-use crate::args::{ClientArguments, Output};
-use crate::client::{Answer, Question, ask_fastest, ask_within, read_token};
+use crate::args::ClientArguments;
+use crate::client::{self, NoAnswer, Question, nobody_answers, read_token};
 use crate::commands::good;
 use crate::config::NodeAddresses;
 use crate::exit::{Exit, Fatal};
-use crate::print::{say, table};
-use crate::program::in_hint;
+use crate::print::{is_json, say, say_indented, table};
 use crate::report::{StateReport, Waiting};
 
 /// How long `status` waits for a node.
 const STATUS_PATIENCE: Duration = Duration::from_secs(1);
 
-/// One node in the output of `status`.
-#[derive(Debug, Serialize)]
+/// One member in the output of `status`.
+#[derive(Debug, Default, Serialize)]
 struct NodeStatus {
     id: u64,
     http: Option<String>,
     /// Its state. None if it does not answer.
     state: Option<StateReport>,
+    /// What an operator must act on. With any of these, the command fails.
+    problems: Vec<String>,
+    /// What the cluster tolerates, or what passes by itself.
+    warnings: Vec<String>,
 }
+
+/// Why an address has given no state.
+#[derive(Clone)]
+enum NoState {
+    Silent(String),
+    /// With its hint.
+    Newcomer(String),
+    Refused(Fatal),
+}
+
+type Asked = Result<StateReport, NoState>;
 
 /// `status`.
 pub(crate) async fn run(client: ClientArguments, shows_links: bool) -> Result<(), Fatal> {
     let token = read_token(client.token_file.as_deref())?;
-    let question = Question::get("/state");
+    let token = token.as_deref();
+    let given = join_all(client.nodes.iter().map(|node| ask_state(&client, token, node))).await;
+    let mut all = Vec::new();
+    for reference in references(&given) {
+        let mut members = ask_members(&client, token, reference, &given).await;
+        // The log of a node in trouble may name only some of the members, but those know the others.
+        let mut states = members.iter().filter_map(|member| member.state.as_ref());
+        if let Some(better) = states.find(|state| reference.trouble.is_some() && state.trouble.is_none()) {
+            members = ask_members(&client, token, &better.clone(), &given).await;
+        }
+        all.extend(members);
+    }
+    if all.is_empty() {
+        return Err(why_none(&client, given));
+    }
+    findings::add(&client, &mut all, &given);
+
+    let lines = all.iter().flat_map(|node| node.problems.iter().chain(&node.warnings));
+    let lines: String = lines.map(|line| format!("{line}\n")).collect();
     let patience = client.timeout.unwrap_or(STATUS_PATIENCE);
-    // A newcomer or a node that was removed does not know the members.
-    let is_member = |answer: &Answer| {
-        answer.json::<StateReport>().is_ok_and(|state| state.nodes.iter().any(|node| node.id == state.id))
-    };
-    let first = ask_fastest(patience, &client.nodes, token.as_deref(), &question, is_member).await?;
-    let first = good(first)?;
-    if let Ok(Waiting { hint, .. }) = first.json() {
-        let what = format!("the node belongs to no cluster yet; {}", in_hint(&hint));
+    match (if shows_links { Some(links::ask(&all, token, patience).await) } else { None }, is_json()) {
+        (Some(links), true) => say_indented(&links),
+        (None, true) => say_indented(&all),
+        (Some(links), false) => say(links::links_table(&links) + &lines),
+        (None, false) => say(status_table(&all) + &lines),
+    }
+    if !all.iter().filter_map(|node| node.state.as_ref()).any(|state| state.role == "leader") {
+        let what =
+            "no node leads; a majority of the nodes must run; if most are lost for ever, see docs/runbook.md";
         return Err(Fatal::new(Exit::Unavailable, what));
     }
-    let first: StateReport = first.json()?;
-    let mut asked = Vec::new();
-    for node in first.nodes.clone() {
-        let (first, token) = (first.clone(), token.clone());
-        asked.push(tokio::spawn(async move { status_of(node, first, token, patience).await }));
-    }
-    let mut all = Vec::new();
-    for task in asked {
-        all.extend(task.await.ok());
-    }
-    let links = if shows_links { Some(links::ask(&all, token.as_deref(), patience).await) } else { None };
-    match (client.output, links) {
-        (Output::Json, Some(links)) => say_json(&links)?,
-        (Output::Json, None) => say_json(&all)?,
-        (Output::Table, Some(links)) => say(links::links_table(&links)),
-        (Output::Table, None) => say(status_table(&all)
-            + &disk_lines(&all)
-            + &advice_lines(&all)
-            + &safety_lines(&all, SystemTime::now())),
-    }
-    let has_leader = all.iter().filter_map(|node| node.state.as_ref()).any(|state| state.role == "leader");
-    if has_leader {
-        Ok(())
-    } else {
-        Err(Fatal::new(Exit::Unavailable, "no node leads; a majority of the nodes must run"))
+    match all.iter().flat_map(|node| &node.problems).next() {
+        Some(first) => Err(Fatal::new(Exit::Unhealthy, format!("the cluster is not healthy: {first}"))),
+        None => Ok(()),
     }
 }
 
-fn say_json(value: &impl Serialize) -> Result<(), Fatal> {
-    let text = serde_json::to_string_pretty(value)
-        .map_err(|error| Fatal::new(Exit::Other, format!("the answer can't be written: {error}")))?;
-    say(format!("{text}\n"));
-    Ok(())
+async fn ask_state(client: &ClientArguments, token: Option<&str>, node: &str) -> Asked {
+    let question = Question::get("/state").within(client.timeout.or(Some(STATUS_PATIENCE)));
+    let answer = client::ask(node, token, &question).await;
+    let answer = answer.map_err(|(NoAnswer::NotSent(why) | NoAnswer::Unknown(why))| NoState::Silent(why))?;
+    let answer = good(client, answer).map_err(NoState::Refused)?;
+    match answer.json() {
+        Ok(Waiting { hint, .. }) => Err(NoState::Newcomer(hint)),
+        Err(_) => answer.json().map_err(NoState::Refused),
+    }
 }
 
-async fn status_of(
-    node: NodeAddresses,
-    first: StateReport,
-    token: Option<String>,
-    patience: Duration,
-) -> NodeStatus {
-    // The address that reached the first node may differ from its address in the configuration, so its answer is used again.
-    let state = if node.id == first.id {
-        Some(first)
-    } else {
-        match &node.http {
-            Some(http) => ask_within(patience, http, token.as_deref(), &Question::get("/state"))
-                .await
-                .ok()
-                .and_then(|answer| answer.json().ok())
-                // Another node may have its address by now.
-                .filter(|state: &StateReport| state.id == node.id && state.cluster == first.cluster),
-            None => None,
+/// Whether two nodes are of one cluster and one epoch.
+fn belong_together(one: &StateReport, other: &StateReport) -> bool {
+    one.cluster == other.cluster && one.epoch.zip(other.epoch).is_none_or(|(one, other)| one == other)
+}
+
+/// For each cluster among the given nodes, the node that knows its members best.
+fn references(given: &[Asked]) -> Vec<&StateReport> {
+    // A node that joins, or that was removed, does not know the members.
+    let rank = |state: &StateReport| (state.nodes.iter().any(|node| node.id == state.id), state.commit);
+    let mut references: Vec<&StateReport> = Vec::new();
+    for state in given.iter().flatten() {
+        match references.iter_mut().find(|known| belong_together(known, state)) {
+            Some(known) if rank(known) < rank(state) => *known = state,
+            Some(_) => {}
+            None => references.push(state),
         }
+    }
+    references
+}
+
+/// The status of each member that `reference` names.
+async fn ask_members(
+    client: &ClientArguments,
+    token: Option<&str>,
+    reference: &StateReport,
+    given: &[Asked],
+) -> Vec<NodeStatus> {
+    join_all(reference.nodes.iter().map(|node| ask_member(client, token, node.clone(), reference, given)))
+        .await
+}
+
+async fn ask_member(
+    client: &ClientArguments,
+    token: Option<&str>,
+    NodeAddresses { id, http, .. }: NodeAddresses,
+    reference: &StateReport,
+    given: &[Asked],
+) -> NodeStatus {
+    let is_it = |state: &&StateReport| state.id == id && belong_together(state, reference);
+    // The address that has reached a given node may differ from its address in the configuration, so its answer is used again.
+    let at_address = client.nodes.iter().position(|node| Some(node) == http.as_ref());
+    let asked = match (given.iter().flatten().find(is_it), at_address, &http) {
+        (Some(state), ..) => Ok(state.clone()),
+        (None, Some(place), _) => given[place].clone(),
+        (None, None, Some(http)) => ask_state(client, token, http).await,
+        (None, None, None) => Err(NoState::Silent(String::from("its HTTP address is not known"))),
     };
-    NodeStatus { id: node.id, http: node.http, state }
+    let mut status = NodeStatus { id, http, ..NodeStatus::default() };
+    match asked {
+        Ok(state) if is_it(&&state) => status.state = Some(state),
+        other => findings::add_absence(client, &mut status, other),
+    }
+    status
+}
+
+/// The error if no given node has told a state.
+fn why_none(client: &ClientArguments, given: Vec<Asked>) -> Fatal {
+    let mut silences = Vec::new();
+    for why in given.into_iter().filter_map(Result::err) {
+        match why {
+            NoState::Silent(why) => silences.push(why),
+            NoState::Refused(fatal) => return fatal,
+            NoState::Newcomer(hint) => {
+                let what = format!("the node belongs to no cluster yet; {}", client.in_hint(&hint));
+                return Fatal::new(Exit::Unavailable, what);
+            }
+        }
+    }
+    nobody_answers(&silences)
 }
 
 fn status_table(all: &[NodeStatus]) -> String {
-    let commit =
-        all.iter().filter_map(|node| node.state.as_ref()).map(|state| state.commit).max().unwrap_or(0);
+    let states = || all.iter().filter_map(|node| node.state.as_ref());
     let head = [
         "NODE", "ROLE", "TERM", "VOTE", "COMMIT", "APPLIED", "LAG", "KEYS", "DIGEST", "SYNCS", "PID", "HTTP",
     ];
@@ -114,6 +178,7 @@ fn status_table(all: &[NodeStatus]) -> String {
             row.push(http);
             return row;
         };
+        let commit = states().filter(|other| belong_together(other, state)).map(|other| other.commit).max();
         vec![
             node.id.to_string(),
             state.role.clone(),
@@ -121,7 +186,7 @@ fn status_table(all: &[NodeStatus]) -> String {
             state.vote.map_or(String::from("-"), |vote| vote.to_string()),
             state.commit.to_string(),
             state.applied.to_string(),
-            commit.saturating_sub(state.applied).to_string(),
+            commit.unwrap_or(0).saturating_sub(state.applied).to_string(),
             state.keys.to_string(),
             state.digest.clone(),
             state.disk.syncs.to_string(),
@@ -130,46 +195,4 @@ fn status_table(all: &[NodeStatus]) -> String {
         ]
     };
     table(&head, &all.iter().map(row).collect::<Vec<_>>())
-}
-
-/// A line for each node whose disk is nearly full.
-fn disk_lines(all: &[NodeStatus]) -> String {
-    let low = all.iter().filter(|node| node.state.as_ref().is_some_and(|state| state.disk.is_low));
-    low.map(|node| {
-        format!(
-            "DISK of node {} is nearly full; delete keys, make room, or lower disk_reserve_mib\n",
-            node.id
-        )
-    })
-    .collect()
-}
-
-/// A line for each node that has advice.
-fn advice_lines(all: &[NodeStatus]) -> String {
-    let line = |node: &NodeStatus| {
-        let advice = node.state.as_ref()?.advice.as_ref()?;
-        Some(format!("ADVICE of node {}: {}; {}\n", node.id, advice.what, in_hint(&advice.hint)))
-    };
-    all.iter().filter_map(line).collect()
-}
-
-/// A line for each proof that the cluster's safety is broken, and a line with the cure. Empty if there is no proof.
-fn safety_lines(all: &[NodeStatus], now: SystemTime) -> String {
-    let now_ms = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
-    let mut lines = String::new();
-    let mut hint = "";
-    for node in all {
-        for proof in node.state.iter().flat_map(|state| &state.safety_broken) {
-            let age = now_ms.saturating_sub(u128::from(proof.since_unix_ms)) / 1_000;
-            lines += &format!(
-                "SAFETY IS BROKEN, says node {}: {}; told by node {}, first {age} s ago, {} times\n",
-                node.id, proof.what, proof.from, proof.count
-            );
-            hint = &proof.hint;
-        }
-    }
-    if !hint.is_empty() {
-        lines += &format!("{hint}\n");
-    }
-    lines
 }

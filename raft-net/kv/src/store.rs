@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3Default;
 
 use self::changes::Changes;
-pub(crate) use self::changes::{Change, Since};
+pub(crate) use self::changes::{Batch, Change};
 
 /// The condition on a key for a command to change it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,29 +74,27 @@ pub(crate) enum Query {
     Summary,
     /// A copy of the whole store.
     Copy,
-    /// The first keys with a prefix, after a key. They have at most `limit` entries and [`LIST_BYTES_MAX`].
-    List { prefix: String, after: Option<String>, limit: usize },
     /// The changes of keys with a prefix after a log index.
     Changes { prefix: String, after: u64 },
 }
 
 /// The answer to a query.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub(crate) enum Answer {
     /// The answer to `Get`.
     Held(Option<Held>),
-    /// The answer to `Summary`: the number of keys, and a digest. Equal stores have equal digests.
-    Summary { keys: u64, digest: u64 },
+    /// The answer to `Summary`: the number of keys, the bytes of keys and values, and a digest. Equal stores have equal digests.
+    Summary { keys: u64, bytes: u64, digest: u64 },
     /// The answer to `Copy`.
     Copy(Store),
-    /// The answer to `List`, and whether there are more.
-    List(Vec<(String, Held)>, bool),
-    /// The answer to `Changes`.
-    Changes(Since),
+    /// The answer to `Changes`. None if some of them are not kept any more.
+    Changes(Option<Batch>),
 }
 
-/// The most bytes of keys and values in an answer to [`Query::List`], beside one entry.
+/// The most bytes of keys and values in one page of a list, beside one entry.
 const LIST_BYTES_MAX: usize = 4 << 20;
+/// In a snapshot, the two lengths and the version of a key take up to so many bytes.
+const OVERHEAD_BYTES: u64 = 15;
 
 /// A value and its version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -141,9 +139,7 @@ impl Store {
     fn of_keys(keys: Keys) -> Store {
         let digest = keys.iter().map(|(key, held)| digest_of(key, held)).fold(0, u64::wrapping_add);
         let bytes = keys.iter().map(|(key, held)| bytes_of(key, held)).sum();
-        let mut store = Store { keys, digest, bytes, changes: Changes::default() };
-        store.changes = Changes::after_snapshot(store.newest());
-        store
+        Store { keys, digest, bytes, changes: Changes::default() }
     }
 
     /// The highest version of a key.
@@ -167,7 +163,13 @@ impl Store {
         self.keys.range::<str, _>((from, Bound::Unbounded))
     }
 
-    fn list(&self, prefix: &str, after: Option<&str>, limit: usize) -> Answer {
+    /// The first keys with a prefix after a key, and whether there are more.
+    pub(crate) fn list(
+        &self,
+        prefix: &str,
+        after: Option<&str>,
+        limit: usize,
+    ) -> (Vec<(String, Held)>, bool) {
         // The prefix itself may be a key.
         let from = after.filter(|after| *after >= prefix).map_or(Bound::Included(prefix), Bound::Excluded);
         let mut pairs = Vec::new();
@@ -177,12 +179,12 @@ impl Store {
                 break;
             }
             if pairs.len() == limit || bytes > LIST_BYTES_MAX {
-                return Answer::List(pairs, true);
+                return (pairs, true);
             }
             bytes += key.len() + held.value.len();
             pairs.push((key.clone(), held.clone()));
         }
-        Answer::List(pairs, false)
+        (pairs, false)
     }
 
     fn set_if(&mut self, index: Index, key: String, value: String, condition: &Condition) -> Response {
@@ -276,14 +278,16 @@ impl StateMachine for Store {
     fn query(&self, query: Query) -> Answer {
         match query {
             Query::Get { key } => Answer::Held(self.keys.get(&key).cloned()),
-            Query::Summary => Answer::Summary { keys: self.keys.size() as u64, digest: self.digest },
+            Query::Summary => {
+                let keys = self.keys.size() as u64;
+                Answer::Summary { keys, bytes: self.bytes - keys * OVERHEAD_BYTES, digest: self.digest }
+            }
             Query::Copy => Answer::Copy(Store {
                 changes: Changes::default(),
                 keys: self.keys.clone(),
                 digest: self.digest,
                 bytes: self.bytes,
             }),
-            Query::List { prefix, after, limit } => self.list(&prefix, after.as_deref(), limit),
             Query::Changes { prefix, after } => Answer::Changes(self.changes.since(after, &prefix)),
         }
     }
@@ -313,9 +317,9 @@ impl StateMachine for Store {
     }
 }
 
-/// The bytes of one key in a snapshot, at most: its two lengths and its version take up to 15.
+/// The bytes of one key in a snapshot, at most.
 fn bytes_of(key: &str, held: &Held) -> u64 {
-    (key.len() + held.value.len() + 15) as u64
+    (key.len() + held.value.len()) as u64 + OVERHEAD_BYTES
 }
 
 /// The digest of one key. The sum of these digests does not depend on the order of the commands.
@@ -398,7 +402,7 @@ mod tests {
             store.apply(Index(index), set(key, "v"));
         }
         let list = |prefix: &str, after: Option<&str>, limit| {
-            let Answer::List(pairs, has_more) = store.list(prefix, after, limit) else { unreachable!() };
+            let (pairs, has_more) = store.list(prefix, after, limit);
             (pairs.into_iter().map(|(key, _)| key).collect::<Vec<_>>(), has_more)
         };
         assert_eq!(list("a/", None, 2), (vec!["a/1".into(), "a/2".into()], true));

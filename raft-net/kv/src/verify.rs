@@ -6,9 +6,9 @@ use raft_core::journal::{JournalConfig, OnDamage};
 use raft_net::directory::{self, Verified};
 use serde::Serialize;
 
-use crate::args::Output;
 use crate::exit::{Exit, Fatal};
-use crate::print::say;
+use crate::print::{is_json, say, say_indented};
+use crate::program;
 
 /// The result.
 #[derive(Debug, Serialize)]
@@ -42,8 +42,8 @@ struct Found {
     orphans: u64,
 }
 
-/// Prints the result. Returns an error if a node could not start from the directory.
-pub(crate) fn run(path: &Path, output: Output) -> Result<(), Fatal> {
+/// Prints the result. Returns an error if the directory is damaged, or lacks data after an earlier damage.
+pub(crate) fn run(path: &Path) -> Result<(), Fatal> {
     let refused = |what: String| Fatal::new(Exit::Directory, what);
     if directory::is_served(path).map_err(|error| refused(error.to_string()))? {
         let what =
@@ -51,23 +51,30 @@ pub(crate) fn run(path: &Path, output: Output) -> Result<(), Fatal> {
         return Err(refused(what));
     }
     let result = directory::verify(path, &JournalConfig::default(), OnDamage::Refuse);
-    let error = result.as_ref().err().map(ToString::to_string);
+    let error = match &result {
+        // A start has cut the damage off, so all checksums are right.
+        Ok(found) if found.restored.hard_state().abstaining => Some(format!(
+            "{}: the log was damaged or rolled back, and is not repaired yet, so it may lack writes; start the node beside a majority \
+             of the others, which repair it; if they are lost for ever, this shows what is left: {} recover {}",
+            path.display(),
+            program::name(),
+            program::word(path.display())
+        )),
+        Ok(_) => None,
+        Err(error) => Some(error.to_string()),
+    };
     let verdict = Verdict {
         ok: error.is_none(),
         error: error.clone(),
         found: result.ok().map(|found| Found::of(&found)),
     };
-    let json = serde_json::to_value(&verdict)
-        .map_err(|error| Fatal::new(Exit::Other, format!("the verdict can't be written: {error}")))?;
-    match output {
-        Output::Table => {
-            for (name, value) in json.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null())
-            {
-                let value = value.as_str().map_or_else(|| value.to_string(), String::from);
-                say(format!("{name:<16} {value}\n"));
-            }
+    let json = serde_json::json!(verdict);
+    if is_json() {
+        say_indented(&json);
+    } else {
+        for (name, value) in json.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null()) {
+            say(format!("{name:<16} {}\n", value.as_str().map_or_else(|| value.to_string(), String::from)));
         }
-        Output::Json => say(format!("{json:#}\n")),
     }
     error.map_or(Ok(()), |error| Err(refused(error)))
 }

@@ -33,7 +33,7 @@ pub(crate) async fn run(arguments: WatchArguments) -> Result<(), Fatal> {
                 Question::get(format!("/watch?prefix={}{from}", encoded(&prefix))).within(client.timeout);
             let ended = match stream(node, token.as_deref(), &question).await {
                 Ok(Ok(body)) => watch.follow(node, body).await,
-                Ok(Err(answer)) => good(answer).map(drop),
+                Ok(Err(answer)) => good(&client, answer).map(drop),
                 Err(NoAnswer::NotSent(why) | NoAnswer::Unknown(why)) => Err(nobody_answers(&[why])),
             };
             match ended {

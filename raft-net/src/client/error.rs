@@ -100,7 +100,9 @@ impl ClientError {
             Unanswered::Unknown => ClientError::UnknownOutcome,
             Unanswered::Ahead(last) => ClientError::Ahead { last },
             Unanswered::NotMember => ClientError::NotMember,
-            Unanswered::NoState => ClientError::NoState(String::from("this node has none yet, or its disk was damaged and is not repaired")),
+            Unanswered::NoState => ClientError::NoState(String::from(
+                "this node has none yet, or its disk was damaged and is not repaired",
+            )),
             Unanswered::Unamended(_) | Unanswered::Unfed(_) => {
                 unreachable!("those calls have errors of their own")
             }

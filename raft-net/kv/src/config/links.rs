@@ -17,7 +17,7 @@ pub(crate) struct Links {
     loss_percent: Option<u64>,
     write_timeout_ms: Option<u64>,
     read_timeout_ms: Option<u64>,
-    lease_drift_ppm: Option<u64>,
+    pub(super) lease_drift_ppm: Option<u64>,
 }
 
 impl Source {

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use raft_net::directory;
 
 use super::addresses::{host_of, without_port};
-use super::{ConfigError, Source};
+use super::{ConfigError, LogFormat, Source};
 use crate::args::ServeArguments;
-use crate::files;
+use crate::{files, print};
 
 /// The most bytes of a configuration file.
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -49,7 +49,8 @@ impl Source {
             disk_reserve_mib
         );
         flags!(datagram_bytes_max, window_kib, loss_percent, write_timeout_ms, read_timeout_ms);
-        flags!(lease_drift_ppm);
+        flags!(lease_drift_ppm, drain_ms);
+        config.log_format = config.log_format.or(print::is_json().then_some(LogFormat::Json));
         config.data = arguments.directory.or(config.data.take());
         if arguments.no_forwarding {
             config.forwarding = Some(false);

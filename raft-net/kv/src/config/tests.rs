@@ -41,7 +41,7 @@ fn what_is_left_away_has_a_default() {
     assert_eq!((settings.id, settings.election_timeout_ms, settings.heartbeat_ms), (2, 300, 50));
     assert_eq!(settings.http, "127.0.0.1:8002".parse().unwrap());
     assert_eq!(settings.raft, "127.0.0.1:7002".parse().unwrap());
-    assert!(settings.forwarding && settings.line.is_none() && settings.token.is_none());
+    assert!(settings.forwarding && settings.line.is_none() && settings.tokens.file().is_none());
     assert_eq!(settings.nodes.iter().map(|node| node.id).collect::<Vec<_>>(), [1, 2]);
 }
 

@@ -12,7 +12,7 @@ use crate::service::Service;
 
 /// `GET /feature-level`.
 pub(super) async fn show(State(service): State<Arc<Service>>) -> Result<Response, Failure> {
-    service.catch_up().await;
+    service.catch_up().await?;
     Ok(json(&service.feature_level().await?))
 }
 

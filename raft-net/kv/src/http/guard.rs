@@ -12,23 +12,23 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 
 use super::conditions::{OfRead, check_heard};
-use crate::config::NodeAddresses;
 use crate::config::addresses::{is_loopback_host, without_port};
+use crate::config::{NodeAddresses, Tokens};
 use crate::failure::{Failure, Kind, LeaderAddress};
 
 /// Who may ask.
 pub(crate) struct Access {
-    token: Option<String>,
+    tokens: Tokens,
     /// The nodes of the cluster, whose status pages may ask.
     nodes: Box<dyn Fn() -> Vec<NodeAddresses> + Send + Sync>,
 }
 
 impl Access {
     pub(crate) fn new(
-        token: Option<String>,
+        tokens: Tokens,
         nodes: impl Fn() -> Vec<NodeAddresses> + Send + Sync + 'static,
     ) -> Access {
-        Access { token, nodes: Box::new(nodes) }
+        Access { tokens, nodes: Box::new(nodes) }
     }
 }
 
@@ -68,10 +68,12 @@ pub(crate) async fn guard(State(access): State<Arc<Access>>, request: Request, n
 fn check(access: &Access, request: &Request) -> Result<(), Failure> {
     let headers = request.headers();
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok());
-    let token = access.token.as_deref();
     // The health checks of load balancers often name no host. A browser always does.
     let is_probe = !headers.contains_key(header::HOST) && OPEN.contains(&request.uri().path());
-    if token.is_none() && !is_probe && !host.is_some_and(|host| is_loopback_host(without_port(host))) {
+    if access.tokens.file().is_none()
+        && !is_probe
+        && !host.is_some_and(|host| is_loopback_host(without_port(host)))
+    {
         let hint = "use 127.0.0.1 or localhost; to serve other names, start the node with --token-file";
         return Err(Failure::new(Kind::Forbidden, "the Host is not this machine", hint));
     }
@@ -86,13 +88,11 @@ fn check(access: &Access, request: &Request) -> Result<(), Failure> {
         }
     }
     let is_open = OPEN.contains(&request.uri().path()) || request.method() == Method::OPTIONS;
-    match token {
-        Some(token) if !is_open && !shows(headers, token) => {
-            let hint = "send the header Authorization: Bearer TOKEN, or give the command line --token-file";
-            Err(Failure::new(Kind::Unauthorized, "the token is missing or wrong", hint))
-        }
-        Some(_) | None => Ok(()),
+    if !is_open && !access.tokens.accept(shown_token(headers).unwrap_or_default()) {
+        let hint = "send the header Authorization: Bearer TOKEN, or give the command line --token-file";
+        return Err(Failure::new(Kind::Unauthorized, "the token is missing or wrong", hint));
     }
+    Ok(())
 }
 
 /// Whether an origin is a page of one of the nodes. All names of loopback count as one host.
@@ -106,16 +106,9 @@ fn is_of_cluster(origin: &str, nodes: &[NodeAddresses]) -> bool {
     })
 }
 
-fn shows(headers: &HeaderMap, token: &str) -> bool {
-    let shown = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
-    let shown = shown.and_then(|value| value.split_once(' '));
-    shown.is_some_and(|(scheme, shown)| scheme.eq_ignore_ascii_case("bearer") && is_same(shown.trim(), token))
-}
-
-/// Compares two texts in a time that depends only on their lengths.
-pub(crate) fn is_same(shown: &str, token: &str) -> bool {
-    let differs = shown.bytes().zip(token.bytes()).fold(0, |differs, (a, b)| differs | (a ^ b));
-    shown.len() == token.len() && std::hint::black_box(differs) == 0
+fn shown_token(headers: &HeaderMap) -> Option<&str> {
+    let (scheme, shown) = headers.get(header::AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+    scheme.eq_ignore_ascii_case("bearer").then_some(shown.trim())
 }
 
 fn allow(headers: &mut HeaderMap, origin: HeaderValue) {
@@ -161,14 +154,6 @@ mod tests {
             ["http://127.0.0.1:9999", "http://evil.example:8001", "https://127.0.0.1:8001", "null", ""];
         for stranger in strangers {
             assert!(!is_of_cluster(stranger, &nodes), "{stranger}");
-        }
-    }
-
-    #[test]
-    fn tokens_are_compared_whole() {
-        assert!(is_same("0123456789abcdef", "0123456789abcdef"));
-        for wrong in ["", "0123456789abcde", "0123456789abcdeg", "0123456789abcdef0"] {
-            assert!(!is_same(wrong, "0123456789abcdef"), "{wrong}");
         }
     }
 }

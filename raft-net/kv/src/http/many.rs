@@ -28,6 +28,7 @@ pub(super) struct ListQuery {
     consistency: Option<Consistency>,
     max_age_ms: Option<u64>,
     min_version: Option<u64>,
+    at: Option<u64>,
 }
 
 /// One key of a list.
@@ -39,7 +40,7 @@ struct Listed {
 }
 
 /// `GET /keys?prefix=&after=&limit=`: keys in order. `more` says that there are others after the last one. `/watch` tells the
-/// changes since `index`.
+/// changes since `index`. With that index as `at`, a further page is of the same state.
 pub(super) async fn list(
     State(service): State<Arc<Service>>,
     query: Result<Query<ListQuery>, QueryRejection>,
@@ -50,16 +51,23 @@ pub(super) async fn list(
         more: bool,
         index: u64,
     }
-    let hint = "use ?prefix=TEXT&after=KEY&limit=1..10000";
+    let hint = "use ?prefix=TEXT&after=KEY&limit=1..10000, and for further pages &at=INDEX";
     let bad = |error: String| Failure::new(Kind::BadRequest, error, hint);
     let Query(query) = query.map_err(|rejection| bad(rejection.body_text()))?;
-    let ListQuery { prefix, after, limit, consistency, max_age_ms, min_version } = query;
+    let ListQuery { prefix, after, limit, consistency, max_age_ms, min_version, at } = query;
     let limit = limit.unwrap_or(LIMIT);
     if !(1..=LIMIT_MAX).contains(&limit) {
         return Err(bad(format!("limit is {limit}")));
     }
     let consistency = Consistency::of(consistency, max_age_ms, min_version)?;
-    let (pairs, more, index) = service.list(prefix, after, limit, consistency).await?;
+    let (store, index) = match at {
+        Some(index) => (service.state_at(index, &prefix).await?, index),
+        None => service.state_now(consistency).await?,
+    };
+    let (pairs, more) = store.list(&prefix, after.as_deref(), limit);
+    if more {
+        service.keep_for_pages((index, prefix), store);
+    }
     let keys = pairs.into_iter().map(|(key, held)| Listed { key, value: held.value, version: held.version });
     Ok(json(&List { keys: keys.collect(), more, index }))
 }

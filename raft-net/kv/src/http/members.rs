@@ -18,9 +18,9 @@ pub(super) async fn introduce(State(service): State<Arc<Service>>) -> Result<Res
 }
 
 /// `GET /members`.
-pub(super) async fn list(State(service): State<Arc<Service>>) -> Response {
-    service.catch_up().await;
-    json(&service.members())
+pub(super) async fn list(State(service): State<Arc<Service>>) -> Result<Response, Failure> {
+    service.catch_up().await?;
+    Ok(json(&service.members()))
 }
 
 /// `POST /connect` with `{"url": ..}`.

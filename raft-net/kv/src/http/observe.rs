@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Query, State};
-use axum::http::{HeaderValue, StatusCode, header};
+use axum::http::{HeaderValue, header};
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
 
@@ -80,8 +80,5 @@ pub(super) async fn readyz(State(service): State<Arc<Service>>) -> Result<&'stat
 /// `GET /metrics`, in Prometheus' text format.
 pub(super) async fn metrics(State(service): State<Arc<Service>>) -> Response {
     let kind = [(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")];
-    match service.metrics() {
-        Some(text) => (kind, text).into_response(),
-        None => (StatusCode::NOT_FOUND, kind, String::from("# no recorder\n")).into_response(),
-    }
+    (kind, service.metrics().await).into_response()
 }

@@ -19,11 +19,15 @@ use tokio::sync::{Notify, watch};
 use super::pipeline::{Pipeline, Socket};
 use crate::accept::{Door, Guest, told};
 use crate::failure::{Failure, Kind};
+use crate::monitoring;
 
 /// A connection that is silent for this long is closed.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(60);
 /// The most bytes of a connection that are read and not handled yet; also of the headers of a request.
 const BUFFER_BYTES_MAX: usize = 64 << 10;
+
+/// The routes of clients begin so. Probes, scrapes and operators would only blur the error rate.
+const COUNTED: [&str; 5] = ["/key", "/command", "/session", "/watch", "/backup"];
 
 /// Serves until the stop flag is set, and then finishes the requests under way. A connection that has not asked yet gets a moment for
 /// that: clients do not repeat the first request of a connection, and a node that joins a cluster stops its first server while they come.
@@ -66,12 +70,16 @@ async fn converse(
 ) -> Result<(), BoxError> {
     let (pipeline, asked) = (Mutex::new(Pipeline::new(socket.clone(), routes)), Notify::new());
     let pipeline = || pipeline.lock().unwrap_or_else(PoisonError::into_inner);
-    let service = service_fn(|request| {
+    let service = service_fn(|request: hyper::Request<_>| {
         asked.notify_one();
+        let is_counted = COUNTED.iter().any(|start| request.uri().path().starts_with(start));
         let (busy, answer, guest) = (guest.work(), pipeline().answer(request), Arc::clone(&guest));
         async move {
             let answer = answer.await;
             drop(busy);
+            if let (Ok(answer), true) = (&answer, is_counted) {
+                monitoring::count_request(answer.status().as_u16());
+            }
             answer.map(|answer| pipeline().finish(answer).map(|body| Sending { body, guest }))
         }
     });

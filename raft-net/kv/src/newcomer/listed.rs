@@ -14,6 +14,7 @@ use tokio::net::UdpSocket;
 use super::{Newcomer, Plans, internal};
 use crate::config::NodeAddresses;
 use crate::failure::{Failure, Kind};
+use crate::report::ONE_CLUSTER;
 use crate::service::Service;
 
 /// How often the other nodes are looked for.
@@ -35,7 +36,7 @@ impl Newcomer {
         let mut told = String::new();
         while *self.plans() != Plans::Member {
             let Err(failure) = self.try_to_found_listed().await else { return };
-            let why = failure.line();
+            let why = format!("{}; {}", failure.body.error, settings.in_hint(&failure.body.hint));
             if why != told {
                 tracing::info!(why, "the nodes of the settings are no cluster yet");
                 told = why;
@@ -52,7 +53,8 @@ impl Newcomer {
         self.expect_silence().await?;
         self.reserve()?;
         for url in &urls {
-            if let Err(refused) = Service::ask_to_reserve(self.settings.token.as_deref(), url).await {
+            if let Err(refused) = Service::ask_to_reserve(self.settings.tokens.first().as_deref(), url).await
+            {
                 self.release();
                 return Err(refused);
             }
@@ -66,10 +68,10 @@ impl Newcomer {
     async fn find_newcomer(&self, node: &NodeAddresses) -> Result<String, Failure> {
         let conflict = |error: String, hint: &str| Err(Failure::new(Kind::Conflict, error, hint));
         let Some(url) = node.http.clone() else {
-            let hint = "connect the nodes: raft-kv connect";
+            let hint = "give it one there, or connect the nodes: raft-kv connect OTHER-NODE";
             return conflict(format!("node {} has no HTTP address in the settings", node.id), hint);
         };
-        let found = Service::ask_introduction(self.settings.token.as_deref(), &url).await?;
+        let found = Service::ask_introduction(self.settings.tokens.first().as_deref(), &url).await?;
         let id = found.member.parse::<MemberRecord>().map(|record| record.member.id.0);
         if id != Ok(node.id) {
             return conflict(
@@ -78,7 +80,7 @@ impl Newcomer {
             );
         }
         if found.cluster.is_some() {
-            return conflict(format!("node {} belongs to a cluster already", node.id), LOST);
+            return conflict(format!("node {} belongs to a cluster already", node.id), &self.if_lost());
         }
         Ok(url)
     }
@@ -93,14 +95,17 @@ impl Newcomer {
             Ok(heard) => {
                 let from = heard.map_or_else(|error| error.to_string(), |(_, from)| from.to_string());
                 let error = format!("somebody takes this node for a member of a cluster: {from}");
-                Err(Failure::new(Kind::Conflict, error, LOST))
+                Err(Failure::new(Kind::Conflict, error, self.if_lost()))
             }
         }
     }
-}
 
-/// What to do if a cluster exists.
-const LOST: &str = "if the disk of this node is lost, at another node: raft-kv replace";
+    /// What to do if a cluster exists.
+    fn if_lost(&self) -> String {
+        let command = self.settings.joining_command("replace", &self.settings.nodes);
+        format!("if the disk of this node is lost: {command}")
+    }
+}
 
 /// Brings the listed nodes into the cluster that this node has founded, also after a restart in between.
 pub(crate) async fn finish(service: Arc<Service>) {
@@ -122,5 +127,30 @@ pub(crate) async fn finish(service: Arc<Service>) {
     }
     if let Err(error) = std::fs::remove_file(&note) {
         tracing::warn!(%error, note = %note.display(), "remove this file: the cluster is complete");
+    }
+}
+
+/// Logs an error for each listed node that belongs to another cluster. That happens if one backup is restored on several nodes: each of
+/// them is then healthy, and takes writes that the others never see.
+pub(crate) async fn watch_strangers(service: Arc<Service>) {
+    let settings = service.settings();
+    let mut unchecked = settings.nodes.clone();
+    while !unchecked.is_empty() {
+        let members = service.members();
+        unchecked.retain(|node| members.iter().all(|member| member.addresses.id != node.id));
+        for node in std::mem::take(&mut unchecked) {
+            let Some(url) = node.http.as_deref().filter(|_| node.id != settings.id) else { continue };
+            let found = Service::ask_introduction(settings.tokens.first().as_deref(), url).await;
+            match found.ok().and_then(|found| found.cluster) {
+                Some(cluster) if cluster != service.cluster() => tracing::error!(
+                    node = node.id,
+                    cluster,
+                    "a node of the settings belongs to another cluster, so the two do not share their keys; {ONE_CLUSTER}"
+                ),
+                Some(_) => {}
+                None => unchecked.push(node),
+            }
+        }
+        tokio::time::sleep(PAUSE_MAX).await;
     }
 }

@@ -6,6 +6,9 @@ use raft_net::{ProposeError, QueryError};
 use super::Service;
 use crate::failure::{Failure, Kind, LeaderAddress};
 
+const NO_MAJORITY: &str = "nothing happened; a majority of the nodes must be up and in touch, so check them: raft-kv status; \
+                           if most are lost for ever, docs/runbook.md has the steps for `backup --stale` and `recover`";
+
 impl Service {
     /// The failure, and whether to try the same request again. That is true only if the request certainly had no effect.
     pub(super) fn propose_failure(&self, error: ProposeError) -> (bool, Failure) {
@@ -101,9 +104,8 @@ impl Service {
                 (false, Failure::new(Kind::Unavailable, text, "nothing happened; slow down and try again"))
             }
             Refused::TimedOut => {
-                let hint =
-                    "nothing happened; a majority of the nodes must be up and in touch: see GET /state";
-                (false, Failure::new(Kind::Unavailable, "no majority answered in time", hint))
+                let silence = || Failure::new(Kind::Unavailable, "no majority answered in time", NO_MAJORITY);
+                (false, self.trouble().map_or_else(silence, Failure::from))
             }
             Refused::LeaderChanged
             | Refused::Snapshot(_)
@@ -140,8 +142,7 @@ impl Service {
 }
 
 pub(super) fn no_leader() -> Failure {
-    let hint = "nothing happened; a majority of the nodes must be up and in touch: see GET /state";
-    Failure::new(Kind::Unavailable, "no leader is known", hint)
+    Failure::new(Kind::Unavailable, "no leader is known", NO_MAJORITY)
 }
 
 pub(super) fn stopped() -> Failure {

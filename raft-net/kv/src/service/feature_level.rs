@@ -30,7 +30,7 @@ impl Service {
             let hint = "nothing has changed; name one of these, or upgrade all members first";
             return Err(Failure::new(Kind::BadRequest, error, hint));
         }
-        let wait = self.wait(None);
+        let mut wait = self.wait(None);
         loop {
             match self.node.change_feature_level(FeatureLevel(level)).await {
                 Ok(ChangeOutcome::Done) => {

@@ -1,33 +1,94 @@
-//! Many keys at once: lists, and copies of the store.
+//! Many keys at once: copies of the store for lists and backups, and snapshots.
 
-use raft_core::LogId;
+use std::collections::VecDeque;
+use std::sync::{MutexGuard, PoisonError};
+use std::time::Duration;
 
-use super::failures::odd;
+use raft_core::{Index, LogId};
+use raft_net::Freshness;
+use tokio::time::Instant;
+
+use super::failures::{odd, stopped};
 use super::{Consistency, Service};
 use crate::backup::Head;
-use crate::failure::Failure;
-use crate::store::{Answer, Held, Query, Store};
+use crate::failure::{Failure, Kind};
+use crate::store::{Answer, Query, Store};
+
+/// A copy keeps the values that were overwritten since it was made, so only a few are kept, and not for long.
+const PAGED_STATES_MAX: usize = 32;
+const PAGE_PATIENCE: Duration = Duration::from_secs(30);
+/// How long a request waits for a snapshot.
+const SNAPSHOT_PATIENCE: Duration = Duration::from_secs(120);
+
+/// The states whose lists have further pages, each with the index and the prefix of its list, and its last use. The latest use comes last.
+pub(super) type PagedStates = VecDeque<((u64, String), Store, Instant)>;
 
 impl Service {
-    /// Keys in order, whether there are more, and an index from which to watch their changes.
-    pub(crate) async fn list(
-        &self,
-        prefix: String,
-        after: Option<String>,
-        limit: usize,
-        consistency: Consistency,
-    ) -> Result<(Vec<(String, Held)>, bool, u64), Failure> {
-        // Whoever watches from here on misses nothing.
-        let index = self.node.fresh_status().await.raft.applied.0;
-        let answer = self.query(Query::List { prefix, after, limit }, consistency).await?;
-        if let Answer::List(pairs, has_more) = answer { Ok((pairs, has_more, index)) } else { Err(odd()) }
+    /// A copy of the store, and the index of exactly that state.
+    pub(crate) async fn state_now(&self, consistency: Consistency) -> Result<(Store, u64), Failure> {
+        // The state only advances, so the copy is at least as fresh as this answer.
+        self.query(Query::Summary, consistency).await?;
+        let (answer, index) = self.reader.inspect(Query::Copy).await.map_err(|_| stopped())?;
+        if let Answer::Copy(store) = answer { Ok((store, index.0)) } else { Err(odd()) }
     }
 
-    /// The whole store, and the last entry of which it is certain that it is in it.
+    /// A store whose keys with this prefix are as they were at `index`.
+    pub(crate) async fn state_at(&self, index: u64, prefix: &str) -> Result<Store, Failure> {
+        let list = (index, prefix.to_owned());
+        if let Some((_, store, _)) = self.paged_states().iter().find(|(kept, ..)| *kept == list) {
+            return Ok(store.clone());
+        }
+        // Another node has served the first page, or that was long ago. The present state will do if none of these keys has changed.
+        let (store, now) = self.state_now(Consistency::Bounded(Freshness::After(Index(index)))).await?;
+        let mut checked = index;
+        while checked < now {
+            match self.changes(prefix, checked).await {
+                Ok((changes, through)) if changes.is_empty() => {
+                    checked = if through == checked { now } else { through };
+                }
+                Err(failure) if failure.kind != Kind::Gone => return Err(failure),
+                Ok(_) | Err(_) => {
+                    let error = format!("this node does not keep the keys as they were at index {index}");
+                    let hint = "list again from the first page, and ask the same node for each page within 30 seconds";
+                    return Err(Failure::new(Kind::Gone, error, hint));
+                }
+            }
+        }
+        Ok(store)
+    }
+
+    /// Keeps a state for the next page of its list.
+    pub(crate) fn keep_for_pages(&self, list: (u64, String), store: Store) {
+        let mut states = self.paged_states();
+        states.retain(|(kept, ..)| *kept != list);
+        states.push_back((list, store, Instant::now()));
+        if states.len() > PAGED_STATES_MAX {
+            states.pop_front();
+        }
+    }
+
+    pub(super) fn drop_unused_states(&self) {
+        self.paged_states().retain(|(.., used)| used.elapsed() < PAGE_PATIENCE);
+    }
+
+    fn paged_states(&self) -> MutexGuard<'_, PagedStates> {
+        self.paged_states.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The whole store, and the head of its backup.
     pub(crate) async fn copy(&self, consistency: Consistency) -> Result<(Head, Store), Failure> {
-        let status = self.node.fresh_status().await;
-        let Answer::Copy(store) = self.query(Query::Copy, consistency).await? else { return Err(odd()) };
-        let last = LogId { term: status.raft.term, index: status.raft.applied };
-        Ok((Head::new(format!("{:016x}", status.cluster.0), last), store))
+        let (store, index) = self.state_now(consistency).await?;
+        let last = LogId { term: self.node.status().raft.term, index: Index(index) };
+        Ok((Head::new(self.cluster(), last), store))
+    }
+
+    /// `POST /snapshot`: returns the last entry of the snapshot, once that is written.
+    pub(crate) async fn take_snapshot(&self) -> Result<u64, Failure> {
+        self.check_state(None).await?;
+        let taken = tokio::time::timeout(SNAPSHOT_PATIENCE, self.node.take_snapshot()).await.map_err(|_| {
+            let hint = "it is taken as soon as the disk has space and no follower receives the last one; see: raft-kv status";
+            Failure::new(Kind::Unknown, "the snapshot is not written yet", hint)
+        })?;
+        taken.map(|last| last.0).map_err(|_| stopped())
     }
 }

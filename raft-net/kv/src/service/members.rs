@@ -11,11 +11,13 @@ use raft_net::{ChangeError, Contact};
 use serde::{Deserialize, Serialize};
 
 use super::Service;
+use super::failures::{no_leader, stopped};
 use crate::client::{Answer, NoAnswer, Question, ask, ask_any};
 use crate::config::addresses::{host_of, is_loopback_host, is_same_host, port_of, resolve, without_port};
 use crate::config::{NODES_MAX, NodeAddresses, Settings};
 use crate::exit::Exit;
 use crate::failure::{Failure, FailureBody, Kind};
+use crate::program::word;
 use crate::report::{Introduction, Invitation, MemberReport};
 
 /// The longest wait for another leader after a handover, in election timeouts. The core gives up after one, or after three and a half on
@@ -79,11 +81,10 @@ impl Service {
 
     /// `GET /member`.
     pub(crate) fn introduction(&self) -> Result<Introduction, Failure> {
-        let status = self.node.status();
         let record = raft_net::directory::member(&self.settings.data).map_err(|error| {
             Failure::new(Kind::Unavailable, error.to_string(), "see the log of this node")
         })?;
-        let cluster = Some(format!("{:016x}", status.cluster.0));
+        let cluster = Some(self.cluster());
         Ok(Introduction { member: record.to_string(), cluster, addresses: self.settings.own.clone() })
     }
 
@@ -116,14 +117,15 @@ impl Service {
             return self.add(url, false).await;
         }
         // It was invited, and the change did not end well.
-        Service::ask_to_add(self.settings.token.as_deref(), url, &self.settings.own).await
+        Service::ask_to_add(self.settings.tokens.first().as_deref(), url, &self.settings.own).await
     }
 
     /// `POST /members`: brings a node in as a voter. With `replaces`, it takes the place of an earlier member with its number, whose disk is
     /// lost. Returns when the node votes.
     pub(crate) async fn add(&self, url: &str, replaces: bool) -> Result<Vec<MemberReport>, Failure> {
         self.expect_leader().await?;
-        let token = self.settings.token.as_deref();
+        let token = self.settings.tokens.first();
+        let token = token.as_deref();
         check_trusted(token, url)?;
         let introduction = Service::ask_introduction(token, url).await?;
         let record: MemberRecord =
@@ -151,20 +153,27 @@ impl Service {
             }
             Some(_) if !replaces => {
                 let error = format!("the cluster has another node {} already", member.id.0);
-                let hint = "if its disk is lost, replace it: raft-kv replace; if not, start the new node with another --id and a new directory";
+                let hint = format!(
+                    "if its disk is lost: raft-kv replace {}; if not, start the new node with another --id and a new directory",
+                    word(host_of(url))
+                );
                 return Err(Failure::new(Kind::Conflict, error, hint));
             }
             None if replaces => {
                 let error = format!("no member has the number {} of the new node", member.id.0);
-                let hint = "start it with --id and the number of the lost node, in an empty directory";
-                return Err(Failure::new(Kind::NotFound, error, hint));
+                let hint = format!(
+                    "if the lost node is no member any more, as after a recovery: raft-kv add {}; \
+                     otherwise start the new node with the lost node's --id, in an empty directory",
+                    word(host_of(url))
+                );
+                return Err(Failure::new(Kind::Conflict, error, hint));
             }
             Some(_) | None => {}
         }
         match &introduction.cluster {
             None => self.invite(url, MemberRecord { address: Some(address), ..record }).await?,
             // It was invited before, and the change did not end well; or it has moved.
-            Some(cluster) if *cluster == format!("{:016x}", status.cluster.0) => {}
+            Some(cluster) if *cluster == self.cluster() => {}
             Some(cluster) => return Err(of_another_cluster(url, cluster)),
         }
         let changed = self.change_members(move |present| {
@@ -189,7 +198,7 @@ impl Service {
         };
         match failure.body.leader.as_ref().and_then(|leader| leader.http.clone()) {
             Some(leader) => {
-                Service::ask_to_add(self.settings.token.as_deref(), &leader, node).await.map(|_| ())
+                Service::ask_to_add(self.settings.tokens.first().as_deref(), &leader, node).await.map(|_| ())
             }
             None => Err(failure),
         }
@@ -224,8 +233,7 @@ impl Service {
             return Err(no_member(id));
         }
         tracing::warn!(node = id, "asked not to listen to this member any more");
-        let stopped = |_| Failure::new(Kind::Unavailable, "this node has stopped", "ask another node");
-        self.node.ignore(NodeId(id)).await.map_err(stopped)?;
+        self.node.ignore(NodeId(id)).await.map_err(|_| stopped())?;
         Ok(self.members())
     }
 
@@ -263,7 +271,7 @@ impl Service {
             return Ok(self.members());
         }
         if self.node.status().raft.leader != Some(own) {
-            return Err(super::failures::no_leader().after("this node leads no more"));
+            return Err(no_leader().after("this node leads no more"));
         }
         let hint = "the other node may be down or far behind: see GET /members";
         Err(Failure::new(Kind::Unavailable, "nobody took the leadership over, and this node goes on", hint))
@@ -291,7 +299,7 @@ impl Service {
             let hint = "start it with --node ID=HOST:PORT,HOST:PORT (for peers, for clients)";
             Failure::new(Kind::Conflict, "this node does not know how others reach it", hint)
         })?;
-        let question = post("/members", &Introduced { url: own, replaces: false }).for_newcomer();
+        let question = post("/members", &Introduced { url: own, replaces: false }).for_long_work();
         let answer = ask_any(&[host_of(url).to_owned()], token, &question).await.map_err(|fatal| {
             let kind = if fatal.exit == Exit::Unknown { Kind::Unknown } else { Kind::Unavailable };
             Failure::new(kind, fatal.what, "see GET /members at the other node, then ask again")
@@ -312,14 +320,13 @@ impl Service {
         let record = record.to_string();
         let secret: &ClusterSecret = &self.secrets.current;
         let question = post("/join", &Invitation { record, secret: secret.to_text().to_string() });
-        let answer = ask(host_of(url), self.settings.token.as_deref(), &question).await;
+        let answer = ask(host_of(url), self.settings.tokens.first().as_deref(), &question).await;
         let _: Introduction = read(url, answer.map_err(|error| unreachable(url, &error))?)?;
         Ok(())
     }
 
     async fn record(&self) -> Result<FoundingRecord, Failure> {
-        let stopped = |_| Failure::new(Kind::Unavailable, "this node has stopped", "ask another node");
-        self.node.record().await.map_err(stopped)
+        self.node.record().await.map_err(|_| stopped())
     }
 
     /// How clients reach the founding members, which no configuration says yet. Newcomers know it from there.
@@ -347,7 +354,7 @@ impl Service {
             }
             target
         };
-        let wait = self.wait(None);
+        let mut wait = self.wait(None);
         let changed = loop {
             match self.node.change_membership(edit.clone()).await {
                 Err(
@@ -384,7 +391,7 @@ impl Service {
 
     /// Waits until there is a leader, which must be this node.
     pub(super) async fn expect_leader(&self) -> Result<(), Failure> {
-        let wait = self.wait(None);
+        let mut wait = self.wait(None);
         loop {
             let status = self.node.status();
             match status.raft.leader {
@@ -393,7 +400,10 @@ impl Service {
                     return Err(self.not_leader(LEADER_ONLY, leader));
                 }
                 // A leader that was removed hands over.
-                Some(_) | None => wait.or_fail((true, super::failures::no_leader())).await?,
+                Some(_) | None => {
+                    self.check_serves(None).await?;
+                    wait.or_fail((true, no_leader())).await?;
+                }
             }
         }
     }
@@ -402,7 +412,7 @@ impl Service {
         let text = error.to_string();
         match error {
             ChangeError::Refused(Refused::NotLeader(Some(leader))) => self.not_leader(LEADER_ONLY, leader),
-            ChangeError::Refused(Refused::NotLeader(None)) => super::failures::no_leader(),
+            ChangeError::Refused(Refused::NotLeader(None)) => no_leader(),
             ChangeError::Refused(Refused::Membership(MembershipRefused::NoQuorum)) => {
                 let hint = "start the voters that are down first, or remove them one by one";
                 Failure::new(Kind::Conflict, text, hint)
@@ -414,12 +424,11 @@ impl Service {
                 Failure::new(Kind::Conflict, text, "nothing has changed; see GET /members")
             }
             ChangeError::Refused(Refused::Membership(MembershipRefused::UnderWay)) => {
-                let hint = "a new node catches up: wait for it, or give it up with raft-kv remove";
+                let hint = "a new node catches up: wait for it, or give it up: raft-kv remove ID";
                 Failure::new(Kind::Unavailable, text, hint)
             }
             ChangeError::Refused(Refused::NoSuccessor) => {
-                let hint =
-                    "nothing has changed; only another voter can lead: see GET /members, or raft-kv add one";
+                let hint = "nothing has changed; only another voter can lead: see GET /members, or add one: raft-kv add NEW-NODE";
                 Failure::new(Kind::Unavailable, text, hint)
             }
             ChangeError::Refused(_) => {
@@ -441,7 +450,7 @@ pub(crate) struct Wanted {
 
 /// Checks that a node could be brought into a cluster that this node is about to found, which can't be undone.
 pub(crate) fn check_cofounder(settings: &Settings, url: &str, other: &Introduction) -> Result<(), Failure> {
-    check_trusted(settings.token.as_deref(), url)?;
+    check_trusted(settings.tokens.first().as_deref(), url)?;
     if let Some(cluster) = &other.cluster {
         return Err(of_another_cluster(url, cluster));
     }
@@ -492,11 +501,7 @@ fn without(present: &Configuration, id: u64) -> Target {
 }
 
 fn no_member(id: u64) -> Failure {
-    Failure::new(
-        Kind::NotFound,
-        format!("node {id} is no member"),
-        "see GET /members; raft-kv add brings a node in",
-    )
+    Failure::new(Kind::NotFound, format!("node {id} is no member"), "see who is: raft-kv members")
 }
 
 pub(super) fn post(path: &str, body: &impl Serialize) -> Question {

@@ -1,7 +1,6 @@
 //! The state of a node for clients.
 
 use std::sync::PoisonError;
-use std::time::Duration;
 
 use raft_core::replica::command::ReplicaCommand;
 use raft_core::{Index, Member, RoleName};
@@ -10,26 +9,23 @@ use raft_net::{LogLine, SafetyProof};
 
 use super::Service;
 use super::elections::unix_ms;
-use crate::failure::{Failure, Kind};
+use super::failures::stopped;
+use crate::failure::Failure;
 use crate::report::{
     ConnectionReport, DiskReport, LeadershipReport, LogEntryReport, PeerReport, SafetyReport, StateReport,
 };
 use crate::store::{Answer, Command, Query};
 
-/// What keeps a removed node from making progress, and the cure.
-const REMOVED: &str = "this node was removed from the cluster";
-const ADD_AGAIN: &str = "to bring it in again, at a member: raft-kv add THIS-NODE";
-
 impl Service {
-    /// How long a node that is ready takes to read, at most.
-    fn read_patience(&self) -> Duration {
-        self.settings.timeouts(1, Duration::from_secs(1))
+    /// The number of the cluster.
+    pub(crate) fn cluster(&self) -> String {
+        format!("{:016x}", self.node.status().cluster.0)
     }
 
     /// `GET /state`.
     pub(crate) async fn state(&self) -> StateReport {
         let (keys, digest, node) = match self.node.inspect(Query::Summary).await {
-            Ok((Answer::Summary { keys, digest }, node)) => (keys, format!("{digest:016x}"), node),
+            Ok((Answer::Summary { keys, digest, .. }, node)) => (keys, format!("{digest:016x}"), node),
             Ok((_, node)) => (0, String::from("unknown"), node),
             Err(_) => (0, String::from("unknown"), self.node.status()),
         };
@@ -40,7 +36,7 @@ impl Service {
                 ended_because: end.reason.to_string(),
                 successor: end.successor.map(|member| member.id.0),
             });
-        let raft = &node.raft;
+        let (raft, trouble) = (&node.raft, self.trouble());
         let ids = |members: &[Member]| members.iter().map(|member| member.id.0).collect();
         let role = match (&node.stopped, raft.role) {
             (Some(_), _) => "stopped",
@@ -72,11 +68,13 @@ impl Service {
             log_start: raft.log_start.0,
             snapshot: raft.snapshot.index.0,
             abstaining: raft.abstaining,
-            waits_for: if node.is_removed {
-                format!("nothing: {REMOVED}; {ADD_AGAIN}")
-            } else {
-                raft.waits_for.to_string()
+            waits_for: match trouble.as_ref().filter(|_| node.is_removed) {
+                Some(removal) => format!("nothing: {}; {}", removal.what, removal.hint),
+                None => raft.waits_for.to_string(),
             },
+            trouble,
+            epoch: Some(node.epoch.0),
+            settings: self.settings.shared().map(|(name, value)| (String::from(name), value)).into(),
             oldest_write_ms: raft.oldest_write.map(|age| age.0 / 1_000),
             peers: peers.collect(),
             elections: self.elections.latest(),
@@ -120,14 +118,7 @@ impl Service {
     pub(crate) async fn log(&self, from: Option<u64>, limit: usize) -> Result<Vec<LogEntryReport>, Failure> {
         let newest = || (self.node.status().raft.last.index.0 + 1).saturating_sub(limit as u64).max(1);
         let lines = self.node.log(Index(from.unwrap_or_else(newest)), limit).await;
-        let lines = lines.map_err(|_| {
-            Failure::new(
-                Kind::Unavailable,
-                "this node has stopped",
-                "ask another node; its log says why it stopped",
-            )
-        })?;
-        Ok(lines.iter().map(log_entry).collect())
+        Ok(lines.map_err(|_| stopped())?.iter().map(log_entry).collect())
     }
 
     /// Why the node stopped itself, if it did.
@@ -135,56 +126,12 @@ impl Service {
         self.node.status().stopped.as_ref().map(ToString::to_string)
     }
 
-    /// Whether this node can serve commands now. It reads, because a leader whose name is known may be out of reach. The answer comes when
-    /// all is applied that was committed when it was asked, also after a restart.
-    pub(crate) async fn check_ready(&self) -> Result<(), Failure> {
-        let node = self.node.status();
-        let unready = |error: String| Err(Failure::new(Kind::Unavailable, error, "wait, and look again"));
-        if let Some(reason) = &node.stopped {
-            return unready(reason.to_string());
-        }
-        self.check_member()?;
-        if node.raft.leader.is_none() {
-            return unready(String::from("no leader is known"));
-        }
-        if node.raft.abstaining {
-            return unready(String::from("the disk was damaged, and its repair is under way"));
-        }
-        let read = self.node.query(Query::Summary, raft_net::Consistency::Linearizable);
-        let patience = self.read_patience();
-        match tokio::time::timeout(patience, read).await {
-            Ok(Ok(_)) => Ok(()),
-            Ok(Err(error)) => unready(error.to_string()),
-            Err(_) => {
-                let (applied, commit) = (self.node.status().raft.applied.0, self.node.status().raft.commit.0);
-                unready(format!(
-                    "a read had no answer within {patience:?}; {applied} of {commit} entries are applied"
-                ))
-            }
-        }
-    }
-
-    /// Refuses a request at a node that was removed. It would forward a command to a leader that no longer answers it.
-    pub(super) fn check_member(&self) -> Result<(), Failure> {
-        if self.node.watch_status().borrow().is_removed {
-            return Err(Failure::new(Kind::Unavailable, REMOVED, ADD_AGAIN));
-        }
-        Ok(())
-    }
-
-    /// Waits until this node knows all changes of the cluster that have ended, at whichever node. Without a
-    /// majority it gives up soon, so that an operator still gets this node's own view.
-    pub(crate) async fn catch_up(&self) {
-        if !self.node.status().is_removed {
-            let read = self.node.query(Query::Summary, raft_net::Consistency::Linearizable);
-            let _ = tokio::time::timeout(self.read_patience(), read).await;
-        }
-        self.node.fresh_status().await;
-    }
-
     /// All metrics, in Prometheus' text format.
-    pub(crate) fn metrics(&self) -> Option<String> {
-        self.metrics.as_ref().map(|metrics| metrics.render())
+    pub(crate) async fn metrics(&self) -> String {
+        if let Ok((Answer::Summary { keys, bytes, .. }, _)) = self.node.inspect(Query::Summary).await {
+            self.metrics.note_store(keys, bytes);
+        }
+        self.metrics.render(&self.node.status().configuration)
     }
 }
 

@@ -80,7 +80,8 @@ impl SetupRequest {
             ));
         }
         self.leader.check(&settings.own).await?;
-        let token = settings.token.as_deref();
+        let token = settings.tokens.first();
+        let token = token.as_deref();
         if let Some(http) = self.leader.http.as_ref().filter(|http| !is_at(&settings.own, http))
             && let Ok(Introduction { addresses: other, .. }) = Service::ask_introduction(token, http).await
             && other.id != own
@@ -188,7 +189,11 @@ impl Service {
         for client in &wanted.clients {
             if let Some(http) = &client.http {
                 client
-                    .check(&Service::ask_introduction(self.settings.token.as_deref(), http).await?.addresses)
+                    .check(
+                        &Service::ask_introduction(self.settings.tokens.first().as_deref(), http)
+                            .await?
+                            .addresses,
+                    )
                     .await?;
             }
         }
@@ -226,9 +231,10 @@ impl Service {
     }
 
     async fn stop_other(&self, node: &NodeAddresses) -> Result<(), String> {
-        let (token, host) = (self.settings.token.as_deref(), node.http.as_deref().unwrap_or_default());
+        let token = self.settings.tokens.first();
+        let (token, host) = (token.as_deref(), node.http.as_deref().unwrap_or_default());
         // Another node may have its address by now. One of commit b2acc02 does not introduce itself.
-        let cluster = Some(format!("{:016x}", self.node.status().cluster.0));
+        let cluster = Some(self.cluster());
         let found = Service::ask_introduction(token, host).await;
         if found.is_ok_and(|found| found.addresses.id != node.id || found.cluster != cluster) {
             return Err(format!("another node answers at {host}"));

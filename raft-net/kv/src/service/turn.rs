@@ -114,7 +114,7 @@ impl Service {
         command: &Command,
     ) -> Option<Result<Response, ProposeError>> {
         let leads = self.node.watch_status().borrow().raft.role == RoleName::Leader;
-        let outcome = (leads && self.check_member().is_ok()).then(|| {
+        let outcome = (leads && self.trouble().is_none()).then(|| {
             self.node.propose_next(&turn.join_sequence(), id.map(RequestId::request), command.clone())
         });
         turn.wait().await;

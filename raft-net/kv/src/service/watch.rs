@@ -3,9 +3,9 @@
 //! | in the stream | meaning |
 //! |---|---|
 //! | `id: N`, `data: {..}` | a change with version N |
-//! | `id: N` alone | all changes through N were delivered, and the node is in touch with a majority |
+//! | `id: N` alone | all changes through N were delivered. Unless the stream ends, the node is in touch with a majority |
 //! | `event: gone`, and the end | some changes are not kept any more |
-//! | `event: unavailable`, and a broken connection | this node can't tell any more; another one may |
+//! | `event: unavailable`, and a broken connection | this node can't tell any more; another one may. A last `id` comes before it |
 
 use std::io;
 use std::sync::{Arc, Weak};
@@ -19,20 +19,19 @@ use super::failures::{odd, stopped};
 use super::{Consistency, Service};
 use crate::accept::told;
 use crate::failure::{Failure, Kind};
-use crate::store::{Answer, Change, Query, Since};
+use crate::store::{Answer, Batch, Change, Query};
 
 /// The time between two signs of life.
 const SIGN_OF_LIFE: Duration = Duration::from_secs(5);
 /// About so many bytes are sent at once. A watcher that does not read holds a few such pieces, and no change: all share the store's.
 const PIECE_BYTES: usize = 8 << 10;
+/// How long a node that stops tries to send a watcher the changes that it still lacks.
+const LAST_CHANGES: Duration = Duration::from_millis(500);
 /// The time for the last words to leave before the connection is broken.
 const LAST_WORDS: Duration = Duration::from_millis(50);
 
 /// A piece of the stream, or the error that breaks its connection.
 pub(crate) type Piece = io::Result<String>;
-
-/// Changes, and the version through which they are complete.
-type Batch = (Vec<Weak<Change>>, u64);
 
 impl Service {
     /// The changes of keys with a prefix after this version, or from now on.
@@ -50,83 +49,94 @@ impl Service {
             return Err(Failure::new(Kind::Gone, error, READ_AGAIN));
         }
         // A client that asks for what is gone gets an error, and not a stream.
-        let first = self.changes(&prefix, last).await?;
+        self.changes(&prefix, last).await?;
         let (sender, receiver) = mpsc::channel(1);
         // A browser that reconnects sends this number, also if there was no change yet.
-        let watcher = Watcher { sender, text: format!("id: {last}\n\n"), is_in_event: false };
-        tokio::spawn(Arc::clone(self).serve_watcher(watcher, prefix, last, first));
+        let watcher = Watcher { sender, prefix, last, text: format!("id: {last}\n\n"), is_in_event: false };
+        tokio::spawn(Arc::clone(self).serve_watcher(watcher));
         Ok(receiver)
     }
 
-    async fn serve_watcher(
-        self: Arc<Service>,
-        mut watcher: Watcher,
-        prefix: String,
-        last: u64,
-        first: Batch,
-    ) {
+    async fn serve_watcher(self: Arc<Service>, mut watcher: Watcher) {
         let (mut stop, sender) = (self.stop.subscribe(), watcher.sender.clone());
+        self.metrics.watchers.increment(1);
         let failure = tokio::select! {
-            Err(failure) = self.send_changes(&mut watcher, &prefix, last, first) => failure,
-            () = told(&mut stop) => stopped(),
-            () = sender.closed() => return,
+            Err(failure) = self.follow(&mut watcher) => Some(failure),
+            () = told(&mut stop) => {
+                // After its restart, the node keeps no change from before its snapshot. So the watcher must get past that now.
+                if !watcher.is_in_event {
+                    let _ = timeout(LAST_CHANGES, self.send_applied(&mut watcher)).await;
+                }
+                Some(stopped())
+            }
+            () = sender.closed() => None,
         };
-        watcher.end(&failure).await;
+        self.metrics.watchers.decrement(1);
+        if let Some(failure) = failure {
+            watcher.end(&failure).await;
+        }
     }
 
-    async fn send_changes(
-        &self,
-        watcher: &mut Watcher,
-        prefix: &str,
-        mut last: u64,
-        first: Batch,
-    ) -> Result<(), Failure> {
-        let (mut status, mut batch, mut applied) = (self.node.watch_status(), first, last);
-        let mut sign_at = Instant::now() + SIGN_OF_LIFE;
+    async fn follow(&self, watcher: &mut Watcher) -> Result<(), Failure> {
+        let (mut status, mut sign_at) = (self.node.watch_status(), Instant::now() + SIGN_OF_LIFE);
         loop {
-            let (changes, through) = batch;
-            for change in &changes {
-                watcher.add(change, last).await?;
-            }
-            // Other entries than commands may have been applied.
-            last = if through == last { applied.max(last) } else { through };
+            self.send_applied(watcher).await?;
+            watcher.flush().await;
             if Instant::now() >= sign_at {
                 // A node that is cut off hears of no change either.
-                watcher.flush().await;
                 self.confirmed_index().await?;
-                watcher.text += &format!("id: {last}\n\n");
+                watcher.add_last_id();
+                watcher.flush().await;
                 sign_at = Instant::now() + SIGN_OF_LIFE;
             }
-            watcher.flush().await;
+            let last = watcher.last;
             let news = status.wait_for(|status| status.raft.applied.0 > last || status.stopped.is_some());
-            if let Ok(news) = timeout_at(sign_at, news).await {
-                applied = news.map_err(|_| stopped())?.raft.applied.0;
+            if timeout_at(sign_at, news)
+                .await
+                .is_ok_and(|news| news.map_or(true, |now| now.stopped.is_some()))
+            {
+                return Err(stopped());
             }
-            batch = self.changes(prefix, last).await?;
         }
+    }
+
+    /// Adds the changes that this node has applied so far.
+    async fn send_applied(&self, watcher: &mut Watcher) -> Result<(), Failure> {
+        let applied = self.node.applied().0;
+        while watcher.last < applied {
+            let after = watcher.last;
+            let (changes, through) = self.changes(&watcher.prefix, after).await?;
+            for change in &changes {
+                watcher.add(change).await?;
+            }
+            // Other entries than commands may have been applied.
+            watcher.last = if through == after { applied } else { through };
+        }
+        Ok(())
     }
 
     /// The last applied index, once a majority has confirmed that this node lacks nothing.
     async fn confirmed_index(&self) -> Result<u64, Failure> {
         self.query(Query::Summary, Consistency::Linearizable).await?;
-        Ok(self.node.fresh_status().await.raft.applied.0)
+        Ok(self.node.applied().0)
     }
 
-    async fn changes(&self, prefix: &str, after: u64) -> Result<Batch, Failure> {
+    /// The first changes of keys with a prefix after an index.
+    pub(super) async fn changes(&self, prefix: &str, after: u64) -> Result<Batch, Failure> {
         let query = Query::Changes { prefix: prefix.to_owned(), after };
-        let Answer::Changes(since) = self.query(query, Consistency::Stale).await? else { return Err(odd()) };
-        let Since::Changes { changes, through, follow_snapshot } = since else { return Err(gone(after)) };
-        // The status comes second, so its snapshot is that one or a newer one.
-        if follow_snapshot && after < self.node.fresh_status().await.raft.snapshot.index.0 {
-            return Err(gone(after));
-        }
-        Ok((changes.iter().map(Arc::downgrade).collect(), through))
+        let answer = self.node.query(query, raft_net::Consistency::Stale).await.map_err(|_| stopped())?;
+        let Answer::Changes(batch) = answer else { return Err(odd()) };
+        // This is read second, so it is the snapshot of the state that has answered, or a newer one.
+        batch.filter(|_| after >= self.node.restored().0).ok_or_else(|| gone(after))
     }
 }
 
 /// The stream to one client.
 struct Watcher {
     sender: mpsc::Sender<Piece>,
+    prefix: String,
+    /// All changes through this index are sent, or are in `text`.
+    last: u64,
     /// What is not sent yet.
     text: String,
     /// An event is begun and not ended.
@@ -134,11 +144,11 @@ struct Watcher {
 }
 
 impl Watcher {
-    /// Adds the event of a change after a version. It fails if the client reads so slowly that the store forgets the change.
-    async fn add(&mut self, change: &Weak<Change>, after: u64) -> Result<(), Failure> {
+    /// Adds the event of the next change. It fails if the client reads so slowly that the store forgets the change.
+    async fn add(&mut self, change: &Weak<Change>) -> Result<(), Failure> {
         let mut offset = Some(0);
         while let Some(from) = offset {
-            offset = self.add_part(&*change.upgrade().ok_or_else(|| gone(after))?, from);
+            offset = self.add_part(&*change.upgrade().ok_or_else(|| gone(self.last))?, from);
             self.is_in_event = offset.is_some();
             if self.text.len() >= PIECE_BYTES {
                 self.flush().await;
@@ -163,7 +173,12 @@ impl Watcher {
             self.text.push('"');
         }
         self.text += &format!(",\"version\":{index}}}\n\n");
+        self.last = *index;
         None
+    }
+
+    fn add_last_id(&mut self) {
+        self.text += &format!("id: {}\n\n", self.last);
     }
 
     /// Waits until the client takes the text, or is gone.
@@ -182,6 +197,7 @@ impl Watcher {
                 self.text += &format!("event: gone\ndata: {}\n\n", failure.line());
                 return self.flush().await;
             }
+            self.add_last_id();
             // No data, which an old client would take for a change.
             self.text += &format!("event: unavailable\n: {}\n\n", failure.line());
             let _ = timeout(LAST_WORDS, self.flush()).await;

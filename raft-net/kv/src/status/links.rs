@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::NodeStatus;
-use crate::client::{Question, ask_within};
+use crate::client::{self, Question};
 use crate::print::table;
 use crate::report::ConnectionReport;
 
@@ -22,7 +22,9 @@ pub(super) async fn ask(all: &[NodeStatus], token: Option<&str>, patience: Durat
     let mut links = Vec::new();
     for node in all {
         let answer = match node.http.as_ref().filter(|_| node.state.is_some()) {
-            Some(http) => ask_within(patience, http, token, &Question::get("/connections")).await.ok(),
+            Some(http) => {
+                client::ask(http, token, &Question::get("/connections").within(Some(patience))).await.ok()
+            }
             None => None,
         };
         links.push(NodeLinks { id: node.id, peers: answer.and_then(|answer| answer.json().ok()) });

@@ -2,7 +2,7 @@
 //! snapshot of another one, begins with none.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 /// The most bytes of keys and values that are kept.
 const BYTES_MAX: usize = 16 << 20;
@@ -22,40 +22,20 @@ pub(crate) struct Change {
     pub(crate) value: Option<String>,
 }
 
-/// The changes after an index.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Since {
-    Changes {
-        /// Those with the wanted prefix, oldest first.
-        changes: Vec<Arc<Change>>,
-        /// They are complete through this index.
-        through: u64,
-        /// That holds only if the index is not before the snapshot that was restored. The store does not know where that ends.
-        follow_snapshot: bool,
-    },
-    /// Some of them are not kept any more.
-    Gone,
-}
+/// Changes with one prefix, oldest first, and the index through which they are complete.
+pub(crate) type Batch = (Vec<Weak<Change>>, u64);
 
-/// The latest changes, oldest first. A store that begins with nothing has all of them.
+/// The latest changes, oldest first. A store that was restored from a snapshot does not know that it lacks the changes before it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Changes {
     kept: VecDeque<Arc<Change>>,
     bytes: usize,
     /// A change at this index is not kept.
     gone: u64,
-    /// The snapshot that was restored may hide deletions through this index: it ends before the first change after it.
-    hidden: u64,
 }
 
 impl Changes {
-    /// Those of a state that came as a whole, and whose newest key has this version.
-    pub(super) fn after_snapshot(newest: u64) -> Changes {
-        Changes { gone: newest, hidden: u64::MAX, ..Changes::default() }
-    }
-
     pub(super) fn push(&mut self, change: Change) {
-        self.hidden = self.hidden.min(change.index - 1);
         self.bytes += cost(&change);
         self.kept.push_back(Arc::new(change));
         while self.bytes > BYTES_MAX {
@@ -65,9 +45,10 @@ impl Changes {
         }
     }
 
-    pub(super) fn since(&self, after: u64, prefix: &str) -> Since {
+    /// None if some of the changes after this index are not kept any more.
+    pub(super) fn since(&self, after: u64, prefix: &str) -> Option<Batch> {
         if after < self.gone {
-            return Since::Gone;
+            return None;
         }
         let start = self.kept.partition_point(|change| change.index <= after);
         let mut bytes = 0;
@@ -79,7 +60,7 @@ impl Changes {
         let end = self.kept.range(start..).position(is_enough).map_or(self.kept.len(), |count| start + count);
         let through = if end > start { self.kept[end - 1].index } else { after };
         let wanted = self.kept.range(start..end).filter(|change| change.key.starts_with(prefix));
-        Since::Changes { changes: wanted.cloned().collect(), through, follow_snapshot: after < self.hidden }
+        Some((wanted.map(Arc::downgrade).collect(), through))
     }
 }
 
@@ -95,9 +76,9 @@ mod tests {
         Change { index, key: key.into(), value: Some("x".repeat(bytes)) }
     }
 
-    fn indexes(since: Since) -> Option<(Vec<u64>, u64)> {
-        let Since::Changes { changes, through, follow_snapshot: false } = since else { return None };
-        Some((changes.iter().map(|change| change.index).collect(), through))
+    fn indexes(since: Option<Batch>) -> Option<(Vec<u64>, u64)> {
+        let (changes, through) = since?;
+        Some((changes.iter().filter_map(Weak::upgrade).map(|change| change.index).collect(), through))
     }
 
     #[test]
@@ -118,19 +99,8 @@ mod tests {
         for index in 7..27 {
             changes.push(change(index, "big", 1 << 20));
         }
-        assert_eq!(changes.since(6, ""), Since::Gone);
+        assert!(changes.since(6, "").is_none());
         assert_eq!(indexes(changes.since(12, "")), Some((vec![13], 13)), "large changes come one by one");
         assert!(changes.bytes <= BYTES_MAX);
-    }
-
-    #[test]
-    fn a_snapshot_may_hide_changes() {
-        let mut changes = Changes::after_snapshot(40);
-        assert_eq!(changes.since(39, ""), Since::Gone);
-        let is_doubtful = |since| matches!(since, Since::Changes { follow_snapshot: true, .. });
-        assert!(is_doubtful(changes.since(40, "")));
-        changes.push(change(50, "key", 1));
-        assert!(is_doubtful(changes.since(40, "")), "a key may have been deleted at 45");
-        assert_eq!(indexes(changes.since(49, "")), Some((vec![50], 50)));
     }
 }
