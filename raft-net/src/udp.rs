@@ -169,9 +169,9 @@ impl UdpTransport {
         }
     }
 
-    /// Whether a datagram to this address has lately caused an ICMP error.
-    pub(crate) fn was_unreachable(&mut self, address: SocketAddr) -> bool {
-        self.icmp.as_mut().is_some_and(|icmp| {
+    /// Whether a datagram to this address has lately caused an ICMP error. None if this socket can't tell.
+    pub(crate) fn was_unreachable(&mut self, address: SocketAddr) -> Option<bool> {
+        self.icmp.as_mut().map(|icmp| {
             icmp.read(&self.socket);
             icmp.has(address)
         })
@@ -455,7 +455,7 @@ mod tests {
         let (to_closed, address) = (transmit(&closed, 10, 0), closed.local_addr());
         // A connected socket keeps its port, and refuses datagrams from anybody but its peer.
         closed.socket.connect(two.local_addr()).await.unwrap();
-        assert!(!one.was_unreachable(address));
+        assert_eq!(one.was_unreachable(address), Some(false));
         let sent =
             [to_closed.clone(), transmit(&two, 10, 1), to_closed.clone(), transmit(&two, 10, 2), to_closed];
         assert_eq!(one.try_send_all(&sent).sent, 5);
@@ -468,7 +468,7 @@ mod tests {
             .await
             .unwrap();
         assert_eq!(arrived, [1, 2, 3]);
-        assert!(one.was_unreachable(address) && !one.was_unreachable(two.local_addr()));
+        assert_eq!([address, two.local_addr()].map(|to| one.was_unreachable(to)), [Some(true), Some(false)]);
     }
 
     #[tokio::test]

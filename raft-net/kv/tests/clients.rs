@@ -118,12 +118,12 @@ fn requests_that_arrive_together_share_their_wait_for_a_leader() {
     let lines = sent(cluster.line[0], &"get k\nput k v\n".repeat(16));
     assert_eq!(statuses(&all_answers(http)), ["503"; 32]);
     assert_eq!(all_answers(lines).matches("no leader is known").count(), 31, "the first read has timed out");
-    // A wait has a try each 10 to 50 ms: 300 at most, or 60 for each of the 32 changes.
+    // Each of the 32 changes has one try, and one read of each connection has timed out.
     let metrics = cluster.ask(1, "GET", "/metrics", "").body;
     let refusals =
         metrics.lines().find(|line| line.starts_with("raft_requests_total") && line.contains("refused"));
     let tries: u64 = refusals.unwrap().rsplit_once(' ').unwrap().1.parse().unwrap();
-    assert!((32..1_000).contains(&tries), "{tries}");
+    assert!((32..=36).contains(&tries), "{tries}");
 }
 
 #[test]

@@ -145,6 +145,6 @@ fn hints_name_the_program_as_it_was_called() {
         };
         let (help, refusal) = (call(&["--help"]), call(&["remove", "9", "--node", &node]));
         assert!(help.contains(&format!("Try it: {name} demo")), "{help}");
-        assert!(refusal.contains(&format!("; {name} add ")), "{refusal}");
+        assert!(refusal.contains(&format!(": {name} members --node {node}\n")), "{refusal}");
     }
 }

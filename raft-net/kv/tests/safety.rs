@@ -77,6 +77,8 @@ fn a_restored_data_directory_is_noticed() {
     let told = format!("SAFETY IS BROKEN, says node {id}");
     assert!(text.contains(&told) && text.contains("stop writing"), "{text}");
 
+    assert_eq!(run(&["status", "--node", &cluster.address(id).to_string()]).status.code(), Some(10));
+
     // It stays when its cause has gone.
     cluster.kill(3);
     assert_eq!(safety(&cluster, id).len(), 1);

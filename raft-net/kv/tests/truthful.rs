@@ -137,3 +137,33 @@ fn a_small_mtu_is_told_with_the_setting_that_cures_it() {
     cluster.launch_all();
     assert_eq!(cluster.command(1, &long).status, 200);
 }
+
+#[test]
+fn a_firewall_that_rejects_unknown_ports_does_not_shorten_the_election_timeout() {
+    if !succeeds(&["nft", "--version"]) || !succeeds(&["ip", "-V"]) {
+        return skipped("a strict firewall: nft or ip is not installed");
+    }
+    if !namespaces::enter(&["--net", "--mount"], "a strict firewall") {
+        return;
+    }
+    assert!(succeeds(&["ip", "link", "set", "lo", "up"]));
+    let mut cluster = Cluster::init(3);
+    cluster.election_timeout_ms = Some(3_000);
+    let ports = cluster.raft.iter().map(u16::to_string).collect::<Vec<_>>().join(", ");
+    let rule = format!("udp dport {{ {ports} }} udp sport != {{ {ports} }} counter reject");
+    let rules =
+        format!("table ip t {{\n chain i {{\n type filter hook input priority 0;\n {rule}\n }}\n}}\n");
+    assert!(succeeds(&["nft", "-f", cluster.directory.write("rules", &rules).to_str().unwrap()]));
+    cluster.launch_all();
+    let leader = cluster.settled();
+    let term = |cluster: &Cluster| cluster.ask(leader % 3 + 1, "GET", "/state", "").json()["term"].as_u64();
+    let before = term(&cluster);
+    // The followers must first learn that the leader has no leases.
+    std::thread::sleep(std::time::Duration::from_secs(1));
+    cluster.signal(leader, "-STOP");
+    std::thread::sleep(std::time::Duration::from_millis(700));
+    cluster.signal(leader, "-CONT");
+    assert_eq!((cluster.command(leader, "SET k v").status, term(&cluster)), (200, before));
+    let counted = Command::new("nft").args(["list", "ruleset"]).output().unwrap().stdout;
+    assert!(!String::from_utf8_lossy(&counted).contains("packets 0 "), "no probe was rejected");
+}

@@ -122,7 +122,7 @@ impl Endpoint for Sessions {
     }
 
     fn poll_receive(&mut self, context: &mut Context<'_>, inbox: &mut Inbox) -> Poll<io::Result<()>> {
-        self.probes.poll(context, inbox);
+        self.probes.poll(context, inbox, &mut self.udp);
         if let Poll::Ready(result) = self.handshakes.poll_next(context) {
             let (computed, took) = result.ok_or_else(|| io::Error::other("the thread of handshakes died"))?;
             self.secure.handle_computed(self.clock.now(), computed, took);
@@ -149,7 +149,7 @@ impl Endpoint for Sessions {
 
     fn probe(&mut self, peer: Member) {
         if let Some(connection) = self.secure.connections().iter().find(|it| it.member == peer) {
-            self.probes.begin(peer, connection.address, self.udp.was_unreachable(connection.address));
+            self.probes.begin(peer, connection.address, &mut self.udp);
         }
     }
 

@@ -31,9 +31,7 @@ pub(super) fn add_absence(client: &ClientArguments, node: &mut NodeStatus, asked
             let cure = client.in_hint(&format!("raft-kv replace {http}"));
             (true, format!("node {id} runs with an empty data directory; if its data is lost: {cure}"))
         }
-        Err(NoState::Silent(why)) => {
-            (false, format!("node {id} does not answer ({why}); start it, or replace it"))
-        }
+        Err(NoState::Silent(_)) => (false, format!("node {id} does not answer; start it, or replace it")),
         Err(NoState::Refused(fatal)) => (false, format!("node {id} does not tell its state: {}", fatal.what)),
     };
     node.note(is_problem, text);

@@ -345,8 +345,33 @@ impl Cluster {
 
     /// Asks a node to stop in order.
     pub(crate) fn terminate(&self, id: usize) {
-        let pid = self.pid(id).to_string();
-        assert!(Command::new("kill").args(["-TERM", &pid]).status().unwrap().success());
+        self.signal(id, "-TERM");
+    }
+
+    pub(crate) fn signal(&self, id: usize, signal: &str) {
+        assert!(Command::new("kill").args([signal, &self.pid(id).to_string()]).status().unwrap().success());
+    }
+
+    /// Stops a node in order, and waits for its end.
+    pub(crate) fn stop(&mut self, id: usize) {
+        self.terminate(id);
+        assert_eq!(self.wait_end(id), Some(0), "{}", self.log(id));
+    }
+
+    /// Starts a node, and waits until it listens.
+    pub(crate) fn launch_and_wait(&mut self, id: usize) {
+        self.launch(id);
+        eventually("it listens", || self.try_ask(id, "GET", "/livez"));
+    }
+
+    /// The HTTP addresses of all nodes, for `--node`.
+    pub(crate) fn all_nodes(&self) -> String {
+        (1..=self.http.len()).map(|id| self.address(id).to_string()).collect::<Vec<_>>().join(",")
+    }
+
+    /// The path of a file in the cluster's directory.
+    pub(crate) fn path(&self, name: &str) -> String {
+        self.directory.path().join(name).display().to_string()
     }
 
     /// Waits for a node that ends by itself; its exit code.
@@ -531,6 +556,12 @@ pub(crate) fn said(arguments: &[&str]) -> String {
     let output = run(arguments);
     assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap()
+}
+
+/// Runs the program with `-o json`, which must succeed and print one value.
+pub(crate) fn json_of(arguments: &[&str]) -> Value {
+    let text = said(&[arguments, &["-o", "json"]].concat());
+    serde_json::from_str(&text).unwrap_or_else(|error| panic!("{arguments:?}: {error} in {text:?}"))
 }
 
 /// The memory of a process, in MiB.

@@ -1,6 +1,7 @@
 //! What the tests of `raft-kv` share: clusters of processes, clients and a network.
 
 pub(crate) mod cluster;
+pub(crate) mod damage;
 pub(crate) mod dice;
 pub(crate) mod disk;
 pub(crate) mod gate;

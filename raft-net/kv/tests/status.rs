@@ -1,0 +1,131 @@
+//! `status` compares the nodes that it is given, and its exit code follows what it prints.
+
+use crate::support::cluster::{Cluster, eventually, json_of, run, said};
+
+/// The exit code and the output.
+fn status(nodes: &str) -> (i32, String) {
+    let output = run(&["status", "--node", nodes]);
+    let (code, text) = (output.status.code().unwrap(), String::from_utf8(output.stdout).unwrap());
+    assert!(
+        code == 7 || (code == 10) == (text.contains("PROBLEM") || text.contains("DISK")),
+        "{code}: {text}"
+    );
+    (code, text)
+}
+
+#[test]
+fn one_backup_that_was_restored_on_three_nodes_is_three_clusters() {
+    let mut cluster = Cluster::start(3);
+    said(&["backup", &cluster.path("saved"), "--node", &cluster.all_nodes()]);
+    for id in 1..=3 {
+        cluster.kill(id);
+        cluster.wipe(id);
+        let (data, raft) =
+            (cluster.path(&format!("node-{id}")), format!("127.0.0.1:{}", cluster.raft[id - 1]));
+        let restored = json_of(&[
+            "restore",
+            &cluster.path("saved"),
+            "--id",
+            &id.to_string(),
+            "--data",
+            &data,
+            "--raft",
+            &raft,
+        ]);
+        cluster.newer[id - 1] = vec![format!("--cluster={}", restored["cluster"].as_str().unwrap())];
+    }
+    cluster.launch_all();
+    let (code, text) = status(&cluster.all_nodes());
+    assert!(
+        code == 10
+            && text.matches("leader").count() == 3
+            && text.matches("but node 1 is of cluster").count() == 2,
+        "{text}"
+    );
+    for id in 1..=3 {
+        let has_told = || {
+            cluster
+                .log(id)
+                .lines()
+                .filter(|line| line.contains("ERROR") && line.contains("another cluster"))
+                .count()
+                == 2
+        };
+        eventually("each node names the two others", || has_told().then_some(()));
+    }
+}
+
+#[test]
+fn two_recoveries_are_two_epochs() {
+    let mut cluster = Cluster::start(3);
+    (1..=3).for_each(|id| cluster.kill(id));
+    for id in [1, 2] {
+        said(&["recover", &cluster.path(&format!("node-{id}")), "--yes"]);
+        // Two epochs that reach each other do not both go on.
+        let text = std::fs::read_to_string(cluster.config(id)).unwrap();
+        let apart = text.replace(&format!(":{}\"", cluster.raft[2 - id]), &format!(":{}\"", cluster.line[2]));
+        std::fs::write(cluster.config(id), apart).unwrap();
+        cluster.launch(id);
+        cluster.wait_ready(id);
+    }
+    let (code, text) = status(&cluster.all_nodes());
+    assert!(code == 10 && text.matches(", epoch ").count() == 2, "{text}");
+}
+
+#[test]
+fn what_the_cluster_tolerates_is_a_warning_and_the_rest_is_a_problem() {
+    let mut cluster = Cluster::start(3);
+    let one = cluster.address(1).to_string();
+    said(&["transfer", "1", "--node", &one]);
+    cluster.settled();
+    let (code, text) = status(&cluster.all_nodes());
+    assert!(code == 0 && text.lines().count() == 4, "{text}");
+
+    cluster.kill(3);
+    let (code, text) = status(&cluster.all_nodes());
+    assert!(
+        code == 0 && text.lines().count() == 5 && text.contains("WARNING: node 3 does not answer"),
+        "{text}"
+    );
+
+    let with = |cluster: &mut Cluster, flags: &[&str]| {
+        cluster.launch_with(3, &[&["--config", &cluster.path("node-3.toml")], flags].concat());
+        cluster.wait_ready(3);
+        let told = status(&one);
+        cluster.kill(3);
+        told
+    };
+    let (code, text) = with(&mut cluster, &["--election-timeout-ms", "1500", "--snapshot-max-mib", "9"]);
+    assert!(
+        code == 0 && text.contains("election_timeout_ms is 1500 at node 3, and 1000 at node 1"),
+        "{text}"
+    );
+    assert!(text.contains("snapshot_max_mib is 9 at node 3"), "{text}");
+    let (code, text) = with(&mut cluster, &["--election-timeout-ms", "3000", "--heartbeat-ms", "1000"]);
+    assert!(code == 10 && text.contains("heartbeats of node 3 are too rare"), "{text}");
+
+    cluster.launch(3);
+    cluster.wait_ready(3);
+    [1, 2].into_iter().for_each(|id| _ = cluster.ask(id, "POST", "/members/3/ignore", ""));
+    let cut_off = "WARNING: node 3 knows no leader in term";
+    assert_eq!(
+        eventually("it is cut off", || Some(status(&one)).filter(|(_, text)| text.contains(cut_off))).0,
+        0
+    );
+
+    cluster.kill(3);
+    cluster.wipe(3);
+    cluster.launch_and_wait(3);
+    let (code, text) = status(&cluster.all_nodes());
+    assert!(code == 10 && text.contains("PROBLEM: node 3 runs with an empty data directory"), "{text}");
+    let json: serde_json::Value =
+        serde_json::from_slice(&run(&["status", "-o", "json", "--node", &one]).stdout).unwrap();
+    assert_eq!([0, 1, 2].map(|at| json[at]["problems"].as_array().unwrap().len()), [0, 0, 1]);
+}
+
+#[test]
+fn a_leader_that_refuses_writes_is_a_problem() {
+    let cluster = Cluster::start_with(1, &["--disk-reserve-mib", "1000000000"]);
+    let told = || Some(status(&cluster.all_nodes())).filter(|(_, text)| text.contains("DISK of node 1"));
+    assert_eq!(eventually("it notices", told).0, 10);
+}
