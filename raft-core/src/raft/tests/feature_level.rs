@@ -8,8 +8,9 @@ use crate::action::{Action, ChangeOutcome};
 use crate::config::Config;
 use crate::error::{MembershipRefused, Refused, RestoreError};
 use crate::membership::{Configuration, Target};
-use crate::raft::{Raft, StopCause};
-use crate::types::{FeatureLevel, Span};
+use crate::raft::{Configurations, Raft, StopCause};
+use crate::snapshot::SnapshotMeta;
+use crate::types::{FeatureLevel, Index, LogId, Span};
 
 const OLD: FeatureLevel = FeatureLevel(0);
 const NEW: FeatureLevel = FeatureLevel::LATEST;
@@ -200,4 +201,19 @@ fn an_older_version_does_not_start_from_the_log_of_a_server_that_joined() {
     let config = Config { feature_level: OLD, ..steady() };
     let refused = Raft::new(config, restored, cluster.now, 1).map(|_| ());
     assert_eq!(refused, Err(RestoreError::OldVersion { needed: NEW, known: OLD }));
+}
+
+/// A log can begin between the entry that raised the level and the one that lowered it, for example if a follower still needed
+/// those entries. A restart finds only the second one.
+#[test]
+fn a_restart_does_not_take_the_lowered_level_for_that_of_earlier_entries() {
+    let lowered = old_cluster().raft(1).configurations()[0].1.clone();
+    let last = LogId { index: Index(12), ..LogId::default() };
+    let snapshot = SnapshotMeta { last, configuration: lowered.clone(), length: 0, digest: 0 };
+    let is_known = |base| {
+        let (base, of_log) = (Index(base), vec![(Index(11), lowered.clone())]);
+        let restored = Configurations::restored(lowered.clone(), Some(&snapshot), base, of_log);
+        restored.highest_level(base, last.index).1
+    };
+    assert_eq!([9, 10].map(is_known), [false, true]);
 }

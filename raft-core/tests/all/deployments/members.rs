@@ -142,9 +142,9 @@ fn the_election_timeout_changes_only_while_leases_are_off() {
     }
 }
 
-/// The log begins between the entry that raised the level and the one that lowered it. A restart finds only the second one.
+/// Trailing entries of the higher level would keep the older version from starting.
 #[test]
-fn a_restart_does_not_lower_the_needed_feature_level() {
+fn one_snapshot_lowers_the_needed_feature_level_also_across_a_restart() {
     let (old, new) = (FeatureLevel(0), FeatureLevel::LATEST);
     let config = Config { trailing_entries: 3, ..Config::default() };
     let mut cluster = Deployment::led(1, 2, settings(Config { feature_level: old, ..config.clone() }));
@@ -160,15 +160,12 @@ fn a_restart_does_not_lower_the_needed_feature_level() {
             cluster.run(1);
         }
     }
+    assert_eq!(cluster.at(1).raft().needed_feature_level(), new);
     cluster.at(1).take_snapshot();
     cluster.run(10);
-    assert_eq!(cluster.at(1).raft().needed_feature_level(), new);
+    assert_eq!(cluster.at(1).raft().needed_feature_level(), old);
 
     cluster.start(1);
-    assert_eq!(cluster.at(1).raft().configurations().len(), 1);
-    assert_eq!(cluster.at(1).raft().needed_feature_level(), new);
-    cluster.elect();
-    cluster.pad_and_compact(0);
     assert_eq!(cluster.at(1).raft().needed_feature_level(), old);
 }
 
