@@ -65,8 +65,12 @@ groups:
           runbook: docs/runbook.md#a-disk-is-full
 
       # The peers may repair the damage within a second, so the counter keeps this alert up for an hour.
+      # Damage that is found at a start may not show as an increase, because the counter begins at 1.
       - alert: RaftKvDamage
-        expr: increase(raft_disk_damaged_files_total[1h]) > 0 or raft_abstaining == 1
+        expr: >
+          increase(raft_disk_damaged_files_total[1h]) > 0
+          or (raft_disk_damaged_files_total > 0 and time() - raft_kv_start_time_seconds < 3600)
+          or raft_abstaining == 1
         labels: {severity: critical}
         annotations:
           summary: Node {{ $labels.node }} has found damaged data on its disk.

@@ -58,6 +58,12 @@ pub(crate) fn translated(mut words: Vec<OsString>) -> Vec<OsString> {
     words
 }
 
+/// Whether a command line that can't be parsed has `-o json` in one of its spellings.
+pub(crate) fn asks_for_json(words: &[OsString]) -> bool {
+    words.windows(2).any(|pair| (pair[0] == "-o" || pair[0] == "--output") && pair[1] == "json")
+        || words.iter().any(|word| word == "-ojson" || word == "-o=json" || word == "--output=json")
+}
+
 /// The subcommands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Action {

@@ -20,6 +20,7 @@ use axum::body::{Body, Bytes};
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, Request, State};
 use axum::http::{HeaderValue, Method, StatusCode, Uri, header};
+use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get, post};
 use bytes::BytesMut;
@@ -78,8 +79,14 @@ pub(crate) fn router(service: Arc<Service>) -> Router {
         .route("/shutdown", post(shutdown))
         .fallback(no_route)
         .method_not_allowed_fallback(wrong_method)
-        .layer(axum::middleware::from_fn_with_state(Arc::new(access), guard))
+        .layer(from_fn_with_state(Arc::clone(&service), hold_node))
+        .layer(from_fn_with_state(Arc::new(access), guard))
         .with_state(service)
+}
+
+async fn hold_node(State(service): State<Arc<Service>>, request: Request, next: Next) -> Response {
+    let _under_way = service.requests.read().await;
+    next.run(request).await
 }
 
 async fn open_session(State(service): State<Arc<Service>>) -> Result<Response, Failure> {

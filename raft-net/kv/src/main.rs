@@ -48,7 +48,15 @@ use exit::{Exit, Fatal};
 use print::{check_said, complain, formatted};
 
 fn main() -> ExitCode {
-    let arguments = Arguments::parse_from(args::translated(std::env::args_os().collect()));
+    let words = args::translated(std::env::args_os().collect());
+    let arguments = match Arguments::try_parse_from(&words) {
+        Ok(arguments) => arguments,
+        Err(error) if error.use_stderr() && args::asks_for_json(&words) => {
+            print::choose_json(true);
+            return failed(Fatal::new(Exit::Usage, error.to_string().trim_end()));
+        }
+        Err(error) => error.exit(),
+    };
     print::choose_json(arguments.output == Output::Json);
     let runtime = match runtime::for_action(&arguments.action) {
         Ok(runtime) => runtime,
@@ -61,14 +69,13 @@ fn main() -> ExitCode {
     // A read of standard input can't be interrupted, and must not delay the end of the process.
     runtime.shutdown_background();
     log::finish();
-    match result.and_then(|()| check_said()) {
-        Ok(()) => Exit::Ok.into(),
-        Err(Fatal { exit, what }) => {
-            let json = serde_json::json!({"error": what, "exit_code": exit.number()});
-            complain(formatted(&json, format!("raft-kv: {what}")).trim_end());
-            exit.into()
-        }
-    }
+    result.and_then(|()| check_said()).map_or_else(failed, |()| Exit::Ok.into())
+}
+
+fn failed(Fatal { exit, what }: Fatal) -> ExitCode {
+    let json = serde_json::json!({"error": what, "exit_code": exit.number()});
+    complain(formatted(&json, format!("raft-kv: {what}")).trim_end());
+    exit.into()
 }
 
 async fn run(action: Action) -> Result<(), Fatal> {

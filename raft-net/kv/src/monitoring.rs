@@ -1,7 +1,7 @@
 //! The metrics at `/metrics`: those of the library, and those of the store and its clients.
 
 use std::sync::OnceLock;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use metrics::{Counter, Gauge, counter, describe_counter, describe_gauge, gauge};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
@@ -47,6 +47,8 @@ impl Metrics {
             describe_gauge!(name, meaning);
             gauge!(name, "node" => node.to_string())
         };
+        let started = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64();
+        described("raft_kv_start_time_seconds", "The Unix time at which this process started.").set(started);
         Ok(Metrics {
             exporter,
             keys: described("raft_kv_keys", "The keys in the store."),

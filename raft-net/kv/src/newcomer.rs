@@ -153,7 +153,7 @@ impl Newcomer {
 
     fn introduction(&self) -> Introduction {
         let member = self.record.to_string();
-        Introduction { member, cluster: None, addresses: self.settings.own.clone() }
+        Introduction { member, cluster: None, epoch: None, addresses: self.settings.own.clone() }
     }
 
     /// Keeps this node free for one plan.

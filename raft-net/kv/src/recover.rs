@@ -33,8 +33,9 @@ pub(crate) fn run(path: &Path, is_sure: bool) -> Result<(), Fatal> {
     }
     if !is_sure {
         let next = format!(
-            "Nothing has changed yet. NODES THAT ARE ONLY OUT OF REACH ARE NOT LOST: bring them back instead. If they are lost for ever,\n\
-             copy the directory, and then run:\n\n  {program} recover {} --yes\n",
+            "Nothing has changed yet. NODES THAT ARE ONLY OUT OF REACH ARE NOT LOST: bring them back instead. If several nodes have\n\
+             survived, compare this output: choose an intact one whose last entry has the highest term, and then the highest index.\n\
+             If the others are lost for ever, copy the directory, and then run:\n\n  {program} recover {} --yes\n",
             program::word(path.display())
         );
         tell(false, &next);

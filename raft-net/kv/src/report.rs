@@ -142,6 +142,9 @@ pub(crate) struct Introduction {
     pub(crate) member: String,
     /// The cluster that it belongs to, if there is one.
     pub(crate) cluster: Option<String>,
+    /// The epoch of that cluster, once its log has made this node a member. Earlier releases do not tell it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) epoch: Option<u32>,
     /// How it is reached.
     pub(crate) addresses: NodeAddresses,
 }

@@ -102,14 +102,15 @@ pub(crate) async fn run(arguments: ServeArguments) -> Result<(), Fatal> {
         }
     }
     supervisor::tell("STOPPING=1");
-    service.end_streams();
     stop.send_replace(true);
-    // Requests under way are answered first.
-    let _ = http.await;
+    // Requests under way are answered first. Watches go on until the node has stopped, because it keeps no change from before its
+    // last snapshot across a restart.
+    let _ = tokio::time::timeout(grace, service.requests.write()).await;
     if let Some(line) = line {
         let _ = line.await;
     }
     node.shutdown().await;
+    let _ = http.await;
     match reason {
         None => {
             tracing::info!("stopped in order");

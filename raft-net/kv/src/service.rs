@@ -22,7 +22,7 @@ use raft_core::{FeatureLevel, Refused};
 use raft_net::secure::ClusterSecrets;
 use raft_net::{Client, ClientError, Freshness, Index, Node, NodeStatus, ProposeError, QueryError};
 use serde::{Deserialize, Serialize};
-use tokio::sync::watch as flag;
+use tokio::sync::{RwLock, watch as flag};
 use tokio::time::{Instant, timeout_at};
 
 use self::elections::Elections;
@@ -116,6 +116,8 @@ pub(crate) struct Service {
     /// A node that has not applied this entry is catching up.
     due_index: AtomicU64,
     is_draining: AtomicBool,
+    /// Each HTTP request holds a read lock until its answer begins, so that a node that stops can wait for them.
+    pub(crate) requests: RwLock<()>,
     paged_states: Mutex<PagedStates>,
 }
 
@@ -134,6 +136,7 @@ impl Service {
                 reader: node.client().with_timeout(settings.links.read_timeout(settings.election_timeout_ms)),
                 due_index: AtomicU64::new(node.known_commit().0),
                 is_draining: AtomicBool::new(false),
+                requests: RwLock::default(),
                 paged_states: Mutex::default(),
                 node,
                 settings,
@@ -151,11 +154,6 @@ impl Service {
     /// The node's settings.
     pub(crate) fn settings(&self) -> &Settings {
         &self.settings
-    }
-
-    /// Ends answers that would never end, since the node stops.
-    pub(crate) fn end_streams(&self) {
-        self.stop.send_replace(true);
     }
 
     /// Applies a command. With a request id, it is applied at most once, even if it is sent several times.

@@ -183,7 +183,8 @@ fn status_table(all: &[NodeStatus]) -> String {
             node.id.to_string(),
             state.role.clone(),
             state.term.to_string(),
-            state.vote.map_or(String::from("-"), |vote| vote.to_string()),
+            // A damaged node records this number for a vote that it may have forgotten.
+            state.vote.filter(|vote| *vote != u64::MAX).map_or(String::from("-"), |vote| vote.to_string()),
             state.commit.to_string(),
             state.applied.to_string(),
             commit.unwrap_or(0).saturating_sub(state.applied).to_string(),

@@ -120,6 +120,7 @@ impl Prometheus {
             ("[5m]", "[4s]"),
             ("[15m]", "[12s]"),
             ("[1h]", "[12s]"),
+            ("< 3600", "< 12"),
         ];
         cluster.directory.write(
             "alerts.yml",

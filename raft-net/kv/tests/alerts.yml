@@ -132,6 +132,22 @@ tests:
               summary: Node 1 has found damaged data on its disk.
               runbook: docs/runbook.md#a-disk-is-damaged
 
+  - name: damage at a start alerts although the previous process had the same count
+    interval: 1m
+    input_series:
+      - {series: 'raft_disk_damaged_files_total{node="1"}', values: 1x200}
+      - {series: 'raft_kv_start_time_seconds{node="1"}', values: 0x99 6000x100}
+    alert_rule_test:
+      - {alertname: RaftKvDamage, eval_time: 95m}
+      - {alertname: RaftKvDamage, eval_time: 165m}
+      - alertname: RaftKvDamage
+        eval_time: 105m
+        exp_alerts:
+          - exp_labels: {severity: "critical", node: "1"}
+            exp_annotations:
+              summary: Node 1 has found damaged data on its disk.
+              runbook: docs/runbook.md#a-disk-is-damaged
+
   - name: broken safety alerts at once
     interval: 1m
     input_series:

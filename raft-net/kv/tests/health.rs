@@ -192,3 +192,25 @@ fn a_node_that_can_not_catch_up_says_how_far_behind_it_is() {
     cluster.wait_ready(3);
     assert_eq!(cluster.ask(3, "GET", "/key/long-59?consistency=stale", "").status, 200);
 }
+
+#[test]
+fn the_first_stale_backup_of_a_repaired_node_has_all_keys() {
+    let mut cluster = Cluster::start(3);
+    let port = cluster.line[0];
+    std::thread::scope(|scope| {
+        for writer in 0..100 {
+            scope.spawn(move || {
+                let mut lines = Lines::connect(port);
+                (0..50).for_each(|n| {
+                    assert!(!lines.say(&format!("set {writer}-{n} early")).starts_with("Error"))
+                });
+            });
+        }
+    });
+    cluster.kill(3);
+    damage_log(&cluster.data(3), "early");
+    cluster.launch_and_wait(3);
+    let mut backups = (0..20_000).map(|_| cluster.ask(3, "GET", "/backup?consistency=stale", ""));
+    let first = backups.find(|answer| answer.status == 200).unwrap();
+    assert_eq!(first.body.matches("early").count(), 5_000);
+}

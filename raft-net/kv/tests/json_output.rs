@@ -86,3 +86,13 @@ fn the_commands_of_operators_print_json() {
         16
     );
 }
+
+#[test]
+fn a_usage_error_is_json_too() {
+    for output in [&["-o", "json"][..], &["--output=json"]] {
+        let refused = run(&[&["put", "k", "v", "--if-version", "null"], output].concat());
+        let error: Value = serde_json::from_slice(&refused.stderr).unwrap();
+        assert_eq!((refused.status.code(), &error["exit_code"]), (Some(2), &json!(2)));
+        assert!(error["error"].as_str().unwrap().contains("--if-version"), "{error}");
+    }
+}

@@ -1,6 +1,8 @@
 //! An index belongs to the state that it came with, so a list and a watch from its index fit together exactly.
 
 use std::collections::BTreeMap;
+use std::io::Write;
+use std::net::TcpStream;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -139,4 +141,26 @@ fn a_quiet_watch_keeps_its_place_through_a_restart_between_two_snapshots() {
     };
     assert_eq!(from(heard.ids.last().unwrap()).changes.len(), 1, "{heard:?}");
     assert_eq!(from(&heard.ids[0]).status, 410, "the snapshot hides what came after the first id");
+}
+
+#[test]
+fn a_watch_goes_on_while_a_node_that_stops_waits_for_a_slow_request() {
+    let mut cluster = Cluster::start(3);
+    said(&["transfer", "1", "--node", &cluster.all_nodes()]);
+    let stream = open(cluster.address(2), "prefix=quiet/").unwrap();
+    stream.peek(&mut [0]).unwrap();
+    let mut slow = TcpStream::connect(cluster.address(2)).unwrap();
+    let head =
+        "POST /command HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nContent-Length: 7\r\n\r\n";
+    slow.write_all(head.as_bytes()).unwrap();
+    slow.peek(&mut [0]).unwrap();
+    assert_eq!(cluster.ask(2, "POST", "/shutdown", "").status, 200);
+    eventually("it takes no more connections", || TcpStream::connect(cluster.address(2)).err());
+
+    // The node applies this change, and could take a snapshot behind it.
+    let version = number(&cluster.command(1, "SET other v").json()["version"]);
+    slow.write_all(b"SET k v").unwrap();
+    let heard = listen(stream, u64::MAX, Duration::from_secs(10));
+    assert!(heard.ids.last() >= Some(&version), "{version}: {heard:?}");
+    cluster.kill(2);
 }

@@ -1,6 +1,6 @@
 //! `status` compares the nodes that it is given, and its exit code follows what it prints.
 
-use crate::support::cluster::{Cluster, eventually, json_of, run, said};
+use crate::support::cluster::{Cluster, eventually, json_of, refused, run, said};
 
 /// The exit code and the output.
 fn status(nodes: &str) -> (i32, String) {
@@ -70,6 +70,13 @@ fn two_recoveries_are_two_epochs() {
     }
     let (code, text) = status(&cluster.all_nodes());
     assert!(code == 10 && text.matches(", epoch ").count() == 2, "{text}");
+
+    // The node with the lower epoch would stop for good if it got a message from the other one.
+    for (kept, other) in [(1, 2), (2, 1)] {
+        let [kept, other] = [kept, other].map(|id| cluster.address(id).to_string());
+        let (code, why) = refused(&["add", &other, "--node", &kept]);
+        assert!(code == 9 && why.contains("another cluster") && why.contains(", epoch "), "{why}");
+    }
 }
 
 #[test]
@@ -128,4 +135,32 @@ fn a_leader_that_refuses_writes_is_a_problem() {
     let cluster = Cluster::start_with(1, &["--disk-reserve-mib", "1000000000"]);
     let told = || Some(status(&cluster.all_nodes())).filter(|(_, text)| text.contains("DISK of node 1"));
     assert_eq!(eventually("it notices", told).0, 10);
+}
+
+#[test]
+fn a_majority_without_disk_space_is_a_problem() {
+    let mut cluster = Cluster::start(3);
+    for id in [2, 3] {
+        said(&["transfer", "1", "--node", &cluster.all_nodes()]);
+        cluster.kill(id);
+        let config = cluster.path(&format!("node-{id}.toml"));
+        cluster.launch_with(id, &["--config", &config, "--disk-reserve-mib", "1000000000"]);
+        let says = format!("DISK of node {id}");
+        let told = || {
+            Some(run(&["status", "--node", &cluster.all_nodes()])).filter(|output| {
+                output.status.code() != Some(7) && String::from_utf8_lossy(&output.stdout).contains(&says)
+            })
+        };
+        assert_eq!(eventually("it notices", told).status.code(), Some(if id == 2 { 0 } else { 10 }));
+    }
+}
+
+#[test]
+fn a_node_that_is_given_under_two_addresses_is_one_member() {
+    let cluster = Cluster::start(1);
+    let twice = format!("{},localhost:{}", cluster.address(1), cluster.address(1).port());
+    for _ in 0..10 {
+        let (code, text) = status(&twice);
+        assert!(code == 0 && !text.contains("WARNING"), "{text}");
+    }
 }

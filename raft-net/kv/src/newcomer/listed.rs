@@ -141,13 +141,17 @@ pub(crate) async fn watch_strangers(service: Arc<Service>) {
         for node in std::mem::take(&mut unchecked) {
             let Some(url) = node.http.as_deref().filter(|_| node.id != settings.id) else { continue };
             let found = Service::ask_introduction(settings.tokens.first().as_deref(), url).await;
-            match found.ok().and_then(|found| found.cluster) {
-                Some(cluster) if cluster != service.cluster() => tracing::error!(
+            match found
+                .ok()
+                .filter(|found| found.cluster.is_some())
+                .map(|found| service.foreign_cluster(&found))
+            {
+                Some(Some(cluster)) => tracing::error!(
                     node = node.id,
                     cluster,
                     "a node of the settings belongs to another cluster, so the two do not share their keys; {ONE_CLUSTER}"
                 ),
-                Some(_) => {}
+                Some(None) => {}
                 None => unchecked.push(node),
             }
         }

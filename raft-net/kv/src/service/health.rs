@@ -22,6 +22,8 @@ const REVIEW_EVERY: Duration = Duration::from_secs(1);
 const CATCH_UP_PATIENCE: Duration = Duration::from_millis(500);
 /// The log gets an error after so many election timeouts without a leader, and at least so long.
 const LEADERLESS: (u32, Duration) = (10, Duration::from_secs(10));
+/// The due index of a node that joins or is being repaired.
+const UNKNOWN: u64 = u64::MAX;
 /// The handshakes of half a minute.
 const ATTEMPTS_MAX: u32 = 60;
 
@@ -32,7 +34,7 @@ impl Service {
             (now.is_removed, now.raft.abstaining, now.configuration.names(now.raft.member))
         };
         let (is_removed, is_damaged, is_member) = read(&self.node.watch_status().borrow());
-        let (applied, due) = (self.node.applied().0, self.due_index.load(Relaxed));
+        let (applied, due) = (self.node.applied().0, self.due(is_damaged || !is_member));
         let add = || self.settings.joining_command("add", &self.nodes());
         let (kind, what, hint) = if is_removed {
             let hint = format!("ask a member, and stop this node; to bring it in again: {}", add());
@@ -40,8 +42,8 @@ impl Service {
         } else if is_damaged {
             let what = "the disk of this node was damaged or rolled back, so it may lack any number of keys";
             let hint = format!(
-                "ask another node until a leader has repaired this one; if most nodes are lost for ever, stop it, and see what is left: \
-                 raft-kv recover {}",
+                "ask another node until a leader has repaired this one; if most nodes are lost for ever, recover from an intact \
+                 survivor; if there is none, stop this node, and see what is left: raft-kv recover {}",
                 word(self.settings.data.display())
             );
             (TroubleKind::Damaged, String::from(what), hint)
@@ -60,6 +62,17 @@ impl Service {
             return None;
         };
         Some(TroubleReport { kind, what, hint })
+    }
+
+    /// The entry that this node must have applied to serve. If it has lacked the log, that is all that is committed when the log arrives.
+    fn due(&self, lacks_log: bool) -> u64 {
+        let known = self.node.known_commit().0;
+        if lacks_log {
+            self.due_index.store(UNKNOWN, Relaxed);
+        } else {
+            let _ = self.due_index.compare_exchange(UNKNOWN, known, Relaxed, Relaxed);
+        }
+        self.due_index.load(Relaxed)
     }
 
     /// Refuses a request while the node is in [trouble](Service::trouble). It waits a moment for a node that only catches up.
@@ -142,10 +155,13 @@ impl Service {
         let (mut known, mut complain_at) = (self.node.known_commit().0, Some(Instant::now() + patience));
         let mut has_told_of_silence = false;
         while self.why_stopped().is_none() {
+            // Without a request, nothing else would notice that the log is lacking.
+            self.trouble();
             sleep(REVIEW_EVERY).await;
             // The index falls if the leader that has told it is gone.
             let before = std::mem::replace(&mut known, self.node.known_commit().0);
-            self.due_index.store(before.min(known), Relaxed);
+            let next = |due| (due != UNKNOWN).then(|| before.max(due).min(known));
+            let _ = self.due_index.fetch_update(Relaxed, Relaxed, next);
             self.drop_unused_states();
             if self.node.status().raft.leader.is_some() {
                 complain_at = Some(Instant::now() + patience);

@@ -84,8 +84,18 @@ impl Service {
         let record = raft_net::directory::member(&self.settings.data).map_err(|error| {
             Failure::new(Kind::Unavailable, error.to_string(), "see the log of this node")
         })?;
-        let cluster = Some(self.cluster());
-        Ok(Introduction { member: record.to_string(), cluster, addresses: self.settings.own.clone() })
+        let (cluster, status) = (Some(self.cluster()), self.node.status());
+        let epoch = status.configuration.names(status.raft.member).then_some(status.epoch.0);
+        Ok(Introduction { member: record.to_string(), cluster, epoch, addresses: self.settings.own.clone() })
+    }
+
+    /// The cluster of another node, if that is not the cluster of this node. Each recovery makes a cluster of its own.
+    pub(crate) fn foreign_cluster(&self, other: &Introduction) -> Option<String> {
+        let cluster = other.cluster.as_ref()?;
+        match other.epoch.filter(|epoch| *epoch != self.node.status().epoch.0) {
+            Some(epoch) => Some(format!("{cluster}, epoch {epoch}")),
+            None => (*cluster != self.cluster()).then(|| cluster.clone()),
+        }
     }
 
     /// `GET /members`.
@@ -128,6 +138,7 @@ impl Service {
         let token = token.as_deref();
         check_trusted(token, url)?;
         let introduction = Service::ask_introduction(token, url).await?;
+        let foreign = self.foreign_cluster(&introduction);
         let record: MemberRecord =
             introduction.member.parse().map_err(|error: String| odd_answer(url, &error))?;
         let addresses = NodeAddresses { http: Some(host_of(url).to_owned()), ..introduction.addresses };
@@ -170,11 +181,12 @@ impl Service {
             }
             Some(_) | None => {}
         }
-        match &introduction.cluster {
-            None => self.invite(url, MemberRecord { address: Some(address), ..record }).await?,
-            // It was invited before, and the change did not end well; or it has moved.
-            Some(cluster) if *cluster == self.cluster() => {}
-            Some(cluster) => return Err(of_another_cluster(url, cluster)),
+        if let Some(cluster) = foreign {
+            return Err(of_another_cluster(url, &cluster));
+        }
+        // A node of this cluster was invited before, and the change did not end well; or it has moved.
+        if introduction.cluster.is_none() {
+            self.invite(url, MemberRecord { address: Some(address), ..record }).await?;
         }
         let changed = self.change_members(move |present| {
             let stays = |other: &Member| *other != member && !(replaces && other.id == member.id);

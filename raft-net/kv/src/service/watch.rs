@@ -17,7 +17,6 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::failures::{odd, stopped};
 use super::{Consistency, Service};
-use crate::accept::told;
 use crate::failure::{Failure, Kind};
 use crate::store::{Answer, Batch, Change, Query};
 
@@ -25,8 +24,6 @@ use crate::store::{Answer, Batch, Change, Query};
 const SIGN_OF_LIFE: Duration = Duration::from_secs(5);
 /// About so many bytes are sent at once. A watcher that does not read holds a few such pieces, and no change: all share the store's.
 const PIECE_BYTES: usize = 8 << 10;
-/// How long a node that stops tries to send a watcher the changes that it still lacks.
-const LAST_CHANGES: Duration = Duration::from_millis(500);
 /// The time for the last words to leave before the connection is broken.
 const LAST_WORDS: Duration = Duration::from_millis(50);
 
@@ -58,17 +55,10 @@ impl Service {
     }
 
     async fn serve_watcher(self: Arc<Service>, mut watcher: Watcher) {
-        let (mut stop, sender) = (self.stop.subscribe(), watcher.sender.clone());
+        let sender = watcher.sender.clone();
         self.metrics.watchers.increment(1);
         let failure = tokio::select! {
             Err(failure) = self.follow(&mut watcher) => Some(failure),
-            () = told(&mut stop) => {
-                // After its restart, the node keeps no change from before its snapshot. So the watcher must get past that now.
-                if !watcher.is_in_event {
-                    let _ = timeout(LAST_CHANGES, self.send_applied(&mut watcher)).await;
-                }
-                Some(stopped())
-            }
             () = sender.closed() => None,
         };
         self.metrics.watchers.decrement(1);

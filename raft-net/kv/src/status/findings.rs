@@ -42,12 +42,13 @@ pub(super) fn add(client: &ClientArguments, all: &mut [NodeStatus], given: &[Ask
     let states: Vec<StateReport> = all.iter().filter_map(|node| node.state.clone()).collect();
     for node in all.iter_mut() {
         if let Some(state) = node.state.clone() {
-            add_own(client, node, &state);
+            add_own(client, node, &state, &states);
             compare(node, &state, &states);
         }
     }
     for (address, asked) in client.nodes.iter().zip(given) {
-        let is_shown = |state: &StateReport| states.contains(state);
+        let is_shown =
+            |state: &StateReport| states.iter().any(|shown| shown.incarnation == state.incarnation);
         let why = match asked {
             _ if all.iter().any(|node| node.state.is_none() && node.http.as_ref() == Some(address)) => {
                 continue;
@@ -66,7 +67,7 @@ pub(super) fn add(client: &ClientArguments, all: &mut [NodeStatus], given: &[Ask
 }
 
 /// What a node says of itself.
-fn add_own(client: &ClientArguments, node: &mut NodeStatus, state: &StateReport) {
+fn add_own(client: &ClientArguments, node: &mut NodeStatus, state: &StateReport, states: &[StateReport]) {
     let id = state.id;
     match (&state.stopped, &state.trouble) {
         (Some(why), _) => node.note(true, format!("node {id} has stopped itself: {why}")),
@@ -81,8 +82,9 @@ fn add_own(client: &ClientArguments, node: &mut NodeStatus, state: &StateReport)
     if state.disk.is_low {
         let line =
             format!("DISK of node {id} is nearly full; delete keys, make room, or lower disk_reserve_mib");
-        // A leader hands over if another node has space. One that still leads refuses all writes.
-        node.note_line(state.role == "leader", line);
+        // A leader hands over if another node has space. One that still leads refuses all writes, as it does if no majority has space.
+        let low = states.iter().filter(|other| other.disk.is_low && belong_together(other, state)).count();
+        node.note_line(state.role == "leader" || 2 * low >= state.nodes.len(), line);
     }
     if let Some(advice) = &state.advice {
         node.note_line(
