@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::{FeatureLevel, Span};
 
-/// The settings of a node. Members may differ in them, as they do during a rolling restart; `docs/upgrades.md` says what a difference costs.
+/// The settings of a node. Members may differ in them, as they do during a rolling restart; `docs/how-to/upgrades.md` says what a difference costs.
 ///
 /// # Example
 /// ```
@@ -34,7 +34,7 @@ pub struct Config {
     /// it waits twice as long as the first answer took, and two election timeouts at most.
     ///
     /// 0 turns the check off, in a cluster that has never had it on. To go back to a backup, restore one directory
-    /// and force a bootstrap: see `docs/backups.md`.
+    /// and force a bootstrap: see `docs/how-to/operations.md`.
     pub recall_timeout: Span,
     /// Bytes of entries in one append. At least one entry always fits.
     pub append_bytes_max: u64,

@@ -10,7 +10,7 @@
 //! snapshot-<20 digits>         a snapshot: blocks; it counts once a record or a segment's header names it
 //! ```
 //!
-//! `docs/formats.md` describes every byte. Recovery relies on these rules:
+//! `docs/reference/formats.md` describes every byte. Recovery relies on these rules:
 //!
 //! - One batch is under way at a time. Each batch stores the number of the last batch that was durable when it was written
 //!   (`synced_to`). Damage at or below the highest `synced_to` is an error. Only one batch may follow, and it may be torn: one of

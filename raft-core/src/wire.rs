@@ -3,7 +3,7 @@
 //! A host takes [`Links`], which also repairs losses and finds the rate of each path. Without a link, [`Encoder`] turns an [`Envelope`]
 //! into datagrams that all leave at once, and [`Decoder`] turns datagrams into envelopes. Each receiver returns exactly
 //! the envelope that was sent. Damage, another format, a second encoding of the same message and bytes left over
-//! are a [`WireError`]. `docs/formats.md` shows every byte.
+//! are a [`WireError`]. `docs/reference/formats.md` shows every byte.
 //!
 //! Architecture Invariant: a length that a datagram claims never causes an allocation.
 //!

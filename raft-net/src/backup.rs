@@ -60,7 +60,7 @@ impl<S: StateMachine> Node<S> {
     /// Writes a backup of the state to a new file, while the node serves. Returns the last entry that it has. Any member can do this.
     ///
     /// A linearizable backup has each command that was acknowledged before the call, and costs one entry of the log. A stale one needs no
-    /// other member, and fails at a node whose damaged log is not repaired yet. The state is frozen as for a snapshot, and streamed by a thread of its own. `docs/backups.md` has the procedure.
+    /// other member, and fails at a node whose damaged log is not repaired yet. The state is frozen as for a snapshot, and streamed by a thread of its own. `docs/how-to/operations.md` has the procedure.
     ///
     /// Only its owner may read the file. It gets its name when it is whole and durable; until then the name ends in `.part`. After a
     /// crash, the next call with this path replaces that file. Dropping the future gives the backup up.

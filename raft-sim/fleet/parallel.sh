@@ -6,7 +6,7 @@
 #     raft-sim/fleet/parallel.sh host1,host2,host3 0..1000000 100
 #
 # The program is copied to the same place on each host, and the results come back. The host `:` is this machine without ssh.
-# See docs/measurements.md for what a hunt costs.
+# See docs/reference/benchmarks.md for what a hunt costs.
 
 hosts=${1:?name the hosts, as in host1,host2}
 seeds=${2:-0..8000}

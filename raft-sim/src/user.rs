@@ -265,7 +265,7 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
     pub fn without_rule(mut self, name: &str) -> Check<S, C> {
         assert!(
             rule_of(name).is_some() || self.rules.invariants.iter().any(|(own, _)| own == name),
-            "no rule is named `{name}`: take the name from a failure or from docs/rules.md, and add an invariant before you turn it off"
+            "no rule is named `{name}`: take the name from a failure or from docs/reference/rules.md, and add an invariant before you turn it off"
         );
         self.rules.off.push(name.to_owned());
         self.driver.off.push(name.to_owned());

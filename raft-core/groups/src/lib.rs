@@ -1,6 +1,6 @@
 //! Thousands of Raft groups on one node, without I/O: one log, one sync for a batch of all groups, one link to each other node.
 //!
-//! [`Recovery`] reads a directory and makes [`Groups`], which hosts an ordinary replica of each group. `docs/groups.md` is the manual.
+//! [`Recovery`] reads a directory and makes [`Groups`], which hosts an ordinary replica of each group. `docs/how-to/multi-raft.md` is the manual.
 #![no_std]
 
 extern crate alloc;

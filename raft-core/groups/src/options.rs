@@ -5,7 +5,7 @@ use raft_core::replica::{ReplicaConfig, Scrubber};
 use raft_core::wire::DATAGRAM_BYTES_MIN;
 use raft_core::{Config, ConfigError, FeatureLevel, Span};
 
-/// The settings of a node of many groups. Nodes may differ in them; `docs/upgrades.md` says what a difference costs.
+/// The settings of a node of many groups. Nodes may differ in them; `docs/how-to/upgrades.md` says what a difference costs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Options {
@@ -43,7 +43,7 @@ pub struct Options {
     /// Bytes of entries and commands in the memory of all replicas. A quarter is kept in equal shares, so busy groups can't stop the others.
     pub memory_bytes_max: u64,
     /// This many snapshots are written at a time. As many are sent to voters, and as many to newcomers; the same holds for receiving. A few
-    /// more are written beside ones that may be stuck: see `docs/groups.md`.
+    /// more are written beside ones that may be stuck: see `docs/how-to/multi-raft.md`.
     pub copies_max: usize,
     /// So many groups without a request start at a time, or wake because a node has gone or come.
     pub wakes_max: usize,

@@ -50,7 +50,7 @@ use crate::write::{HardState, Identity, Restored};
 /// Segments with further entries stay on the disk until the log is repaired, so that a forced bootstrap can still use them.
 ///
 /// The operations also migrate a directory of an earlier layout, and survive a crash there too: see
-/// `docs/upgrades.md`.
+/// `docs/how-to/upgrades.md`.
 #[derive(Clone, Debug)]
 pub struct Recovery {
     ops: Vec<DiskOp>,

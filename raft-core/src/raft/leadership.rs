@@ -1,4 +1,4 @@
-//! The policy that decides who should lead. `handover.rs` carries its decisions out, and `docs/leadership.md` describes it for users.
+//! The policy that decides who should lead. `handover.rs` carries its decisions out, and `docs/explanation/design.md` describes it for users.
 //!
 //! Each voter has a [`Rank`]. At each heartbeat, the leader hands over to the best voter if that voter ranks strictly higher than the
 //! leader itself. A strict order has no cycles, so the leadership stays in place while the ranks do. One back-off, [`Probations`], slows

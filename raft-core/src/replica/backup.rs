@@ -336,7 +336,7 @@ mod tests {
 
     const LAST: LogId = LogId { term: Term(3), index: Index(40) };
     const TAKEN_AT: Duration = Duration::from_secs(1_800_000_000);
-    /// Version 1, made from its description in `docs/formats.md`.
+    /// Version 1, made from its description in `docs/reference/formats.md`.
     const FIXTURE: &[u8] =
         b"RAFTback\x01\x00\x00\x00\x03\x00\x00\x00\x00\x00\x00\x00\x28\x00\x00\x00\x00\x00\x00\x00\
         \x00\x80\x98\x28\x17\x65\x06\x00\x78\x35\x68\xcf\xf6\xd7\x60\x65\

@@ -7,7 +7,7 @@
 //!  a state ───────────────────────────────── begin_with ─┘                (of a store: a mark, and a checkpoint)
 //! ```
 //!
-//! The directory is [marked](crate::journal::Unfinished) from the first change to the last one. `docs/backups.md` has the procedure.
+//! The directory is [marked](crate::journal::Unfinished) from the first change to the last one. `docs/how-to/operations.md` has the procedure.
 
 use alloc::boxed::Box;
 use alloc::format;

@@ -93,7 +93,7 @@ impl fmt::Display for StopReason {
             StopReason::EpochOver { epoch } => write!(
                 f,
                 "a forced bootstrap has begun epoch {}, without this member; move the data directory aside, since it may have writes \
-                 that were lost, and add the server as a new member; a node of many groups keeps its groups: see docs/groups-recovery.md",
+                 that were lost, and add the server as a new member; a node of many groups keeps its groups: see docs/how-to/multi-raft-operations.md",
                 epoch.0
             ),
             StopReason::OldVersion { needed } => {

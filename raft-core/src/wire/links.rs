@@ -31,7 +31,7 @@ const DOUBT_MESSAGES: u32 = 2;
 /// Carries the messages of one node to its peers. It repairs what is lost, and sends as much as each path carries, with no setting.
 ///
 /// Votes, heartbeats and answers leave at once. Entries, snapshots and forwarded commands leave as a congestion window allows. A peer
-/// that has only a [`Decoder`] gets what an [`Encoder`] would send it. `docs/replication.md` says how it works.
+/// that has only a [`Decoder`] gets what an [`Encoder`] would send it. `docs/explanation/design.md` says how it works.
 ///
 /// After each event, a host does this, in this order:
 ///

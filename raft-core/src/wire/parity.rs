@@ -1,7 +1,7 @@
 //! Parity pieces, from which a receiver computes the pieces that were lost: a Reed-Solomon code with a Cauchy matrix over GF(256).
 //!
 //! A long message hardly ever crosses a lossy link whole, and on a long link each repeat costs a round trip. With parity, any `k`
-//! datagrams of a group of `k` pieces will do. `docs/formats.md` defines the bytes, and `docs/decisions.md` says why no library does.
+//! datagrams of a group of `k` pieces will do. `docs/reference/formats.md` defines the bytes, and `docs/explanation/design.md` says why no library does.
 
 use alloc::boxed::Box;
 use alloc::vec;

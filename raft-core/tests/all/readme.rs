@@ -2,7 +2,7 @@
 
 #[test]
 fn the_manual_shows_the_heart_of_the_example() {
-    let page = include_str!("../../../docs/embedding.md");
+    let page = include_str!("../../../docs/how-to/embedding.md");
     let example = include_str!("../../examples/replica.rs");
     let start =
         example.find("    /// Does everything that the replica asks for").expect("the example has its heart");
@@ -11,6 +11,6 @@ fn the_manual_shows_the_heart_of_the_example() {
         example[start..end].lines().map(|line| line.strip_prefix("    ").unwrap_or(line)).collect();
     assert!(
         page.contains(&heart.join("\n")),
-        "copy drain() of raft-core/examples/replica.rs into docs/embedding.md"
+        "copy drain() of raft-core/examples/replica.rs into docs/how-to/embedding.md"
     );
 }

@@ -1,7 +1,7 @@
 //! Compares a small and a large state in redb, in processes with limited memory. It needs Linux.
 //!
 //! `cargo bench -p raft-net --bench on_disk -- [SMALL_MIB LARGE_MIB]`; the default is 40 and 4096. The files go to `TMPDIR`, which must
-//! be on a disk. `docs/measurements.md` has the method.
+//! be on a disk. `docs/reference/benchmarks.md` has the method.
 //!
 //! With `-- backup [MIB]`, it measures a backup under load and its restore instead; the default is 1024. With `-- join [MIB]`, it measures
 //! joins and a rolling restart under load.

@@ -1,4 +1,4 @@
-//! Runs thousands of Raft groups on one socket, one log and a fixed number of threads. `docs/sharding.md` is the manual.
+//! Runs thousands of Raft groups on one socket, one log and a fixed number of threads. `docs/how-to/multi-raft.md` is the manual.
 //!
 //! ```text
 //!  GroupNode, Group, Client ──requests──> event loop <──datagrams──> root Node <──> transport

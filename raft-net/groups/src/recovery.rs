@@ -1,4 +1,4 @@
-//! The calls that bring groups back after they have lost their majorities. `docs/groups-recovery.md` has the procedures.
+//! The calls that bring groups back after they have lost their majorities. `docs/how-to/multi-raft-operations.md` has the procedures.
 
 use std::fs::File;
 use std::path::PathBuf;

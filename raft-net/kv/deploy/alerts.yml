@@ -1,4 +1,4 @@
-# Prometheus alert rules for raft-kv. Each alert names its section of docs/runbook.md.
+# Prometheus alert rules for raft-kv. Each alert names its section of docs/how-to/runbook.md.
 #
 # Scrape every node in a job named raft-kv, and load this file:
 #
@@ -19,7 +19,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Node {{ $labels.node }} knows no leader, so it serves no writes.
-          runbook: docs/runbook.md#there-is-no-leader
+          runbook: docs/how-to/runbook.md#there-is-no-leader
 
       # A node that has lost its data directory serves no metrics, so it is down too.
       - alert: RaftKvNodeDown
@@ -28,7 +28,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The node at {{ $labels.instance }} serves no metrics.
-          runbook: docs/runbook.md#a-member-is-down
+          runbook: docs/how-to/runbook.md#a-member-is-down
 
       # Only the leader talks to every member. Links need feature level 3, so raise the level after an upgrade from 0.1.1.
       - alert: RaftKvMemberLost
@@ -37,7 +37,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The leader does not reach member {{ $labels.peer }}.
-          runbook: docs/runbook.md#a-member-is-down
+          runbook: docs/how-to/runbook.md#a-member-is-down
 
       # A rolling restart of five nodes stays below this limit.
       - alert: RaftKvFrequentElections
@@ -45,7 +45,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The leader has changed more than six times in 15 minutes.
-          runbook: docs/runbook.md#the-leader-changes-often
+          runbook: docs/how-to/runbook.md#the-leader-changes-often
 
       # The default election timeout fits syncs of up to 70 ms.
       - alert: RaftKvSlowDisk
@@ -54,7 +54,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A sync takes more than 50 ms on average at node {{ $labels.node }}.
-          runbook: docs/runbook.md#a-disk-is-slow
+          runbook: docs/how-to/runbook.md#a-disk-is-slow
 
       - alert: RaftKvDiskFull
         expr: raft_disk_low == 1
@@ -62,7 +62,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The disk of node {{ $labels.node }} is below its reserve, so the node refuses writes.
-          runbook: docs/runbook.md#a-disk-is-full
+          runbook: docs/how-to/runbook.md#a-disk-is-full
 
       # The peers may repair the damage within a second, so the counter keeps this alert up for an hour.
       # Damage that is found at a start may not show as an increase, because the counter begins at 1.
@@ -74,11 +74,11 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Node {{ $labels.node }} has found damaged data on its disk.
-          runbook: docs/runbook.md#a-disk-is-damaged
+          runbook: docs/how-to/runbook.md#a-disk-is-damaged
 
       - alert: RaftKvSafetyBroken
         expr: raft_safety_broken == 1
         labels: {severity: critical}
         annotations:
           summary: Node {{ $labels.node }} has proof that a data directory was copied or rolled back.
-          runbook: docs/runbook.md#safety-is-broken
+          runbook: docs/how-to/runbook.md#safety-is-broken

@@ -8,7 +8,7 @@ use crate::config::NodeAddresses;
 
 /// What to do about nodes that were meant to be one cluster, and are not.
 pub(crate) const ONE_CLUSTER: &str = "if they are meant to be one, keep the node whose keys are right, start the others with empty data \
-                                      directories, and add them; docs/runbook.md has the steps";
+                                      directories, and add them; docs/how-to/runbook.md has the steps";
 
 /// `GET /state`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

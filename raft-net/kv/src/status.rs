@@ -73,8 +73,7 @@ pub(crate) async fn run(client: ClientArguments, shows_links: bool) -> Result<()
         (None, false) => say(status_table(&all) + &lines),
     }
     if !all.iter().filter_map(|node| node.state.as_ref()).any(|state| state.role == "leader") {
-        let what =
-            "no node leads; a majority of the nodes must run; if most are lost for ever, see docs/runbook.md";
+        let what = "no node leads; a majority of the nodes must run; if most are lost for ever, see docs/how-to/runbook.md";
         return Err(Fatal::new(Exit::Unavailable, what));
     }
     match all.iter().flat_map(|node| &node.problems).next() {

@@ -31,9 +31,11 @@ pub(crate) fn with_slow_syncs(ms: u64) -> Option<Vec<String>> {
 #[test]
 fn the_rules_pass_their_unit_tests_and_name_sections_of_the_runbook() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let runbook =
-        fs::read_to_string(folder.join("../docs/runbook.md")).unwrap().to_lowercase().replace(' ', "-");
-    for anchor in RULES.lines().filter_map(|line| line.split_once("runbook: docs/runbook.md#")) {
+    let runbook = fs::read_to_string(folder.join("../docs/how-to/runbook.md"))
+        .unwrap()
+        .to_lowercase()
+        .replace(' ', "-");
+    for anchor in RULES.lines().filter_map(|line| line.split_once("runbook: docs/how-to/runbook.md#")) {
         assert!(runbook.contains(&format!("#-{}\n", anchor.1)), "{anchor:?}");
     }
     let Ok(told) =
@@ -53,7 +55,7 @@ fn the_rules_pass_their_unit_tests_and_name_sections_of_the_runbook() {
 fn each_metric_has_the_type_that_the_pages_give_it() {
     let cluster = Cluster::start(2);
     cluster.command(1, "SET k v");
-    let pages = [include_str!("../../../docs/metrics.md"), include_str!("../README.md")].concat();
+    let pages = [include_str!("../../../docs/reference/metrics.md"), include_str!("../README.md")].concat();
     for line in cluster.ask(1, "GET", "/metrics", "").body.lines() {
         if let Some((name, kind)) = line.strip_prefix("# TYPE ").and_then(|rest| rest.split_once(' ')) {
             assert!(pages.contains(&format!("| `{name}` | {kind} |")), "{line}");

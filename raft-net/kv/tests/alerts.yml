@@ -15,7 +15,7 @@ tests:
           - exp_labels: {severity: "critical", node: "1"}
             exp_annotations:
               summary: Node 1 knows no leader, so it serves no writes.
-              runbook: docs/runbook.md#there-is-no-leader
+              runbook: docs/how-to/runbook.md#there-is-no-leader
 
   - name: a restart is no outage, and other jobs do not count
     interval: 1m
@@ -31,7 +31,7 @@ tests:
           - exp_labels: {severity: "warning", job: "raft-kv", instance: "a"}
             exp_annotations:
               summary: The node at a serves no metrics.
-              runbook: docs/runbook.md#a-member-is-down
+              runbook: docs/how-to/runbook.md#a-member-is-down
 
   - name: a lost member alerts through a change of the leader, and its removal ends that
     interval: 1m
@@ -53,7 +53,7 @@ tests:
           - exp_labels: {severity: "warning", peer: "3"}
             exp_annotations:
               summary: The leader does not reach member 3.
-              runbook: docs/runbook.md#a-member-is-down
+              runbook: docs/how-to/runbook.md#a-member-is-down
 
   - name: five elections are a rolling restart, and ten are trouble
     interval: 1m
@@ -68,7 +68,7 @@ tests:
           - exp_labels: {severity: "warning"}
             exp_annotations:
               summary: The leader has changed more than six times in 15 minutes.
-              runbook: docs/runbook.md#the-leader-changes-often
+              runbook: docs/how-to/runbook.md#the-leader-changes-often
 
   - name: syncs of 100 ms alert, and an idle disk does not
     interval: 1m
@@ -84,7 +84,7 @@ tests:
           - exp_labels: {severity: "warning", node: "1"}
             exp_annotations:
               summary: A sync takes more than 50 ms on average at node 1.
-              runbook: docs/runbook.md#a-disk-is-slow
+              runbook: docs/how-to/runbook.md#a-disk-is-slow
 
   - name: a full disk alerts until it has space
     interval: 1m
@@ -99,7 +99,7 @@ tests:
           - exp_labels: {severity: "critical", node: "1"}
             exp_annotations:
               summary: The disk of node 1 is below its reserve, so the node refuses writes.
-              runbook: docs/runbook.md#a-disk-is-full
+              runbook: docs/how-to/runbook.md#a-disk-is-full
 
   - name: damage that was repaired between two scrapes alerts for an hour
     interval: 1m
@@ -115,7 +115,7 @@ tests:
           - exp_labels: {severity: "critical", node: "1"}
             exp_annotations:
               summary: Node 1 has found damaged data on its disk.
-              runbook: docs/runbook.md#a-disk-is-damaged
+              runbook: docs/how-to/runbook.md#a-disk-is-damaged
 
   - name: a node that is not repaired alerts for longer
     interval: 1m
@@ -130,7 +130,7 @@ tests:
           - exp_labels: {severity: "critical", node: "1"}
             exp_annotations:
               summary: Node 1 has found damaged data on its disk.
-              runbook: docs/runbook.md#a-disk-is-damaged
+              runbook: docs/how-to/runbook.md#a-disk-is-damaged
 
   - name: damage at a start alerts although the previous process had the same count
     interval: 1m
@@ -161,4 +161,4 @@ tests:
           - exp_labels: {severity: "critical", node: "1"}
             exp_annotations:
               summary: Node 1 has proof that a data directory was copied or rolled back.
-              runbook: docs/runbook.md#safety-is-broken
+              runbook: docs/how-to/runbook.md#safety-is-broken

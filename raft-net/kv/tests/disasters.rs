@@ -255,7 +255,8 @@ impl Drop for Session {
 
 /// Runs the commands below these headings of the runbook, in the directory and with the addresses of the cluster.
 fn run_runbook(cluster: &Cluster, headings: &[&str]) -> Session {
-    let page = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/runbook.md")).unwrap();
+    let page =
+        fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/how-to/runbook.md")).unwrap();
     let mut script = String::new();
     for heading in ["# raft-kv runbook"].iter().chain(headings) {
         let section = page.split_once(&format!("{heading}\n")).unwrap().1.split("\n#").next().unwrap();

@@ -1,4 +1,4 @@
-//! What each metric means. `docs/metrics.md` is generated from this.
+//! What each metric means. `docs/reference/metrics.md` is generated from this.
 
 use metrics::{describe_counter, describe_gauge, describe_histogram};
 

@@ -21,7 +21,7 @@ pub type ForcedBootstrapPlan<S> = Recover<S>;
 
 /// For a cluster that has lost most of its voters for ever, or goes back to a copy of one directory: makes the member of this directory
 /// the only voter of a new epoch. It keeps all that is whole in the directory and in the store, and no index or session comes again.
-/// **Acknowledged writes may be lost.** `docs/backups.md` has the procedure.
+/// **Acknowledged writes may be lost.** `docs/how-to/operations.md` has the procedure.
 ///
 /// `config` and `state` are those of [`Node::start`](crate::Node::start). No member of the cluster may run.
 ///

@@ -11,7 +11,7 @@ use crate::clock::since_1970;
 
 /// Creates the directory of the only member of a new cluster, from a backup of [`Node::back_up`](crate::Node::back_up). It blocks
 /// meanwhile. No index or session of the old cluster comes again, and the replicated time advances by the age of the backup.
-/// `docs/backups.md` has the procedure.
+/// `docs/how-to/operations.md` has the procedure.
 ///
 /// `config` and `state` are those of [`Node::start`](crate::Node::start), which comes next. The directory must be absent or empty, and a
 /// store must be new. The cluster gets a new number, so `config.cluster` must be none. The backup is read once, as a stream.

@@ -1,4 +1,4 @@
-//! The ways back of `docs/backups.md`, and the errors that lead to them.
+//! The ways back of `docs/how-to/operations.md`, and the errors that lead to them.
 
 mod site;
 

@@ -12,17 +12,17 @@ const REGENERATE: &str = "RAFT_DOCS=write cargo test -p raft-net --test node ref
 
 #[test]
 fn the_page_of_rules_is_current() {
-    keep_current("docs/rules.md", &rules::page());
+    keep_current("docs/reference/rules.md", &rules::page());
 }
 
 #[test]
 fn the_page_of_settings_is_current() {
-    keep_current("docs/settings.md", &settings::page());
+    keep_current("docs/reference/settings.md", &settings::page());
 }
 
 #[test]
 fn the_page_of_metrics_is_current() {
-    keep_current("docs/metrics.md", &metrics::page());
+    keep_current("docs/reference/metrics.md", &metrics::page());
 }
 
 fn keep_current(file: &str, page: &str) {

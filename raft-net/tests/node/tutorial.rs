@@ -1,8 +1,8 @@
-//! The listings of `docs/tutorial.md`, and its four nodes. `docs/tutorial/tickets/` is the reader's crate at
+//! The listings of `docs/learn/tutorial.md`, and its four nodes. `docs/tutorial/tickets/` is the reader's crate at
 //! the end of the page, and `docs/tutorial/first/src/hall.rs` is its `src/hall.rs` before the fix. raft-sim's
 //! tests run its simulated test, and `.ci/tutorial` follows the page with cargo.
 
-const PAGE: &str = include_str!("../../../docs/tutorial.md");
+const PAGE: &str = include_str!("../../../docs/learn/tutorial.md");
 const FIRST_HALL: &str = include_str!("../../../docs/tutorial/first/src/hall.rs");
 
 /// The reader's program, with the `println!` of this module.

@@ -87,7 +87,7 @@ pub enum Content {
 }
 
 impl HistoryFile {
-    /// Reads a file in UTF-8 or UTF-16, which may be compressed with gzip. `docs/histories.md` has the formats and the limits.
+    /// Reads a file in UTF-8 or UTF-16, which may be compressed with gzip. `docs/how-to/testing.md` has the formats and the limits.
     ///
     /// # Errors
     /// The file can't be read, or is no history of this model.

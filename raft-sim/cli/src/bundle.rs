@@ -33,7 +33,7 @@ pub(super) fn write(world: &dyn World, folder: &Path, what: &str, report: &RunRe
     let (of_steps, of_setup) = (again("steps.json"), again("setup.json"));
     let mut files = vec![
         ("page.html", "the run: open it in a browser", page::of_run(report)),
-        ("trace.jsonl", "all that happened, see docs/traces.md", lines_of(report)),
+        ("trace.jsonl", "all that happened, see docs/reference/traces.md", lines_of(report)),
     ];
     if report.is_explored {
         let steps = fs::read_to_string(what).map_err(|error| format!("can't read {what}: {error}"))?;

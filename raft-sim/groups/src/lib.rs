@@ -1,4 +1,4 @@
-//! A deterministic world for nodes of many groups. `docs/groups-testing.md` has its faults and its rules.
+//! A deterministic world for nodes of many groups. `docs/how-to/testing.md` has its faults and its rules.
 //!
 //! ```text
 //! plan.rs -> script.rs -> report.rs          what a seed means; the stages of a run; its result and its trace

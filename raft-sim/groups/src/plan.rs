@@ -73,7 +73,7 @@ pub(crate) struct Rate {
     pub(crate) queue_bytes: u64,
 }
 
-/// A kind of fault. `docs/groups-testing.md` describes each.
+/// A kind of fault. `docs/how-to/testing.md` describes each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Kind {
@@ -110,7 +110,7 @@ const KINDS: [(Kind, u64); 15] = [
     (Kind::Rollback, 5),
 ];
 
-/// A stage that may follow the storm. `docs/groups-testing.md` describes each.
+/// A stage that may follow the storm. `docs/how-to/testing.md` describes each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Stage {

@@ -6,7 +6,7 @@ use crate::availability::OUTAGE;
 use crate::plan::{Links, Plan, Trouble, Work};
 use crate::run::{Report, Runner};
 
-/// A defect that `docs/limits.md` lists.
+/// A defect that `docs/reference/known-issues.md` lists.
 #[derive(Clone, Copy, Debug)]
 pub struct KnownDefect {
     /// Its name there. `raft-sim/bugs/defects/outside/` has a plan of this name that shows it.

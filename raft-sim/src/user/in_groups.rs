@@ -29,7 +29,7 @@ const CLIENTS: u32 = 48;
 /// The caveat of a run in which a group could not answer its closing operations.
 const UNCLOSED: &str = "a group was deleted or lost its majority for good, so `Clients::closing` and `Clients::check` were skipped for that group";
 
-/// Runs a state machine in many groups that share nodes, logs and links. [`Check::in_groups`] makes one. `docs/groups-testing.md` has the
+/// Runs a state machine in many groups that share nodes, logs and links. [`Check::in_groups`] makes one. `docs/how-to/testing.md` has the
 /// world and its rules.
 pub struct InGroups<'c> {
     driver: Driver,

@@ -17,7 +17,7 @@ use super::panics::quietly;
 type Planner<'s> = dyn Fn(u64, &Wishes, &[Hardship]) -> Plan + Sync + 's;
 
 /// Runs a cluster under steady load and faults that are never healed, and demands all the time that a healthy majority serves.
-/// [`Check::lasting`](super::Check::lasting) and [`Hunt::lasting`](super::Hunt::lasting) make one. `docs/availability.md` has the world and
+/// [`Check::lasting`](super::Check::lasting) and [`Hunt::lasting`](super::Hunt::lasting) make one. `docs/explanation/how-it-is-tested.md` has the world and
 /// its rule.
 pub struct Lasting<'s> {
     pub(super) driver: Driver,

@@ -53,7 +53,7 @@ fn replay_shows_what_happened_and_always_the_same() {
             assert!(object[key].is_string(), "no {key} in {line}");
         }
         let what = format!("`{}`", object["what"].as_str().unwrap_or_default());
-        assert!(include_str!("../../../docs/traces.md").contains(&what), "{what} is not described");
+        assert!(include_str!("../../../docs/reference/traces.md").contains(&what), "{what} is not described");
         assert!(number("event") >= event && number("time") >= time, "went back: {line}");
         (event, time) = (number("event"), number("time"));
     }

@@ -61,7 +61,7 @@ fn each_control_breaks_its_rule() {
 
 #[test]
 fn the_manual_names_each_scripted_world() {
-    let manual = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/extensions.md");
+    let manual = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/explanation/design.md");
     let manual = std::fs::read_to_string(manual).expect("the page is there");
     for name in Scripted::all().iter().map(Scripted::name) {
         assert!(manual.contains(&format!("`{name}`")), "{name}");

@@ -23,7 +23,7 @@ fn wrong_machines_and_broken_invariants_are_found_in_groups() {
 
 #[test]
 fn each_rule_in_the_manual_of_groups_can_be_turned_off() {
-    let page = include_str!("../../../docs/groups-testing.md");
+    let page = include_str!("../../../docs/how-to/testing.md");
     let rows =
         page.lines().skip_while(|line| !line.starts_with("| rule |")).take_while(|line| !line.is_empty());
     let names: Vec<&str> =

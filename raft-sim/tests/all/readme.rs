@@ -71,8 +71,8 @@ fn the_manual_shows_the_test_of_your_own_state_machine() {
     let test = include_str!("your_state_machine.rs");
     let shown = test.split_once("\n\n").map(|(_, code)| code).expect("a header, then the code");
     assert!(
-        read(&root().join("docs/testing.md")).contains(shown.trim()),
-        "copy raft-sim/tests/all/your_state_machine.rs into docs/testing.md"
+        read(&root().join("docs/how-to/testing.md")).contains(shown.trim()),
+        "copy raft-sim/tests/all/your_state_machine.rs into docs/how-to/testing.md"
     );
 }
 
@@ -114,7 +114,7 @@ fn a_broken_link_is_noticed() {
     assert_eq!(links(text), ["#gone", "h.png"]);
     assert_eq!(anchors(text), ["why-p50"]);
 
-    let page = root().join("docs/testing.md");
+    let page = root().join("docs/how-to/testing.md");
     assert_eq!(check_link(&page, "../README.md#limits"), Ok(()));
     assert_eq!(check_link(&page, "../README.md#gone"), Err("no such heading"));
     assert_eq!(check_link(&page, "#gone"), Err("no such heading"));

@@ -32,6 +32,10 @@ fn what_failed_once_does_not_fail_again() {
 #[test]
 fn the_plan_of_a_known_defect_still_shows_it() {
     for (path, failure) in run_all("bugs/defects") {
-        assert!(failure.is_some(), "{} passes: replace it, or take it out of docs/limits.md", path.display());
+        assert!(
+            failure.is_some(),
+            "{} passes: replace it, or take it out of docs/reference/known-issues.md",
+            path.display()
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! The simulated test of `docs/tutorial.md`, before and after the fix. raft-net's tests compare the page's
+//! The simulated test of `docs/learn/tutorial.md`, before and after the fix. raft-net's tests compare the page's
 //! listings with the files in `docs/tutorial/`.
 
 mod either;
@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Command;
 use std::{env, fs};
 
-const PAGE: &str = include_str!("../../../docs/tutorial.md");
+const PAGE: &str = include_str!("../../../docs/learn/tutorial.md");
 /// The rule that the bug breaks.
 const RULE: &str = "snapshot-restores-state";
 

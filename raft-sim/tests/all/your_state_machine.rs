@@ -1,4 +1,4 @@
-//! A state machine of your own under everything that the simulator has. docs/testing.md shows this file.
+//! A state machine of your own under everything that the simulator has. docs/how-to/testing.md shows this file.
 
 #[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
 struct Names(std::collections::BTreeSet<u64>);

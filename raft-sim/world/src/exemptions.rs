@@ -1,6 +1,6 @@
 //! The one list of the cases that a cluster does not survive. A run that meets one is exempt from a rule, and a hunt bounds the share of such runs.
 //!
-//! The table of `docs/limits.md` is generated from the list. The list is public only for the command line, and is no part of the API.
+//! The table of `docs/reference/known-issues.md` is generated from the list. The list is public only for the command line, and is no part of the API.
 
 macro_rules! exemptions {
     ($($variant:ident $name:literal $ceiling:literal $words:literal),* $(,)?) => {
@@ -73,11 +73,14 @@ rules still hold. `run` fails if too many seeds need an exemption: see [Coverage
             .iter()
             .map(|(_, name, ceiling, words)| format!("| `{name}` | {words} | {ceiling} |\n"));
         let rows: String = rows.collect();
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/limits.md");
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/known-issues.md");
         let stored = fs::read_to_string(&path).unwrap();
         let (cases, _) = stored.split_once("<!-- Generated").expect("the page has a generated end");
         for (_, name, ..) in EXEMPTIONS {
-            assert!(cases.contains(&format!(" (`{name}`)\n")), "docs/limits.md has no section for {name}");
+            assert!(
+                cases.contains(&format!(" (`{name}`)\n")),
+                "docs/reference/known-issues.md has no section for {name}"
+            );
         }
         let page = format!(
             "{cases}<!-- Generated from here on. Do not edit; run: {REGENERATE} -->\n\n{LAST_SECTION}{rows}"
@@ -86,6 +89,6 @@ rules still hold. `run` fails if too many seeds need an exemption: see [Coverage
             fs::write(&path, &page).unwrap();
             return;
         }
-        assert!(stored == page, "docs/limits.md is out of date. Run: {REGENERATE}");
+        assert!(stored == page, "docs/reference/known-issues.md is out of date. Run: {REGENERATE}");
     }
 }

@@ -1,4 +1,4 @@
-//! The first line of a trace. `docs/traces.md` describes it.
+//! The first line of a trace. `docs/reference/traces.md` describes it.
 
 use serde::Serialize;
 

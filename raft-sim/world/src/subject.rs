@@ -2,7 +2,7 @@
 //!
 //! A [`Subject`] is one process. It starts from a disk, takes datagrams, time and requests, and acts through an [`Io`]. It replicates a
 //! [`Store`], whose commands and queries are bytes, and reports [facts](Fact) to the rules. `Hunt` runs it under seeded
-//! faults, and has a whole example. `docs/subjects.md` is the manual.
+//! faults, and has a whole example. `docs/how-to/testing.md` is the manual.
 
 mod capabilities;
 mod closing;

@@ -1,7 +1,7 @@
 //! The record of a run: what happened, one typed [`Record`] after the other; and a hash over all events.
 //!
 //! Everything that shows a run is made from these records: sentences for people (`words.rs`), JSON lines for programs
-//! (`docs/traces.md` describes them), and the page.
+//! (`docs/reference/traces.md` describes them), and the page.
 
 mod facts;
 mod files;

@@ -1,4 +1,4 @@
-//! The names of the files, and the bodies of their records. `docs/formats.md` describes every byte.
+//! The names of the files, and the bodies of their records. `docs/reference/formats.md` describes every byte.
 
 use alloc::boxed::Box;
 use alloc::format;

@@ -1,4 +1,4 @@
-//! The bytes of a group's message, as `docs/formats.md` has them.
+//! The bytes of a group's message, as `docs/reference/formats.md` has them.
 
 use raft_core::message::{Envelope, Message, Wake};
 use raft_core::shared::{append_envelope, read_envelope};

@@ -59,6 +59,9 @@ fn known_defect_a_short_absence_costs_a_copy_after_a_change_of_the_leader() {
     let now = cluster.now;
     cluster.raft(1).transfer_leadership(now, Some(NodeId(2))).expect("it follows");
     cluster.settle();
-    assert!(!catches_up_without_a_copy(&mut cluster), "remove the defect from docs/limits.md");
+    assert!(
+        !catches_up_without_a_copy(&mut cluster),
+        "remove the defect from docs/reference/known-issues.md"
+    );
     assert!(cluster.raft(2).requested_snapshot().is_some());
 }

@@ -124,5 +124,5 @@ fn one_member_without_a_store_leaves_the_leadership_to_one_that_a_restart_cures(
 
 #[test]
 fn known_defect_two_members_without_stores_lead_in_turn() {
-    assert!(!is_last_voter_restarted(3), "remove the defect from docs/limits.md");
+    assert!(!is_last_voter_restarted(3), "remove the defect from docs/reference/known-issues.md");
 }

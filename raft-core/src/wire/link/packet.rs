@@ -1,4 +1,4 @@
-//! The bytes of a packet, inside the frame of a datagram. `docs/formats.md` draws them.
+//! The bytes of a packet, inside the frame of a datagram. `docs/reference/formats.md` draws them.
 
 use alloc::vec::Vec;
 use core::ops::Range;

@@ -427,7 +427,10 @@ fn known_defect_a_jitter_that_begins_under_load_leaves_much_of_the_path_unused()
         100 * (cluster.at(2).applied().0 - before) / (250 * seconds)
     });
     assert!(percent >= 20, "{percent} %");
-    assert!(percent < 70, "{percent} %: if the defect is fixed, remove it from docs/limits.md");
+    assert!(
+        percent < 70,
+        "{percent} %: if the defect is fixed, remove it from docs/reference/known-issues.md"
+    );
 }
 
 /// Only the follower forgets its links, so the leader's core is told nothing. No further command follows.

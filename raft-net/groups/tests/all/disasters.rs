@@ -1,4 +1,4 @@
-//! An operator follows `docs/groups-recovery.md` on four processes with their groups in redb, while clients write and read.
+//! An operator follows `docs/how-to/multi-raft-operations.md` on four processes with their groups in redb, while clients write and read.
 //!
 //! A comment that begins with a number is the step with that number in the runbook.
 
@@ -270,7 +270,7 @@ fn lose_root(run: &Run) {
     survivors.iter().for_each(|node| run.stop(*node));
     println!("The survivors have shut down after {:.1?}.", began.elapsed());
 
-    // 2. Force a bootstrap of the root as `docs/backups.md` says: keep copies, plan it, and perform it at the survivor with the highest entry.
+    // 2. Force a bootstrap of the root as `docs/how-to/operations.md` says: keep copies, plan it, and perform it at the survivor with the highest entry.
     let plans = survivors.map(|node| {
         let copy = run.folder.join(format!("copy-{}", node.0));
         assert!(

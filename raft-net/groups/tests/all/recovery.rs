@@ -1,4 +1,4 @@
-//! The procedures of `docs/groups-recovery.md`.
+//! The procedures of `docs/how-to/multi-raft-operations.md`.
 
 use std::fs;
 use std::time::Duration;

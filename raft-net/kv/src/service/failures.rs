@@ -7,7 +7,7 @@ use super::Service;
 use crate::failure::{Failure, Kind, LeaderAddress};
 
 const NO_MAJORITY: &str = "nothing happened; a majority of the nodes must be up and in touch, so check them: raft-kv status; \
-                           if most are lost for ever, docs/runbook.md has the steps for `backup --stale` and `recover`";
+                           if most are lost for ever, docs/how-to/runbook.md has the steps for `backup --stale` and `recover`";
 
 impl Service {
     /// The failure, and whether to try the same request again. That is true only if the request certainly had no effect.

@@ -1,4 +1,4 @@
-//! The feature level of the cluster: any node shows it, and the leader changes it. See docs/upgrades.md.
+//! The feature level of the cluster: any node shows it, and the leader changes it. See docs/how-to/upgrades.md.
 
 use raft_core::{ChangeOutcome, FeatureLevel, MembershipRefused, Refused};
 use raft_net::ChangeError;

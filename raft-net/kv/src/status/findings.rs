@@ -120,7 +120,7 @@ fn compare(node: &mut NodeStatus, state: &StateReport, states: &[StateReport]) {
         );
         let has_rival = state.term == leader.term && state.leader.is_some();
         let cure = if has_rival {
-            "safety is broken: see docs/runbook.md"
+            "safety is broken: see docs/how-to/runbook.md"
         } else {
             "if that lasts, check its network and secret_file"
         };
@@ -132,7 +132,7 @@ fn compare(node: &mut NodeStatus, state: &StateReport, states: &[StateReport]) {
         peers().filter(differs).find(|other| other.id < id && is_running(other) && is_running(state))
     {
         let text = format!("nodes {} and {id} have different keys after entry {}", other.id, state.applied);
-        node.note(true, format!("{text}; safety is broken: see docs/runbook.md"));
+        node.note(true, format!("{text}; safety is broken: see docs/how-to/runbook.md"));
     }
     let Some(model) = leader.or(peers().next()) else { return };
     for (name, own) in &state.settings {

@@ -1,4 +1,4 @@
-//! `docs/rules.md`, from the table that the simulator explains its failures with.
+//! `docs/reference/rules.md`, from the table that the simulator explains its failures with.
 
 use raft_sim::story::RULES;
 

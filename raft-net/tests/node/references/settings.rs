@@ -1,4 +1,4 @@
-//! `docs/settings.md`. Names, types and meanings come from the source of each struct, and defaults from
+//! `docs/reference/settings.md`. Names, types and meanings come from the source of each struct, and defaults from
 //! the `Debug` text of its default value.
 
 use std::collections::BTreeMap;

@@ -204,7 +204,7 @@ fn a_founding_configuration_that_outgrows_its_sector_survives_each_crash() {
     assert_eq!(after.read("founding").unwrap().len(), 2_048);
 }
 
-/// A directory as b2acc02 initialised it, by `docs/formats.md`, whose member has an address of this length.
+/// A directory as b2acc02 initialised it, by `docs/reference/formats.md`, whose member has an address of this length.
 fn empty_early_directory(address_bytes: usize) -> VirtualDisk {
     let member = Member { id: NodeId(1), incarnation: Incarnation(1) };
     let identity =

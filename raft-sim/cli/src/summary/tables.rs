@@ -37,7 +37,12 @@ impl Totals {
             let cells = format!("{:>15} {}", group(total.times), seeds(total.seeds, name));
             row(&cells, labels::of_tally(*tally));
         }
-        out!("\n{:>15} {:>15} {:>8}  exemptions, see docs/limits.md", "in seeds", "per 1,000", "ceiling");
+        out!(
+            "\n{:>15} {:>15} {:>8}  exemptions, see docs/reference/known-issues.md",
+            "in seeds",
+            "per 1,000",
+            "ceiling"
+        );
         for (_, name, ceiling, _) in EXEMPTIONS {
             let Share { possible, reached } = self.exempt(name);
             let share = reached.saturating_mul(1_000).div_ceil(possible.max(1));

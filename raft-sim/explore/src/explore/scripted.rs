@@ -1,4 +1,4 @@
-//! Worlds for what this project adds to Raft, and for leases and snapshots. `docs/extensions.md` has the promise that each one checks.
+//! Worlds for what this project adds to Raft, and for leases and snapshots. `docs/explanation/design.md` has the promise that each one checks.
 
 mod worlds;
 

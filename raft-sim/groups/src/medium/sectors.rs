@@ -1,4 +1,4 @@
-//! The records in the sectors of a table or a segment, as `docs/formats.md` describes them.
+//! The records in the sectors of a table or a segment, as `docs/reference/formats.md` describes them.
 
 use std::ops::Range;
 

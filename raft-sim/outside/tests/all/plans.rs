@@ -22,8 +22,10 @@ fn what_failed_once_does_not_fail_again() {
 
 #[test]
 fn each_known_defect_has_a_plan_that_shows_it_and_is_on_the_page_of_limits() {
-    let page =
-        fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/limits.md")).unwrap();
+    let page = fs::read_to_string(
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/known-issues.md"),
+    )
+    .unwrap();
     for defect in KNOWN_DEFECTS {
         let plan = read(format!("defects/outside/{}.json", defect.name).as_ref());
         assert_eq!(known_defect(&plan, &run_node(&plan), &run_node), Some(defect.name));

@@ -1,4 +1,4 @@
-//! Damage to the notes that a store keeps for its replica. `docs/formats.md` has their layout.
+//! Damage to the notes that a store keeps for its replica. `docs/reference/formats.md` has their layout.
 
 use raft_core::Index;
 use raft_core::replica::store::Stored;

@@ -1,4 +1,4 @@
-//! Records as JSON lines. `docs/traces.md` describes them.
+//! Records as JSON lines. `docs/reference/traces.md` describes them.
 
 use serde::Serialize;
 

@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::Facts;
 use crate::counts::Tally;
 
-/// What happened. Nodes are counted from 1. `docs/traces.md` has the JSON form of each.
+/// What happened. Nodes are counted from 1. `docs/reference/traces.md` has the JSON form of each.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "what", rename_all = "snake_case")]
 pub enum What {

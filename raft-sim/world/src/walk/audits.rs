@@ -14,7 +14,7 @@ use crate::dice::Dice;
 use crate::disk::{SECTOR, VirtualDisk};
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS, Unreadable, perform};
 
-/// The sectors of a segment before its batches: see `docs/formats.md`.
+/// The sectors of a segment before its batches: see `docs/reference/formats.md`.
 const HEADERS: u64 = 2;
 
 /// The head and the checksums of a snapshot of a walk take fewer bytes.

@@ -1,4 +1,4 @@
-//! raft-rs 0.7.0 under faults that last. `docs/availability.md` describes the results.
+//! raft-rs 0.7.0 under faults that last. `docs/explanation/how-it-is-tested.md` describes the results.
 
 use raft_sim::Hardship::{BadDisks, BadLinks, Changes, Overload, SlowNetworks};
 use subject_raft_rs::{Feature, Variant, Version};

@@ -9,7 +9,7 @@ use crate::counts::Tally;
 use crate::disk::{SECTOR, VirtualDisk};
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
 
-/// Where a header has the last byte of its version, and its checksum: see `docs/formats.md`.
+/// Where a header has the last byte of its version, and its checksum: see `docs/reference/formats.md`.
 const VERSION_AT: usize = 11;
 const CHECKSUM_AT: usize = SECTOR - 8;
 
