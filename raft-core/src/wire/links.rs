@@ -1,4 +1,25 @@
 //! The links of one node: which peers have one, and how each kind of message travels.
+//!
+//! # Limits of links
+//! `docs/reference/known-issues.md` has the limits that users meet most often. These are the others:
+//!
+//! - In the first seconds of an overload, commands can end with unknown outcomes at a follower whose path has a quarter of the majority's
+//!   speed or less. A longer `proposal_timeout` avoids that.
+//! - Under load, a slightly longer route looks like a queue. For up to four seconds, the window then grows only as fast as TCP's. A link
+//!   can tell the two apart only by emptying its queue, which costs throughput.
+//! - Links keep appends in order. If a transport without links keeps reordering them, and `reorder_bytes_max` is smaller than the leader's
+//!   window, replication becomes very slow.
+//!
+//! # Peers without a link
+//! Releases before 0.1.2, clusters below feature level 3, and hosts that do not use `Links` have no flow control:
+//!
+//! - On a slow line, a member that catches up can depose leaders. A lossy or long path carries little.
+//! - After a lost acknowledgement, the entire command is sent again. With a command of 1 MB, that can stall the member for a minute.
+//! - A burst of commands at such a member can end with unknown outcomes.
+//! - Late duplicates make a dead peer look alive, which can delay an election. The transports of raft-net drop duplicates themselves.
+//! - A member that is downgraded to such a release cannot read a link's packets, so it appears to be down until it sends something. It
+//!   misses heartbeats for about half a second, and entries for two seconds and a few round trips, or for 22 seconds after a very late
+//!   packet. Downgrade one member at a time, and leave `recall_timeout` above 0, so that the member sends a message when it starts.
 
 use alloc::collections::VecDeque;
 use alloc::string::String;

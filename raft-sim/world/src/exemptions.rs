@@ -1,4 +1,4 @@
-//! The one list of the cases that a cluster does not survive. A run that meets one is exempt from a rule, and a hunt bounds the share of such runs.
+//! The list of the cases that a cluster does not survive. A run that meets one is exempt from a rule, and `run` bounds the share of such runs.
 //!
 //! The table of `docs/reference/known-issues.md` is generated from the list. The list is public only for the command line, and is no part of the API.
 
@@ -14,39 +14,42 @@ macro_rules! exemptions {
     };
 }
 
-// A ceiling is at least twice the measured share, so that chance does not fail a hunt.
+// A ceiling is at least twice the measured share, so that chance does not fail a range of seeds.
+//
+// Details that the table leaves out:
+// - After `unnoticed-rollback` and `silent-loss`, the rules that remain are `set-back` and `recall-first`.
+// - After `wrong-answers`, the run ends if the wrong state makes other sessions expire.
+// - `short-timeout` needs a node's advice to raise the timeout. If only the sum of a round trip and the syncs is too long, progress is
+//   still required, and only a priority may have no effect.
+// - `long-command` raises the bounds on time and on dropped bytes.
+// - In `lost-state`, an only voter must refuse to start. The run then ends, as it does in `refused-founding`.
 exemptions! {
     ClocksBeyondBound "clocks-beyond-bound" 200
-        "A read under a lease is stale, because clocks break their bound. The run counts the read, and its client asks again.",
+        "Clocks drift more than a lease allows, so a read is stale. The client retries it.",
     UnnoticedRollback "unnoticed-rollback" 50
-        "A node on an old copy of its disk makes a promise before anybody has told it better. If a rule about the cluster fails afterwards, \
-         the run goes on under the rules `set-back` and `recall-first`.",
+        "A node starts unnoticed from an old copy of its disk. If safety then fails, only the rollback rules remain.",
     SilentLoss "silent-loss" 10
-        "The same, for a disk that has lost synced data without a trace.",
+        "A disk loses synced data without a trace. The run treats that like an unnoticed rollback.",
     QuorumLost "quorum-lost" 100
-        "The voters that are left can't elect a leader. No progress is demanded.",
+        "The remaining voters cannot elect a leader. Progress is not required.",
     WritesLost "writes-lost" 120
-        "A forced bootstrap loses committed entries. The history of the clients is judged up to that moment.",
+        "A forced bootstrap loses committed entries. The history is checked up to that moment.",
     TwoEpochs "two-epochs" 10
-        "Old members elect a leader before they learn of a forced bootstrap. If a rule about the cluster fails afterwards, the run \
-         ends there.",
+        "Old members elect a leader after a forced bootstrap. If safety then fails, the run ends.",
     WrongMajority "wrong-majority" 30
-        "A majority with the same wrong state stops a right replica. The run ends there.",
+        "A majority with the same wrong state stops a correct replica. The run ends.",
     WrongAnswers "wrong-answers" 40
-        "A wrong state answers clients. Their history is judged up to the first such answer. If that makes other sessions expire, the \
-         run ends there.",
+        "A replica with a wrong state answers clients. The history is checked up to that answer.",
     ShortTimeout "short-timeout" 90
-        "A timeout is too short for links and disks. No progress is demanded if a node advises to raise it. If only the sum of a round \
-         trip and the syncs is too long, only a priority may have no effect.",
+        "A timeout is too short for the network or the disks. Progress is not required if a node says so.",
     SlowTransfer "slow-transfer" 10
-        "An election may take longer than a transfer of the leadership waits. The last transfer of the run may fail.",
+        "An election takes longer than a leadership transfer waits. The last transfer may fail.",
     LongCommand "long-command" 40
-        "A command is longer than the queue of a link. It must still get through, but the bounds of time and of dropped bytes grow.",
+        "A command is longer than a network queue. It must still arrive, but may take longer.",
     LostState "lost-state" 30
-        "No voter in reach has a state on disk to send. No progress is demanded. An only voter must refuse to start, and the run ends \
-         there.",
+        "No reachable voter has the on-disk state. Progress is not required.",
     RefusedFounding "refused-founding" 40
-        "No snapshot has room for the founding configuration. The first node must refuse to start, and the run ends there.",
+        "The initial member list does not fit in a snapshot header. The first node must refuse to start.",
 }
 
 #[cfg(test)]
@@ -56,19 +59,20 @@ mod tests {
 
     use super::EXEMPTIONS;
 
-    const REGENERATE: &str = "RAFT_DOCS=write cargo test -p raft-sim-world limits";
+    const REGENERATE: &str = "RAFT_DOCS=write cargo test -p raft-sim-world known_issues";
     const LAST_SECTION: &str = "\
-## In the simulator
+## Exemptions
 
-The simulator runs each case above. A run that meets one gets an *exemption*, which the table describes; all other
-rules still hold. `run` fails if too many seeds need an exemption: see [Coverage](simulator.md#check-the-coverage).
+The simulator also injects faults that a cluster is [not guaranteed](../learn/guarantees.md) to survive. A run that
+meets such a case gets an *exemption*: it is excused from the affected rules, and all other rules still apply.
+Exemptions could hide bugs, so `cargo sim run` fails if the share of exempt runs exceeds a ceiling.
 
 | name | the case, and what the run does | ceiling, in runs per 1,000 |
 |---|---|---|
 ";
 
     #[test]
-    fn the_page_of_limits_is_current() {
+    fn the_page_of_known_issues_is_current() {
         let rows = EXEMPTIONS
             .iter()
             .map(|(_, name, ceiling, words)| format!("| `{name}` | {words} | {ceiling} |\n"));
