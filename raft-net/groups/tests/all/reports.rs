@@ -1,4 +1,4 @@
-//! The metrics of `docs/how-to/multi-raft.md`.
+//! The metrics of `docs/how-to/multi-raft-operations.md`.
 
 use std::fs;
 
@@ -48,7 +48,7 @@ fn the_documented_metrics_follow_the_state_of_the_node() {
     let [_, live, log, batches, syncs, sent, _] = figures[..] else { panic!("{figures:?}") };
     assert!(0 < live && live < log && 0 < batches && batches < syncs && 0 < sent, "{figures:?}");
 
-    let page = include_str!("../../../../docs/how-to/multi-raft.md");
+    let page = include_str!("../../../../docs/how-to/multi-raft-operations.md");
     let table = page.split("## Metrics").nth(1).unwrap().split("\n## ").next().unwrap();
     let cells = table.lines().filter(|line| line.starts_with("| `")).map(|line| line.split('|').nth(1));
     let names: Vec<_> = cells.flat_map(|cell| cell.unwrap().split('`').skip(1).step_by(2)).collect();
