@@ -11,6 +11,15 @@
 //!
 //! Before step 4 the directory is still an early one, and the next recovery begins again. After it, the next
 //! recovery finds `migration` and repeats step 5.
+//!
+//! # The formats
+//! Release b2acc02 wrote the version number 1 with another layout, which recovery tries if it cannot read the current one. A configuration
+//! ends after its addresses: in `founding`, in the first block of a snapshot, and in the records Install and Discard. Its epoch and its
+//! feature level are read as 0. The file `members` of raft-net has no ` feature-level N`, and no file has a `.copy`; raft-net replaces
+//! `members` after the steps above.
+//!
+//! The file `migration` has `RAFTmigr`, the version 1 as a `u32`, the identity and the initial configuration in postcard, and zeros. The last
+//! 8 bytes of its last sector are the XXH3-64 of all earlier bytes.
 
 use alloc::borrow::ToOwned;
 use alloc::string::{String, ToString};

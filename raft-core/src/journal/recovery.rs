@@ -1,4 +1,76 @@
 //! Recovery: makes a log and a hard state from the bytes of a directory, both durable and safe to build on.
+//!
+//! Recovery never truncates a file in place. It copies the segment in which the log ends to a new segment, without a
+//! torn batch. The new segment supersedes the old one once its header is durable.
+//!
+//! `docs/reference/formats.md` has the layout of the files, and explains `synced_to`.
+//!
+//! # The order of writes
+//! ```text
+//!  [ Create, Sync segment; SyncDirectory; Write header; Sync ]    only if the old segment is full
+//!  [ Write a, Write b, Sync a, Sync b ]                           only with a hard state, or after a new segment
+//!  [ Write batch, Sync segment ]                                  only with log records
+//! ```
+//! A plain append is one write and one sync. If a batch has several hard states, only the last is written. The first failure ends all
+//! writing. When the node is idle, `Journal::seal` writes a hard-state record that marks the last batch as durable.
+//!
+//! A segment is removed once a durable record or header has discarded all entries before a later segment's `first_index`. So recovery can
+//! tell a removed segment from a lost one: the first segment of the chain must begin at or before `through + 1`. After a truncation, a
+//! segment that is to be removed may begin later than that. The newest such segment is then removed first, with a sync of the directory,
+//! which cuts the older ones off the chain. If the next segment was begun among entries that were later replaced, the earlier segments stay
+//! until the log is compacted further; release 0.1.2 would report an earlier removal as damage.
+//!
+//! # The steps of a recovery
+//! 1. The segments that count are the highest one with a header, its `previous`, and so on. A missing link is damage, and so is a highest
+//!    segment below the `segment` of the newest hard state.
+//! 2. The batches that count are intact and consecutively numbered. An append must follow the last entry, and a truncation must be inside
+//!    the log. The log is also damaged if its terms fall, if it contradicts its snapshot, or if it has discarded entries that no snapshot
+//!    covers. The commit index of the newest Knowledge record is valid as far as the log reaches.
+//! 3. Let n be the first batch that is incomplete or damaged, and S the highest `synced_to` in all hard-state records, segment headers and
+//!    batch headers, including later ones. If n <= S, durable data is damaged. Otherwise the table below decides.
+//! 4. Recovery copies the segment in which the log ends to a new segment, even if all of it is marked as durable. After a failed sync, the
+//!    page cache can hold bytes that no later sync writes, and the copy makes them durable. The diagram below shows the order.
+//! 5. With `OnDamage::Abstain`, a damaged node first writes and syncs a hard state that abstains. It then takes the same steps, and the copy
+//!    ends at the damage. If an intact snapshot and the entries after it reach further, they go into a fresh segment that continues no
+//!    other, after the snapshot has been written again. An only voter refuses to start instead; that is decided by the newest configuration
+//!    in any intact batch, or else by the initial configuration. Superseded segments with entries beyond the new end of the log, or before
+//!    its checkpoint, stay until the abstention ends or a snapshot is recorded, so that a forced bootstrap can use them.
+//!
+//! | batch n, if n > S | verdict |
+//! |---|---|
+//! | its first sector is zero, or the segment is full | the end of the log; anything after it is torn |
+//! | its header is valid, and some sector is zero | a torn write, which is cut off |
+//! | every sector is written, or the first sector is written and has no valid header | damage |
+//! | the file is shorter than its header says | damage |
+//!
+//! ```text
+//!    1 <- 2 <- 3(tail, torn)                    before
+//!    1 <- 2 <- 3   4(no header, copies)         Create 4, Write copies, Sync, SyncDirectory
+//!    1 <- 2 <------4                            Write header, Sync: 4 says previous = 2, synced_to = n
+//!    1 <- 2 <------4                            hard state: boot + 1, segment 4, synced_to n; both synced
+//!    1 <- 2 <------4                            Remove 3, SyncDirectory
+//! ```
+//! Segment 3 counts, unchanged, until the header of 4 is written, and does not count afterwards. So a crash at any point leaves one of these
+//! two states.
+//!
+//! A read that the disk refuses is not damage: recovery ends with `Unreadable` and changes nothing, and another start may succeed. In a
+//! running node, such a read stops the node, unless it belongs to a scrub.
+//!
+//! # Snapshots and markers
+//! A node's own snapshot is created at its full length. A received snapshot grows with its pieces, and so may the copy of a store, whose
+//! first block is written last. Serial numbers only grow. Recovery compares the snapshot that the log names with its digest, and removes the
+//! other files. If that snapshot is missing or damaged, the log is damaged from index 0 on. If there is enough disk space, recovery keeps the
+//! newest partly received snapshot. It clears the mark `RAFTpart` first and sets it last, so a recovery that runs out of space leaves a file
+//! that the next one removes.
+//!
+//! `epoch-N` is created once the log has that epoch, by a forced bootstrap or by recovery. `unfinished-repair` is created before a damaged
+//! copy is repaired, and removed after the repairs are synced. While it exists, a start rewrites both copies of the identity, the initial
+//! configuration, the hard state and each segment header. Release 0.1.2 ignores it.
+//!
+//! # Damage that cannot be detected
+//! - A sector of the last batch that reads as zeros looks like a torn write, until a later batch, a hard-state record or a restart has
+//!   marked that batch as durable.
+//! - If the entire directory, or the same slots of both hard-state files, are rolled back to an older state, only peers can notice it.
 
 use alloc::borrow::ToOwned;
 use alloc::boxed::Box;

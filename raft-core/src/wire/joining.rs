@@ -1,4 +1,23 @@
 //! Half-joined messages: pieces in any order wait here until their message is complete, within limits.
+//!
+//! # Reassembly
+//! `docs/reference/formats.md` draws the header of a piece, which costs 63 bytes with its frame. In each boot, an encoder numbers the messages
+//! that it splits from 0. A repeat of one of its last 512 such messages gets the same number, so the receiver joins the pieces of all copies.
+//! Each copy begins with a different piece, because a full queue drops the end of a burst. The receiver never requests a piece: Raft repeats
+//! the message. To make repeats identical, a repeated append of one long entry has round 0 and commit index 0, and a repeated chunk of a
+//! snapshot has the round of its first copy.
+//!
+//! | error | cause |
+//! |---|---|
+//! | `Malformed` | `ceil(total / size) != count`, fewer than two pieces, an ordinal beyond the last, or a `size` below 32 |
+//! | `Length` | the content does not have the length that the header implies |
+//! | `TooLarge` | `total` exceeds the receiver's `message_bytes_max`; nothing is stored |
+//! | `Inconsistent` | the joined bytes do not match the checksum; pieces of one message differ in count, total, checksum or content; or the message names another sender or boot than its pieces |
+//!
+//! Pieces may arrive in any order, and duplicates are ignored. Memory grows only with the pieces that arrive. The receiver keeps at most
+//! `joining_bytes_max` bytes and 128 messages for each sender, and discards the oldest message first. It keeps at most 64 senders, and
+//! discards the one that has been silent for longest. A message is also discarded ten seconds after its last piece. A duplicate that arrives
+//! after its message was joined starts a message that never completes, and the same limits discard it.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;

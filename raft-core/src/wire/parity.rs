@@ -1,7 +1,20 @@
-//! Parity pieces, from which a receiver computes the pieces that were lost: a Reed-Solomon code with a Cauchy matrix over GF(256).
+//! Parity pieces, from which a receiver computes the pieces that were lost: a Reed-Solomon code with a Cauchy matrix
+//! over GF(256).
 //!
-//! A long message hardly ever crosses a lossy link whole, and on a long link each repeat costs a round trip. With parity, any `k`
-//! datagrams of a group of `k` pieces will do. `docs/reference/formats.md` defines the bytes, and `docs/explanation/design.md` says why no library does.
+//! A long message hardly ever crosses a lossy path intact, and on a long path each retransmission costs a round trip.
+//! With parity, any `k` datagrams of a group of `k` pieces will do. Only peers without a link get parity.
+//! `docs/reference/formats.md` draws the header, which has `count`.
+//!
+//! We do not use `reed-solomon-simd`, because it builds global tables of 8 MiB at its first use, which a `no_std` core
+//! must not do, and its output would define our format. This module has one table of 256 bytes.
+//!
+//! # The code
+//! - A message has `g = ceil(count / 128)` groups. Piece `i` is in group `i mod g`, and parity piece `j` is in group `j mod g`, where `j` is
+//!   below `128 * g`.
+//! - Each byte of parity piece `j` is the sum, over the pieces `i` of its group, of their byte at that position divided by
+//!   `(128 + j div g) xor (i div g)`. The field is GF(256) modulo `x^8 + x^4 + x^3 + x + 1`. The last piece is padded with zeros.
+//! - The receiver computes the missing pieces of a group as soon as it has as many parity pieces, and the message's checksum covers the
+//!   result. It drops parity unless it has a piece of that message and still lacks another.
 
 use alloc::boxed::Box;
 use alloc::vec;

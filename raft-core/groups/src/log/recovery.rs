@@ -2,6 +2,19 @@
 //!
 //! The table has the heads of all batches before the *tail*. So before the tail, damage hits just the groups whose logs need a run in it.
 //! In the tail a head may be lost too: each batch lists its slots twice. If both lists are lost, each group without a later head is hit.
+//!
+//! Damage is also found by a read of entries and by collection. A replica that is hit reports `Damaged`, abstains, and is repaired by its
+//! group while the node runs. A start writes an intact last batch again, and syncs it.
+//!
+//! | what is damaged | which groups are hit |
+//! |---|---|
+//! | sectors or a file of the log | the groups that need an entry there which no snapshot covers |
+//! | a batch whose heads are not in the table yet | also the groups whose heads are lost; one sector can hold the heads of several groups |
+//! | the file in use, or two consecutive sectors within 64 KiB after its last batch | all groups, because any of them may have written there |
+//! | a snapshot | its group |
+//! | one copy of the table | none |
+//! | one sector in both copies of the table | the node does not start; zeros in the last batch can pass for a crash, and are then a silent loss |
+//! | the directory is an old copy, or zeros in its last batch pass for a crash | all groups with other voters, once one group notices it through another member or through a store that is ahead of the log |
 
 use alloc::collections::BTreeMap;
 use alloc::format;

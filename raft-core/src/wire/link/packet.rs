@@ -1,4 +1,17 @@
 //! The bytes of a packet, inside the frame of a datagram. `docs/reference/formats.md` draws them.
+//!
+//! A packet with a byte too many or too few is `Malformed`. Each range of an acknowledgement is the gap below the previous range, and its
+//! length. A receiver skips the messages that it lacks below the oldest one that the sender holds.
+//!
+//! # Link ids
+//! Each direction has an id, which is new at each start. Its lowest 16 bits are those of the XXH3-64 over its upper 48 bits and the id and
+//! incarnation of sender and receiver, each as a u64. A packet whose id fails that check is `Inconsistent`.
+//!
+//! A packet with another id resets the link. To keep late packets from doing so, there are two exceptions while the present id was heard
+//! within the last half second: a packet with the previous id, and a packet whose sender has forgotten its packet 0. Such a packet resets
+//! the link only if it acknowledges a packet that was sent after the id last changed.
+//!
+//! A node that offers a link sends empty packets at growing intervals. A plain `Decoder` ignores them.
 
 use alloc::vec::Vec;
 use core::ops::Range;
