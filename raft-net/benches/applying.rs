@@ -5,6 +5,9 @@
 //!
 //! `-- --beside=PROGRAM` compares the fast loads with another build of this file. Disks and schedulers drift within a second, so both
 //! clusters stay up, and take turns in short slices. In a build with `IS_QUICK=1` in its environment, the state machine makes that promise.
+//!
+//! A state machine on its own thread wakes two more threads for each batch than one in the event loop. For a counter, that cost 3 to 12 % of
+//! the throughput in release 0.1.2 on two cores. A state machine that is always fast avoids the cost with `IS_QUICK`.
 #![allow(clippy::unwrap_used, reason = "without its cluster there is nothing to measure")]
 
 use std::io::{BufRead, BufReader, Lines, Write};

@@ -3,6 +3,13 @@
 //!
 //! `cargo bench --profile release -p raft-core --bench links`. Nothing is asserted. After `--`, a text picks the rows that
 //! contain it, and a further word `unlinked` runs them without links.
+//!
+//! Three replicas run with commands of 1,000 bytes and disks that take no time. The time of a follower that catches up begins when its paths
+//! are repaired. The congestion control was tuned on the first eleven paths, on the jitter at 30 ms and on the first six paths with TCP, and
+//! on jitter, bursts and route changes with other parameters than those here.
+//!
+//! `RAFT_TESTS=full cargo test -p raft-net --test kv -- links::long_ far_apart::long_ --nocapture` measures real processes, also beside the
+//! kernel's TCP.
 
 mod cluster;
 mod host;

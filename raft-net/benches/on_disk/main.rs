@@ -1,10 +1,23 @@
 //! Compares a small and a large state in redb, in processes with limited memory. It needs Linux.
 //!
 //! `cargo bench -p raft-net --bench on_disk -- [SMALL_MIB LARGE_MIB]`; the default is 40 and 4096. The files go to `TMPDIR`, which must
-//! be on a disk. `docs/reference/benchmarks.md` has the method.
+//! be on a disk. `docs/reference/benchmarks.md` has results.
 //!
 //! With `-- backup [MIB]`, it measures a backup under load and its restore instead; the default is 1024. With `-- join [MIB]`, it measures
 //! joins and a rolling restart under load.
+//!
+//! # Method
+//! The members are processes on loopback with the default settings. `RLIMIT_DATA` limits each to 512 MiB, which does not include the page
+//! cache. The state consists of rows of 4,000 bytes, and a command replaces one row.
+//!
+//! 1. One member is filled through its log. It then takes 65,536 commands, twice. The bytes are those of its `write` calls, to log and store.
+//! 2. It is restarted nine times in each of three ways, and the median counts. A kill follows 2,048 commands. A cold store has been evicted
+//!    from the page cache.
+//! 3. Two members join, one after the other, while clients try 500 writes a second. A member has joined when it votes and has answered a
+//!    linearizable query.
+//! 4. In each of 20 rounds under that load, one, two or all members are killed at a random moment. Then each acknowledged write is looked up.
+//!
+//! The steps in which a removed copy is freed were tuned with this benchmark.
 
 mod backup;
 mod cluster;

@@ -1,8 +1,10 @@
 //! Measures the commands a second of three `GroupNode`s in one process: on UDP sockets with encryption, on real files, with one session
-//! for each group, and with a state machine that does not say `IS_QUICK`. `docs/reference/benchmarks.md` has the method and the results.
+//! for each group, and with a state machine that does not say `IS_QUICK`. `docs/reference/benchmarks.md` has the result.
 //!
 //! The program uses only the API of release 0.1.2, so it can be built against that release too. `--beside` names such a build, and runs
 //! the two programs in turn.
+//!
+//! Such a state machine needs a job on the thread pool and a further turn for each command, so it gains nothing from applying in place.
 #![allow(clippy::float_arithmetic, reason = "it prints rates and ratios")]
 
 use std::collections::BTreeMap;

@@ -6,6 +6,9 @@
 //! ```
 //!
 //! etcd is asked in two ways: with the same client of HTTP/1.1 as raft-kv, and through gRPC.
+//!
+//! Values have 100 bytes. A put counts when it is answered, and is then synced on a majority and applied. At a fixed rate, the latency of a
+//! request counts from when it was due. `--beside` adds another build of raft-kv, and `.ci/syscalls` limits the system calls of a write.
 #![allow(
     clippy::unwrap_used,
     clippy::disallowed_types,

@@ -5,6 +5,9 @@
 //! ```
 //!
 //! It needs Linux, root, iproute2 and socat. With `--beside`, another build of raft-kv takes turns with this one.
+//!
+//! Namespaces are needed because loopback does not rate-limit ICMP errors as real links do. The pause lasts until both survivors have
+//! completed a write. Under load, each follower has 50 clients that wait 100 ms between writes.
 #![allow(clippy::unwrap_used, clippy::disallowed_types, clippy::disallowed_methods, reason = "a measurement")]
 
 #[cfg(target_os = "linux")]

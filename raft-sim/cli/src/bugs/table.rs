@@ -1,4 +1,9 @@
 //! The results as a table in Markdown, in a file of its own or inside of a document.
+//!
+//! `--shrink` and `--why` fill the last four columns. "events" and "after `shrink`" are the lengths of the failing run and of the shrunk run.
+//! "first mistake" is the first event of the shrunk run after which a node's memory or behaviour differs from a run without the bug. "lost
+//! at" is the event that `why` names. Beyond 600 events, memory is compared at intervals. For a bug that needs a build of its own, only the
+//! traces are compared. The results depend on the speed of the machine, and both commands were developed with many of these bugs.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
