@@ -4,7 +4,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::{FeatureLevel, Span};
 
-/// The settings of a node. Members may differ in them, as they do during a rolling restart; `docs/how-to/upgrades.md` says what a difference costs.
+/// The timeouts and limits of one Raft node.
+///
+/// Members may have different settings, as they do during a rolling restart. That never affects safety, but some
+/// differences cost performance or availability; see `docs/how-to/upgrades.md`.
+///
+/// Some settings apply only to a follower *without a link*: a peer that is not reached through
+/// [`Links`](crate::wire::Links), which does its own retransmission and congestion control.
 ///
 /// # Example
 /// ```
@@ -13,103 +19,144 @@ use crate::types::{FeatureLevel, Span};
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Config {
-    /// A follower starts an election after 1 to 2 times this timeout, chosen at random, without a message
-    /// from a leader (Raft §5.2). Members may differ in it.
+    /// A follower that hears no leader starts an election after a random time of one to two times this timeout.
+    ///
+    /// See Raft §5.2. Members may have different values.
     pub election_timeout: Span,
-    /// A leader hands its leadership over to a voter with a higher priority that has all committed entries. A voter of priority 0
-    /// never asks for that, and one that is a round trip of `election_timeout` away does not get it. Members may have different
-    /// priorities.
+    /// The leadership moves to the healthy voter with the highest priority.
+    ///
+    /// The leader hands over once that voter has all committed entries. A voter with priority 0 never asks for the
+    /// leadership, and a voter whose round trip to the leader takes a whole `election_timeout` does not get it. Health
+    /// and connectivity rank above priority.
     pub priority: u8,
-    /// A leader sends heartbeats at least this often. At most a third of the election timeout.
+    /// The longest time between a leader's heartbeats, which must be at most a third of `election_timeout`.
     pub heartbeat_interval: Span,
-    /// A message without an acknowledgement is retransmitted after this time. Once round trips are measured,
-    /// the leader waits twice the usual round trip instead: at least `retransmit_min`, and longer than this
-    /// time only if round trips are that long. A follower with a link is only asked what it has.
+    /// How long a leader waits for an acknowledgement before it retransmits, until it has measured the round trip.
+    ///
+    /// After that, the leader waits twice the usual round trip: at least `retransmit_min`, and longer than this setting
+    /// only if round trips are that long. A follower with a link gets no retransmission, and is only asked which
+    /// entries it has.
     pub retransmit_after: Span,
-    /// The shortest wait before a retransmission. See `retransmit_after`.
+    /// The shortest wait before a retransmission, however short the measured round trip is.
     pub retransmit_min: Span,
-    /// The time limit of the rollback check. At startup a node asks the other members for the latest term,
-    /// vote and acknowledgement that they have seen from it, to detect a disk that was rolled back to an
-    /// older state. It neither votes nor acknowledges until they have replied or this time is over. On long links
-    /// it waits twice as long as the first answer took, and two election timeouts at most.
+    /// How long a starting node waits for the other members to confirm that its disk was not rolled back.
     ///
-    /// 0 turns the check off, in a cluster that has never had it on. To go back to a backup, restore one directory
-    /// and force a bootstrap: see `docs/how-to/operations.md`.
+    /// At startup a node asks the other members for the latest term, vote and acknowledgement that they have seen from
+    /// it. It neither votes nor acknowledges until they have replied or this time is over. On a slow network it waits
+    /// twice as long as the first reply took, and two election timeouts at most.
+    ///
+    /// 0 turns the check off, but only in a cluster that has never had it on. To go back to a backup, restore one
+    /// directory as a new cluster: see `docs/how-to/operations.md`.
     pub recall_timeout: Span,
-    /// Bytes of entries in one append. At least one entry always fits.
+    /// The most bytes of entries in one append message, except that a single entry always fits.
     pub append_bytes_max: u64,
-    /// Bytes of unacknowledged entries to one follower. With a link, it may have as many as that has room for, up to
-    /// `unsynced_bytes_max`.
+    /// The most bytes of unacknowledged entries sent to a follower, unless its link allows more.
+    ///
+    /// A link raises the limit to what its congestion window has space for, up to `unsynced_bytes_max`.
     pub window_bytes_max: u64,
-    /// Unacknowledged appends to one follower without a link.
+    /// The most unacknowledged append messages sent to a follower without a link.
     pub window_appends_max: usize,
-    /// Bytes of uncommitted entries. Above it, a leader refuses proposals, and a follower keeps the durable ones on disk only.
+    /// The bytes of uncommitted entries above which a leader refuses proposals.
+    ///
+    /// Above this limit, a follower keeps uncommitted entries that are durable only on disk.
     pub uncommitted_bytes_max: u64,
-    /// Bytes of one command; a longer one is refused.
+    /// The size of the largest command that a node accepts.
     pub command_bytes_max: u64,
-    /// Bytes of writes that the host has and that are not durable yet; above it, proposals are refused. Use the same value
-    /// on every member: a follower with a lower one gets parts of a snapshot several times.
+    /// The bytes of writes waiting for the disk above which proposals are refused.
+    ///
+    /// Use the same value on every member, because a follower with a lower value receives parts of a snapshot several
+    /// times.
     pub unsynced_bytes_max: u64,
-    /// Bytes of entries handed out to apply and not yet confirmed by `handle_applied`; above it, no more are handed out.
+    /// The most bytes of entries that have been handed to the state machine and are not applied yet.
+    ///
+    /// Above this limit, no more entries are handed out until the host calls `handle_applied`.
     pub apply_bytes_max: u64,
-    /// Bytes of the reorder buffer, which keeps appends that arrive before their predecessors. 0 keeps none. It should
-    /// hold a whole window: what finds no room counts as lost, and the leader slows down.
+    /// The size of the buffer in which a follower keeps appends that arrive out of order.
+    ///
+    /// 0 disables the buffer. It should hold a whole window, because an append that does not fit counts as lost, which
+    /// slows the leader down.
     pub reorder_bytes_max: u64,
-    /// Bytes of entries that stay in memory after they are durable and applied. Evicted entries are read back from the disk
-    /// when a follower needs them. 0 keeps none.
+    /// The bytes of entries that stay in memory after they are durable and applied.
+    ///
+    /// Evicted entries are read back from disk when a follower needs them. 0 disables the cache. Entries that arrived
+    /// together are freed together, so up to 512 KiB more may stay in memory.
     pub cache_bytes_max: u64,
-    /// Bytes of one chunk of a snapshot.
+    /// The size of the chunks in which a snapshot is sent.
     pub chunk_bytes_max: u64,
-    /// Bytes of a snapshot. A node refuses a longer one, from its own state machine and from a leader. A leader's snapshot
-    /// that is refused takes no disk space. Use the same value on every member.
+    /// The size of the largest snapshot that a node writes or accepts from a leader.
+    ///
+    /// A leader's snapshot that is refused takes no disk space. If the node's own snapshot is refused, its log keeps
+    /// growing, and it tries again later. Use the same value on every member.
     pub snapshot_bytes_max: u64,
-    /// Unacknowledged chunks of a snapshot to one follower without a link.
+    /// The most unacknowledged snapshot chunks sent to a follower without a link.
     pub chunks_in_flight_max: usize,
-    /// Entries that stay in the log although a snapshot covers them, so that a follower that lags a little needs no snapshot.
-    /// Those that are more than 8 MiB before the end of the log go all the same, unless `cache_bytes_max` is too small to tell.
+    /// The number of entries kept in the log behind a snapshot, so that a slightly lagging follower needs no snapshot.
+    ///
+    /// Entries more than 8 MiB before the end of the log are discarded anyway, unless `cache_bytes_max` is too small
+    /// for the node to know their size.
     pub trailing_entries: u64,
-    /// While a follower receives a snapshot, or catches up on entries that it covers, no newer one replaces it until this many
-    /// bytes of later entries are applied. It should hold all that clients write during one transfer.
+    /// The bytes of new entries for which a leader postpones log compaction while a follower is catching up.
+    ///
+    /// While a follower receives a snapshot, or catches up on entries that it covers, no newer snapshot replaces it
+    /// until this many bytes of later entries are applied. After that, the follower must start again. The limit should
+    /// therefore hold everything that clients write during one transfer.
     pub pinned_bytes_max: u64,
-    /// Whether a leader sends a new commit index to its followers at once. If not, followers learn it from the next append or
-    /// heartbeat. That saves a third of the messages for commands that come one by one. But until the next heartbeat arrives,
-    /// followers neither apply the last of these commands nor answer their own clients.
+    /// Whether a leader sends a new commit index to its followers at once, rather than with the next append or
+    /// heartbeat.
+    ///
+    /// Turning this off saves a third of the messages for commands that arrive one by one. But until the next
+    /// heartbeat, followers neither apply the last of these commands nor reply to their own clients.
     pub commit_notices: bool,
-    /// New voters catch up as learners before they vote. If they need longer than this, the membership change
-    /// is undone.
+    /// How long new voters may take to catch up as learners before the membership change is undone.
     pub catch_up_timeout: Span,
-    /// Leases (thesis §6.4.1): a leader answers its own reads without a round of messages, as long as no other node can have been
-    /// elected. The value is a bound for the clocks that hosts read: between two members, their rates may differ by at most this many
-    /// parts per million. None: no leases, and clocks never decide whether a read is right.
+    /// Enables lease reads, by giving the most that two members' clock rates may differ, in parts per million.
     ///
-    /// **If a clock breaks the bound, reads may miss committed writes.** So each member needs a monotonic clock that never jumps ahead
-    /// and that counts the time in which its machine sleeps (on Linux, `std::time::Instant` does not). Pass its readings in the order
-    /// in which they were taken: if threads share a node, read the clock under the lock.
+    /// With a lease (thesis §6.4.1), a leader answers its own reads without a round of messages, for as long as no
+    /// other node can have been elected. With `None` there are no leases, and the correctness of reads never depends on
+    /// clocks.
     ///
-    /// A leader has a lease only while a majority of the voters have this setting on, and only from [`FeatureLevel::LEASE_GRANTS`] on.
-    /// Otherwise it confirms each read with a quorum. So this setting and `election_timeout` can be changed by a rolling restart.
+    /// **If a clock breaks the bound, reads may miss committed writes.** So each member needs a monotonic clock that
+    /// never jumps ahead and that counts the time in which its machine sleeps (on Linux, `std::time::Instant` does
+    /// not). Pass its readings in the order in which they were taken: if threads share a node, read the clock under the
+    /// lock.
+    ///
+    /// A leader has a lease only while a majority of the voters have this setting on, and only from
+    /// [`FeatureLevel::LEASE_GRANTS`] on. Otherwise it confirms each read with a quorum. So this setting and
+    /// `election_timeout` can be changed by a rolling restart.
+    ///
+    /// A follower stores the length of the lease that it has granted, so after a restart with a shorter timeout, or
+    /// with leases off, it still waits that long before it votes. A member that starts from an old copy of its disk may
+    /// have forgotten its last grant. With `quiescence`, the first read after an idle period uses a quorum.
     pub lease_drift_ppm: Option<u32>,
-    /// An idle cluster quiesces: after its last entry is applied everywhere, nobody sends heartbeats, and
-    /// [`Raft::next_tick`](crate::Raft::next_tick) is none. For hosts with thousands of clusters.
+    /// Whether an idle cluster stops sending heartbeats until its next request.
     ///
-    /// A quiescent cluster notices only with the next request that its leader is gone, and then needs one or
-    /// two election timeouts more than otherwise. A host that learns that a machine is gone calls
-    /// [`Raft::handle_leader_gone`](crate::Raft::handle_leader_gone) for each of its clusters. As long as any
-    /// member is down, or has this setting off, a cluster stays awake. A follower's
-    /// [priority](Config::priority) also keeps it awake.
+    /// This is meant for hosts with thousands of clusters. Once the last entry is applied everywhere, nobody sends
+    /// anything, and [`Raft::next_tick`](crate::Raft::next_tick) returns `None`.
+    ///
+    /// A quiescent cluster notices only with the next request that its leader is gone, and then needs one or two
+    /// election timeouts more than otherwise. A host that learns that a machine is gone calls
+    /// [`Raft::handle_leader_gone`](crate::Raft::handle_leader_gone) for each of its clusters. A cluster stays awake
+    /// while any member is down or has this setting off, and while a follower has a [priority](Config::priority).
+    ///
+    /// A restarted member whose damaged log names no current member cannot wake anyone. raft-net's `Node` asks the
+    /// peers that it was configured with. With `Raft` or `Replica` alone, call `wake` at another member.
     pub quiescence: bool,
-    /// The latest feature level that this node knows. A lower one makes it behave like an earlier version, for tests of upgrades.
-    /// Otherwise leave it as it is, and use [`Raft::change_feature_level`](crate::Raft::change_feature_level).
+    /// The highest protocol version that this node claims to support, which only upgrade tests should lower.
+    ///
+    /// A lower level makes the node behave like an earlier release. To change the level that a cluster uses, call
+    /// [`Raft::change_feature_level`](crate::Raft::change_feature_level).
     pub feature_level: FeatureLevel,
-    /// Reads that wait for their read index; above it, reads are refused. A leader keeps as many questions of its followers besides,
-    /// and at least two of each.
+    /// The most reads that may wait for confirmation at this node before further reads are refused.
+    ///
+    /// A leader also keeps up to this many read requests from its followers, and at least two from each follower.
     pub reads_max: usize,
-    /// A read fails if it has no answer after this time.
+    /// How long a read may wait for confirmation before it fails.
     pub read_timeout: Span,
-    /// A proposal whose outcome is not known after this time is reported as unknown. A replica with links may hold it for a quarter
-    /// of this time before.
+    /// How long a proposal may take before its outcome is reported as unknown.
+    ///
+    /// Under overload, a replica with links may first queue the proposal for a quarter of this time.
     pub proposal_timeout: Span,
-    /// Proposals of this node whose outcome is not known yet; above it, proposals are refused.
+    /// The most proposals that may be pending at this node before further proposals are refused.
     pub proposals_max: usize,
 }
 

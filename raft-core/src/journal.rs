@@ -111,12 +111,15 @@ pub enum DiskOp {
 /// Sizes of a journal's files.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JournalConfig {
-    /// Bytes of a segment: a multiple of [`SECTOR_BYTES`]. A batch larger than that gets a segment of its own size.
+    /// The size of each log file, which must be a multiple of 512 bytes.
+    ///
+    /// 512 is [`SECTOR_BYTES`]. A batch that is larger than a segment gets a segment of its own size.
     pub segment_bytes: u64,
-    /// Bytes of entries in one batch (one sync). A single larger write gets a batch of its own.
+    /// The most bytes of entries that share one fsync, except that a single larger write is not split.
     pub batch_bytes_max: u64,
-    /// Bytes of the newest entries ([`Entry::size`](crate::Entry::size)) that recovery returns. Older entries are read when they
-    /// are needed.
+    /// The bytes of the newest entries that are loaded into memory at startup.
+    ///
+    /// Sizes are those of [`Entry::size`](crate::Entry::size). Older entries are read when they are needed.
     pub recovered_bytes_max: u64,
 }
 

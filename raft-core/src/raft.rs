@@ -1,4 +1,15 @@
 //! The state machine of one member: events in, actions out.
+//!
+//! An incoming message passes through these steps:
+//!
+//! 1. `idle.rs` takes a shortcut for replies to an idle leader.
+//! 2. `admit.rs` checks that the message is for this cluster, this member and this boot. A *boot* is the number of a
+//!    start of a member.
+//! 3. `recall.rs` holds it back if this node has just started and is still checking its disk for a rollback.
+//! 4. `term.rs` adopts a higher term, and drops or answers a message of a lower term.
+//! 5. The handler of the current role acts on it: `follower.rs`, `receive.rs`, `leader.rs` or `election.rs`.
+//!
+//! The host then polls actions until there are none (`output.rs`).
 
 mod absence;
 mod abstention;

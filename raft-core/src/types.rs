@@ -83,7 +83,15 @@ pub struct Round(pub u64);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Instant(pub u64);
 
-/// A span of time in microseconds.
+/// A duration in microseconds. All timeouts and intervals in the settings have this type.
+///
+/// # Example
+/// ```
+/// use raft_core::{Config, Span};
+///
+/// let config = Config { election_timeout: Span::from_millis(1_000), ..Config::default() };
+/// assert_eq!(config.election_timeout, Span(1_000_000));
+/// ```
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Span(pub u64);
 

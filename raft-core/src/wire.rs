@@ -40,14 +40,18 @@ pub use links::{LINKS_MAX, Links};
 /// Sizes of datagrams and messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WireConfig {
-    /// Bytes of one datagram at most. At least [`DATAGRAM_BYTES_MIN`]. Peers may use different values.
+    /// The size of the largest datagram that this node sends.
+    ///
+    /// It must be at least [`DATAGRAM_BYTES_MIN`]. Peers may use different values.
     pub datagram_bytes_max: usize,
-    /// Bytes of one message at most; a longer message is neither sent nor reassembled. The limit must leave
-    /// room for the largest append: the larger of `append_bytes_max` and `command_bytes_max` of
+    /// The size of the largest message that is sent or reassembled.
+    ///
+    /// It must allow for the largest append: the larger of `append_bytes_max` and `command_bytes_max` of
     /// [`Config`](crate::Config), plus 1 KiB.
     pub message_bytes_max: usize,
-    /// Bytes of partly reassembled messages of one peer; above it, the oldest are discarded. At least
-    /// `message_bytes_max`.
+    /// The most bytes of partly reassembled messages kept for one peer.
+    ///
+    /// Above this limit, the oldest messages are discarded. It must be at least `message_bytes_max`.
     pub joining_bytes_max: usize,
 }
 

@@ -1,5 +1,7 @@
 //! The epoch that began on this directory ([`found_anew`](super::found_anew)). The identity is written once, and has the epoch
 //! before. The log has the new one, but may be lost to damage. So an empty file has it in its name.
+//!
+//! A file name needs no new layout, and earlier versions ignore the file.
 
 use alloc::format;
 use alloc::string::String;

@@ -6,6 +6,14 @@
 //! Records are written one after the other, each synced before the next. So if records newer than the newest intact one were
 //! lost, the first of them was in the slot after it. If both copies of that slot are bad, a vote may be lost, and the node must
 //! not start. If both copies of any other slot are bad, they held an older record, or none.
+//!
+//! A record also names the newest durable segment and batch, so that recovery notices a log that has lost its last file
+//! and does not mistake it for a shorter log. When the node is idle, it writes a record only for that purpose, called a
+//! *seal*, which marks the last batch as durable.
+//!
+//! A damaged slot that held an older record is zeroed, because it will later be the slot after the newest record. If
+//! both files are too short and have lost the same slot, the node refuses to start, because a new file would lose what
+//! only the old one held.
 
 use alloc::borrow::ToOwned;
 use alloc::format;

@@ -11,6 +11,13 @@
 //!
 //! The node acknowledges nothing before it has a target, and acknowledges the target only after that write. So a leader knows from
 //! acknowledgements who could be elected, and gives the cluster to nobody else.
+//!
+//! The node does not compare the remainder of its log either, because its last entry may be one that no other node ever
+//! had. Its answer says that the vote is unchecked, and the candidate decides whether the vote counts, because the
+//! damaged node may have lost the configuration in force. The argument needs a joint configuration for every change of
+//! voters: a majority of two voters and a majority of three may share only one node. `tests/explore.rs` finds a
+//! violation as soon as a voter is added without one, and `raft-core/tests/all/abstaining_votes.rs` as soon as one more
+//! unchecked vote counts.
 
 use alloc::boxed::Box;
 

@@ -1,5 +1,15 @@
 //! The two steps of a campaign: a pre-candidate asks whether it would be elected (thesis §9.6), and a candidate requests votes
 //! (Raft §5.2).
+//!
+//! An election waits for two disks in a row: the candidate writes its vote before it sends requests, and a voter writes
+//! its vote before it answers. Each such write takes two syncs. So the candidate adds the time of its own write to its
+//! election timer, and a voter restarts a timer that expired while its vote was being written. Otherwise three voters
+//! with syncs of 250 ms and an election timeout of 300 ms would campaign forever.
+//!
+//! Raft separates campaigns by random timeouts, which works only if a round trip is much shorter than those timeouts.
+//! With a round trip of 260 ms and the default timeout, four voters that are all needed would split most votes, and a
+//! wider random range would slow down every failover. But two nodes that would split a vote hear each other's pre-vote
+//! first, so one of them yields. That only omits a campaign, so it cannot harm safety.
 
 use alloc::collections::VecDeque;
 

@@ -1,4 +1,8 @@
 //! The configurations of a log. Each one is in force from its entry on, and is removed with that entry (Raft §6).
+//!
+//! The *founding* configuration has the members that the cluster started with, and is empty at a server that waits to
+//! be added. The *live* configurations are the last committed one and all later ones: each of them may still decide an
+//! election or a commit.
 
 use alloc::vec::Vec;
 

@@ -1,6 +1,13 @@
 //! Files of this node are damaged, and its state is whole. So it needs no peer: its next snapshot replaces them.
 //!
 //! That snapshot waits for no follower, since what is kept for one may be what can't be read.
+//!
+//! Stopping the node so that its peers repair it would throw away its one intact copy, the state in memory. Two such
+//! nodes would cost the quorum that scrubbing is meant to protect.
+//!
+//! The repair waits for disk space for the snapshot and two segments, and the node should not be restarted meanwhile. A
+//! damaged segment is removed once the node has applied as many entries as its log had at that segment's end. If the
+//! node reads the damaged part for use before then, it stops, and abstains after its next start.
 
 use serde::{Deserialize, Serialize};
 

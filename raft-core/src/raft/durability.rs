@@ -5,6 +5,24 @@
 //!   ──────────┼────────────┼──────────┼──────>  numbers of writes
 //!    synced     under way    pending
 //! ```
+//!
+//! The core withholds these messages until the writes that they depend on are durable:
+//!
+//! | message | waits for | where |
+//! |---|---|---|
+//! | `RequestVote` | the term, the node's own vote and the log | `candidate.rs`, `may_ask` |
+//! | `VoteAnswer` | the term and the vote | `node.rs`, `hold` |
+//! | `PreVoteAnswer`, `NotMember`, `StaleTerm`, `ReadIndexAnswer`, `AbstentionAnswer` | the term | `node.rs`, `hold` |
+//! | `HeartbeatAnswer`, `AppendRejection` | the term | `follower.rs`, `due_answer` |
+//! | `AppendAcknowledgement` through index m | the term, and the log through m | `follower.rs`, `due_answer` |
+//!
+//! An acknowledgement also waits for the installation of a snapshot that covers m, and for the end of the abstention if
+//! m completes a repair. Other messages wait for nothing, because a node leads only after its own vote is durable.
+//!
+//! The write queue is bounded by time as well as by size. Proposals are refused while the oldest write has been
+//! *behind* for half an election timeout, because the next vote would otherwise wait as long. A write is behind once
+//! two other batches have become durable since it was submitted. One batch would not be enough, because all writes that
+//! arrive during a slow sync share the next batch.
 
 use alloc::boxed::Box;
 

@@ -7,6 +7,11 @@
 //! 3. Nobody sends a message, and no leader appends a command, of a level above that of a configuration that is still needed.
 //! 4. The operator may start an older version at any moment. It refuses a log that needs more than it knows, and stops when a leader sends
 //!    it one.
+//!
+//! A new kind of message or command needs a new level: add a constant to `FeatureLevel`, and check `feature_level()`
+//! wherever the message is sent or the command is appended. The level in force is the lowest one among the
+//! configurations that may still count. So a new feature is not used before the new level is committed, nor after a
+//! lower level is in the leader's log.
 
 use super::leader::Leader;
 use super::{Node, Raft, StopCause};

@@ -1,4 +1,8 @@
 //! The follower: it handles its leader's appends and heartbeats (Raft §5.3), and answers them.
+//!
+//! A heartbeat is answered only if its round is new, so that a leader can announce each new commit index without
+//! getting a reply to each announcement. A rejection of an append is never stale: the follower stores one until it is
+//! polled, a newer rejection replaces it, and an append that fits discards it.
 
 use alloc::boxed::Box;
 

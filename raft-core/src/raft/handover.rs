@@ -4,6 +4,11 @@
 //! An entry that the leader appends while the successor's requests for votes are under way costs the successor the election, and the
 //! cluster its leader. So after it has asked, the leader waits for more than a round trip.
 //!
+//! That wait lasts three and a half election timeouts at most. After the handover, a follower asks the former leader
+//! what became of the commands that it had forwarded. It waits an election timeout for the answers, but only one
+//! heartbeat interval if the term ended without a handover, because that leader is probably dead. Without an answer,
+//! the outcome is unknown.
+//!
 //! `leadership.rs` decides when a leader hands over by itself, and to whom.
 
 use serde::{Deserialize, Serialize};

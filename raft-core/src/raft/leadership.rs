@@ -6,6 +6,51 @@
 //!
 //! A follower reports its own rank with a [`Claim`](crate::message::Claim) (see `fitness.rs`). The host adds facts that the core can't
 //! observe, such as a low disk or a cut link, but it never ranks successors.
+//!
+//! # Health
+//!
+//! The times below are those of the default settings.
+//!
+//! - A leader *must leave* if it has been removed, the host has called `step_down`, its disk has stalled, or its state
+//!   machine is damaged. Any voter ranks higher.
+//! - A leader is *unfit* if its disk is nearly full, or if its state machine, or its disk compared with those of a
+//!   majority, has been far behind for 1.55 s: an eighth of `proposal_timeout` plus an election timeout.
+//! - A follower is unfit (`fitness.rs`) once a new command would wait for its state machine for a 32nd of
+//!   `proposal_timeout`.
+//!
+//! A leader tolerates more lag than a follower, so a command that is slow on all members moves nothing. A single query
+//! that blocks the leader for 1.55 s does move the leadership. To keep a flood of queries from driving out each leader
+//! in turn, a leader that is behind its followers gives queries only a sixteenth of its time.
+//!
+//! Unless the leader must leave, a successor must also answer, keep up with the log, and be less than an election
+//! timeout away. Priorities move nothing during a membership change. Unfit members still vote and campaign, and members
+//! of release 0.1.1 never report that they are unfit.
+//!
+//! # Stalled disks
+//!
+//! A write can be old because it waited behind others, or because the disk makes no progress. Only the second case
+//! makes a leader step down (`leader.rs`). Shortly before that, the leader looks for a successor, so that nobody waits
+//! for an election timeout. It does so only if a majority without it has made durable what its own disk has not, which
+//! proves that their disks are ahead. Otherwise a cluster whose disks are all slow would keep changing leaders, and
+//! with two voters the successor would need the vote of the stalled disk.
+//!
+//! # Probation
+//!
+//! A voter is *on probation* after a handover to it has failed, after it has given up the leadership for its health,
+//! for its links or by `step_down`, and after it has lost the leadership without a handover although it has a priority.
+//! Meanwhile its priority does not move the leadership, and it is the last choice of the leader whose handover failed.
+//! If it left for its health or its links, its reach does not count either. The first probation lasts 30 s and each
+//! repetition four times as long, up to 32 minutes. Probations outlast terms, but not restarts. A lost election is
+//! forgiven when the host newly reports that the voter reaches more members than its leader.
+//!
+//! A leader that has handed over for such a reason delays its next campaign by three election timeouts, so that it does
+//! not win the leadership back if its successor fails.
+//!
+//! # Partial partitions
+//!
+//! A leader may be unable to commit with the voters that it reaches, because one of them has a nearly full or hung
+//! disk. It then hands over to any fit voter that reaches a majority without those voters, even one that is on
+//! probation or reaches no more voters than the leader.
 
 use alloc::vec::Vec;
 use core::cmp::Reverse;

@@ -9,6 +9,28 @@
 //!
 //! A configuration is in force on a node as soon as it is in the node's log, and is rolled back with it. Every change of the voters
 //! goes through a joint configuration, even if only one voter comes or goes: see [`Configuration::elects`].
+//!
+//! At most one configuration is undecided, because a leader appends one only after the previous one, and an entry of
+//! its own term, are committed. A change of learners or addresses alone takes a single entry. A later leader completes
+//! each joint configuration in its log, but knows nothing of a change that has not got that far.
+//!
+//! A change must not end the service:
+//!
+//! - The newcomers and a majority of the target must keep up with the log and be fit (`fitness.rs`), unless no majority
+//!   is fit at present. A fit voter, or the leader, is removed only if a fit voter stays.
+//! - A voter with a slow disk must not become necessary. If a majority acknowledges within an election timeout at
+//!   present, a majority of the target must too. The leader uses empty entries to time a voter that was slow or has
+//!   been idle for long.
+//!
+//! A new server votes as soon as any configuration in its log names it, even as a learner, because it may learn late
+//! that it became a voter and a candidate may need its vote.
+//!
+//! A removed voter keeps voting, and even campaigns without counting itself, until it knows that its removal is
+//! committed, because it may be the only server with the newest log (thesis §4.2.2). The leader sends it the log until
+//! it has answered a heartbeat with the commit index of its removal. A server that was down meanwhile campaigns when it
+//! returns, and a member that refuses its pre-vote answers `NotMember` with a committed entry as of which the server is
+//! no member. If the server's log has that entry, it has the removal too. If not, the server could not win an election
+//! anyway, so it loses nothing by not campaigning.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

@@ -1,4 +1,8 @@
 //! The parts that all roles share: the clock, the log and answers.
+//!
+//! The core never reads a clock. It adds up the differences between the host's readings. A reading below the previous
+//! one adds nothing, and the next difference starts from that lower reading. If the core measured from the highest
+//! reading instead, a clock that was an hour ahead for a moment would keep the node from campaigning for an hour.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;

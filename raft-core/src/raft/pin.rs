@@ -9,6 +9,10 @@
 //! ```
 //!
 //! [`pinned_bytes_max`](crate::Config::pinned_bytes_max) ends the wait, so the log stays bounded.
+//!
+//! A snapshot that a follower is receiving, or whose entries it is catching up on, is called *pinned*. A follower that
+//! has acknowledged nothing new for four election timeouts pins nothing. Neither does a receiver that has no disk space
+//! for the snapshot, has been silent for 16 election timeouts, or has made no progress for 128.
 
 use super::leader::Leader;
 use super::progress::{Mode, Progress};

@@ -1,4 +1,7 @@
 //! A leader's record of one peer (Raft figure 2: nextIndex and matchIndex).
+//!
+//! A leader first *probes* a peer: it sends one append at a time until it knows where the two logs agree. Then it
+//! *pipelines* many appends without waiting for their acknowledgements.
 
 use alloc::boxed::Box;
 

@@ -14,6 +14,26 @@
 //! meanwhile. What no member has heard, or no member that is up, is not noticed.
 //!
 //! A promise of a new term replaces the earlier ones in [`Heard`]. So a member that meets a new boot which has not asked it tells unasked.
+//!
+//! The code calls this check *recall*, and a rollback *set back*. `docs/explanation/design.md` states its promise and
+//! its limits. These details matter to the argument:
+//!
+//! - Within a term, no promise is taken back, and each one leaves only after it is durable. So a member that has heard
+//!   more than the disk holds proves a rollback. Once a member has answered, it drops the messages of earlier boots.
+//! - A leader notes only acknowledgements of entries that its log has held since its election. Earlier entries were
+//!   committed before its term, so an acknowledgement of them counts towards no majority.
+//! - During a later wait, a candidate gives up. The successor of a handover only pauses: it neither asks for votes nor
+//!   takes office until the members that have spoken have answered.
+//! - A boot number that two starts have used is recognised by a random number of each start, so the host must pass a
+//!   new seed each time. A process whose directory was copied stops when the copy has a higher boot.
+//! - A repaired member does not vote again in the term of its repair, because it may have voted in that term before the
+//!   rollback.
+//! - A sole voter cannot be repaired, because the copy may date from before there were other voters.
+//!
+//! After an undetected rollback there can be two histories. A member stops when an append, a snapshot or a read index
+//! of its leader contradicts an entry that it has committed. It therefore answers no linearizable query from a history
+//! that the leader lacks, with one exception. If a lost vote gave one term two leaders, their entries have equal ids,
+//! and a member notices that only if the second leader speaks to it in that term.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

@@ -5,6 +5,11 @@
 //!
 //! A disk without room does not stop the node: the file is removed, the leader receives an answer, and the node accepts pieces
 //! again after an election timeout.
+//!
+//! In the journal's queue, a vote would wait behind the pieces, and a snapshot of gigabytes would stall the node. That
+//! is why `Action::Receive` is separate from `Persist` and is confirmed separately. One record in the journal then
+//! makes the snapshot current and empties the log. The follower acknowledges neither the snapshot nor anything after it
+//! until that record is durable.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};

@@ -1,4 +1,11 @@
 //! The last runs of entries that were copied from the log or into it.
+//!
+//! The disk, each follower and the state machine mostly need the same entries. So the log copies them once, into a
+//! reference-counted block, and keeps the last eight blocks at hand.
+//!
+//! `Entries` could hold a single entry inline instead of in a block. That is no faster, because each message and each
+//! write gets larger, and it would remove the auto trait `Freeze` from released types. A leader therefore reuses the
+//! blocks of single entries. For longer runs, reuse is no faster than a new block.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,8 @@
 //! The leader's side of a snapshot transfer (Raft §7, InstallSnapshot). Pieces are sent ahead of their answers.
+//!
+//! A snapshot is identified by its last entry, length and digest, so another leader with the same snapshot continues
+//! the transfer. If the follower has no disk space, the leader waits an election timeout, then twice as long each time
+//! up to eight timeouts, and at least as long as the failed attempt took.
 
 use serde::{Deserialize, Serialize};
 

@@ -13,6 +13,23 @@
 //!
 //! Architecture Invariant: only an acknowledgement of a later packet causes a repair, and no timer does. So a stream, which loses
 //! nothing, carries each byte of a lane once.
+//!
+//! A *lane* is an ordered queue of messages. Entries, snapshots and forwarded commands have one each, and the lanes
+//! take turns. The *room* of a link is the number of bytes that a leader may have in flight on it: four congestion
+//! windows, up to `unsynced_bytes_max` and 16 MiB.
+//!
+//! Losses are repaired here rather than by Raft, because Raft's messages are frozen, and a rejection names only the
+//! first gap, waits for a disk, and concerns a message of up to 56 datagrams. This layer sees each datagram, measures
+//! the path alone, and covers forwarded commands too. QUIC would not fit: `quinn-proto` needs `std`, draws its own
+//! random numbers and cannot be cloned, and its datagrams wait for its window, so votes would too. Plain CUBIC takes
+//! each loss for congestion, and so uses about a hundredth of a long path that loses 1 %.
+//!
+//! - A busy link copies each heartbeat into up to three of its next packets, because a full queue can drop several
+//!   heartbeats in a row.
+//! - If a reply is overdue and the peer has sent no packet for half a second, votes and heartbeats are also sent
+//!   without the link, because the peer may have been downgraded.
+//! - A link resets, and drops what it holds, if nothing gets through for two seconds, if its peer has restarted, or if
+//!   its peer keeps speaking only without it.
 
 mod congestion;
 mod delay;

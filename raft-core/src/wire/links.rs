@@ -67,6 +67,28 @@ const DOUBT_MESSAGES: u32 = 2;
 /// `examples/replica.rs` is such a host.
 ///
 /// Each link holds at most 32 MiB and four times `message_bytes_max` to send, and as much to receive. An idle one holds about a kilobyte.
+///
+/// # Limits
+///
+/// - A link is not fair to TCP behind a queue that is shorter than 2 ms, an eighth of the round trip, or the jitter. It
+///   takes the losses there for random, and retransmits up to a third of its packets. So does a new link beside a lossy
+///   link.
+/// - It does not reach the full rate above 15 % loss unless you call `expect_loss`, nor with both loss and a jitter
+///   above half of the round trip.
+/// - A new or idle link starts slowly: its window doubles with each round trip, from 12 kB or less.
+/// - Heartbeats do not get through a queue that other senders keep longer than the election timeout.
+/// - A follower's commands can be reordered when its link is reset, which a very late packet from an earlier start of
+///   the peer also causes. If both ends get such a packet, entries stall for up to a second.
+/// - Entries do not get through if the round trip exceeds 20 seconds, or if the path drops datagrams of
+///   `datagram_bytes_max`. The link does not search for a size that passes.
+///
+/// # Peers without a link
+///
+/// A peer of an earlier release, or a host with only an `Encoder`, gets each message as one burst of datagrams without
+/// congestion control. The leader retransmits lost appends itself, so a long, lossy path stays mostly unused. For such
+/// a path, set `window_bytes_max` and `chunks_in_flight_max` to nine tenths of what the path carries in a round trip,
+/// which its queue must be able to hold. Raise `window_appends_max` to match, and `reorder_bytes_max` to twice the
+/// window. `expect_loss` adds parity datagrams.
 #[derive(Clone, Debug)]
 pub struct Links {
     own: Member,

@@ -60,11 +60,12 @@ fn each_control_breaks_its_rule() {
 }
 
 #[test]
-fn the_manual_names_each_scripted_world() {
-    let manual = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/explanation/design.md");
-    let manual = std::fs::read_to_string(manual).expect("the page is there");
+fn the_table_of_mechanisms_names_each_scripted_world() {
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/explore/src/explore/scripted/worlds.rs");
+    let source = std::fs::read_to_string(source).expect("the file is there");
+    let table: String = source.lines().filter(|line| line.starts_with("//! |")).collect();
     for name in Scripted::all().iter().map(Scripted::name) {
-        assert!(manual.contains(&format!("`{name}`")), "{name}");
+        assert!(table.contains(&format!("`{name}`")), "{name}");
         assert!(Model::named(name).is_none(), "two worlds are called {name}");
     }
 }

@@ -1,4 +1,4 @@
-//! What waits for the disk, and what does not: one test for each row of the table in ARCHITECTURE.md.
+//! What waits for the disk, and what does not: one test for each row of the table in `raft/durability.rs`.
 //!
 //! The disk is stalled, something happens, and the test looks at what left before the sync and after it.
 

@@ -8,6 +8,11 @@
 //! Two states are the same if the nodes and the messages under way are, whatever the random numbers. Time stands still, but for the search
 //! about leases: there it passes in steps, and nodes are patient with a leader that they heard. Heartbeats are always lost, since appends tell followers the same. So are answers to messages of an old term: old leaders go on for as long as they
 //! can. Every leader changes the members as soon as it may.
+//!
+//! The workspace has three exhaustive searches, because none covers another. This one runs bare cores, and so reaches
+//! membership changes beside damaged, wiped and rolled-back disks. The simulator's `explore` runs cores with their
+//! journals, but has no wiped disks. `raft-core/tests/all/abstaining_votes.rs` runs a model of votes and logs, and so
+//! reaches several damaged disks among four voters.
 
 mod cases;
 

@@ -7,6 +7,11 @@
 //! | a loss counts only beside a queue and above the path's usual loss, or if a fifth is lost | a path that loses packets by chance is not full |
 //! | a long queue counts like a loss | heartbeats wait in that queue too, also those to other peers |
 //! | it grows quickly while there is no queue | after a cut, CUBIC needs many seconds to fill a long path |
+//!
+//! A queueing delay of 50 ms counts as long. The links of a node may share one line, so busy links share an initial
+//! window of 19 kB, and all share what they know of random loss. A long queue shrinks the window by less if the
+//! follower is falling behind, so that the follower keeps up under overload. If three reductions leave the round trip
+//! unchanged, the link assumes that the route has become longer, and resumes with at least half of its former window.
 
 use super::delay::{Delay, News, PERIOD};
 use super::flight::Sent;

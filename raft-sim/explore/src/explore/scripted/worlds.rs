@@ -1,4 +1,18 @@
 //! The scripts. In each of them n1 leads at the beginning, and all have applied its first entry.
+//!
+//! `docs/explanation/design.md` states the promise of each mechanism. A *control* removes one assumption of that
+//! promise, and must then break a rule. Run any of them with `cargo sim-release explore NAME`. The last two rows are
+//! from the thesis: a lease gives no stale read, and a restored state is that of the entries which its snapshot covers.
+//!
+//! | mechanism | worlds | controls |
+//! |---|---|---|
+//! | rollback detection | `rollback`, `rollback-leader` | `rollback-alone`, `rollback-unheard`, `rollback-level-1` |
+//! | epochs | `epoch` | `epoch-apart` |
+//! | abstaining votes | `abstain`, `abstain-even`, `abstain-change` | `abstain-unnoticed` |
+//! | quiescence | `quiet`, `quiet-deposed`, `quiet-change` | `quiet-unasked`, `quiet-forced` |
+//! | handover by a damaged leader | `handover`, `handover-nobody` | `handover-unstarted` |
+//! | leases | `lease` | `lease-drift` |
+//! | snapshots | `snapshot` | `snapshot-rotten` |
 
 use raft_core::FeatureLevel;
 
