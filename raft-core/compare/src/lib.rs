@@ -5,7 +5,7 @@
 //! - the same with `--bin counts`: allocations, messages and bytes, which are the same on every run.
 //! - the same with `--bin groups`: 10,000 idle groups.
 //! - the same with `--bin work`: a fixed amount of our work, for counters of instructions.
-//! - the same with `--features openraft --bin whole`: `Replica` beside openraft 0.10. The README has its method.
+//! - the same with `--features openraft --bin whole`: `Replica` beside openraft 0.10. Its module comment has the method.
 //!
 //! What is compared: nodes of one cluster in one thread; messages are passed as values, ready to be encoded; a window
 //! of proposals is kept outstanding at the leader; pre-vote and check-quorum are on; an append carries 64 KiB at most
@@ -18,6 +18,18 @@
 //! - noraft has no pre-vote, check-quorum or limit on appends under way. Its host stores the commands: see its module.
 //!
 //! Payloads are clones of one `Bytes`: no copy on either side.
+//!
+//! Neither side encodes or decodes messages. Our `commit_notices` is off, which corresponds to `skip_bcast_commit`.
+//!
+//! # Where the time goes
+//! `perf record target/release/speed --only raft-core 3 16 WINDOW 3` records a profile.
+//!
+//! - With a window of 1, each entry needs 4 messages, 3 writes, 3 batches to apply and 17 polls. The profile is flat, and about a fifth of
+//!   the instructions belong to the benchmark's loop.
+//! - With wide windows, an entry is copied three times in three nodes: once out of the leader's log, for its disk, both followers and its
+//!   state machine together, and once into each follower's log. A copy clones a reference count, and not the bytes. Over a real network, a
+//!   follower gets its entries from its decoder instead, but the other savings remain.
+//! - With 256 B and a window of 1,024, an append of 64 KiB holds a fifth of the window. A follower then copies five appends into one write.
 
 use std::time::Duration;
 

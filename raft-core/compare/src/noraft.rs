@@ -2,6 +2,10 @@
 //!
 //! Its log has positions, but no commands, and it has no timers. So the host stores the commands, adds them to appends, limits the
 //! size of an append, finds what is to be applied, and counts ticks.
+//!
+//! This host is measured together with noraft. All proposals of a round become one append of at most 64 KiB, and all followers share one
+//! copy of its commands. The rows for ticks measure this host alone. An election is one round of messages shorter than ours, because noraft
+//! has no pre-vote. It also has no check-quorum or flow control, and does not track which writes are durable.
 
 use std::collections::VecDeque;
 use std::rc::Rc;

@@ -1,4 +1,19 @@
 //! Data directories of earlier releases, as a user of the library opens them: see `tests/released/README.md`.
+//!
+//! # How the data was made
+//! Each cluster in `node-N.tar.gz` began with nodes 1, 2 and 4. Node 3 was added before the snapshot, and node 4 was removed after it.
+//! `expected.json` has the keys, the digest, the members, and retries with their answers.
+//!
+//! - ef7c1de1 stopped at entry 287 with 167 keys. After the snapshot, the leadership moved, one session was closed and two were opened.
+//! - d62c3969 stopped at entry 273 with 168 keys. Deletions, session commands and failed `CAS` commands lie on both sides of the snapshot.
+//! - b0c71e6 stopped at entry 500 with 172 keys.
+//! - In b2acc02, `three-nodes` has snapshots, deletions and a session, and `one-node` has the key `colour` and no snapshot. `deletion` has
+//!   three nodes after a `DEL` in a session, of which only node 1 has a snapshot that covers the deletion.
+//!
+//! `stock-ef7c1de1.tar.gz` has two multi-Raft clusters after snapshots and replica moves, with one node killed, one member with a redb store,
+//! and five backups. `stock read-sample FOLDER` and `jobs read-sample FOLDER` check the archives of these programs; the latter changes the
+//! folder. In `raft-net/kv/tests/released`, `backup.jsonl` is a `raft-kv backup` of each release's cluster, and `node-1.recording` is the flight
+//! recording of its node 1.
 
 mod crashes;
 mod names;

@@ -1,5 +1,45 @@
 //! The results of a shard as JSON lines: what `run --results` writes, and `merge` reads.
-//! `raft-sim/fleet/README.md` describes them.
+//!
+//! # The file of a shard
+//! The file grows while the shard runs, so that an interrupted shard leaves the failures that it has found.
+//!
+//! The first line says what follows. `build` is a hash of the program; `seeds` are those of the whole sweep, from
+//! `start` to before `end`:
+//!
+//! ```json
+//! {"format":"raft-sim-results","version":1,"build":"ae9e14d25675716a","seeds":{"start":0,"end":8000},"shard":"0/8"}
+//! ```
+//!
+//! The version grows when a reader of the version before would misunderstand a file.
+//!
+//! For each seed that failed, there is a line like this one. `marks` are the situations of the event at which it
+//! failed, and `events` is the length of the run:
+//!
+//! ```json
+//! {"failure":{"seed":91,"kind":"invariant","oracle":"commit-quorum","marks":["an entry of an earlier term was committed by one of this term"],"events":368,"line":"FAILED [invariant] commit-quorum: ... | cargo sim replay 91 --html seed-91.html"}}
+//! ```
+//!
+//! Seeds with the same rule (`oracle`) and the same situations fail in the same way: `merge` and `run` report one of them,
+//! the one with the fewest events, and the number of others.
+//!
+//! The last line has the totals:
+//!
+//! | field of `totals` | meaning |
+//! |---|---|
+//! | `seeds`, `milliseconds`, `virtual_seconds` | how many runs, how long they took, and how much time passed in them |
+//! | `effects` | for each fault and each outcome of an operation: `times`, and `seeds` in which it was `possible` and that `reached` it |
+//! | `marks` | the same for each situation, with `hits` and how often its question was `evaluated` |
+//! | `tallies` | the same as `effects`, for further counts |
+//! | `exemptions` | for each exemption: `seeds`, of which `reached` of `possible` needed it, and its `ceiling` per 1,000 |
+//! | `events`, `operations` | a histogram: for each value, the number of runs that had it |
+//! | `measures` | the same for each cost, in % of what is allowed |
+//! | `longest_still` | the longest stall of a healthy node, in % of the bound |
+//!
+//! # The lines of `run --json`
+//!
+//! Each line describes one seed, with its `world`, its counts, its `exemptions` and its `known_defect`. A `failure` names its rule (`oracle`), and the
+//! `node` and `group` that violated it. `act` is what that node did, with the `other` node, the `term` and the `index` where they apply. `act` is
+//! `null` if no single action violated the rule, and `node` is `null` if the rule is about the whole cluster.
 
 use std::fs::{self, File};
 use std::io::{BufWriter, Write as _};

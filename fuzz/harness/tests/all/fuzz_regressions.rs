@@ -1,5 +1,21 @@
 //! What fuzzing once found, and the inputs that it starts from, on stable: each file of `fuzz/regressions/<target>/` and
 //! `fuzz/seeds/<target>/` goes through its target. A crash becomes a test by being copied there.
+//!
+//! | input | what was wrong |
+//! |---|---|
+//! | `cluster/restarts-with-a-full-disk` | the simulator: a node with a full disk started again after a microsecond, a million times, when no byte was left to keep it down |
+//! | `core_steps/pre-vote-before-the-end-of-abstention-is-durable` | the check was too strict: a pre-vote promises nothing, so it waits for no write |
+//! | `core_steps/damage-...` | the check was too strict: a log cut at damage is the log before that batch, with what was overwritten since |
+//! | `core_steps/commit-before-the-truncation-is-handed-out` | the check was too strict: what replaces a truncated entry may be committed before the host polls the write |
+//! | `core_steps/all-of-a-snapshot-is-there-while-the-disk-reads` | the core: a piece that waited for the disk left a tick due that did nothing, so the host ticked without end |
+//! | `core_steps/mail-that-was-lost-before-all-follow` | the check was too strict: a leader that had not heard anybody for long stepped down before it could ask |
+//! | `core_steps/many-pieces-of-one-byte` | the check was too strict: 3,000 pieces of one byte take longer than it allowed |
+//! | `core_steps/a-deceived-node-gets-what-it-loaded` | the check was too strict: a liar had stopped the node earlier in the same step, and a load that came then could not keep it running |
+//! | `core_steps/a-liar-says-that-the-disk-was-set-back` | the check was too strict: a running node abstains too, when another member has heard more of it than its disk holds |
+//! | `core_steps/a-learner-with-the-newest-log-campaigns` | the check was too strict: a learner campaigns after it had to refuse a candidate with an older log |
+//! | `checker/shrinking-beyond-its-budget` | the check was too strict: a counterexample is minimal within a budget |
+//! | `journal_recover/file-cut-inside-a-sector` | the target's disk: a file that was cut short grows again when it is written |
+//! | `link/both-first-offers-are-lost` | the check was too strict: it demanded a link before the time for a second offer had passed |
 
 use std::fs;
 use std::path::{Path, PathBuf};

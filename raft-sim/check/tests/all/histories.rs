@@ -1,4 +1,25 @@
 //! Recorded histories, each with the verdict that is known for it.
+//!
+//! # The files in `tests/data/histories`
+//! `jepsen/*.log` (model `etcd`: one register, initially nil). One event a line, order in the file is real-time order. A line is
+//! `INFO  jepsen.util - P  :T  :F  V` with any white space between the fields; other lines are ignored. P is a process, T one of
+//! `invoke ok fail info`, F one of `read write cas`.
+//!
+//! | line | meaning |
+//! |---|---|
+//! | `:invoke :read nil`, `:invoke :write N`, `:invoke :cas [A B]` | a call; one open operation a process |
+//! | `:ok :read nil`, `:ok :read N` | the read saw nothing, or N |
+//! | `:ok :write N`, `:ok :cas [A B]` | done |
+//! | `:fail :cas [A B]` | failed for certain: the value was not A |
+//! | `:fail :read :timed-out` | no result: drop it |
+//! | `:info :write :timed-out`, `:info :cas :timed-out` | unknown outcome: pending for ever; the process is not used again |
+//!
+//! Values repeat, so the unique-value fast path does not apply.
+//!
+//! `kv/*.txt` and `synthetic/*.txt` (model `kv`: strings by key, each initially empty). One EDN map a line:
+//! `{:process P, :type :invoke, :f :get, :key "K", :value nil}`, then `{:process P, :type :ok, :f :get, :key "K", :value "V"}`;
+//! `:put` sets and `:append` concatenates, with the argument on both lines. No escapes inside strings. A call without a return (`e-`
+//! files) is pending for ever. Model `kv-nopart` is the same without partitioning by key.
 
 use std::path::{Path, PathBuf};
 

@@ -1,4 +1,20 @@
 //! A process around a `RawNode`, written by the documentation of raft-rs.
+//!
+//! The seed chooses `pre_vote`, `check_quorum`, `heartbeat_tick`, `max_inflight_msgs`, `max_size_per_msg` and `batch_append`. It also chooses
+//! between `advance_append` and `advance_append_async`, between single and joint changes, and how late entries are applied.
+//!
+//! | the host | why |
+//! |---|---|
+//! | calls `set_randomized_election_timeout` before each tick | raft-rs draws that number from the system, and nothing else. |
+//! | proposes only at a leader | The network may double a forwarded proposal. |
+//! | uses each read context once, in the whole cluster | raft-rs tells reads apart by it. |
+//! | applies a change of members only when its commit index is durable | A restart must not take a node back by two changes. |
+//! | makes a leader step down that is no voter any more | raft-rs leaves that to its host. |
+//! | gives a node no tick and no message while it writes a snapshot from a leader | A campaign reads the entries after the applied index, which are gone. |
+//! | sends snapshots of its present state | A receiver refuses a snapshot that does not name it. |
+//!
+//! Not covered: `LeaseBased` reads, group commit, `skip_bcast_commit`, entries that are fetched in the background, several messages between two
+//! `Ready`s, and learners in 0.4.0.
 
 mod apply;
 mod members;

@@ -1,4 +1,68 @@
-//! raft-groups beside raft-rs 0.7 on raft-engine 0.4.2: many groups on three nodes, on real files. The README has the method.
+//! raft-groups beside raft-rs 0.7 on raft-engine 0.4.2: many groups on three nodes, on real files.
+//!
+//! # Method
+//! `shards` runs three nodes in one process, on real files with real syncs. It needs Linux. Each node leads a third of the
+//! groups, and each group has one command of 256 bytes in flight, or as many as `--window` says, without a session. Each run has its own process:
+//!
+//! 1. The groups are formed, and each commits 4 commands. The directories are copied.
+//! 2. The load warms up for 0.4 seconds, and then runs for 2. The clock stops at the last reply.
+//! 3. Each replica must apply exactly the commands that got a reply, in order. A refusal or a change of leader fails the run.
+//! 4. Three nodes restart from the copies, which are in the page cache. The clock stops when each replica has applied
+//!    the entries that it knows to be committed, and then its state must have 3 commands. The fourth needs an election, which is not measured.
+//!
+//! CPU time and memory are those of the whole process. Bytes written are those given to system calls, zeros included.
+//! Peak memory grows with the commands of a run, so it counts against the faster side.
+//! Use an idle machine: on two overloaded cores, raft-groups has failed the run with 10,000 groups.
+//!
+//! | both sides | |
+//! |---|---|
+//! | threads of a node | an event loop, which also applies and reads; a writer of the log; one for other work on files |
+//! | writes | one batch with one sync is under way, and the next one collects the writes of all groups. A leader sends before it writes. A commit index is written only with entries. No compression |
+//! | network | encoded messages, in one buffer for each round and receiver; no loss, no delay |
+//! | settings | a heartbeat every 500 ms, an election timeout of 5 s, pre-vote, check-quorum, no commit notices |
+//! | compaction | after 4 MiB in a group, or 512 MiB in a node. **A run of 2 seconds with many groups reaches neither** |
+//!
+//! | | raft-groups | raft-rs on raft-engine |
+//! |---|---|---|
+//! | messages | its link: datagrams of 1,200 bytes, checksums, acknowledgements, congestion control | protobuf, decoded without a copy of the command; the work of TCP is left out |
+//! | log files | 16 MiB, filled with zeros first, as in raft-net; a mirrored table | 128 MiB, allocated in steps, not filled |
+//! | a batch | about 1 MiB at most | no limit |
+//! | applied entries in memory | up to 16 KiB a replica | only those that a follower lacks |
+//! | requests | tickets, timeouts and limits on memory; the leader decodes each command once more, as a check | none of these |
+//! | finding a group | by its id, in maps | by its number, in an array |
+//! | timers | one queue; idle groups become quiescent | each group gets a tick in each heartbeat interval |
+//! | retries | after 500 ms, and the rollback check may take 5 s. Both are longer than the defaults | after a heartbeat; no rollback check |
+//! | applying | within the replica's turn, by `poll_action_applying` | in the `Ready` loop |
+//! | a snapshot | a file, with its own syncs | a value in the next batch; never sent |
+//! | freeing files | collection | `purge_expired_files` at each tick |
+//! | first members | the first node adds two voters, so the log begins with configurations. Meanwhile the clocks skip idle time | three voters from the start |
+//! | restart | one thread reads the log; the start is recorded durably; then each group loads its own entries | up to four threads read it; "logs open" includes loading all entries, in about the order of the file |
+//! | overflow checks | on in raft-core and raft-groups, but not in their generic code, which this program compiles | off |
+//!
+//! | option | default | meaning |
+//! |---|---|---|
+//! | `--groups` | `1,100,1000,10000` | the numbers of groups |
+//! | `--pairs`, `--seconds` | 5 (3 above 1,000 groups), 2 | runs of each side, and the length of the load |
+//! | `--directory` | that of the program | where a run makes its subdirectory; it must be on a disk |
+//! | `--only` | | one run of `raft-groups` or `raft-rs`, for a profile |
+//! | `--inline` | off | on both sides the event loop writes the log itself |
+//! | `--commit-notices` | off | on both sides leaders announce each commit |
+//! | `--prefill MIB` | off | raft-engine gets files of 16 MiB, and fills so many MiB of them before the run. That resembles an engine that has run long enough to recycle files. Its restart fills some again, so ignore those rows |
+//! | `--datagram BYTES` | 1,200 | the datagrams of raft-groups |
+//! | `--cache BYTES` | 16,384 | the applied entries that a leader of raft-groups keeps in memory for followers that lack them |
+//!
+//! # Why raft-groups is slower
+//! `work groups` runs the same load in one thread and in virtual time, so that `.ci/costs` can count its instructions:
+//!
+//! ```sh
+//! cargo build --release --no-default-features --bin work
+//! valgrind --tool=callgrind --cache-sim=yes --LL=1048576,16,64 --toggle-collect='*Lockstep*::commit' target/release/work groups 1000 1 10000
+//! ```
+//!
+//! A command costs about 51,000 instructions on three nodes: 30 % in Raft and `Replica`, 27 % in the rest of the groups' turns, 20 % in
+//! encoding and the link, 10 % in the shared log, and the rest in applying and the host. A smaller replica would not close the gap, because
+//! even with 12 groups, which fit in the processor's cache, a command takes about as long as it takes the peer with 1,000 groups. Appends
+//! and acknowledgements would have to bypass `Replica`, which would mean a second implementation of the commit and durability rules.
 #![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "a host has clocks and threads")]
 
 mod clients;

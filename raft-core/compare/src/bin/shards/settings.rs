@@ -14,7 +14,7 @@ pub const ELECTION_HEARTBEATS: u32 = 10;
 const USAGE: &str = "usage: shards [--groups 1,100,1000,10000] [--window 1] [--pairs 5] [--seconds 2] [--directory PATH]
     [--only raft-groups|raft-rs] [--inline] [--commit-notices] [--prefill MIB] [--datagram BYTES] [--cache BYTES]";
 
-/// The README explains each option.
+/// The comment at the top of `main.rs` explains each option.
 pub struct Settings {
     pub groups: Vec<usize>,
     pub window: usize,

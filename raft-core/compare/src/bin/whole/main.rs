@@ -1,4 +1,40 @@
 //! `Replica` beside openraft: CPU time for a command, from its proposal to its reply and until all nodes have applied it.
+//!
+//! # Method
+//! openraft is a complete library, so its counterpart is `Replica` with its journal. All nodes run in one thread, and messages are passed as
+//! values. A client proposes a window of commands at the leader, without a session, and waits for the replies. Commands without a session
+//! have a shortcut in our encoding, so those of a `Client` cost more. Both sides announce each commit, take a snapshot every 4,096 entries,
+//! and keep as many entries behind it. A command or a reply that is missing, duplicated or out of order ends the program.
+//!
+//! `Replica` does more work here. A store for openraft on a real disk would have to add encoding and checksums, as `--encoded` does.
+//!
+//! | | `Replica` | openraft |
+//! |---|---|---|
+//! | a command | encoded at the leader, decoded there as a check, and decoded on each node | cloned; its payload is static, so neither copied nor counted |
+//! | the log | the real journal: records are encoded, checksummed and padded to sectors | values in a `VecDeque` |
+//! | the disk | files in memory: bytes are copied, and their page faults count | none |
+//! | a snapshot | encoded, checksummed and written | a copy of two numbers |
+//! | scheduling | the loop of the benchmark | tokio's tasks and channels |
+//! | timers | a heartbeat every 1,280 rounds | a heartbeat every second of real time |
+//!
+//! | option | changes |
+//! |---|---|
+//! | `--encoded` | both sides write each append and its answer in postcard with an XXH3 checksum, and read them back. openraft's store also writes each batch so, into files in memory that it never reads. It goes through serde, where the journal writes the fields of a command's entry by hand |
+//! | `--floor` | in the place of `Replica`, only the work on the bytes: a command is encoded once, and each node checksums, copies, decodes and applies it. That is the cost of this design, and no bound for others |
+//!
+//! openraft's mode is the one with the least CPU time:
+//!
+//! | choice | reason |
+//! |---|---|
+//! | tokio's current-thread runtime, feature `single-threaded` | no thread wakes another, and the store needs no locks |
+//! | `client_write_many`, a window in each call | cheaper in wide windows than `client_write_ff`, even if that has a responder without a channel |
+//! | pipelined `stream_append` | as cheap as sequential appends, or cheaper |
+//! | `max_payload_entries` of 4,096 | a window is one append |
+//! | `broadcast_submitted_on_append` off, the default | on, it is no cheaper, and more expensive with a window of 1 |
+//! | writes are flushed within `append`; the commit index is not saved | the least that a store can do |
+//! | tracing's `max_level_off` | events and spans are compiled out |
+//!
+//! To profile one side, run `perf record target/release/whole raft-core "3 nodes  16 B window 1024"`.
 
 mod floor;
 mod peer;
