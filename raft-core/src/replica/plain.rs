@@ -10,34 +10,44 @@ use super::{Format, Now, StateMachine, Time};
 use crate::snapshot::{Sink, Source, SourceError};
 use crate::types::Index;
 
-/// A state that can be serialized whole, with its commands and queries. Inside of [`Plain`] it is a [`StateMachine`].
+/// The simplest way to write a state machine: a serde type with `apply` and `query`.
 ///
-/// It must be deterministic. So use `BTreeMap` and not `HashMap`, whose order differs on each replica.
+/// Wrap the value in [`Plain`] to get a [`StateMachine`], with snapshots and digests derived from its serialization.
+///
+/// The state machine must be deterministic. Use `BTreeMap` rather than `HashMap`, whose order differs on each member.
 ///
 /// # Example
 /// ```
 /// use std::collections::BTreeSet;
-/// use raft_core::replica::{Plain, PlainMachine, StateMachine};
+/// use raft_core::replica::{Plain, PlainMachine};
+/// use serde::{Deserialize, Serialize};
 ///
-/// #[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
-/// struct Names(BTreeSet<u64>);
+/// #[derive(Clone, Default, Serialize, Deserialize)]
+/// struct Names(BTreeSet<String>);
 ///
 /// impl PlainMachine for Names {
-///     type Command = u64;
-///     type Response = bool;
-///     type Query = u64;
+///     type Command = String;
+///     type Response = bool; // Whether the name was still free.
+///     type Query = String;
 ///     type Answer = bool;
-///     fn apply(&mut self, name: u64) -> bool {
+///
+///     fn apply(&mut self, name: String) -> bool {
 ///         self.0.insert(name)
 ///     }
-///     fn query(&self, name: u64) -> bool {
+///
+///     fn query(&self, name: String) -> bool {
 ///         self.0.contains(&name)
 ///     }
 /// }
 ///
-/// let mut names = Plain(Names::default()); // Takes part in a `Replica`, as any other `StateMachine`.
-/// assert!(StateMachine::apply(&mut names, raft_core::Index(1), 7));
-/// assert!(StateMachine::query(&names, 7));
+/// // A unit test needs no cluster.
+/// let mut names = Names::default();
+/// assert!(names.apply("ada".into()));
+/// assert!(!names.apply("ada".into()));
+///
+/// // This is the value that a node or a replica is started with.
+/// let state = Plain(Names::default());
+/// assert!(!state.query("ada".into()));
 /// ```
 pub trait PlainMachine: Clone + Serialize + DeserializeOwned + Send {
     /// A command, which changes the state.
@@ -72,9 +82,11 @@ pub trait PlainMachine: Clone + Serialize + DeserializeOwned + Send {
     }
 }
 
-/// Makes a [`StateMachine`] of a [`PlainMachine`]. A snapshot is the whole value in postcard, and the digest is a hash of the same bytes.
+/// Turns a [`PlainMachine`] into a [`StateMachine`]. See [`PlainMachine`] for an example.
 ///
-/// A snapshot begins with a clone of the state. For a state of many megabytes, implement [`StateMachine`] with a cheaper image and digest.
+/// A snapshot is the entire value encoded with postcard, and the digest is a hash of the same bytes. Each snapshot
+/// starts by cloning the state, so for a state of many megabytes, implement [`StateMachine`] with a cheaper image and
+/// digest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Plain<T>(pub T);
 

@@ -249,6 +249,7 @@ async fn a_replay_needs_no_keys_changes_nothing_and_names_each_format_that_is_fo
 #[test]
 fn the_listings_of_the_manual_are_code_of_this_file() {
     let (page, code) = (include_str!("../../../docs/how-to/state-machines.md"), include_str!("versions.rs"));
-    let listing = page.split("```rust\n").nth(1).and_then(|rest| rest.split_once("```")).unwrap().0;
+    let start = "<!-- From raft-net/tests/node/versions.rs -->\n```rust\n";
+    let listing = page.split(start).nth(1).and_then(|rest| rest.split_once("```")).unwrap().0;
     assert!(code.contains(listing), "{listing}");
 }
