@@ -80,12 +80,6 @@ Exemptions could hide bugs, so `cargo sim run` fails if the share of exempt runs
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/known-issues.md");
         let stored = fs::read_to_string(&path).unwrap();
         let (cases, _) = stored.split_once("<!-- Generated").expect("the page has a generated end");
-        for (_, name, ..) in EXEMPTIONS {
-            assert!(
-                cases.contains(&format!(" (`{name}`)\n")),
-                "docs/reference/known-issues.md has no section for {name}"
-            );
-        }
         let page = format!(
             "{cases}<!-- Generated from here on. Do not edit; run: {REGENERATE} -->\n\n{LAST_SECTION}{rows}"
         );
@@ -94,5 +88,30 @@ Exemptions could hide bugs, so `cargo sim run` fails if the share of exempt runs
             return;
         }
         assert!(stored == page, "docs/reference/known-issues.md is out of date. Run: {REGENERATE}");
+    }
+
+    #[test]
+    fn the_page_of_guarantees_explains_each_case() {
+        // Words of the paragraph about each exemption, in the order of the list.
+        let topics: [&str; EXEMPTIONS.len()] = [
+            "faulty clock",
+            "old copy",
+            "ignores `fsync`",
+            "healthy voters",
+            "forced bootstrap",
+            "old members",
+            "same wrong state",
+            "not deterministic",
+            "too short",
+            "leadership transfer",
+            "long commands",
+            "no voter has",
+            "4 kib",
+        ];
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/learn/guarantees.md");
+        let page = fs::read_to_string(path).unwrap().to_lowercase().replace('\n', " ");
+        for ((_, name, ..), topic) in EXEMPTIONS.iter().zip(topics) {
+            assert!(page.contains(topic), "docs/learn/guarantees.md does not explain {name}: {topic}");
+        }
     }
 }

@@ -1,4 +1,16 @@
 //! What no Raft survives: a member has lost a promise, can't know it, and goes on.
+//!
+//! # All exemptions of the multi-Raft simulation
+//! `cargo groups run` counts each kind.
+//!
+//! - A group need not make progress while one of its possible configurations cannot elect a leader.
+//! - A replica can lose a promise by a rollback or without a trace. Once it makes a new promise or forwards a command before a peer has told
+//!   it of the loss (at once, for an only voter), its group is exempt from all rules but `tickets`, `removed`, `only-the-hit`, `set-back`
+//!   and those of a node, until the group has come to rest. It stays exempt from linearizability, `stale-read` and `freshness`. If it
+//!   violates one of these rules, it is deleted, and the run continues.
+//! - While a node has less than 256 bytes of memory for each replica, `memory` ignores the entries that leaders append themselves.
+//! - While a group's only voter has a wrong state, which outvotes each newcomer, the group is exempt from `moves`. The operator restarts
+//!   that voter.
 
 use raft_core::message::{Envelope, Message};
 use raft_core::{Index, Nonce, Raft};

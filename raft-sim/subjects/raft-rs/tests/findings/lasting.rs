@@ -1,4 +1,7 @@
-//! raft-rs 0.7.0 under faults that last. `docs/explanation/how-it-is-tested.md` describes the results.
+//! raft-rs 0.7.0 under faults that last.
+//!
+//! It serves through kills, pauses, isolated machines and membership changes. If a leader that writes in the background gets a slow disk, it
+//! keeps the leadership, and no read completes for ten seconds. The cause may be in our adapter as well as in raft-rs.
 
 use raft_sim::Hardship::{BadDisks, BadLinks, Changes, Overload, SlowNetworks};
 use subject_raft_rs::{Feature, Variant, Version};
