@@ -1,80 +1,82 @@
-//! A deterministic Raft without I/O: messages, time and requests go in, actions come out.
+//! A sans-IO Raft library: messages, time and requests go in, and actions come out.
 //!
-//! **Every action may be performed the moment it is seen.** A message that depends on a write is not in your hands
-//! until that write is durable.
+//! The entry point is [`Replica`](replica::Replica), a complete cluster member without sockets, files, clocks or
+//! threads. The code that does the I/O for it is called the *host*. **Most programs should use the `raft-net` crate
+//! instead**, whose `Node` is a ready-made host. It re-exports the traits that you implement, such as
+//! [`PlainMachine`](replica::PlainMachine).
 //!
-//! # Which type to use
+//! A host may perform every action as soon as it receives it, because the core holds back any message that depends on
+//! a write until that write is durable.
 //!
-//! - [`Replica`](replica::Replica) is a whole member: core, journal, client sessions, and a [`StateMachine`](replica::StateMachine)
-//!   of yours. Most hosts need this one.
-//! - [`Raft`] is the core without sessions and forwarding, for another kind of state machine. It starts from this crate's
-//!   [`journal`] too.
-//! - [`journal`] turns writes into operations on files, and recovers from a data directory.
-//! - [`wire`] turns messages into datagrams. Send them through [`wire::Links`], which repairs losses and controls congestion.
+//! # Example
 //!
-//! # A member that counts
+//! A cluster of one member replicates a counter. The example of [`Replica`](replica::Replica) also shows how the data
+//! directory is opened, and `examples/replica.rs` is a complete host with three members.
 //!
 //! ```
-//! use raft_core::journal::{Files, JournalConfig, OnDamage, Recovery, initialise, perform};
-//! use raft_core::replica::{Outcome, Replica, ReplicaAction, ReplicaConfig, StateMachine};
-//! use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
-//! use raft_core::{ClusterId, Configuration, Epoch, Identity, Incarnation, Index, Instant, Member, NodeId};
+//! use raft_core::Instant;
+//! use raft_core::journal::perform;
+//! use raft_core::replica::{Outcome, Plain, PlainMachine, Replica, ReplicaAction, ReplicaConfig};
+//! # use raft_core::journal::{Files, JournalConfig, OnDamage, Recovery, initialise};
+//! # use raft_core::{ClusterId, Configuration, Epoch, Identity, Incarnation, Member, NodeId};
 //!
-//! #[derive(Default)]
+//! #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
 //! struct Counter(u64);
 //!
-//! impl StateMachine for Counter {
+//! impl PlainMachine for Counter {
 //!     type Command = u64;
 //!     type Response = u64;
 //!     type Query = ();
 //!     type Answer = u64;
-//!     type Image = u64;
 //!
-//!     fn apply(&mut self, _: Index, add: u64) -> u64 {
+//!     fn apply(&mut self, add: u64) -> u64 {
 //!         self.0 += add;
 //!         self.0
 //!     }
-//!     fn query(&self, (): ()) -> u64 { self.0 }
-//!     fn freeze(&self) -> u64 { self.0 }
-//!     fn write(image: &u64, out: &mut dyn Sink) { write_value(image, out) }
-//!     fn restore(input: &mut dyn Source) -> Result<Counter, SourceError> { read_value(input).map(Counter) }
+//!
+//!     fn query(&self, (): ()) -> u64 {
+//!         self.0
+//!     }
 //! }
 //!
-//! // A data directory, in memory here. The cluster has one member.
-//! let member = Member { id: NodeId(1), incarnation: Incarnation(42) };
-//! let identity = Identity { cluster: ClusterId(1), epoch: Epoch(0), member };
-//! let mut files = Files::new();
-//! perform(&mut files, &initialise(identity, &Configuration::of_voters([member])));
-//! let recovery = Recovery::start(JournalConfig::default(), &files, OnDamage::Refuse)?;
-//! perform(&mut files, recovery.ops());
-//! let (journal, disk) = recovery.finish();
-//! let now = Instant(0);
-//! let mut replica = Replica::new(ReplicaConfig::default(), journal, disk, Counter::default(), now, 7)?;
+//! # let member = Member { id: NodeId(1), incarnation: Incarnation(42) };
+//! # let identity = Identity { cluster: ClusterId(1), epoch: Epoch(0), member };
+//! # let mut files = Files::new();
+//! # perform(&mut files, &initialise(identity, &Configuration::of_voters([member])));
+//! # let recovery = Recovery::start(JournalConfig::default(), &files, OnDamage::Refuse)?;
+//! # perform(&mut files, recovery.ops());
+//! # let (journal, disk) = recovery.finish();
+//! // `journal` and `disk` come from a data directory, which is kept in `files`, in memory.
+//! let (mut now, seed) = (Instant(0), 7);
+//! let state = Plain(Counter::default());
+//! let mut replica = Replica::new(ReplicaConfig::default(), journal, disk, state, now, seed)?;
 //!
-//! // After an election timeout without a leader it elects itself. Then it takes a command.
-//! let (mut now, mut ticket, mut answer) = (now, None, None);
-//! while answer.is_none() {
-//!     now = Instant(now.0 + 10_000);
+//! while replica.state().query(()) == 0 {
+//!     now = Instant(now.0 + 10_000); // Microseconds.
 //!     replica.tick(now);
-//!     if replica.status().leader.is_some() && ticket.is_none() {
-//!         ticket = Some(replica.propose(now, None, 5));
-//!     }
 //!     while let Some(action) = replica.poll_action() {
 //!         match action {
 //!             ReplicaAction::Disk(batch) => {
 //!                 perform(&mut files, &batch.ops);
 //!                 replica.handle_batch_done(now);
 //!             }
-//!             ReplicaAction::Reply(_, outcome) => answer = Some(outcome),
-//!             ReplicaAction::RoleChanged(_) => {}
-//!             // Messages to others, snapshots, old entries: `examples/replica.rs` is a whole host.
-//!             _ => unreachable!("a young cluster of one needs nothing else"),
+//!             ReplicaAction::RoleChanged(change) if change.leader.is_some() => {
+//!                 let _ticket = replica.propose(now, None, 5);
+//!             }
+//!             ReplicaAction::Reply(_, outcome) => assert_eq!(outcome, Outcome::Done(5)),
+//!             _ => {} // A real host also sends messages and writes snapshots.
 //!         }
 //!     }
 //! }
-//! assert!(matches!(answer, Some(Outcome::Done(5))));
 //! # Ok::<(), raft_core::RestoreError>(())
 //! ```
+//!
+//! # The parts of this crate
+//!
+//! - [`replica`] has `Replica`, the state machine traits and client sessions.
+//! - [`Raft`] is the consensus algorithm alone, for hosts that apply entries themselves.
+//! - [`journal`] is the write-ahead log. It turns writes into file operations, and recovers a data directory.
+//! - [`wire`] turns messages into datagrams. [`wire::Links`] retransmits lost datagrams and controls congestion.
 #![no_std]
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,7 @@
-//! The core together with a state machine: client sessions, forwarding, reads, the write queue. Both hosts run it.
+//! A complete cluster member: the consensus core with a state machine, client sessions, forwarding and snapshots.
+//!
+//! To write a state machine, implement [`PlainMachine`], [`StateMachine`] or [`store::DiskMachine`]. To run it with
+//! your own I/O, use [`Replica`].
 
 mod action;
 mod admission;
@@ -87,17 +90,127 @@ use crate::raft::Raft;
 use crate::types::{Index, Instant, LogId, Member, Term};
 use crate::write::Restored;
 
-/// A whole member: core, journal, sessions and the user's state machine.
+/// A complete cluster member without I/O: the consensus core, the log, client sessions and your state machine.
 ///
-/// There are four kinds of methods:
-/// - `handle_*` methods take an event: a message, a finished or failed batch. `tick` takes the time.
-/// - `open_session`, `close_session`, `propose` and `query` take a client's request. Each returns a [`Ticket`], which ends in exactly one
-///   [`Reply`](ReplicaAction::Reply), even if the request is refused.
-/// - `poll_action` returns the next action for the host. After each event, poll until there is none.
-/// - Nouns are getters.
+/// The *host* is the code that does the I/O for a replica. It uses three kinds of methods:
 ///
-/// A command without a session is applied each time that it is committed. If a client repeats such a command after
-/// [`Unknown`](Outcome::Unknown), it may be applied twice. A client that must avoid this needs a session.
+/// - The `handle_*` methods report an event, such as a message or a finished disk batch. [`tick`](Self::tick) reports
+///   the time.
+/// - [`propose`](Self::propose), [`query`](Self::query), [`open_session`](Self::open_session) and
+///   [`close_session`](Self::close_session) take a client's request. Each returns a [`Ticket`], which ends in exactly
+///   one [`Reply`](ReplicaAction::Reply), even if the request is refused.
+/// - [`poll_action`](Self::poll_action) returns the next action to perform. After each event, poll until it returns
+///   `None`.
+///
+/// A command without a session is applied each time that it is committed, so a retry after
+/// [`Unknown`](Outcome::Unknown) may apply it twice. A [`SessionRequest`] prevents that.
+///
+/// # Example
+///
+/// ```
+/// use raft_core::journal::{Files, JournalConfig, OnDamage, Recovery, initialise, perform};
+/// use raft_core::replica::{Outcome, Plain, Replica, ReplicaAction, ReplicaConfig, SessionRequest};
+/// use raft_core::{ClusterId, Configuration, Epoch, Identity, Incarnation, Instant, Member, NodeId};
+/// # use raft_core::replica::PlainMachine;
+/// # #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
+/// # struct Counter(u64);
+/// # impl PlainMachine for Counter {
+/// #     type Command = u64;
+/// #     type Response = u64;
+/// #     type Query = ();
+/// #     type Answer = u64;
+/// #     fn apply(&mut self, add: u64) -> u64 {
+/// #         self.0 += add;
+/// #         self.0
+/// #     }
+/// #     fn query(&self, (): ()) -> u64 {
+/// #         self.0
+/// #     }
+/// # }
+///
+/// // Create a data directory, here in memory, for a cluster of one member.
+/// let member = Member { id: NodeId(1), incarnation: Incarnation(42) };
+/// let identity = Identity { cluster: ClusterId(1), epoch: Epoch(0), member };
+/// let mut files = Files::new();
+/// perform(&mut files, &initialise(identity, &Configuration::of_voters([member])));
+///
+/// // Open the directory at every start. `Counter` is the state machine of the crate's front page.
+/// let recovery = Recovery::start(JournalConfig::default(), &files, OnDamage::Refuse)?;
+/// perform(&mut files, recovery.ops());
+/// let (journal, disk) = recovery.finish();
+/// let (mut now, seed) = (Instant(0), 7);
+/// let state = Plain(Counter::default());
+/// let mut replica = Replica::new(ReplicaConfig::default(), journal, disk, state, now, seed)?;
+///
+/// // Performs all actions, and returns the last reply.
+/// let mut drain = |replica: &mut Replica<Plain<Counter>>, now| {
+///     let mut reply = None;
+///     while let Some(action) = replica.poll_action() {
+///         match action {
+///             ReplicaAction::Disk(batch) => {
+///                 perform(&mut files, &batch.ops);
+///                 replica.handle_batch_done(now);
+///             }
+///             ReplicaAction::Reply(_, outcome) => reply = Some(outcome),
+///             _ => {} // See `examples/replica.rs` for messages and snapshots.
+///         }
+///     }
+///     reply
+/// };
+/// while replica.status().leader.is_none() {
+///     now = Instant(now.0 + 10_000);
+///     replica.tick(now);
+///     drain(&mut replica, now);
+/// }
+///
+/// // A command in a session is applied once, although it is proposed twice.
+/// let _ticket = replica.open_session(now);
+/// let Some(Outcome::Opened(session)) = drain(&mut replica, now) else { panic!("no session") };
+/// let request = SessionRequest { session, sequence: 1, unanswered: 1 };
+/// for _ in 0..2 {
+///     let _ticket = replica.propose(now, Some(request), 5);
+///     assert_eq!(drain(&mut replica, now), Some(Outcome::Done(5)));
+/// }
+/// # Ok::<(), raft_core::RestoreError>(())
+/// ```
+///
+/// # What a host must handle
+///
+/// - **A write, a sync or a removal fails.** Call [`handle_disk_failed`](Self::handle_disk_failed), poll the last
+///   replies and end the process. A second sync would prove nothing. If a read fails, return the error to the job.
+/// - **An incoming snapshot does not fit on the disk.** Call [`handle_no_room`](Self::handle_no_room) and continue.
+/// - **The replica's own snapshot does not fit.** Remove its file, call
+///   [`handle_snapshot_put_off`](Self::handle_snapshot_put_off) and continue. Call
+///   [`take_snapshot`](Self::take_snapshot) when there may be space again.
+/// - **Free space is below your reserve plus the next snapshot** (see [`disk_use`](Self::disk_use)). Call
+///   [`handle_disk_low`](Self::handle_disk_low). The replica then refuses proposals with
+///   [`Limit::DiskReserve`](crate::Limit::DiskReserve), unless they close a session or
+///   [free space](StateMachine::frees_room), and a leader hands over to a voter that has space. Call
+///   [`wake`](Self::wake) too, in case the cluster is idle.
+/// - **The state is damaged in memory.** Call [`request_snapshot`](Self::request_snapshot) to replace it with the
+///   leader's state. A damaged leader that finds no successor stops, and must be restarted. A host of [`Raft`] takes a
+///   snapshot when `Raft::requested_snapshot` asks for it.
+/// - **The replica is idle, or about to shut down.** Call [`seal`](Self::seal) and poll.
+/// - **The [`Scrubber`] is due.** Run its job, and pass a damaged file to [`repair`](Self::repair).
+/// - **The replica has stopped itself.** [`stopped`](Self::stopped) gives the reason.
+/// - **Periodically,** show [`advice`](Self::advice) to the operator. It names a setting that does not suit the
+///   deployment, and that should be raised on all members.
+///
+/// A message that Raft forbids is reported as a [`Violation`] and changes nothing. [`Violation::severity`] separates
+/// proof that safety is broken from messages that are merely strange.
+///
+/// # Other operations
+///
+/// | To | Use |
+/// |---|---|
+/// | change the members | [`change_membership`](Self::change_membership) at the leader |
+/// | move the leadership | [`transfer_leadership`](Self::transfer_leadership), [`step_down`](Self::step_down) |
+/// | back up and restore | [`backup`](Self::backup), [`restore`] |
+/// | recover from a lost quorum, which can lose writes | [`Bootstrap`] |
+/// | change settings at run time | [`reconfigure`](Self::reconfigure) |
+/// | finish a rolling upgrade | [`change_feature_level`](Self::change_feature_level) |
+/// | record a run for replay | [`recording::Recorder`] |
+/// | find out why there is no progress | [`Raft::diagnose`], through [`raft`](Self::raft) |
 ///
 /// Architecture Invariant: the applied commands and the session table depend on the log and the two session limits alone.
 /// They never depend on time, on the network or on the leader.

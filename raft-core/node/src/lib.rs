@@ -1,15 +1,16 @@
-//! The whole node without I/O: a [`Node`] takes the time and events, and returns [actions](Action).
+//! The logic of a complete node, without I/O: a [`Node`] takes the time and events, and returns [actions](Action).
 //!
 //! ```text
-//!   payloads, calls, ends of disk jobs, the time
+//!   payloads, calls, finished disk jobs, the time
 //!                       |
-//!   Node   Service, peers, room, watchdog, scrubber
+//!   Node   Service, peers, disk space, watchdog, scrubber
 //!          Replica
 //!                       |
-//!   messages, disk jobs, works, answers, notices
+//!   messages, disk jobs, state machine work, answers, notices
 //! ```
 //!
-//! It serves raft-net, raft-groups and the simulator, and is no part of the API.
+//! This crate is internal and has no stable API. raft-net, raft-groups and the simulator are built on it, so the simulator tests the
+//! same client retries, membership changes and disk supervision that a real node runs. Programs should use raft-net.
 //!
 //! Architecture Invariant: nothing here is generic over the state machine, so all of it is compiled once.
 #![no_std]

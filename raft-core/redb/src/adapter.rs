@@ -17,9 +17,59 @@ use crate::machine::RedbMachine;
 use crate::transactions::Transactions;
 use crate::{copy, head};
 
-/// A [`RedbMachine`] with its database. Run it as [`OnDisk`](crate::OnDisk).
+/// A [`RedbMachine`] together with its database. Create it with [`Redb::open`], and run it as [`OnDisk`](crate::OnDisk).
 ///
-/// Dropping it may lose the batches since the last sync, as a crash does. The replica applies them again.
+/// The [front page](crate) has an example. Dropping the value may lose the batches since the last sync, as a crash
+/// does. The replica then applies them again from its log.
+///
+/// # Tuning
+///
+/// [`Redb::open_with_cache`] changes the cache size of 64 MiB, and [`Redb::with_backend`] takes another backend or
+/// other settings of redb.
+///
+/// One write transaction stays open over many batches. It is committed without a sync when a query needs its changes.
+/// It is committed durably at a checkpoint, at a shutdown, and after 256 commits or 16,384 changes without a sync.
+/// Queries between writes therefore cause more disk writes. So do writes that are spread over a large state, because
+/// fewer of them share a page.
+///
+/// redb keeps a list in memory of the pages that a transaction has written or freed. A snapshot is installed in
+/// transactions of 16 MiB, but the last transaction frees the old state and needs at least 12 bytes for each of its
+/// pages. [`RedbMachine::import`] is a single transaction, and all commands between two checkpoints can be.
+///
+/// # Limits
+///
+/// - redb verifies no checksum when it reads a page. A damaged page may cause a wrong answer or a panic, and may be
+///   copied to a follower.
+/// - If the file of [`Redb::open`] is removed or replaced, the node stops at the next sync, which comes with each
+///   checkpoint.
+/// - After a crash during the installation of a snapshot, release 0.1.1 refuses the store until a later release has
+///   opened it.
+///
+/// # Defects of redb 2.6
+///
+/// The adapter uses redb 2.6, whose types appear in your program. Later versions of redb, up to 5.0.1, fix these
+/// defects:
+///
+/// - **A power loss just after the file has grown leaves a file on which redb panics.** `Redb::open` and
+///   `Redb::with_backend` sync each growth. They also open such a file without loss, after reading all of it; a file
+///   that lacks data is an error, and is left unchanged. [`Redb::new`] cannot reach the backend, so if redb panics on
+///   the file, open it once with one of the other two functions.
+/// - **Renaming a table that the transaction has written leaves wrong checksums,** and a wrong `len` for a multimap
+///   table. The adapter rewrites the first key of each table before that commit. If you need
+///   [`REPLACES_TABLES`](RedbMachine::REPLACES_TABLES) and do not set it, **members can differ** in that `len`. The
+///   simulator's `Check` finds the wrong length, and finds the wrong checksums at a start.
+/// - **Deleting such a table fails a debug assertion.** In a debug build, the adapter rewrites the entire state for
+///   that commit, through memory. Without a needed `REPLACES_TABLES`, a debug build stops with an error that names it.
+/// - **Opening a damaged file panics.** The adapter returns an error instead, unless your program aborts on panic. A
+///   damaged page number can still abort the process.
+/// - **After an error, an iterator skips rows, and a half-done rename or deletion can be committed.** The adapter
+///   commits nothing after an error that you return, so return every error.
+/// - **A page with 65,536 rows panics.** This needs a value above 256 KiB that gets shorter, and then that many rows
+///   appended after it, all before one commit.
+/// - **A debug build panics in a large table whose keys have a fixed width below 4 bytes.** Use wider keys, or turn
+///   off debug assertions for redb.
+/// - **Free pages may go unused in a file above 4 GiB.**
+/// - **Commits are slower after a very long transaction,** such as an import, until the next restart.
 pub struct Redb<T> {
     machine: T,
     /// A query has only `&self`, and may have to commit.
@@ -30,7 +80,7 @@ pub struct Redb<T> {
     length: Option<Arc<AtomicU64>>,
 }
 
-/// The state of a [`Redb`] at one moment. While it lives, redb reuses no page that is freed, so the file grows.
+/// A read-only view of a [`Redb`] at one moment. While it exists, redb reuses no freed page, so the file grows.
 #[derive(Clone, Debug)]
 pub struct View {
     state: Arc<ReadTransaction>,

@@ -9,13 +9,54 @@ use serde::de::DeserializeOwned;
 
 use crate::tables::StateTable;
 
-/// A state machine whose whole state is in tables of redb. [`Redb`](crate::Redb) runs it.
+/// A state machine that keeps its entire state in redb tables. [`Redb`](crate::Redb) runs it.
 ///
-/// `self` is for settings that are the same on all members: nothing in it is stored or copied. One write transaction serves many
-/// commands, and only the adapter commits it. Savepoints are refused. The results of `stats` differ from member to
-/// member, and tables whose names begin with `raft-redb/` are the adapter's: use neither.
+/// The [front page](crate) has an example. Use `self` only for settings that are the same on all members, because
+/// nothing in it is stored or copied.
 ///
-/// An error stops the node, so it is for failures of the store. A command that can't be carried out gets a response that says so.
+/// One write transaction serves many commands, and only the adapter commits it. Savepoints are refused. Do not let
+/// `apply` depend on `stats`, whose results differ between members, or on `list_tables`, which shows each member the
+/// tables of its own release. Tables whose names begin with `raft-redb/` belong to the adapter.
+///
+/// # Errors
+///
+/// An error stops the node, so return errors only for failures of the database. Reject an invalid command in its
+/// response. Pass on every error of redb with `?`, and catch no panic.
+///
+/// # Changing tables
+///
+/// - **To add a table,** list it in [`TABLES`](Self::TABLES), and write to it only when all members know it. Until the
+///   table has rows, earlier releases of your program can still open the store.
+/// - **To empty a table,** call `delete_table` in `apply` or `advance`. The next call finds the table empty.
+/// - **To rename a table,** list both names. In a command, call `delete_table` on the new table and `rename_table` on
+///   the old table.
+/// - **To swap two tables,** or to open a table in the call that deleted or renamed it, set
+///   [`REPLACES_TABLES`](Self::REPLACES_TABLES).
+/// - **To drop a table or change its types,** empty it with a command. When all members have applied that command,
+///   shut each member down and start it with the new list. A store that still has rows in that table is refused, with
+///   the table's name; run the old release once more.
+///
+/// # Migrating rows
+///
+/// There is no migration step at startup, because members on different releases must hold the same rows. Migrate with
+/// commands instead:
+///
+/// 1. List a new table with the new types, next to the old table.
+/// 2. Add a command that records in a table that the migration has begun, and moves a bounded number of rows. Before
+///    the first such command, `apply` uses only the old table. Afterwards it writes to the new table and reads both.
+/// 3. Upgrade all members. You can roll back until the first such command.
+/// 4. Propose the command until the old table is empty. A later release can drop that table.
+///
+/// To test a release against the data of the previous release, keep the data directory and the store of a stopped
+/// single-member cluster. Let the test copy both to a temporary directory, start a node on the copy, and compare its
+/// answers with those of the old release. The data directory contains a private key, so create this cluster only for
+/// the test.
+///
+/// # Replicated time
+///
+/// Set [`KEEPS_TIME`](Self::KEEPS_TIME), and read `now.time` in `apply`. For timers, keep the deadlines as the keys of
+/// a table, return the first key from [`wake_at`](Self::wake_at), and remove the due rows in
+/// [`advance`](Self::advance). `examples/redb_store.rs` of raft-net does this.
 pub trait RedbMachine {
     /// A command, which changes the state.
     type Command: Serialize + DeserializeOwned + Clone;
@@ -56,7 +97,7 @@ pub trait RedbMachine {
     /// Answers a query.
     fn query(&self, state: &ReadTransaction, query: Self::Query) -> Result<Self::Answer, StoreError>;
 
-    /// Lets expire what is due. With [`KEEPS_TIME`](Self::KEEPS_TIME), it is called before each command and at each wake-up.
+    /// Expires whatever is due. With [`KEEPS_TIME`](Self::KEEPS_TIME), it is called before each command and at each wake-up.
     fn advance(&self, _state: &WriteTransaction, _now: Now) -> Result<(), StoreError> {
         Ok(())
     }
@@ -77,8 +118,11 @@ pub trait RedbMachine {
         false
     }
 
-    /// Fills the empty tables from a snapshot that this adapter has not written: that of an earlier version of the service, whose
-    /// state was in memory. Returns the time of that state, or the default if it kept none.
+    /// Migrates from an in-memory state machine: fills the empty tables from a snapshot that it has written.
+    ///
+    /// Return the time of that state, or the default if it kept no time. Start the new program on the old data directory.
+    /// Upgrade all members before any member needs a snapshot, because the old program cannot read the adapter's
+    /// snapshots. You cannot roll back.
     fn import(&self, _state: &WriteTransaction, _snapshot: &mut dyn Source) -> Result<Time, StoreError> {
         Err(StoreError::new(
             "the snapshot is no copy of redb tables; if a state machine in memory wrote it, implement `RedbMachine::import`",

@@ -8,6 +8,9 @@
 //! ```
 //!
 //! The directory is [marked](crate::journal::Unfinished) from the first change to the last one. `docs/how-to/operations.md` has the procedure.
+//!
+//! A copy, a damaged survivor and a backup differ only in where the state comes from. Each ends in a new log that begins with that state,
+//! at a much higher index. A store is moved there by a mark and a checkpoint, so it needs no space for a copy of itself.
 
 use alloc::boxed::Box;
 use alloc::format;

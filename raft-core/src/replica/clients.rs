@@ -22,10 +22,11 @@ impl<S: StateMachine> Replica<S> {
         self.refuse_on_error(ticket, result)
     }
 
-    /// Closes a session that its client needs no more; ends in [`Outcome::Closed`]. A session that is not closed expires some day. Until
-    /// then, it takes memory on each member, and the place of another one.
+    /// Closes a session that its client no longer needs; ends in [`Outcome::Closed`].
     ///
-    /// A retry of one of the session's commands then ends in [`Outcome::Expired`].
+    /// A session that is never closed takes memory on every member until it is evicted, which happens only when the
+    /// cluster exceeds `sessions_max` or `session_bytes_max`. After the close, a retry of one of the session's commands
+    /// ends in [`Outcome::Expired`].
     pub fn close_session(&mut self, now: Instant, session: SessionId) -> Ticket {
         let ticket = self.tickets.issue();
         let session = session.in_log(self.raft.identity().epoch);

@@ -5,36 +5,60 @@ use serde::{Deserialize, Serialize};
 use crate::config::{Config, ConfigError};
 use crate::types::Span;
 
-/// The limits and times of the replica, beside those of the core.
+/// The settings of a replica: sessions, forwarding, snapshots and state comparison.
+///
+/// # Example
+/// ```
+/// use raft_core::Span;
+/// use raft_core::replica::ReplicaConfig;
+///
+/// let mut config = ReplicaConfig::default();
+/// config.raft.election_timeout = Span::from_millis(1_000);
+/// config.snapshot_after_bytes = 64 << 20;
+/// assert!(config.validate().is_ok());
+///
+/// config.sessions_max = 0;
+/// assert_eq!(config.validate().unwrap_err().setting, "sessions_max");
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaConfig {
-    /// The settings of the core.
+    /// The settings of the consensus algorithm.
     pub raft: Config,
-    /// Open sessions at most. The least recently used session, by log index, expires first. From feature level 4 on,
-    /// the leader's limit is in the log and counts for all members. While any log has entries of a lower level, it must be
-    /// the same on all members and at every restart; otherwise members diverge.
+    /// The maximum number of open client sessions, above which the least recently used session expires.
+    ///
+    /// Use is measured by log index. From feature level 4 on, the leader's limit is in the log and applies to all members.
+    /// While any log has entries of a lower level, the limit must be the same on all members and at every restart, or
+    /// members diverge.
     pub sessions_max: usize,
-    /// Bytes of stored responses at most, over all sessions. Each response counts [`RESPONSE_OVERHEAD_BYTES`] more than its
-    /// length. Above it, the leader closes the least recently used sessions, so the responses of commands that are in the log already
-    /// come on top. Below feature level 3 they expire at once, and the limit must be the same on all members, like `sessions_max`.
+    /// The maximum total size of the responses that sessions store for retries, above which the least recently used
+    /// sessions expire.
+    ///
+    /// Each response counts as its length plus [`RESPONSE_OVERHEAD_BYTES`]. The leader closes sessions through the log, so
+    /// the responses of commands that are already in the log can exceed the limit. Below feature level 3, sessions expire
+    /// at once, and the limit must be the same on all members, like `sessions_max`.
     ///
     /// [`RESPONSE_OVERHEAD_BYTES`]: super::sessions::RESPONSE_OVERHEAD_BYTES
     pub session_bytes_max: u64,
-    /// Open requests at most; above it, requests are refused.
+    /// The maximum number of requests in progress at this member, above which new requests are refused.
     pub tickets_max: usize,
-    /// Whether a follower forwards proposals to the leader.
+    /// Whether a follower forwards commands to the leader instead of refusing them.
     pub forwarding: bool,
-    /// A snapshot is taken when this many bytes of entries were applied since the last one. A restart replays these entries.
+    /// A snapshot is taken after this many bytes of log entries have been applied since the previous snapshot.
+    ///
+    /// A restart replays these entries.
     pub snapshot_after_bytes: u64,
-    /// A snapshot is also taken when the log has more terms than this, because each term needs memory.
+    /// A snapshot is also taken when the log spans more than this many terms, because each term takes memory.
     pub snapshot_after_terms: usize,
-    /// A forwarded proposal without an answer is retransmitted after this time. The wait doubles each time,
-    /// up to 64 times this value. While the leader answers none, only a few are repeated at a time.
-    /// It goes only to the same leader in the same term.
+    /// How long a follower waits for the leader's answer before it retransmits a forwarded command.
+    ///
+    /// The wait doubles each time, up to 64 times this value. While the leader answers nothing, only a few commands are
+    /// retransmitted at a time. A retransmission goes only to the same leader in the same term.
     pub forward_retry: Span,
-    /// Members compare the digests of their states after each entry whose index is a multiple of this number, and a replica that
-    /// differs from a majority stops. 0 turns the comparison off. A digest costs one call of [`StateMachine::digest`] and one
-    /// short message to each other member. Members with different values compare at the common multiples.
+    /// The number of log entries between two comparisons of the members' state digests, or 0 to never compare them.
+    ///
+    /// Members compare after each entry whose index is a multiple of this number, and a replica that differs from a
+    /// majority stops. A comparison costs one call of [`StateMachine::digest`] and one short message to each other member.
+    /// Members with different values compare at the common multiples.
     ///
     /// [`StateMachine::digest`]: super::StateMachine::digest
     pub digest_every: u64,

@@ -3,6 +3,9 @@
 //! ```text
 //! core ── entries ──> backlog ── poll_work ──> Applier::run ── handle_worked ──> replies, digests, snapshots
 //! ```
+//!
+//! With one batch at a time, the replica knows the index of the state whenever it decides about a snapshot or a query. The entries that
+//! arrive meanwhile form the next batch.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -135,6 +138,13 @@ impl<S: StateMachine> Replica<S> {
     /// The host keeps the applier, on any thread. After the actions, it takes [`poll_work`](Replica::poll_work) to
     /// [`Applier::run`], and the result to [`handle_worked`](Replica::handle_worked). There is no `RestoreSnapshot` action, and the
     /// applier has `state`, `state_mut` and `sessions`.
+    ///
+    /// At most `apply_bytes_max` of entries wait in memory for the applier, and later entries are read back from the disk. When the
+    /// [backlog](Replica::apply_wait) is too long, new commands are refused. At a leader, a committed command within
+    /// `apply_bytes_max` waits for its response however long that takes; other commands, and queries, end at their timeouts.
+    ///
+    /// A slow follower refuses its own clients and does not slow the leader, but its log grows until it has caught up. A slow leader
+    /// hands the leadership over.
     ///
     /// # Example
     /// ```

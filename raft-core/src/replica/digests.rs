@@ -16,6 +16,10 @@
 //!    state stops it.
 //! 5. A leader's snapshot is a copy, and no second opinion: with it, one wrong state would outvote the right one. A replica that got
 //!    one sends no digests until it has compared some, and nobody has differed. A restart forgets that the state is a copy.
+//!
+//! A lost digest is not sent again, because a replica that differs for good also differs at the next index. But a replica that receives
+//! a digest which differs from its own sends its own back once, so a wrong state is found after a restart even without further writes.
+//! The digest covers the session table too, because members with different limits would answer retries differently.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;

@@ -21,10 +21,22 @@ use crate::snapshot::{Sink, Source, SourceError, read_to_end, read_value, write_
 /// The first byte of all versions but the first. Few values of version 1 begin with it, so its reader gives up at once.
 const MARK: u8 = 0xFF;
 
-/// A type that replaces another one in stored data. [`Format::VERSIONED`] then reads both.
+/// A new version of a stored command, response or state type. [`Format::VERSIONED`] then reads all versions.
 ///
-/// Keep the previous type exactly as it was released; only its name may change. Equal values must have equal bytes, so use `BTreeMap`
-/// and not `HashMap`.
+/// Keep the previous type exactly as it was released, with all types inside it; only names may change. Equal values
+/// must have equal bytes, so use `BTreeMap` and `BTreeSet` rather than `HashMap` and `HashSet`.
+///
+/// The version belongs to the entire command, response or state, and not to a type inside it. Declare it by setting
+/// `COMMANDS`, `RESPONSES` or [`STATE`](super::PlainMachine::STATE) to `Format::VERSIONED`. A
+/// [`StateMachine`](super::StateMachine) has no `STATE`: call `Format::VERSIONED.write(image, out)` in its `write`, and
+/// `Format::VERSIONED.read(input)` in its `restore`.
+///
+/// For a third version, implement this trait again with `PREVIOUS = Format::VERSIONED`. Never remove an old type,
+/// because the number of a version is its position in this chain.
+///
+/// Finding the oldest version that can hold a value costs time: the node that accepts a command encodes it three
+/// times, and the same holds for the state at each snapshot and each digest of a `PlainMachine`. For a large state,
+/// write a version number of your own in `write` instead.
 ///
 /// # Example
 /// ```

@@ -1,4 +1,8 @@
 //! Forwarding of commands to the leader: the follower's side and the leader's side.
+//!
+//! A forwarded command carries its origin in the entry, and the node that forwarded it answers its client when it applies that entry.
+//! The leader's acceptance only stops the retransmission, so a lost acceptance costs nothing. A refusal ends the request, so it must be
+//! certain: the leader stores each decision of its term, and a late copy of the request gets the same answer (`forward/dedup.rs`).
 
 pub(super) mod dedup;
 

@@ -21,6 +21,11 @@
 //! Numbers are little-endian. A recording is written without syncs. If the process is killed, the file ends inside a frame, and
 //! everything before it can be replayed.
 //!
+//! A recording begins with the replica's whole state in memory, not with its data directory. It can therefore begin at any moment, and a
+//! ring of files holds the last minutes before a failure. That state has no versioned format, so a recording needs the build that made
+//! it. What the disk returned is recorded too, so a replay needs no files. No file begins while a snapshot is being received, because
+//! the state of its hash cannot be serialised.
+//!
 //! Architecture Invariant: a recording has no keys and no secrets, because the replica has none. It does have the users' data.
 
 mod calls;

@@ -7,19 +7,39 @@ use crate::action::ReadBasis;
 use crate::error::Refused;
 use crate::types::Epoch;
 
-/// A client's session: the index of the entry that opened it.
+/// Identifies a client session. Treat the number as opaque.
+///
+/// It combines the index of the entry that opened the session with the cluster's epoch, which changes at each restore or
+/// forced bootstrap. All sessions therefore expire at such a recovery. See [`SessionRequest`] for how to use a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SessionId(pub u64);
 
-/// Identifies a command within a session (thesis §6.3).
+/// Identifies a command within a session, so that the command is applied at most once (thesis §6.3).
+///
+/// The cluster stores the response to each such command. A retry with the same session and sequence number, at any
+/// member, gets the stored response. The example of [`Replica`](super::Replica) runs such a retry.
+///
+/// # Example
+/// ```
+/// # use raft_core::replica::{SessionId, SessionRequest};
+/// # let session = SessionId(7);
+/// // `session` comes from `open_session`. To retry a command, send the same request again.
+/// let first = SessionRequest { session, sequence: 1, unanswered: 1 };
+/// // A second command is sent while the first command is still unanswered.
+/// let second = SessionRequest { session, sequence: 2, unanswered: first.sequence };
+/// // Both responses have arrived, so the cluster may discard them.
+/// let third = SessionRequest { session, sequence: 3, unanswered: 3 };
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SessionRequest {
     /// The session.
     pub session: SessionId,
-    /// The number of the command in its session. A retry repeats the number.
+    /// The number of the command. Use a higher number for each new command, and the same number for a retry.
     pub sequence: u64,
-    /// The client has the answers to all its commands below this number, so their responses may be discarded. It must be at
-    /// most `sequence`: a request that counts its own answer as received ends in [`Outcome::Expired`].
+    /// The lowest sequence number for which the client still awaits a response. Responses below it may be discarded.
+    ///
+    /// With one command at a time, this equals `sequence`. If it is above `sequence`, the request ends in
+    /// [`Outcome::Expired`].
     pub unanswered: u64,
 }
 

@@ -9,8 +9,61 @@ use super::time::{Now, Time};
 use crate::snapshot::{Sink, Source, SourceError};
 use crate::types::Index;
 
-/// The state machine that the user replicates. Its state is in memory. It must be deterministic and must not do I/O.
-/// For a state on disk, see [`DiskMachine`](super::store::DiskMachine).
+/// A replicated in-memory state machine that writes its own snapshots.
+///
+/// Every member applies the same commands in the same order, so the state machine must be deterministic and must not
+/// do I/O. [`PlainMachine`](super::PlainMachine) is simpler if the state is small enough to clone, and
+/// [`DiskMachine`](super::store::DiskMachine) is for a state on disk.
+///
+/// # Example
+///
+/// An append-only list of lines. Its image shares the lines with the state, so a snapshot copies only pointers while
+/// commands wait.
+///
+/// ```
+/// use std::sync::Arc;
+/// use raft_core::Index;
+/// use raft_core::replica::StateMachine;
+/// use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
+///
+/// #[derive(Default)]
+/// struct Lines(Vec<Arc<str>>);
+///
+/// impl StateMachine for Lines {
+///     type Command = String;
+///     type Response = usize;
+///     type Query = usize;
+///     type Answer = Option<Arc<str>>;
+///     type Image = Vec<Arc<str>>;
+///
+///     fn apply(&mut self, _: Index, line: String) -> usize {
+///         self.0.push(line.into());
+///         self.0.len() - 1
+///     }
+///
+///     fn query(&self, number: usize) -> Option<Arc<str>> {
+///         self.0.get(number).cloned()
+///     }
+///
+///     fn freeze(&self) -> Vec<Arc<str>> {
+///         self.0.clone()
+///     }
+///
+///     fn write(image: &Vec<Arc<str>>, out: &mut dyn Sink) {
+///         let lines: Vec<&str> = image.iter().map(|line| &**line).collect();
+///         write_value(&lines, out);
+///     }
+///
+///     fn restore(input: &mut dyn Source) -> Result<Lines, SourceError> {
+///         let lines: Vec<String> = read_value(input)?;
+///         Ok(Lines(lines.into_iter().map(Arc::from).collect()))
+///     }
+/// }
+///
+/// let mut lines = Lines::default();
+/// let number = lines.apply(Index(1), "hello".into());
+/// assert_eq!(lines.query(number).as_deref(), Some("hello"));
+/// ```
 pub trait StateMachine {
     /// A command, which changes the state.
     type Command: Serialize + DeserializeOwned + Clone;
@@ -26,15 +79,18 @@ pub trait StateMachine {
     const COMMANDS: Format<Self::Command> = Format::FIRST;
     /// How sessions store responses, to answer retries.
     const RESPONSES: Format<Self::Response> = Format::FIRST;
-    /// A promise: every call but `write` and `restore` returns within about a millisecond, whatever the input and the size of the
-    /// state. A host may then make these calls in its event loop, which spares it two changes of thread for each round of commands.
-    /// If such a call is slow after all, heartbeats wait for it, and that can cost a leader.
+    /// Set this to promise that every call except `write` and `restore` returns within about a millisecond, whatever the
+    /// input and the size of the state.
+    ///
+    /// A host may then make these calls in its event loop, which saves two thread switches for each batch of commands.
+    /// The `Node` of raft-net then uses the state machine's thread only for a restore, or after 10 ms of consecutive
+    /// calls. If a call is slow after all, it delays heartbeats and can cause an election.
     const IS_QUICK: bool = false;
     /// Applies a committed command. `index` grows from call to call.
     fn apply(&mut self, index: Index, command: Self::Command) -> Self::Response;
     /// Answers a query.
     fn query(&self, query: Self::Query) -> Self::Answer;
-    /// Freezes the state as it is now, for a snapshot.
+    /// Returns an immutable view of the current state, for a snapshot. Commands wait during this call, so keep it cheap.
     fn freeze(&self) -> Self::Image;
     /// Writes an image. It must write the same bytes each time. It may run on another thread, in parallel with `apply`.
     /// [`snapshot::write_value`](crate::snapshot::write_value) does this for any serde type, and [`Format::write`] for one that has
@@ -49,36 +105,40 @@ pub trait StateMachine {
     fn restore(input: &mut dyn Source) -> Result<Self, SourceError>
     where
         Self: Sized;
-    /// A digest of the state, if there is one. Members compare their states by it now and then, and one that differs from a
-    /// majority stops; see [`digest_every`](super::ReplicaConfig::digest_every). So equal states must have equal digests on all
-    /// members. If a new version computes it differently, turn the comparison off until every member has that version.
+    /// Returns a hash of the state, or `None` to opt out of comparisons.
+    ///
+    /// Members compare their digests every [`digest_every`](super::ReplicaConfig::digest_every) entries, and a member that
+    /// differs from a majority stops. Equal states must therefore have equal digests on all members. If a new release
+    /// computes the digest differently, turn the comparison off until every member runs that release.
     fn digest(&self) -> Option<u64> {
         None
     }
-    /// Whether a command never makes the state larger, and may make it smaller: a deletion. Such a command is taken also while
-    /// the disk is [low](super::Replica::handle_disk_low), so that users can make room.
+    /// Whether a command can only shrink the state, as a deletion does. Such commands are accepted even while disk space
+    /// is [low](super::Replica::handle_disk_low), so that users can free space.
     fn frees_room(_command: &Self::Command) -> bool {
         false
     }
-    /// About how many bytes [`write`](StateMachine::write) would write now, if that is cheap to tell. A host keeps room for the
-    /// next snapshot by it, and takes one when the state has shrunk: see [`Replica::disk_use`](super::Replica::disk_use).
+    /// Estimates how many bytes [`write`](StateMachine::write) would produce, if that is cheap to tell.
+    ///
+    /// A host uses the estimate to reserve disk space for the next snapshot, and to take a snapshot when the state has
+    /// shrunk. See [`Replica::disk_use`](super::Replica::disk_use).
     fn snapshot_bytes(&self) -> Option<u64> {
         None
     }
-    /// For a state machine that needs the time: the time of the last [`advance`](StateMachine::advance), at first the default. Keep it
-    /// in the state and its snapshots. While this is none, `advance` is not called, and entries have no stamps.
+    /// Returns the time of the last [`advance`](StateMachine::advance), which turns the replicated [`Time`] on.
     ///
-    /// The time is replicated, and never goes back. Between two commands it grows by at most what the clocks of the leaders count
-    /// between their arrivals. So a lease never ends early unless a leader's clock runs fast or jumps ahead. It ends late if time
-    /// is lost, in restarts and in elections.
+    /// Start at `Time::default()`, and keep the value in the state and its snapshots. While this method returns `None`,
+    /// `advance` is not called and log entries carry no time stamps. See [`Time`] for the guarantees and an example.
     fn time(&self) -> Option<Time> {
         None
     }
-    /// Takes the index and the time of an entry, before its command is applied; and at a wake-up, which has no command. Let
-    /// expire what is due.
+    /// Receives the index and the time of an entry. It is called before each command, and at each wake-up. Store the time,
+    /// and expire whatever is due.
     fn advance(&mut self, _now: Now) {}
-    /// When [`advance`](StateMachine::advance) must be called, even if no client writes. It comes up to a heartbeat interval and a
-    /// commit late.
+    /// Returns the next time at which [`advance`](StateMachine::advance) must be called even if no client writes.
+    ///
+    /// This method is called after each batch of commands, so keep it cheap. `advance` must clear what was due, or the
+    /// wake-up repeats forever and writes a log entry each time.
     fn wake_at(&self) -> Option<Time> {
         None
     }

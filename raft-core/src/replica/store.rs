@@ -8,6 +8,32 @@
 //! The log is cut behind a *checkpoint*: a snapshot without content, which is written after the store was synced. A whole snapshot
 //! is written only for a follower that needs one, and the next checkpoint replaces it.
 //!
+//! The sessions are in the store because a store may become durable at any batch, and a response cannot be computed again without the
+//! state before it.
+//!
+//! # Full snapshots
+//!
+//! A full snapshot is a file on both sides. It is sent after it has been written, and installed after it has arrived, because its
+//! length and digest come first and any piece may be needed again.
+//!
+//! During the transfer, the leader does not compact its log, but still syncs its store after each `snapshot_after_bytes`. It abandons
+//! the transfer if the log outgrows both the snapshot and `pinned_bytes_max`, or if the follower is silent, either for
+//! `catch_up_timeout` or while the log outgrows the snapshot. The same limit applies to the log that the follower fetches afterwards.
+//!
+//! A receiver that restarts reads what has arrived, and the transfer resumes from there. The transfer starts over if the receiver's
+//! log is damaged, if its disk has no space for two log segments, or if the leader has a different snapshot by then. A custom host
+//! must implement `Directory::has_room` for this.
+//!
+//! raft-net frees the space of a removed snapshot in steps of 16 MiB. Another program that still reads that file sees it shrink,
+//! unless the file has a second hard link.
+//!
+//! # Log retention
+//!
+//! A leader retains log for a follower that is behind or down: up to `pinned_bytes_max` or the size of the state, whichever is
+//! larger. It does so for at most `catch_up_timeout`, and not while its own disk space is low. It knows the size from
+//! [`DiskMachine::state_bytes`], or from its last full snapshot. If `trailing_entries` is below its default, a leader with a state of
+//! up to 64 MiB retains only that many entries, counting up to 8 KiB each.
+//!
 //! Architecture Invariant: all that a replica must know of a state is in the store's notes, which change atomically with it.
 
 mod mark;
@@ -27,17 +53,112 @@ use super::{Format, Now, StateMachine, Time};
 use crate::snapshot::{Sink, Source, SourceError};
 use crate::types::Index;
 
-/// A state machine that keeps its state in a store of its own, such as an embedded database. Run it as [`OnDisk`].
+/// A state machine that keeps its state in a *store* on disk, such as an embedded database. Run it as [`OnDisk`].
 ///
-/// Commands come in *batches*: some calls of [`apply`](DiskMachine::apply), then one of [`commit`](DiskMachine::commit). Within a batch,
-/// `advance` and `time` are called too, and `time` must return what the last `advance` got, committed or not. All other methods are
-/// called between batches. The store must keep two promises:
+/// For redb, use the `raft-redb` crate, which implements this trait.
 ///
-/// 1. **A batch and its [`Mark`] are atomic.** After a crash the store has the batches up to some commit, and no part of a later one.
+/// Commands arrive in *batches*: several calls of [`apply`](DiskMachine::apply), then one call of
+/// [`commit`](DiskMachine::commit). Within a batch, `advance` and `time` are called too, and `time` must return what
+/// the last `advance` received, committed or not. All other methods are called between batches. The store must keep
+/// two promises:
+///
+/// 1. **A batch and its [`Mark`] are atomic.** After a crash, the store has all batches up to some commit and no part
+///    of a later batch.
 /// 2. **After [`sync`](DiskMachine::sync) has returned `Ok`, no crash loses an earlier batch.**
 ///
-/// An error stops the node, and no further method is called. So it is for failures of the store. A command that can't be carried out
-/// gets a response that says so, on all members alike. The effects of commands must be deterministic.
+/// The effects of commands must be deterministic.
+///
+/// # Errors
+///
+/// An error stops the node, and no further method is called, so return errors only for failures of the store. Reject
+/// an invalid command in its response, in the same way on all members.
+///
+/// # Example
+///
+/// A counter that shows what each method is responsible for. Three fields stand in for a database: its open
+/// transaction, its committed data, and the data that would survive a crash.
+///
+/// ```
+/// use raft_core::Index;
+/// use raft_core::replica::store::{DiskMachine, Mark, StoreError, Stored};
+/// use raft_core::snapshot::{Sink, Source, read_value, write_value};
+///
+/// #[derive(Clone, Default)]
+/// struct Data {
+///     total: u64,
+///     marks: Stored,
+/// }
+///
+/// #[derive(Default)]
+/// struct Counter {
+///     transaction: Data,
+///     committed: Data,
+///     durable: Data,
+/// }
+///
+/// impl DiskMachine for Counter {
+///     type Command = u64;
+///     type Response = u64;
+///     type Query = ();
+///     type Answer = u64;
+///     type View = u64;
+///
+///     fn open(&mut self) -> Result<Stored, StoreError> {
+///         (self.transaction, self.committed) = (self.durable.clone(), self.durable.clone());
+///         Ok(self.durable.marks.clone())
+///     }
+///
+///     fn apply(&mut self, _: Index, add: u64) -> Result<u64, StoreError> {
+///         self.transaction.total += add;
+///         Ok(self.transaction.total)
+///     }
+///
+///     fn commit(&mut self, mark: &Mark) -> Result<(), StoreError> {
+///         self.transaction.marks.add(mark); // In the same transaction as the commands.
+///         self.committed = self.transaction.clone();
+///         Ok(())
+///     }
+///
+///     fn sync(&mut self) -> Result<(), StoreError> {
+///         self.durable = self.committed.clone();
+///         Ok(())
+///     }
+///
+///     fn query(&self, (): ()) -> Result<u64, StoreError> {
+///         Ok(self.committed.total)
+///     }
+///
+///     fn freeze(&self) -> Result<u64, StoreError> {
+///         Ok(self.committed.total)
+///     }
+///
+///     fn write(total: &u64, out: &mut dyn Sink) -> Result<(), StoreError> {
+///         write_value(total, out);
+///         Ok(())
+///     }
+///
+///     fn install(&mut self, input: &mut dyn Source, mark: &Mark) -> Result<(), StoreError> {
+///         self.transaction = Data { total: read_value(input)?, marks: Stored::default() };
+///         self.commit(mark)?;
+///         self.sync()
+///     }
+/// }
+///
+/// let mut counter = Counter::default();
+/// counter.open()?;
+/// counter.apply(Index(1), 5)?;
+/// counter.commit(&Mark::at(Index(1)))?;
+/// counter.sync()?;
+/// counter.apply(Index(2), 7)?;
+///
+/// // After a crash, the replica applies the log again from index 2.
+/// assert_eq!(counter.open()?.index(), Index(1));
+/// assert_eq!(counter.query(())?, 5);
+/// # Ok::<(), StoreError>(())
+/// ```
+///
+/// To migrate from an in-memory [`StateMachine`], let `write` and `install` use the bytes of its snapshots. The store
+/// can then take over its data directory.
 pub trait DiskMachine {
     /// A command, which changes the state.
     type Command: Serialize + DeserializeOwned + Clone;
@@ -66,7 +187,10 @@ pub trait DiskMachine {
     fn query(&self, query: Self::Query) -> Result<Self::Answer, StoreError>;
     /// A view of the state, for a follower that needs a copy.
     fn freeze(&self) -> Result<Self::View, StoreError>;
-    /// Writes a view without the notes, piece by piece. It must write the same bytes each time. It runs in parallel with `apply`.
+    /// Writes a view without the notes, piece by piece. It runs on another thread, in parallel with `apply`.
+    ///
+    /// It must write the same bytes each time, because a host may run it twice for one snapshot: raft-net does so unless
+    /// [`state_bytes`](DiskMachine::state_bytes) is at most half of the free space above its reserve.
     fn write(view: &Self::View, out: &mut dyn Sink) -> Result<(), StoreError>;
     /// Replaces the whole state by the bytes of [`write`](DiskMachine::write), and all notes by those of the mark: atomically and
     /// durably. If `input` fails, return its error and keep the old state: the node may go on.
@@ -99,7 +223,7 @@ pub trait DiskMachine {
     }
 }
 
-/// A store has failed. `?` makes one of any error.
+/// A failure of a store, which stops the node. The `?` operator converts any error into this type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreError(String);
 
@@ -148,9 +272,10 @@ pub trait Store<S: StateMachine> {
     fn install(&mut self, input: &mut dyn Source, mark: &Mark) -> Result<(), StoreError>;
 }
 
-/// Makes a [`StateMachine`] of a [`DiskMachine`], for [`Replica::detached`](super::Replica::detached).
+/// Turns a [`DiskMachine`] into a [`StateMachine`], for a node or for [`Replica::detached`](super::Replica::detached).
 ///
-/// A replica calls the methods that can fail. Those of [`StateMachine`] panic at an error, and `restore` always fails.
+/// A replica calls the fallible methods of the `DiskMachine`. If you call the `StateMachine` methods yourself, they
+/// panic on an error, and `restore` always fails.
 #[derive(Clone, Debug)]
 pub struct OnDisk<M>(pub M);
 

@@ -32,26 +32,126 @@ const PROGRESS_TIMEOUTS: u64 = 32;
 /// wakes the cluster, and the leader then stamps at once.
 const QUIET_FRACTION: u64 = 16;
 
-/// A replicated time: how long the cluster has run, by the clocks of its leaders. It is no time of day.
+/// Replicated time: how long the cluster has run, as measured by the clocks of its leaders. It is not the time of day.
 ///
-/// All members see the same time at the same entry, and it never goes back. See [`StateMachine::time`].
+/// The leader stamps each command with the time that has passed on its monotonic clock since the previous stamp, and
+/// every member adds up the stamps. No two clocks are ever compared. A state machine opts in by implementing
+/// [`time`](StateMachine::time), [`advance`](StateMachine::advance) and [`wake_at`](StateMachine::wake_at).
+///
+/// # Example
+///
+/// A lock that expires. In a unit test, you call `advance` yourself.
+///
+/// ```
+/// use std::time::Duration;
+/// use raft_core::Index;
+/// use raft_core::replica::{Now, PlainMachine, Time};
+///
+/// #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
+/// struct Lock {
+///     now: Now,
+///     held_until: Option<Time>,
+/// }
+///
+/// impl PlainMachine for Lock {
+///     type Command = Duration;
+///     type Response = Option<Index>; // A fencing token, if the lock was free.
+///     type Query = ();
+///     type Answer = bool;
+///
+///     fn apply(&mut self, ttl: Duration) -> Option<Index> {
+///         if self.held_until.is_some() {
+///             return None;
+///         }
+///         self.held_until = Some(self.now.time + ttl);
+///         Some(self.now.index)
+///     }
+///
+///     fn query(&self, (): ()) -> bool {
+///         self.held_until.is_some()
+///     }
+///
+///     fn time(&self) -> Option<Time> {
+///         Some(self.now.time)
+///     }
+///
+///     fn advance(&mut self, now: Now) {
+///         self.now = now;
+///         self.held_until = self.held_until.filter(|until| *until > now.time);
+///     }
+///
+///     fn wake_at(&self) -> Option<Time> {
+///         self.held_until
+///     }
+/// }
+///
+/// let mut lock = Lock::default();
+/// lock.advance(Now::new(Index(1), Time::default()));
+/// assert_eq!(lock.apply(Duration::from_secs(5)), Some(Index(1)));
+/// lock.advance(Now::new(Index(2), Time::default() + Duration::from_secs(5)));
+/// assert!(!lock.query(()));
+/// ```
+///
+/// # Guarantees
+///
+/// - All members see the same time at the same entry, also when they apply it again after a restart.
+/// - The time never goes backwards. Two commands may have the same time, but the index always grows.
+/// - Between two commands, the time grows by at most what the leaders' clocks have counted between the arrivals of
+///   those commands at the leader.
+/// - While a majority runs, `advance` is called once the time from `wake_at` is reached, even in an idle cluster. The
+///   call can be late by a heartbeat interval and a commit, or by an election if the leader is gone. If the last
+///   command waited behind a backlog, that wait is added.
+///
+/// So a lease may end late, but it ends early only if a leader's clock runs fast or jumps ahead.
+///
+/// # Wrong clocks and lost time
+///
+/// | Event | The replicated time | A lease ends |
+/// |---|---|---|
+/// | The time of day is wrong, or is set | is unaffected | on time |
+/// | A follower's clock is wrong | is unaffected, unless that follower leads next | on time |
+/// | A leader's clock runs fast or slow | runs at that rate | early or late |
+/// | A leader's clock jumps ahead | jumps too, permanently | early, by up to the jump |
+/// | A leader's clock stands still or goes back | stands still, or continues from where it was | late |
+/// | An election | continues from when the new leader applied the last stamp | on time |
+/// | The new leader still has commands to apply | loses the time since the last stamp | late |
+/// | The new leader has restarted or restored a snapshot | loses the time from the last stamp until then | late |
+/// | The entire cluster is down | stands still | late |
+///
+/// While a wake-up is pending, the leader writes a stamp at least every 32 election timeouts (9.6 s by default). A
+/// restart loses at most that much, plus the time without a leader.
+///
+/// A quiescent cluster, such as an idle multi-Raft group, instead waits for a sixteenth of the remaining time if that
+/// is longer: 90 minutes for a deadline that is a day away. When one member restarts, the leader stamps at once. But
+/// if the next leader has itself restarted since the last stamp, for example because all members were down, up to that
+/// sixteenth is lost.
+///
+/// After a restore or a forced bootstrap, the time continues and no index is used again.
+///
+/// # Costs
+///
+/// A stamp takes 2 to 11 bytes of an entry, and always counts as 11 bytes towards `command_bytes_max`. A wake-up is an
+/// entry with only a stamp, and the wake-ups within one heartbeat interval share an entry.
+///
+/// If a command turns the time on, commands that the leader accepts before it has applied that command have no stamp.
+/// They get the time of the entry before them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Time(u64);
 
 impl Time {
-    /// The time so many microseconds after the beginning.
+    /// The time at this many microseconds after the cluster began to keep time.
     #[must_use]
     pub const fn from_micros(micros: u64) -> Time {
         Time(micros)
     }
 
-    /// The microseconds since the beginning.
+    /// The microseconds since the cluster began to keep time.
     #[must_use]
     pub const fn as_micros(self) -> u64 {
         self.0
     }
 
-    /// How long after another time this one is; zero if it is not later.
+    /// The duration from `earlier` to this time, or zero if this time is not later.
     #[must_use]
     pub const fn since(self, earlier: Time) -> Duration {
         Duration::from_micros(self.0.saturating_sub(earlier.0))
@@ -67,18 +167,18 @@ impl Add<Duration> for Time {
     }
 }
 
-/// The entry that a state machine applies, and its time.
+/// The log index and the replicated time of the entry that is being applied. See [`Time`] for an example.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Now {
-    /// It grows from entry to entry, so it is a fencing token.
+    /// The index of the entry. It grows from entry to entry, so it can serve as a fencing token.
     pub index: Index,
     /// The replicated time.
     pub time: Time,
 }
 
 impl Now {
-    /// For tests of a state machine.
+    /// Creates a value for a unit test of a state machine.
     #[must_use]
     pub const fn new(index: Index, time: Time) -> Now {
         Now { index, time }

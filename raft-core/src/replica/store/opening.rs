@@ -8,7 +8,15 @@ use crate::replica::sessions::Sessions;
 use crate::replica::{Replica, StateMachine};
 use crate::types::{ClusterId, Index, LogId, Member};
 
-/// Why a replica can't go on from the state in its store.
+/// Why the state in a store does not match the log at a start.
+///
+/// If the cluster has other voters, a replica repairs `Behind` and `Ahead` with a snapshot from the leader. Until then
+/// its queries wait, including stale reads. After `Ahead`, it may also detect that its disk was rolled back and stop
+/// once; restart it. In all other cases, and always for the only voter, the start is refused.
+///
+/// A `Node` of raft-net that knows no peer is refused like the only voter. This can happen to the first member of a
+/// cluster that began with one member, because the keys of the other members were in its log. Replace that member with
+/// `replace_member`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Misfit {
