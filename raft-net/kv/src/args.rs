@@ -69,9 +69,9 @@ pub(crate) fn asks_for_json(words: &[OsString]) -> bool {
 pub(crate) enum Action {
     /// Start a whole cluster on this machine, and show how to use it.
     Demo(DemoArguments),
-    /// Run one node. With the variable HTTP_PORT and no flags, a lone one on this machine.
+    /// Run one node. With the variable HTTP_PORT and no flags, run a single node on this machine.
     Serve(Box<ServeArguments>),
-    /// Create the data directories of a new cluster: identities, keys and founding record.
+    /// Create the data directories of a new cluster: identities, keys and the initial member list.
     #[command(subcommand)]
     Init(InitAction),
     /// Show the state of every node, and compare the nodes. A problem ends with exit code 10, and a missing leader with 7.
@@ -132,7 +132,7 @@ pub(crate) enum Action {
     },
     /// Transfer the leadership. Returns when another node leads.
     Transfer {
-        /// The number of the next leader. Without it, the node with the longest log leads next.
+        /// The number of the next leader. Without it, the leader chooses the best candidate.
         to: Option<u64>,
         #[command(flatten)]
         client: ClientArguments,
@@ -195,9 +195,13 @@ pub(crate) struct DemoArguments {
 #[derive(Debug, Args)]
 pub(crate) struct ServeArguments {
     /// Configuration file: TOML, or JSON if its name ends in .json. Flags override it.
+    ///
+    /// Each flag from --id to --record-mib is also a field of the file, written with underscores: --heartbeat-ms 50 is
+    /// `heartbeat_ms = 50`. There are two exceptions. --no-forwarding is `forwarding = false`, and each --node is a `[[nodes]]` table with
+    /// the fields id, raft, http and line. Paths are relative to the file, and ~ is the home directory.
     #[arg(long, value_name = "FILE", value_parser = path())]
     pub(crate) config: Option<PathBuf>,
-    /// The number of this node.
+    /// The id of this node, from 1 up.
     #[arg(long, value_parser = node_id)]
     pub(crate) id: Option<u64>,
     /// The same as --data.
@@ -206,82 +210,88 @@ pub(crate) struct ServeArguments {
     /// The data directory.
     #[arg(long, value_name = "DIR", value_parser = path())]
     pub(crate) data: Option<PathBuf>,
-    /// Address for HTTP clients.
+    /// Address for HTTP clients. Default: this node's HTTP address in --node.
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) http: Option<String>,
-    /// Address for the other nodes (UDP).
+    /// Address for the other nodes (UDP). Default: this node's RAFT address in --node.
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) raft: Option<String>,
-    /// Address for the line protocol.
+    /// Address for the line protocol. Default: this node's LINE address in --node, or no line protocol.
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) line: Option<String>,
-    /// A node of the cluster. Repeat it for every node, also for this one. Replaces the nodes of the file.
+    /// A node of the cluster. Repeat it for every node, including this one. Replaces the nodes of the file. Without any, the node
+    /// waits until it is added to a cluster.
     #[arg(long = "node", value_name = "ID=RAFT[,HTTP[,LINE]]")]
     pub(crate) nodes: Vec<NodeAddresses>,
-    /// Log file. Without it, the log goes to standard error.
+    /// Log file, or - for standard output. SIGHUP reopens it. Default: standard error.
     #[arg(long, value_name = "FILE", value_parser = path())]
     pub(crate) log_file: Option<PathBuf>,
-    /// Log level: error, warn, info, debug or trace.
+    /// Log level: error, warn, info, debug or trace. Default: info.
     #[arg(long, value_name = "LEVEL")]
     pub(crate) log_level: Option<String>,
-    /// A follower without a leader starts an election after 1 to 2 times this timeout.
+    /// A follower without a leader starts an election after 1 to 2 times this timeout. Default: 300.
     #[arg(long, value_name = "MS")]
     pub(crate) election_timeout_ms: Option<u64>,
-    /// Time between two heartbeats of a leader.
+    /// Time between two heartbeats of a leader. Keep it below a third of every node's election timeout. Default: 50.
     #[arg(long, value_name = "MS")]
     pub(crate) heartbeat_ms: Option<u64>,
-    /// Take a snapshot when the log has grown by this size.
+    /// Take a snapshot and compact the log when the log has grown by this size. Default: 16384.
     #[arg(long, value_name = "KIB")]
     pub(crate) snapshot_after_kib: Option<u64>,
-    /// Largest snapshot that a node takes or accepts.
+    /// Largest snapshot that a node takes or accepts. Use the same value on all nodes. Default: 65536.
     #[arg(long, value_name = "MIB")]
     pub(crate) snapshot_max_mib: Option<u64>,
-    /// How far the log may grow while a node catches up, before a new snapshot makes it begin anew.
+    /// How far the leader's log may grow while a node catches up, before that node must start again from a newer snapshot. Default: 64.
     #[arg(long, value_name = "MIB")]
     pub(crate) pinned_mib: Option<u64>,
-    /// Longest datagram that the node sends: at most the MTU of its links less 48.
+    /// Largest datagram that the node sends: at most the network's MTU minus 48. Default: 1200.
     #[arg(long, value_name = "BYTES")]
     pub(crate) datagram_bytes_max: Option<u64>,
-    /// What a leader may always send to a follower before it waits for an answer. Needed only beside nodes of an earlier release.
+    /// Minimum send window of a leader for each follower. Congestion control finds the window by itself, so set this only for distant
+    /// nodes of release 0.1.1 or earlier.
     #[arg(long, value_name = "KIB")]
     pub(crate) window_kib: Option<u64>,
-    /// The share of datagrams that the links lose by chance. Needed only above 15 %, and beside nodes of an earlier release.
+    /// Expected random packet loss, at most 25. Set it on all nodes if the loss is above 15 %, or if a lossy network has nodes of
+    /// release 0.1.1 or earlier. Default: 0.
     #[arg(long, value_name = "PERCENT")]
     pub(crate) loss_percent: Option<u64>,
-    /// A write whose outcome is not known after this time is answered as unknown.
+    /// A write whose outcome is not known after this time gets a 504. Default: 10000, or 3 election timeouts if that is longer.
     #[arg(long, value_name = "MS")]
     pub(crate) write_timeout_ms: Option<u64>,
-    /// A read fails if no majority has confirmed it after this time.
+    /// A read fails if no majority has confirmed it after this time. Default: 3000, or 3 election timeouts if that is longer.
     #[arg(long, value_name = "MS")]
     pub(crate) read_timeout_ms: Option<u64>,
-    /// Let a leader answer reads alone. Right only if the rates of all clocks differ by at most so many parts per million.
+    /// Turn on lease reads, which the leader answers without a quorum. They are linearizable only if the rates of all clocks differ by
+    /// at most this many parts per million. Default: off.
     #[arg(long, value_name = "PPM")]
     pub(crate) lease_drift_ppm: Option<u64>,
     /// Don't forward commands to the leader: redirect clients to it.
     #[arg(long)]
     pub(crate) no_forwarding: bool,
-    /// Disk space, beside that for the next snapshot, below which the node takes only deletions; 0 turns this off.
+    /// Free disk space to keep in addition to the next snapshot. Below it, the node refuses all writes but deletions. 0 turns this
+    /// off. Default: 128.
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(..=1 << 30))]
     pub(crate) disk_reserve_mib: Option<u64>,
-    /// After a signal to stop, fail /readyz and go on serving for this long, so that a load balancer can take the node out.
+    /// After a signal to stop, fail /readyz but keep serving for this long, so that a load balancer can take the node out. Default: 0.
     #[arg(long, value_name = "MS")]
     pub(crate) drain_ms: Option<u64>,
-    /// Log format.
+    /// Log format. Default: text.
     #[arg(long, value_enum, value_name = "FORM")]
     pub(crate) log_format: Option<LogFormat>,
-    /// File with the token that clients must send, or with two during a rotation. SIGHUP reads it again.
+    /// File with the token that clients must send, or with two during a rotation. SIGHUP reads it again. Required for any
+    /// client address but loopback.
     #[arg(long, value_name = "FILE", value_parser = path())]
     pub(crate) token_file: Option<PathBuf>,
-    /// File with the secret that all nodes share.
+    /// File with the secret that all nodes share, or with two during a rotation.
     #[arg(long, value_name = "FILE", value_parser = path())]
     pub(crate) secret_file: Option<PathBuf>,
-    /// Number of the cluster, 16 hex digits. The data directory must have the same one.
+    /// Id of the cluster, 16 hex digits. If it is set, the node refuses a data directory of another cluster.
     #[arg(long, value_name = "HEX")]
     pub(crate) cluster: Option<String>,
     /// Record all inputs of the node to this file, and to older ones beside it, for `replay`.
     #[arg(long, value_name = "FILE", value_parser = path())]
     pub(crate) record: Option<PathBuf>,
-    /// Total size of these files.
+    /// Total size of the recording's files. The oldest file is removed first. Default: 256.
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(8..=1 << 30))]
     pub(crate) record_mib: Option<u64>,
     /// Stop when standard input ends, so that the nodes of a demo stop with it.
@@ -309,7 +319,7 @@ pub(crate) struct BackupArguments {
     /// The new file, a pipe, or - for standard output.
     #[arg(value_parser = path())]
     pub(crate) file: PathBuf,
-    /// Take what one node has, without asking the others: for a cluster without a majority. The latest writes may be missing.
+    /// Back up one node's state without asking the others, for a cluster without a majority. The latest writes may be missing.
     #[arg(long)]
     pub(crate) stale: bool,
     #[command(flatten)]
@@ -401,18 +411,18 @@ pub(crate) enum InitAction {
         #[arg(long, value_name = "DIR", value_parser = path())]
         data: PathBuf,
     },
-    /// Step 3, once: print the founding record of all nodes.
+    /// Step 3, once: print the record that lists the initial members.
     Record {
         /// File with the lines that `init node` printed for all nodes.
         #[arg(long, value_name = "FILE", value_parser = path())]
         members: PathBuf,
     },
-    /// Step 4, on each machine: write the founding record to the data directory. Then the node can be served.
+    /// Step 4, on each machine: write that record to the data directory. Then the node can start.
     Found {
         /// The data directory that `init node` created.
         #[arg(long, value_name = "DIR", value_parser = path())]
         data: PathBuf,
-        /// The founding record, the same on all machines.
+        /// The output of `init record`, the same on all machines.
         #[arg(long, value_name = "FILE", value_parser = path())]
         record: PathBuf,
     },
@@ -475,7 +485,7 @@ pub(crate) struct GetArguments {
     /// Read the state of the node that answers. It may be old.
     #[arg(long)]
     pub(crate) stale: bool,
-    /// Accept an answer that lacks the writes of the last so many milliseconds.
+    /// Accept an answer that is up to this many milliseconds old.
     #[arg(long, value_name = "MS", conflicts_with = "stale")]
     pub(crate) max_age_ms: Option<u64>,
     /// Accept any answer that has the write with this version, and all before it.

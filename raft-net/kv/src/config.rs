@@ -2,7 +2,23 @@
 //!
 //! All nodes can use the same file: `nodes` has the addresses of every node, and `--id` is the number of this one.
 //!
-//! The files of ORaft, a Raft library in OCaml, work too: some fields have a second name.
+//! `raft-kv serve --help` is the reference for users, so keep the defaults in `args.rs` up to date.
+//!
+//! Configurations, tokens, secrets and backups may have blank lines or a byte order mark, or be UTF-16. All but backups
+//! have at most 1 MiB. An address may be written as an `http://` URL.
+//!
+//! The examples of four other small Raft stores work unchanged, and `tests/known_forms.rs` runs them:
+//!
+//! | system | form | meaning here |
+//! |---|---|---|
+//! | ORaft | JSON with `node_id`, `state_dir`, and `nodes` of `id`, `host`, `port` and `app_port` | HTTP is on `app_port`. Without it, HTTP is on 8180 + id, and the data is in `state_dir/ID` |
+//! | hraftd | `raft-kv -id node1 -haddr A -raddr B ./node1`, then `POST /setup` | `node1` and `"1"` both mean 1 |
+//! | raftrs | `put`, `get` and `del` by `nc` | the line protocol |
+//! | a Raft in Erlang | `HTTP_PORT=8080 raft-kv serve`, then `POST /connect` | a single node with its data in `raft-kv-8080`. Unless it is connected first, its first write, watch or backup creates a cluster |
+//!
+//! Some waits grow with the election timeout. A request waits for a leader for 3 s or 3 timeouts, whichever is longer.
+//! `/readyz` and `GET /members` wait for a majority for 1 s or 1 timeout. A node that stops waits for its open requests
+//! for 2 s or 2 timeouts. A leadership transfer takes at most 4 timeouts.
 
 pub(crate) mod addresses;
 mod links;

@@ -1,5 +1,10 @@
 //! HTTP, on any node. All answers are JSON, except those of `/command`, the status page, `/livez` and `/metrics`. Every failure is
 //! `{"error": ..., "hint": ...}`.
+//!
+//! A redirect has status 307 and not 421, because common clients follow a 307 with the same method and body. With a
+//! token, curl needs `--location-trusted`. A body must arrive within 20 seconds. Reads have `Cache-Control: no-cache`,
+//! so a cache must ask the node each time. Behind a proxy, the buttons of the status page need the browser's own `Host`
+//! header, and work only on the leader's page. The status page takes a token from `/#token=TOKEN`.
 
 mod command;
 mod conditions;

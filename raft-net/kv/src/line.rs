@@ -13,6 +13,10 @@
 //!
 //! A command with an unknown outcome may still take effect, even after a later one. So the commands that were sent behind it are
 //! refused, and the connection ends with the last of them.
+//!
+//! A line has at most 2 MiB. An unterminated last line is not run, and a line that looks like HTTP ends the connection.
+//! An idle connection is closed after 30 seconds before its first command, and after half an hour later. With
+//! forwarding off, a follower answers `Error: Leader is HOST:PORT`.
 
 use std::convert::Infallible;
 use std::sync::Arc;

@@ -1,4 +1,8 @@
 //! Standard output and standard error. Neither may be taken for granted: a reader may be gone, and a disk full.
+//!
+//! With `-o json`, an error is `{"error":..,"exit_code":..}` on standard error. `watch`, `snapshot`, `replay`, `demo`
+//! and the log of `serve` print one object on each line. `get`, `put`, `del` and `incr` add the field `version`, or
+//! `key_version` if the key itself is named `version`.
 
 use std::io::{self, ErrorKind, Write as _};
 use std::sync::OnceLock;

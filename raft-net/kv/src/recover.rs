@@ -1,4 +1,6 @@
 //! `recover`: forces a bootstrap from one data directory, after most nodes were lost for ever, or from a copy.
+//!
+//! The directory gets an empty file `epoch-N`, which is part of the data and must stay with it.
 
 use std::path::Path;
 

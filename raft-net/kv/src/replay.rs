@@ -1,4 +1,13 @@
 //! `replay`: runs a node again from its recordings.
+//!
+//! `FILE` is the newest part of a recording, and `FILE.1`, `FILE.2` and so on are older. Each part begins with the
+//! node's complete state, so it can be replayed alone. That state, with the log in memory, may take a quarter of
+//! `record_mib`. A `kill -9` loses the last 20 milliseconds. If the disk is full or too slow, the recording ends with a
+//! warning and the node continues. The files have mode 0600, because they contain keys and values.
+//!
+//! The replay must take the same actions and reach the same states, and the simulator's rules check what a single node
+//! can show. Another build can replay a recording only if the core's state has the same form. Otherwise `replay` names
+//! the build to use, and exits with code 2.
 
 use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};

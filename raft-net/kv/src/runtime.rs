@@ -1,4 +1,7 @@
 //! The threads that run the tasks of the process.
+//!
+//! With one or two cores, a node handles clients and peers on one thread. With more, it has a thread for each core,
+//! unless `TOKIO_WORKER_THREADS` sets another number. The disk always has its own threads.
 
 use std::io;
 

@@ -1,4 +1,10 @@
 //! `serve`: runs one node, from its settings to its exit code.
+//!
+//! A node reacts to a filling disk in three stages. Below `disk_reserve_mib` plus the next snapshot, it answers writes
+//! with 507, but deletes keys, closes sessions, votes and serves reads; it takes snapshots sooner, and as a leader it
+//! hands over. Without space for a snapshot, it postpones the snapshot. Without space for another log segment, it takes
+//! no more entries. On a disk that is not much larger than the reserve, lower `disk_reserve_mib`. Besides keys and
+//! values, the state holds the last answer of each session, which is at most 64 MiB in total.
 
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::Arc;

@@ -14,7 +14,7 @@ use crate::{files, print};
 const FILE_BYTES_MAX: u64 = 1 << 20;
 /// ORaft's example serves HTTP on this port plus the node's number.
 const ORAFT_PORT: u64 = 8_180;
-const SEE_FIELDS: &str = "raft-net/kv/README.md lists all fields";
+const SEE_FIELDS: &str = "raft-kv serve --help lists all fields";
 
 impl Source {
     /// The file of `--config`, with the flags in place of its fields.

@@ -1,4 +1,9 @@
 //! What a request says beside its path and body: conditions (RFC 9110 §13), a request id, a query. Each is honoured or refused.
+//!
+//! A write of a key takes one of `If-Match: "13"`, `If-Match: *` and `If-None-Match: *`. A list of tags is a 400, and
+//! so is a condition on `INCR` or `CAS`. A read takes both headers with any list of tags, and may be answered with 412
+//! or 304. Any other change takes no condition and no `Request-Id`. `If-Unmodified-Since` on a change is a 400, and so
+//! is a condition in its query, such as `?version=`, `?cas=` or `?prevValue=`.
 
 use axum::extract::{Query, Request};
 use axum::http::{HeaderMap, HeaderName, StatusCode, header};

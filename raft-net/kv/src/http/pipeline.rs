@@ -3,6 +3,12 @@
 //!
 //! [`crate::service::turn`] keeps their effects in order. A change that ends with a 504 may still take effect, even after a later one.
 //! So the requests behind it are refused, and the connection ends with the last of them.
+//!
+//! Up to 32 requests to `/command` and `/key` that arrive together overlap. A follower forwards writes one after the
+//! other, because forwarded commands may overtake each other. Requests above 32 KiB are handled one by one. So are all
+//! further requests of a connection after a request with more than 32 headers, with `Transfer-Encoding`, `Expect` or
+//! `Upgrade`, or with a `Connection` other than `keep-alive`. A client may close its sending side after its last
+//! request, as `nc -N` does.
 
 mod arrivals;
 mod socket;

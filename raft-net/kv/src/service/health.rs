@@ -1,4 +1,15 @@
 //! Whether this node may serve. A node that knows that its state is not to be trusted refuses at once, and says why.
+//!
+//! It answers 503 even to a stale read, and `GET /state` has the reason as `trouble`:
+//!
+//! | `kind` | the node |
+//! |---|---|
+//! | `damaged` | has truncated a damaged or rolled-back log, and no leader has repaired it yet |
+//! | `removed` | is no longer a member |
+//! | `joining` | is being added, and has not received the log yet |
+//! | `catching_up` | has not applied an entry that it has known to be committed for one to two seconds, or since its start |
+//!
+//! A node that is merely cut off does not know what it lacks, so it still answers stale reads.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;

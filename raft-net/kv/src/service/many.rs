@@ -1,4 +1,9 @@
 //! Many keys at once: copies of the store for lists and backups, and snapshots.
+//!
+//! A node keeps the state of a list for 30 seconds after each page, for up to 32 lists. Another node can serve a page
+//! with `at` too, unless a key with that prefix has changed since; otherwise the answer is 410. Without `at`, each page
+//! shows a newer state, so a watch from the first page's index would repeat changes, and a watch from the last page's
+//! index would miss some.
 
 use std::collections::VecDeque;
 use std::sync::{MutexGuard, PoisonError};

@@ -1,4 +1,7 @@
 //! `POST /setup` and `POST /shutdown`, whose bodies name several nodes, as those of hraftd do.
+//!
+//! All nodes that a setup names must run, and an empty body creates a cluster of this node alone. If a setup fails
+//! after the cluster was created, the error says so, and the same request continues from there.
 
 use serde::Deserialize;
 use serde_json::Value;

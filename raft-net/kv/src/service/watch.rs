@@ -6,6 +6,11 @@
 //! | `id: N` alone | all changes through N were delivered. Unless the stream ends, the node is in touch with a majority |
 //! | `event: gone`, and the end | some changes are not kept any more |
 //! | `event: unavailable`, and a broken connection | this node can't tell any more; another one may. A last `id` comes before it |
+//!
+//! A watch begins after the version in `from` or `Last-Event-ID`, or else now. All watchers share one buffer of
+//! changes. A watcher that does not read holds only a few pieces of 8 KiB, and loses its stream when it falls behind
+//! that buffer. A watcher that was connected at an orderly stop is past the node's last snapshot, so it can resume
+//! after the restart.
 
 use std::io;
 use std::sync::{Arc, Weak};
