@@ -66,20 +66,14 @@ fn check_link(page: &Path, link: &str) -> Result<(), &'static str> {
     Ok(())
 }
 
-#[test]
-fn the_manual_shows_the_test_of_your_own_state_machine() {
-    let test = include_str!("your_state_machine.rs");
-    let shown = test.split_once("\n\n").map(|(_, code)| code).expect("a header, then the code");
-    assert!(
-        read(&root().join("docs/how-to/testing.md")).contains(shown.trim()),
-        "copy raft-sim/tests/all/your_state_machine.rs into docs/how-to/testing.md"
-    );
-}
-
-/// Such a listing follows a line `<!-- From FILE -->`. Its indentation may differ.
+/// Such a listing follows a line `<!-- From FILE -->`. Its indentation may differ, and it may be part of a doc comment.
 #[test]
 fn each_excerpt_is_in_its_file() {
-    let flat = |text: &str| text.lines().map(str::trim).collect::<Vec<_>>().join("\n");
+    let flat = |text: &str| {
+        let lines =
+            text.lines().map(|line| line.trim().trim_start_matches("///").trim_start_matches("//!").trim());
+        lines.collect::<Vec<_>>().join("\n")
+    };
     let mut checked = 0;
     for page in pages(root()) {
         for rest in read(&page).split("<!-- From ").skip(1) {
@@ -114,7 +108,7 @@ fn a_broken_link_is_noticed() {
     assert_eq!(links(text), ["#gone", "h.png"]);
     assert_eq!(anchors(text), ["why-p50"]);
 
-    let page = root().join("docs/how-to/testing.md");
+    let page = root().join("docs/README.md");
     assert_eq!(check_link(&page, "../README.md#limits"), Ok(()));
     assert_eq!(check_link(&page, "../README.md#gone"), Err("no such heading"));
     assert_eq!(check_link(&page, "#gone"), Err("no such heading"));
@@ -153,27 +147,32 @@ fn a_revision_in_an_install_line_is_noticed() {
     assert_eq!(verdicts, [true, true, true, false]);
 }
 
+/// Other tests compare a listing with the file that its label names.
 #[test]
-fn the_code_map_names_files_that_exist() {
-    let architecture = read(&root().join("ARCHITECTURE.md"));
-    let map = architecture.split_once("## Code map").expect("a code map").1;
-    let quoted =
-        |cell: &str| -> Vec<String> { cell.split('`').skip(1).step_by(2).map(str::to_owned).collect() };
-    let mut named = Vec::new();
-    for row in map.lines().take_while(|line| !line.starts_with("## ")).filter(|line| line.starts_with("| `"))
-    {
-        let cells: Vec<&str> = row.split('|').collect();
-        let paths = quoted(cells[1]);
-        // What is named beside a folder is in it, or in one of the folders of its row.
-        for name in quoted(cells[2]).iter().filter(|name| name.ends_with(".rs") || name.ends_with('/')) {
-            let place = paths.iter().map(|path| Path::new(path).join(name));
-            let found = place.clone().find(|path| root().join(path).exists());
-            named.push(found.or_else(|| place.into_iter().next_back()).expect("a row names a path"));
+fn each_listing_of_the_manual_names_its_file() {
+    for page in pages(&root().join("docs")).into_iter().chain([root().join("README.md")]) {
+        let text = read(&page);
+        for (at, _) in text.match_indices("\n```rust") {
+            let label = text[..at].trim_end().lines().next_back().unwrap_or_default();
+            let is_named = label.starts_with("<!-- From ") || label.starts_with("**`");
+            assert!(is_named, "{}: nothing compiles the listing after: {label}", page.display());
         }
-        named.extend(paths.iter().map(PathBuf::from));
     }
-    assert!(named.len() > 40, "the code map names only {named:?}");
-    for path in &named {
-        assert!(root().join(path).exists(), "{} is named and is not there", path.display());
-    }
+}
+
+#[test]
+fn the_manual_stays_within_its_budgets() {
+    const ADVICE: &str = "move reference material to the rustdoc, or cut a topic";
+    let all: usize = pages(root()).iter().map(|page| read(page).len()).sum();
+    assert!(all <= 330_000, "all Markdown has {all} bytes: {ADVICE}");
+
+    let learn =
+        ["tutorial", "production-checklist", "guarantees"].map(|name| format!("docs/learn/{name}.md"));
+    let bytes = |page: &str| read(&root().join(page)).len();
+    let first = bytes("README.md") + learn.iter().map(|page| bytes(page)).sum::<usize>();
+    assert!(first <= 35_000, "a user reads {first} bytes before shipping one group: {ADVICE}");
+
+    let glossary = read(&root().join("docs/reference/glossary.md"));
+    let terms = glossary.lines().filter(|line| line.starts_with("- **")).count();
+    assert!((1..=20).contains(&terms), "the glossary has {terms} terms: use the field's words instead");
 }

@@ -12,6 +12,7 @@ mod failures;
 mod on_disk;
 mod process;
 mod recovery;
+mod references;
 #[cfg(unix)]
 mod reports;
 mod site;

@@ -10,7 +10,7 @@ use super::{header, row};
 const TOP: &str = "# Metrics
 
 A `Node` reports these to the recorder of [`metrics`](https://docs.rs/metrics) that is installed when it starts. raft-kv serves them at `/metrics`,
-together with [metrics of its own](../raft-net/kv/README.md#monitoring), and has alert rules and a dashboard.
+together with [metrics of its own](../../raft-net/kv/README.md), and has alert rules and a dashboard.
 
 The types are those that raft-kv and `metrics-exporter-prometheus` export by default. A summary has a label `quantile`, and the series `_sum` and `_count`.
 The node records each sample, so in your own program the exporter's `set_buckets` turns the summaries into histograms.

@@ -2,26 +2,24 @@
 
 use raft_sim::story::RULES;
 
-use super::{header, row};
-
 pub(super) fn page() -> String {
     let mut page = format!(
         "# Rules
 
-The simulator has {} rules, and a run fails when it breaks one. The failure gives the rule's name, and the
-run's page gives its title. An invariant that you add to a `Check` fails under the name that you gave it.
+A rule is an invariant that the simulator checks. There are {} rules, and a run fails when it breaks one. The failure gives
+the rule's name, and the HTML report of the run also names the source file that checks it. An invariant that you add to a
+`Check` fails under the name that you gave it.
 
-Safety comes first in the table, then what clients see, then progress. Under \"source\", \"Raft\" is Ongaro
-and Ousterhout, *In Search of an Understandable Consensus Algorithm*, and \"thesis\" is Ongaro, *Consensus:
-Bridging Theory and Practice*.
+The list begins with safety, goes on with what clients observe, and ends with liveness. \"Raft\" is Ongaro and Ousterhout,
+*In Search of an Understandable Consensus Algorithm*, and \"thesis\" is Ongaro, *Consensus: Bridging Theory and Practice*.
 
 ",
         RULES.len()
     );
-    page += &header(&["name", "rule", "title of a failure", "source", "checked in"]);
     for rule in RULES {
-        let file = format!("[{}](../{})", rule.file, rule.path());
-        page += &row(&[&format!("`{}`", rule.oracle), rule.sentence, rule.broken, rule.source, &file]);
+        let is_published = rule.source.starts_with("Raft") || rule.source.starts_with("thesis");
+        let source = if is_published { format!(" ({})", rule.source) } else { String::new() };
+        page += &format!("- `{}`: {}{source}\n", rule.oracle, rule.sentence);
     }
     page
 }

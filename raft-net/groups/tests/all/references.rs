@@ -10,24 +10,23 @@ use raft_core::journal::JournalConfig;
 use raft_core::replica::ReplicaConfig;
 use raft_core::wire::WireConfig;
 use raft_core::{Config, NodeId};
-use raft_net::secure::{ClusterSecret, ClusterSecrets, SessionLimits};
+use raft_net::secure::{ClusterSecret, ClusterSecrets};
 use raft_net::{DiskConfig, NodeConfig};
-
-use super::{header, in_repository, row};
+use raft_net_groups::{GroupsConfig, Options};
+use raft_net_support::pages::{header, in_repository, keep_current, row};
 
 const INTRODUCTION: &str = "# Settings
 
-Every setting of the libraries, with its type, default and meaning. With raft-net, begin with
-`NodeConfig::new` and change fields; `Node::start` refuses a value that can't work, and names the setting.
+This page lists the settings of `Node` and of multi-Raft, each with its default and a summary. The rustdoc of each field
+has the details. Begin with `NodeConfig::new` or `GroupsConfig::new`, and change the fields that you need. A node refuses
+to start with a value that cannot work, and the error names the setting.
 
-```rust
-let mut config = NodeConfig::new(directory, id, listen, secrets);
-config.replica.raft.election_timeout = Span::from_millis(1_000);
-```
-
-A `Span` is raft-core's duration, in microseconds. The service raft-kv has flags of its own: see
-`raft-kv serve --help`.
+Times in raft-core have the type `Span`, as in `Span::from_millis(1_000)`. The service raft-kv has flags of its own, which
+`raft-kv serve --help` lists.
 ";
+
+/// Only a program that uses `Secure` without a node sets this struct, so it is left to the rustdoc.
+const UNLISTED: &str = "SecureConfig";
 
 /// The fields that `NodeConfig::new` takes as arguments.
 const ARGUMENTS: [&str; 4] = ["directory", "id", "listen", "secrets"];
@@ -54,19 +53,21 @@ struct Field {
     meaning: String,
 }
 
-pub(super) fn page() -> String {
+#[test]
+fn the_page_of_settings_is_current() {
     let sections = sections();
     let names: Vec<&str> = sections.iter().map(Section::name).collect();
-    for folder in ["raft-core/src", "raft-net/src"] {
+    for folder in ["raft-core/src", "raft-core/groups/src", "raft-net/src", "raft-net/groups/src"] {
         check_all_are_listed(&in_repository(folder), &names);
     }
     let texts: Vec<String> = sections.iter().map(|section| section.text(&names)).collect();
-    format!("{INTRODUCTION}\n{}", texts.join("\n"))
+    keep_current("docs/reference/settings.md", &format!("{INTRODUCTION}\n{}", texts.join("\n")));
 }
 
 fn sections() -> Vec<Section> {
     let secrets = ClusterSecrets::from(ClusterSecret::generate().unwrap());
     let node = NodeConfig::new(PathBuf::new(), NodeId(1), ([127, 0, 0, 1], 0).into(), secrets);
+    let groups = GroupsConfig::new(node.clone());
     let section = |path, file, place, default: Option<&dyn Debug>, in_node: Option<&dyn Debug>| Section {
         path,
         file,
@@ -125,24 +126,17 @@ fn sections() -> Vec<Section> {
             None,
         ),
         section(
-            "raft_net::secure::SecureConfig",
-            "raft-net/src/secure/config.rs",
-            "has no defaults. A `Node` fills it in; you need it only to use `Secure` without a `Node`",
-            None,
-            None,
-        ),
-        section(
-            "raft_net::secure::SessionLimits",
-            "raft-net/src/secure/config.rs",
-            "is `limits` in a `SecureConfig`. A `Node` always uses the defaults",
-            Some(&SessionLimits::default()),
+            "raft_net_groups::GroupsConfig",
+            "raft-net/groups/src/config.rs",
+            "is the argument of `GroupNode::start`",
+            Some(&groups),
             None,
         ),
         section(
-            "raft_net::udp::BufferBytes",
-            "raft-net/src/udp.rs",
-            "is an argument of `UdpTransport::bind`. A `Node` sets both fields to `socket_buffer_bytes`",
-            None,
+            "raft_net_groups::Options",
+            "raft-core/groups/src/options.rs",
+            "is `options` in a `GroupsConfig`. Its `replica` has lower limits than that of a single group, which its rustdoc lists",
+            Some(&Options::default()),
             None,
         ),
     ]
@@ -155,7 +149,7 @@ fn check_all_are_listed(path: &Path, names: &[&str]) {
     } else if path.extension().is_some_and(|extension| extension == "rs") {
         for line in fs::read_to_string(path).unwrap().lines() {
             let name = line.strip_prefix("pub struct ").and_then(|rest| rest.strip_suffix(" {"));
-            if let Some(name) = name.filter(|name| name.ends_with("Config")) {
+            if let Some(name) = name.filter(|name| name.ends_with("Config") && *name != UNLISTED) {
                 assert!(names.contains(&name), "{name} has no section: add one in {}", file!());
             }
         }
@@ -169,25 +163,19 @@ impl Section {
 
     fn text(&self, sections: &[&str]) -> String {
         let source = fs::read_to_string(in_repository(self.file)).unwrap();
-        let (summary, fields) = parse(&source, self.name());
+        let fields = parse(&source, self.name());
         let Section { path, file, place, .. } = self;
-        let mut text = format!("## {}\n\n{summary}\n\n[`{path}`](../{file}) {place}.\n\n", self.name());
-        text += &match self.defaults {
-            Some(_) => header(&["setting", "type", "default", "meaning"]),
-            None => header(&["setting", "type", "meaning"]),
-        };
+        let mut text = format!("## {}\n\n[`{path}`](../../{file}) {place}.\n\n", self.name());
+        text += &header(&["setting", "default", "meaning"]);
         for field in &fields {
-            let is_section = sections.contains(&field.kind.as_str());
-            let kind = match is_section {
-                true => format!("[`{}`](#{})", field.kind, field.kind.to_lowercase()),
-                false => format!("`{}`", field.kind),
+            let default = match &self.defaults {
+                Some(_) if sections.contains(&field.kind.as_str()) => {
+                    format!("[`{}`](#{})", field.kind, field.kind.to_lowercase())
+                }
+                Some(defaults) => self.default(field, defaults),
+                None => String::from("none"),
             };
-            let name = format!("`{}`", field.name);
-            text += &match &self.defaults {
-                Some(_) if is_section => row(&[&name, &kind, "see there", &field.meaning]),
-                Some(defaults) => row(&[&name, &kind, &self.default(field, defaults), &field.meaning]),
-                None => row(&[&name, &kind, &field.meaning]),
-            };
+            text += &row(&[&format!("`{}`", field.name), &default, &field.meaning]);
         }
         text
     }
@@ -204,11 +192,9 @@ impl Section {
     }
 }
 
-/// The summary and the public fields of a struct, in source that rustfmt has formatted.
-fn parse(source: &str, name: &str) -> (String, Vec<Field>) {
-    let (before, rest) = source.split_once(&format!("\npub struct {name} {{\n")).expect(name);
-    let comment = before.rsplit("\n\n").next().unwrap().lines().filter_map(|line| line.strip_prefix("///"));
-    let summary = markdown(&comment.take_while(|line| !line.starts_with(" # ")).collect::<Vec<_>>());
+/// The public fields of a struct, in source that rustfmt has formatted.
+fn parse(source: &str, name: &str) -> Vec<Field> {
+    let (_, rest) = source.split_once(&format!("\npub struct {name} {{\n")).expect(name);
     let (mut fields, mut comment) = (Vec::new(), Vec::new());
     for line in rest.lines().take_while(|line| *line != "}").map(str::trim) {
         if let Some(words) = line.strip_prefix("///") {
@@ -223,16 +209,14 @@ fn parse(source: &str, name: &str) -> (String, Vec<Field>) {
             }
         }
     }
-    (summary, fields)
+    fields
 }
 
-/// A doc comment on one line. Rustdoc's links become their text.
+/// The first paragraph of a doc comment, on one line. Rustdoc's links become their text.
 fn markdown(comment: &[&str]) -> String {
-    let is_link_target = |line: &&str| line.starts_with('[') && line.contains("]: ");
     let lines: Vec<&str> =
-        comment.iter().map(|line| line.trim()).filter(|line| !is_link_target(line)).collect();
-    let paragraphs = lines.split(|line| line.is_empty()).filter(|lines| !lines.is_empty());
-    let mut text = paragraphs.map(|lines| lines.join(" ")).collect::<Vec<_>>().join("<br><br>");
+        comment.iter().map(|line| line.trim()).take_while(|line| !line.is_empty()).collect();
+    let mut text = lines.join(" ");
     while let Some((before, rest)) = text.split_once('[')
         && let Some((label, rest)) = rest.split_once(']')
     {
