@@ -57,16 +57,68 @@ impl fmt::Display for BackupError {
 impl std::error::Error for BackupError {}
 
 impl<S: StateMachine> Node<S> {
-    /// Writes a backup of the state to a new file, while the node serves. Returns the last entry that it has. Any member can do this.
+    /// Writes a backup of the state to a new file, and returns the last log entry that the backup includes.
     ///
-    /// A linearizable backup has each command that was acknowledged before the call, and costs one entry of the log. A stale one needs no
-    /// other member, and fails at a node whose damaged log is not repaired yet. The state is frozen as for a snapshot, and streamed by a thread of its own. `docs/how-to/operations.md` has the procedure.
+    /// Any member can do this while it serves. The state is frozen as for a snapshot, and a separate thread streams it
+    /// to the file in checksummed blocks of 64 KiB. A backup contains the state and its replicated time, but no
+    /// sessions, members or keys. It is not encrypted, so only its owner can read the file. With redb, the store's file
+    /// grows during the backup by the pages that change.
     ///
-    /// Only its owner may read the file. It gets its name when it is whole and durable; until then the name ends in `.part`. After a
-    /// crash, the next call with this path replaces that file. Dropping the future gives the backup up.
+    /// - A [`Linearizable`](Consistency::Linearizable) backup includes every command that was acknowledged before the
+    ///   call. It needs a leader, and costs one log entry. With forwarding turned off, call it at the leader.
+    /// - A [`Stale`](Consistency::Stale) backup needs no other member. It fails at a node whose damaged log has not
+    ///   been repaired yet.
+    ///
+    /// The file's name ends in `.part` until it is complete and durable. After a crash, the next call with the same
+    /// path replaces that partial file. Dropping the future abandons the backup.
+    ///
+    /// # Example
+    ///
+    /// `node` runs the `Counter` from the [crate's example](crate). `docs/how-to/operations.md` has the full procedure.
+    ///
+    /// ```
+    /// use std::fs::File;
+    ///
+    /// use raft_net::Consistency;
+    ///
+    /// # use raft_net::secure::{ClusterSecret, ClusterSecrets};
+    /// # use raft_net::{Node, NodeConfig, NodeId, Plain, directory};
+    /// # #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
+    /// # struct Counter(u64);
+    /// # impl raft_net::PlainMachine for Counter {
+    /// #     type Command = u64;
+    /// #     type Response = u64;
+    /// #     type Query = ();
+    /// #     type Answer = u64;
+    /// #     fn apply(&mut self, amount: u64) -> u64 { self.0 += amount; self.0 }
+    /// #     fn query(&self, (): ()) -> u64 { self.0 }
+    /// # }
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let root = tempfile::tempdir()?;
+    /// # let path = root.path().join("1");
+    /// # directory::initialise_set(&[(NodeId(1), path.clone())])?;
+    /// # let (listen, secrets) = ("127.0.0.1:0".parse()?, ClusterSecrets::from(ClusterSecret::generate()?));
+    /// # let config = NodeConfig::new(path, NodeId(1), listen, secrets.clone());
+    /// # let node = Node::start(config.clone(), Plain(Counter::default())).await?;
+    /// # let file = root.path().join("backup");
+    /// # let new_config = NodeConfig::new(root.path().join("restored"), NodeId(1), listen, secrets);
+    /// node.client().propose(5).await?;
+    /// node.back_up(&file, Consistency::Linearizable).await?;
+    /// node.shutdown().await;
+    ///
+    /// // After a disaster: stop all old members, and restore into an empty directory.
+    /// directory::restore(&new_config, Plain(Counter::default()), File::open(&file)?)?;
+    /// let node = Node::start(new_config, Plain(Counter::default())).await?;
+    /// assert_eq!(node.client().query(()).await?, 5);
+    /// # node.shutdown().await;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
-    /// [`BackupError`]; also if the file exists.
+    /// Returns a [`BackupError`] if the file already exists or cannot be written, if the state cannot be read, if the
+    /// node has stopped, or if a linearizable backup reaches no leader.
     pub async fn back_up(
         &self,
         file: impl AsRef<Path>,

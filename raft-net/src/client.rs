@@ -22,45 +22,111 @@ use crate::node::Node;
 #[cfg_attr(not(feature = "groups"), allow(unreachable_pub))]
 pub const GRACE: Duration = Duration::from_millis(100);
 
-/// Sends requests to one replica of a Raft group, and retries them through elections and lost messages until they succeed or their time is
-/// over. Each command is applied at most once, and exactly once if its call succeeds.
+/// Sends commands and queries to a Raft group, and retries them through elections and lost messages.
 ///
-/// [`Node::client`] returns the client of a single group, and `Group::connect` of raft-net-groups that of one shard. Both are this type,
-/// so the same code runs on either. A client also has [bounded reads](Client::read), the [feed](Client::feed) of applied commands,
-/// [membership changes](Client::add_member) and [backups](Client::back_up), at any member. [`ClientError::retry`] says what to do after an
-/// error.
+/// Each command is applied at most once, and exactly once if its call succeeds. A client sends everything to the node
+/// that created it, and a follower forwards commands to the leader. [`Node::client`] returns the client of a single
+/// group, and `Group::connect` in raft-net-groups returns the client of one shard, so the same code works with both.
 ///
-/// Clones share one session, and any number of their commands may be in flight; the order among those is not fixed. The session is
-/// opened by the first command, again if it has expired, and closed when the last clone is dropped. A client is a handle of its node,
-/// and keeps it running.
+/// A client can also [change the members](Client::add_member) and [take backups](Client::back_up). After an error,
+/// [`ClientError::retry`] says what to do.
 ///
-/// No session is opened while the disk is low. Then send commands that [free space](StateMachine::frees_room) with [`Node::propose`].
+/// # Example
 ///
-/// If a future is dropped, its command may still be applied, once.
+/// `node` runs the `Counter` from the [crate's example](crate).
+///
+/// ```
+/// use std::time::Duration;
+///
+/// use raft_net::{Freshness, Index};
+///
+/// # use raft_net::secure::{ClusterSecret, ClusterSecrets};
+/// # use raft_net::{Node, NodeConfig, NodeId, Plain, directory};
+/// # #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
+/// # struct Counter(u64);
+/// # impl raft_net::PlainMachine for Counter {
+/// #     type Command = u64;
+/// #     type Response = u64;
+/// #     type Query = ();
+/// #     type Answer = u64;
+/// #     fn apply(&mut self, amount: u64) -> u64 { self.0 += amount; self.0 }
+/// #     fn query(&self, (): ()) -> u64 { self.0 }
+/// # }
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let root = tempfile::tempdir()?;
+/// # let path = root.path().join("1");
+/// # directory::initialise_set(&[(NodeId(1), path.clone())])?;
+/// # let (listen, secrets) = ("127.0.0.1:0".parse()?, ClusterSecrets::from(ClusterSecret::generate()?));
+/// # let config = NodeConfig::new(path, NodeId(1), listen, secrets.clone());
+/// # let node = Node::start(config.clone(), Plain(Counter::default())).await?;
+/// let client = node.client().with_timeout(Duration::from_secs(30));
+///
+/// // A write, and a linearizable read.
+/// assert_eq!(client.propose(5).await?, 5);
+/// assert_eq!(client.query(()).await?, 5);
+///
+/// // Cheaper reads. With `After`, a client of any member sees the write above.
+/// let written = client.applied().await?;
+/// assert_eq!(client.read((), Freshness::After(written)).await?, 5);
+/// assert_eq!(client.read((), Freshness::Within(Duration::from_secs(1))).await?, 5);
+///
+/// // Read the state, and then follow all later commands.
+/// let (total, index) = client.inspect(()).await?;
+/// let mut feed = client.feed(Index(index.0 + 1));
+/// client.propose(2).await?;
+/// let (_index, amount) = feed.next().await?;
+/// assert_eq!(total + amount, 7);
+/// # node.shutdown().await;
+/// # Ok(())
+/// # }
+/// ```
+///
+/// # Sessions
+///
+/// The cluster recognises a retry by the client's *session*. The first command opens the session, and dropping the last
+/// clone of the client closes it. Each of these costs a log entry, so keep one client and clone it. An expired session
+/// is reopened automatically. After a crash, the session remains until newer sessions evict it.
+///
+/// Clones share the session, and can have any number of commands in flight. Concurrent commands are applied in no
+/// particular order. A client keeps its node running.
+///
+/// No session can be opened while the disk is low on space. In that case, send commands that [free
+/// space](StateMachine::frees_room) with [`Node::propose`].
 pub struct Client<S: StateMachine> {
     pub(crate) shared: Arc<Shared>,
     node: PhantomData<Node<S>>,
     pub(crate) timeout: Duration,
 }
 
-/// What the answer to a [read](Client::read) must contain. If this node's state is known to have that, the read waits for no message.
-/// Otherwise it is a linearizable one.
+/// How recent the answer to a [read](Client::read) must be.
+///
+/// If this node's state is known to be recent enough, the read is answered locally, without any message. Otherwise it
+/// falls back to a linearizable read. [`Client`] has an example.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Freshness {
-    /// Every command that any node had acknowledged so long before the call, by this node's clock.
+    /// The answer includes every command that was acknowledged, by any node, at least this long before the call.
     ///
-    /// The first such read is linearizable, and vouches for the state for so long. After half of that time, the next read is also made
-    /// as a linearizable one, for which nobody waits. On other systems than Linux, each read is linearizable.
+    /// The first such read is linearizable, and later reads rely on it for this duration, by this node's clock. After
+    /// half of the duration, the next read also starts a linearizable read in the background. Steady readers therefore
+    /// never wait if the duration exceeds twice the sum of a linearizable read's latency and the gap between two reads.
+    /// A reader that comes less than once per duration gains nothing. Without readers, nothing is sent.
+    ///
+    /// On systems other than Linux, every such read is linearizable.
     Within(Duration),
-    /// The commands through this index. [`Client::applied`] gives one that covers a write.
+    /// The answer includes all commands through this index. After a write, [`Client::applied`] returns a suitable
+    /// index.
+    ///
+    /// After a restore or a forced bootstrap, indexes continue above the old indexes, so the index of a lost write is
+    /// not detected.
     After(Index),
-    /// Whatever this replica has applied: a stale read, which never waits for a message.
+    /// The answer comes from whatever this replica has applied. It may be stale, but never waits for a message.
     Any,
 }
 
 impl<S: StateMachine> Node<S> {
-    /// A new client of this node, which applies each command once and tries again by itself.
+    /// Returns a new [`Client`] of this node, which retries requests and has each command applied once.
     #[must_use]
     pub fn client(&self) -> Client<S> {
         connect(self.handle.clone(), self.handle.patience())
@@ -75,54 +141,69 @@ where
     S::Query: Send,
     S::Answer: Send,
 {
-    /// The same client, whose requests take at most so long. The default is ten election timeouts, or ten seconds if that is longer.
+    /// Sets the time limit for each request, including all its retries.
+    ///
+    /// The default is ten election timeouts, and at least ten seconds.
     #[must_use]
     pub fn with_timeout(self, timeout: Duration) -> Client<S> {
         Client { timeout, ..self }
     }
 
-    /// Applies a command once, and returns its response.
+    /// Replicates a command, and returns the state machine's response once the command has been applied.
+    ///
+    /// If you drop the future, the command may still be applied, at most once. [`Client`] has an example.
     ///
     /// # Errors
-    /// [`ClientError`].
+    /// - [`ClientError::Refused`]: the command was not applied, and never will be.
+    /// - [`ClientError::UnknownOutcome`]: the command may have been applied, or may be applied later. Calling `propose`
+    ///   again sends a new command, which could be applied in addition.
     pub async fn propose(&self, command: S::Command) -> Result<S::Response, ClientError> {
         let answer = self.call(Ask::Command(self.shared.id, AnyCommand::new::<S>(command))).await?;
         let Answer::Response(response) = answer else { unreachable!("a command ends in a response") };
         Ok(response.open())
     }
 
-    /// Sends a linearizable query.
+    /// Performs a linearizable read: the answer reflects every command that was acknowledged before the call, by any
+    /// node.
+    ///
+    /// The query runs on this node's state, and writes nothing to the log. [`read`](Client::read) is cheaper if an
+    /// older answer will do.
     ///
     /// # Errors
-    /// [`ClientError::Refused`].
+    /// Returns [`ClientError::Refused`], for example if no leader was reachable within the timeout.
     pub async fn query(&self, query: S::Query) -> Result<S::Answer, ClientError> {
         self.answer(Ask::Query(AnyQuery::new::<S>(query))).await
     }
 
-    /// Sends a query whose answer may be older than that of [`query`](Client::query), within a bound.
+    /// Performs a read whose answer may be stale, within the bound that `freshness` sets.
+    ///
+    /// It usually needs no message to another node. [`Client`] has an example.
     ///
     /// # Errors
-    /// [`ClientError::Refused`] and [`ClientError::Ahead`].
+    /// - [`ClientError::Refused`], as for [`query`](Client::query).
+    /// - [`ClientError::Ahead`] if the index in [`Freshness::After`] is beyond the end of the cluster's log.
     pub async fn read(&self, query: S::Query, freshness: Freshness) -> Result<S::Answer, ClientError> {
         self.answer(Ask::Read(AnyQuery::new::<S>(query), freshness.bound())).await
     }
 
-    /// A stale read that also returns the index of the state that has answered. A [feed](Client::feed) from the next index has exactly the
-    /// commands that the answer lacks.
+    /// Performs a stale read, and also returns the log index of the state that answered it.
+    ///
+    /// A [feed](Client::feed) from the next index yields exactly the commands that the answer does not include.
     ///
     /// # Errors
-    /// The replica has stopped or is no member, or the time is over.
+    /// Fails if the replica has stopped or is not a member, or if the timeout expires.
     pub async fn inspect(&self, query: S::Query) -> Result<(S::Answer, Index), ClientError> {
         let answer = self.call(Ask::Read(AnyQuery::new::<S>(query), Bound::None)).await?;
         let Answer::Read(answer, index) = answer else { unreachable!("a stale read is answered locally") };
         Ok((answer.open(), index))
     }
 
-    /// An index that covers each response and answer that this replica has given since it started. A read at any member of the group sees
-    /// all of those with [`Freshness::After`].
+    /// Returns a log index that covers every response and answer that this replica has given since it started.
+    ///
+    /// A read with [`Freshness::After`] and this index sees all of them, at any member of the group.
     ///
     /// # Errors
-    /// As [`inspect`](Client::inspect).
+    /// The same as for [`inspect`](Client::inspect).
     pub async fn applied(&self) -> Result<Index, ClientError> {
         let Answer::Applied(index) = self.call(Ask::Applied).await? else {
             unreachable!("it ends in an index")

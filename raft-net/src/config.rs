@@ -20,61 +20,93 @@ use crate::secure::ClusterSecrets;
 /// The longest command that a node accepts by default, in bytes: 1 MiB, and room for the replica's own fields.
 pub const COMMAND_BYTES_MAX: u64 = raft_node::COMMAND_BYTES_MAX;
 
-/// The settings of a node. [`NodeConfig::new`] sets the defaults.
+/// The settings of a node. Start with [`NodeConfig::new`], and change the fields that you need.
+///
+/// # Example
+/// ```
+/// use raft_net::secure::{ClusterSecret, ClusterSecrets};
+/// use raft_net::{NodeConfig, NodeId, Span};
+///
+/// # let secrets = ClusterSecrets::from(ClusterSecret::generate()?);
+/// let mut config = NodeConfig::new("/var/lib/app".into(), NodeId(1), "10.0.0.1:7000".parse()?, secrets);
+/// config.addresses.insert(NodeId(2), "10.0.0.2:7000".parse()?);
+/// config.addresses.insert(NodeId(3), "10.0.0.3:7000".parse()?);
+///
+/// // Distant members or slow disks need a longer election timeout.
+/// config.replica.raft.election_timeout = Span::from_millis(1_000);
+/// config.validate()?;
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
-    /// The data directory. The functions of the module [`directory`](crate::directory) initialise it.
+    /// The data directory, which a function of the [`directory`](crate::directory) module must have created.
     pub directory: PathBuf,
-    /// The node's number. The directory must have the same one.
+    /// This node's id, which must match the id in the data directory.
     pub id: NodeId,
-    /// The cluster's number. If set, the directory must have the same one.
+    /// If set, the node refuses to start from the data directory of any other cluster.
     pub cluster: Option<ClusterId>,
-    /// The address on which the node receives datagrams from its peers.
+    /// The address on which the node listens for its peers.
     pub listen: SocketAddr,
-    /// The addresses of the other members; those of the founding members are required. Members that joined
-    /// later have theirs in the cluster's configuration, which an address here overrides. Extra addresses do
-    /// no harm. The others learn this node's own address from here too, or else from `listen`. An address
-    /// that is not known yet is `0.0.0.0:0`: that member has to connect first, or
-    /// [`Node::set_address`](crate::Node::set_address) sets its address later.
+    /// The addresses of the members, which must include all other members that the cluster was created with.
+    ///
+    /// The cluster's configuration has the addresses of members that joined later, but an entry here overrides it.
+    /// Extra entries do no harm. The node advertises its own entry to its peers, or `listen` if it has no entry.
+    ///
+    /// Use `0.0.0.0:0` for an address that is not known yet. That member must then connect first, or you supply its
+    /// address later with [`Node::set_address`](crate::Node::set_address).
     pub addresses: BTreeMap<NodeId, SocketAddr>,
-    /// What the program tells the others about this node: see [`Contact::note`](crate::Contact::note).
+    /// One line of your own text that the node publishes to its peers, such as the address of its API.
+    ///
+    /// See [`Contact::note`](crate::Contact::note).
     pub note: String,
-    /// The secrets that all members share, and nobody else has. Only Noise uses them: on another transport, give
+    /// The secret that all members share, and a second secret during a rotation.
+    ///
+    /// Only the default transport uses it. With another transport, pass
     /// [`ClusterSecret::none`](crate::secure::ClusterSecret::none).
     pub secrets: ClusterSecrets,
-    /// Limits and times of Raft. By default a command has at most 1 MiB ([`COMMAND_BYTES_MAX`]).
+    /// The timeouts and limits of Raft, client sessions and snapshots.
+    ///
+    /// By default a command can have 1 MiB: see [`COMMAND_BYTES_MAX`].
     pub replica: ReplicaConfig,
-    /// Sizes of the journal's files.
+    /// The sizes of the write-ahead log's files and batches.
     pub journal: JournalConfig,
-    /// Sizes of datagrams and messages. `datagram_bytes_max` is the size of an encrypted datagram, as it is
-    /// sent.
+    /// The size limits of datagrams and messages.
+    ///
+    /// `datagram_bytes_max` is the size of a datagram as it is sent, after encryption.
     pub wire: WireConfig,
-    /// The size that the node requests from the kernel for each of the socket's two buffers. If the kernel grants less, the node
-    /// logs it.
+    /// The size to request from the kernel for the socket's send buffer and for its receive buffer.
+    ///
+    /// If the kernel grants less, the node logs that. All peers share one socket, and Linux charges the datagrams that
+    /// wait for a dead machine's address to its send buffer. The node therefore sends an unresponsive peer at most two
+    /// messages per election timeout. If it warns that the buffer keeps filling all the same, raise
+    /// `net.core.wmem_max`.
     pub socket_buffer_bytes: usize,
-    /// Time limits for the disk.
+    /// The time limits for disk operations, and the reserve of free space.
     pub disk: DiskConfig,
-    /// What the node does if recovery finds damage to synced data. With `Abstain` it logs the damage, and
-    /// does not campaign until its peers have sent the lost data again. With `Refuse` it does not start.
+    /// Whether a node with a damaged log starts and is repaired by its peers (`Abstain`), or does not start (`Refuse`).
+    ///
+    /// With `Abstain`, the node logs the damage, and does not campaign until its peers have sent the lost data again.
     pub on_damage: OnDamage,
-    /// How many requests may wait for the event loop. Further callers wait for room.
+    /// The number of requests that can be queued for the node before further callers have to wait.
     pub requests_max: usize,
-    /// Records all inputs of the node, to replay them. By default there is no recording. A node that is recorded keeps no part of an
-    /// incoming snapshot through a restart.
+    /// If set, the node records all its inputs, so that you can replay an incident.
+    ///
+    /// A node that is being recorded does not keep a partly received snapshot across a restart.
     pub record: Option<RecordConfig>,
 }
 
-/// The flight recorder of a node: see [`recording`](raft_core::replica::recording).
+/// The settings of the flight recorder, which saves a node's inputs for a [replay](raft_core::replica::recording).
 #[derive(Clone, Debug)]
 pub struct RecordConfig {
-    /// The newest recording. Older ones have `.1`, `.2` and so on after the name. They have the users' data, so only the owner may read
-    /// them.
+    /// The path of the newest recording; older recordings get the suffixes `.1`, `.2` and so on.
+    ///
+    /// Recordings contain your users' data, so only their owner can read them.
     pub file: PathBuf,
-    /// The disk space for all recordings, in bytes. The state of the node must fit into a quarter of it.
+    /// The disk space for all recordings, which must be at least four times the size of the node's state.
     pub bytes_max: u64,
-    /// The name of the program, whose state machine a replay needs.
+    /// The name of your program, which says whose state machine a replay needs.
     pub program: String,
-    /// The version of the program.
+    /// The version of your program.
     pub version: String,
 }
 
@@ -109,18 +141,21 @@ fn numbered(file: &Path, number: usize) -> PathBuf {
     PathBuf::from(name)
 }
 
-/// Time limits for the disk of a node.
+/// The time limits for disk operations, and the reserve of free space.
 #[derive(Clone, Debug)]
 pub struct DiskConfig {
-    /// An operation on the data directory (a write, a sync or a read) that takes longer is logged.
+    /// The node logs a warning if a write, sync or read in the data directory takes longer than this.
     pub warn_after: Duration,
-    /// An operation that takes longer stops the node. A leader that can't write its log steps down long before that.
+    /// The node stops if a disk operation takes longer than this.
+    ///
+    /// A leader that cannot write its log steps down much earlier.
     pub stop_after: Duration,
-    /// Bytes of the disk that are kept in reserve, beside the room for the next snapshot. With less, the node takes only commands
-    /// that [free room](raft_core::replica::StateMachine::frees_room); votes, reads and replication from a leader continue. It
-    /// should be three segments or more. 0 turns this off.
+    /// The node refuses commands when the free space falls below this reserve plus the size of its next snapshot.
+    ///
+    /// It still accepts commands that [free space](raft_core::replica::StateMachine::frees_room), and it continues to
+    /// vote, serve reads and follow a leader. The reserve should be at least three log segments. 0 turns it off.
     pub reserve_bytes: u64,
-    /// For tests: makes the disk slow, or makes it fail.
+    /// Makes the disk slow or makes it fail, for tests.
     pub faults: Faults,
 }
 
@@ -140,7 +175,9 @@ impl DiskConfig {
 }
 
 impl NodeConfig {
-    /// A configuration with the default settings.
+    /// Returns the default settings for the node with this data directory, id, listening address and cluster secret.
+    ///
+    /// Unless the cluster has only one member, also fill in [`addresses`](NodeConfig::addresses).
     #[must_use]
     pub fn new(directory: PathBuf, id: NodeId, listen: SocketAddr, secrets: ClusterSecrets) -> NodeConfig {
         let raft = Config { command_bytes_max: COMMAND_BYTES_MAX, ..Config::default() };
@@ -163,10 +200,10 @@ impl NodeConfig {
         }
     }
 
-    /// Checks each setting, and the settings that depend on each other.
+    /// Checks each setting, and the settings that depend on each other. Starting a node does this too.
     ///
     /// # Errors
-    /// The first wrong setting.
+    /// Returns the first invalid setting, with the rule that it breaks.
     pub fn validate(&self) -> Result<(), ConfigError> {
         self.replica.validate()?;
         self.journal.validate()?;

@@ -1,18 +1,78 @@
-//! Data directories: created once, locked and checked at every start.
+//! Creates, checks and restores data directories.
 //!
-//! ```text
-//! lock           held while the directory is served, and so is the directory itself; empty
-//! private-key    this member and its key, mode 0600
-//! members        the founding record: cluster, and each member's number, incarnation and public key
-//! cluster-secret the secret that all members share, if the program keeps it here; mode 0600
-//! *.copy         second copies of these three, in case that a sector is damaged
-//! (the journal's files, see raft_core::journal)
+//! A data directory holds a member's identity, private key, log and snapshots. You create it once with a function of
+//! this module, and [`Node::start`](crate::Node::start) then locks and recovers it at every start. **Never start a
+//! member from a copy of its directory**, because a member that forgets its votes can lose acknowledged writes.
+//!
+//! | To create | Call |
+//! |---|---|
+//! | a cluster on one machine | [`initialise_set`] |
+//! | a cluster on several machines | [`generate`] and then [`create_cluster`], on each machine |
+//! | a cluster that begins with one member | [`generate`] and then [`found_alone`] |
+//! | a cluster that begins with an existing state | [`found_with`] |
+//! | a new member of a running cluster | [`prepare`] |
+//! | a cluster from a backup | [`restore`] |
+//! | a cluster from one surviving directory | [`plan_forced_bootstrap`] |
+//!
+//! These functions block, and those that create a key compute it on the caller's thread. [`verify`] checks a directory
+//! without changing it.
+//!
+//! # Example
+//!
+//! The members of a cluster on several machines exchange their public keys first, so that no private key leaves its
+//! machine. Both kinds of record convert to and from text with `to_string` and `parse`.
+//!
+//! ```
+//! use raft_net::NodeId;
+//! use raft_net::directory::{self, FoundingRecord};
+//!
+//! # let root = tempfile::tempdir()?;
+//! # let path = root.path().join("1");
+//! # let record_2 = directory::generate(&root.path().join("2"), NodeId(2))?;
+//! # let record_3 = directory::generate(&root.path().join("3"), NodeId(3))?.to_string().parse()?;
+//! // 1. On each machine: create the member's identity and key.
+//! let record = directory::generate(&path, NodeId(1))?;
+//!
+//! // 2. On one machine: combine the records of all members.
+//! let founding = FoundingRecord::new(vec![record, record_2, record_3])?;
+//!
+//! // 3. On each machine: complete the directory, with that same founding record.
+//! directory::create_cluster(&path, &founding)?;
+//! assert!(directory::is_of_cluster(&path)?);
+//! # assert_eq!(founding.to_string().parse::<FoundingRecord>()?, founding);
+//! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! [`initialise_set`] initialises all directories of a cluster on one machine. On several machines there are two steps. First
-//! [`generate`] on each machine returns a public [`MemberRecord`]. Then [`create_cluster`] on each machine writes a [`FoundingRecord`]
-//! that lists all members. If a crash interrupts `create_cluster`, call it again. If a crash interrupts `generate`, wipe the directory
-//! and call it again. A member that comes later gets its directory from [`prepare`], or in two steps from [`generate`] and [`join`].
+//! If a crash interrupts `generate`, wipe the directory and call it again. If a crash interrupts `create_cluster`, just
+//! call it again.
+//!
+//! # Files
+//!
+//! ```text
+//! lock           locked while a node runs, as is the directory itself; empty
+//! private-key    this member and its key, mode 0600
+//! members        the founding record: the cluster, and each member's id, incarnation and public key
+//! cluster-secret the secret that all members share, if the program keeps it here; mode 0600
+//! *.copy         second copies of these three files, in case a sector is damaged
+//! (the files of the log and the snapshots: see raft_core::journal)
+//! ```
+//!
+//! # File systems
+//!
+//! The file system must support locks, and syncing of both files and directories. A new directory must be empty, except
+//! for entries such as `lost+found`, `.snapshot` and `.zfs`. Later it may hold other files too.
+//!
+//! - **If the directory is removed, moved, unmounted or replaced**, the node stops with
+//!   [`StopReason::DiskFailed`](crate::StopReason::DiskFailed), which names the path. It also stops if a file that the
+//!   next start needs is removed, or if a file that it writes is replaced. The node checks twice a second, and
+//!   acknowledges writes until it notices. It never changes a directory that has replaced its own. The files of an
+//!   on-disk [store](crate::store) are not watched.
+//! - **If the file system reports no size**, like ramfs, an unlimited tmpfs and many FUSE file systems, the node keeps
+//!   no reserve of free space. It learns of a full disk only when a write fails.
+//! - **If the file system cannot preallocate**, the node still fills each new log segment with zeros.
+//! - **On copy-on-write file systems** such as btrfs and ZFS, writes to a preallocated segment need new space, and the
+//!   file system's own snapshots keep the space of removed files. A write can therefore fail once the reserve is used
+//!   up. The node then stops without losing data. Choose a larger [reserve](crate::DiskConfig::reserve_bytes).
 
 mod anew;
 pub(crate) mod beginning;
@@ -79,11 +139,13 @@ const OURS: &[&str] = &[
 /// The name of a file with which a program may note that it is still bringing nodes into a new cluster. It is hidden from the journal.
 pub const UNFINISHED: &str = "unfinished-setup";
 
-/// Step one of two: creates a directory with the member's identity and key, without the other members. `directory` must be absent
-/// or empty. What a new volume has, such as `lost+found` or `.snapshot`, does not count.
+/// Creates a data directory with a new member's identity and private key, and returns the member's public record.
+///
+/// This is the first of two steps: continue with [`create_cluster`] or [`join`]. The [module](self) has an example.
+/// `directory` must be absent or empty; entries of a new volume, such as `lost+found`, do not count.
 ///
 /// # Errors
-/// [`DirectoryError`]. A directory that is not empty is not changed.
+/// Returns a [`DirectoryError`]. A directory that is not empty is left unchanged.
 pub fn generate(directory: &Path, id: NodeId) -> Result<MemberRecord, DirectoryError> {
     make_empty(directory)?;
     let _lock = lock::take(directory)?;
@@ -106,10 +168,12 @@ pub fn member(directory: &Path) -> Result<MemberRecord, DirectoryError> {
     Ok(MemberRecord { member, public: key.public(), address: None })
 }
 
-/// The secret that [`found_alone`] or [`join`] has kept in a directory, for programs whose settings do not name it.
+/// Reads the cluster secret that [`prepare`], [`join`], [`found_alone`] or [`found_with`] has stored in a directory.
+///
+/// Returns `None` if the directory has no secret, as after [`create_cluster`].
 ///
 /// # Errors
-/// [`DirectoryError::Io`] and [`DirectoryError::Damaged`].
+/// Returns [`DirectoryError::Io`] or [`DirectoryError::Damaged`].
 pub fn kept_secret(directory: &Path) -> Result<Option<ClusterSecret>, DirectoryError> {
     if !exists(directory, SECRET) {
         return Ok(None);
@@ -137,11 +201,13 @@ pub fn is_of_cluster(directory: &Path) -> Result<bool, DirectoryError> {
     }
 }
 
-/// Step two: writes the founding record into a generated directory. After that, a node can start from it.
+/// Completes a directory from [`generate`] as a member of a new cluster. A node can then start from it.
+///
+/// Call it on each machine with the same founding record. The [module](self) has an example.
 ///
 /// # Errors
-/// [`DirectoryError`], also if the record does not list this directory's member with its key, or if the directory has a founding
-/// record already.
+/// Returns a [`DirectoryError`]: for example, if the record does not list this directory's member and key, or if the
+/// directory already belongs to a cluster.
 pub fn bootstrap(directory: &Path, founding: &FoundingRecord) -> Result<(), DirectoryError> {
     found_from(directory, founding, None)
 }
@@ -182,12 +248,16 @@ pub fn join(
     initialise(directory, members, &Configuration::default(), Some(secret))
 }
 
-/// [`generate`] and [`join`] in one step. `members` is the [`record`](crate::Node::record) of any member, and `address` is where the
-/// others reach the newcomer. Start a node from the directory, and give the result to [`Node::add_member`](crate::Node::add_member) or
+/// Creates the data directory of a member that will join a running cluster, and returns that member's record.
+///
+/// `members` comes from [`Node::record`](crate::Node::record) at any member, and `address` is where the others will
+/// reach the new member. The secret is stored in the directory. Next, start a node from the directory, and pass the
+/// returned record to [`Node::add_member`](crate::Node::add_member), which has an example, or to
 /// [`Node::replace_member`](crate::Node::replace_member).
 ///
 /// # Errors
-/// As [`generate`] and [`join`]. If the directory was empty, wipe it before another try.
+/// Returns the errors of [`generate`] and [`join`], which this function combines. If the directory was empty before a
+/// failed call, wipe it before you try again.
 pub fn prepare(
     directory: &Path,
     id: NodeId,
@@ -242,10 +312,27 @@ fn initialise(
         .map_err(|what| failed(directory, "initialise", io::Error::other(what)))
 }
 
-/// Creates the directories of all founding members of a new cluster.
+/// Creates the data directories of all members of a new cluster, on one machine.
+///
+/// This suits tests and demos. For several machines, see the [module's example](self).
+///
+/// # Example
+/// ```
+/// use raft_net::{NodeId, directory};
+///
+/// let root = tempfile::tempdir()?;
+/// let members = [1, 2, 3].map(|id| (NodeId(id), root.path().join(id.to_string())));
+/// let founding = directory::initialise_set(&members)?;
+/// assert_eq!(founding.members.len(), 3);
+///
+/// // It never overwrites an existing directory.
+/// assert!(directory::initialise_set(&members).is_err());
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 ///
 /// # Errors
-/// [`DirectoryError`]. The directories before the failed one exist then, and must be wiped before another try.
+/// Returns a [`DirectoryError`]. The directories that were created before the failure remain, and you must wipe them
+/// before you try again.
 pub fn initialise_set(directories: &[(NodeId, PathBuf)]) -> Result<FoundingRecord, DirectoryError> {
     let (cluster, epoch) = (ClusterId(random()?), Epoch(0));
     let feature_level = FeatureLevel::LATEST;

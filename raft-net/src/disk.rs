@@ -1,4 +1,8 @@
 //! The journal's thread. It performs batches on real files, in order, until the first error.
+//!
+//! Snapshots are written, received and loaded on threads of their own, so no batch waits for them. An operation that never returns
+//! stops the node on those threads too. Nothing else waits for a snapshot, so the node would otherwise keep voting with an old state,
+//! unnoticed.
 
 mod activity;
 mod descriptors;

@@ -17,24 +17,17 @@ use crate::node::Node;
 /// A read fails if its file is removed or replaced meanwhile. The next one is planned without that file.
 const READS_MAX: u32 = 3;
 
-/// The applied commands in the order of the log, each once: a command that a client has repeated does not come again. All members give
-/// the same commands with the same indexes, so a reader can go on at another one, from its [`position`](Feed::position).
+/// A stream of the applied commands in log order, for change data capture or cache invalidation.
 ///
-/// The reader sets the pace. A feed holds one page, and reads the next from the log when that is used up: about 256 KiB, and from the disk
-/// the rest of that write too. No command waits for it, and it does not keep the log from being cut:
-/// a reader that falls behind a snapshot gets [`FeedError::Gone`].
+/// Each command appears once, even if a client retried it. All members yield the same commands with the same indexes,
+/// so a reader can continue at another member from its [`position`](Feed::position). [`Client`] has an example.
 ///
-/// A feed is a handle of its node, and keeps it running.
+/// A slow reader delays no command, and does not hold back log compaction. If it falls behind a snapshot, it gets
+/// [`FeedError::Gone`]. The feed buffers one page of about 256 KiB, plus the rest of the same write if the page comes
+/// from the disk. Such disk reads share a thread with the reads for lagging followers.
 ///
-/// ```no_run
-/// # async fn follow(node: raft_net::Node<impl raft_net::StateMachine<Command = String>>) -> Result<(), raft_net::FeedError> {
-/// let mut feed = node.feed(raft_net::Index(1));
-/// loop {
-///     let (index, command) = feed.next().await?;
-///     println!("{index}: {command}");
-/// }
-/// # }
-/// ```
+/// A member that is cut off, or that has started from a snapshot that does not name it, returns no error and only falls
+/// silent. Watch [`Node::leaders`] to notice that. A feed keeps its node running.
 pub struct Feed<S: StateMachine> {
     pages: Pages,
     node: PhantomData<Node<S>>,
@@ -85,7 +78,7 @@ impl fmt::Display for FeedError {
 impl std::error::Error for FeedError {}
 
 impl<S: StateMachine> Node<S> {
-    /// The commands that are applied at this index and later.
+    /// Returns a [`Feed`] of the commands that are applied at index `from` and later.
     #[must_use]
     pub fn feed(&self, from: Index) -> Feed<S> {
         Feed::new(self.handle.clone(), from)
@@ -93,10 +86,12 @@ impl<S: StateMachine> Node<S> {
 }
 
 impl<S: StateMachine> Client<S> {
-    /// The commands that are applied at this index and later. `?` turns the errors of the feed into a [`ClientError`](crate::ClientError).
+    /// Returns a [`Feed`] of the commands that are applied at index `from` and later. [`Client`] has an example.
     ///
-    /// A snapshot removes all but the last `trailing_entries` entries that it covers. That setting is 1,024 by default for a
-    /// [`Node`], and **0 for multi-Raft groups**; raise it there if readers may lag.
+    /// A snapshot removes the entries that it covers, except for the last `trailing_entries`. That setting is 1,024 by
+    /// default for a [`Node`], and **0 for multi-Raft groups**, so raise it if readers may lag.
+    ///
+    /// The operator `?` converts a [`FeedError`] into a [`ClientError`](crate::ClientError).
     #[must_use]
     pub fn feed(&self, from: Index) -> Feed<S> {
         Feed::new(Arc::clone(&self.shared.backend), from)
@@ -108,10 +103,13 @@ impl<S: StateMachine> Feed<S> {
         Feed { pages: Pages { backend, page: Page::empty(from), asked: None }, node: PhantomData }
     }
 
-    /// The next command with its index. It waits until this node has applied one, also while the node is cut off. Dropping the future loses nothing.
+    /// Returns the next command with its index, and waits if this node has not applied another command yet.
+    ///
+    /// The call is cancel safe: dropping the future loses no command.
     ///
     /// # Errors
-    /// [`FeedError`].
+    /// Returns a [`FeedError`], and stays at its position. After [`Gone`](FeedError::Gone), read the state with
+    /// [`Client::inspect`] and start a new feed after the returned index.
     pub async fn next(&mut self) -> Result<(Index, S::Command), FeedError> {
         if self.pages.page.commands.is_empty() {
             self.pages.fill().await?;
@@ -123,7 +121,7 @@ impl<S: StateMachine> Feed<S> {
         Ok((index, command))
     }
 
-    /// The index from which another feed gives exactly what this one has not given yet.
+    /// Returns the index from which a new feed would continue without a gap or a duplicate.
     #[must_use]
     pub fn position(&self) -> Index {
         let page = &self.pages.page;

@@ -1,8 +1,91 @@
-//! Runs [`raft_core`] on UDP sockets and files.
+//! A ready-made Raft node for tokio. You supply a state machine, and this crate replicates it, with a write-ahead log
+//! on disk and encrypted connections between the nodes.
 //!
-//! A [`Node`] is a [`Replica`](raft_core::replica::Replica) with a socket, a data directory and a clock. This crate has no rule
-//! of Raft: the core handles elections, replication, durability and the outcome of requests, and the simulator tests the same
-//! core.
+//! Start with [`Node::start`], which runs one member of a cluster. Then send commands and queries through a [`Client`].
+//!
+//! # Example
+//!
+//! This program replicates a counter on a cluster of one node. `examples/embed_node.rs` runs three nodes.
+//!
+//! ```
+//! use raft_net::secure::{ClusterSecret, ClusterSecrets};
+//! use raft_net::{Node, NodeConfig, NodeId, Plain, PlainMachine, directory};
+//! use serde::{Deserialize, Serialize};
+//!
+//! /// The replicated state. A snapshot is this value, serialized.
+//! #[derive(Clone, Default, Serialize, Deserialize)]
+//! struct Counter(u64);
+//!
+//! impl PlainMachine for Counter {
+//!     type Command = u64;
+//!     type Response = u64;
+//!     type Query = ();
+//!     type Answer = u64;
+//!
+//!     fn apply(&mut self, amount: u64) -> u64 {
+//!         self.0 += amount;
+//!         self.0
+//!     }
+//!
+//!     fn query(&self, (): ()) -> u64 {
+//!         self.0
+//!     }
+//! }
+//!
+//! #[tokio::main]
+//! async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//!     // Once per cluster: create a data directory for each member, and a secret that they share.
+//!     let root = tempfile::tempdir()?;
+//!     let path = root.path().join("node-1");
+//!     directory::initialise_set(&[(NodeId(1), path.clone())])?;
+//!     let secrets = ClusterSecrets::from(ClusterSecret::generate()?);
+//!
+//!     // At every start. With more than one member, also set `config.addresses`.
+//!     let config = NodeConfig::new(path, NodeId(1), "127.0.0.1:0".parse()?, secrets);
+//!     let node = Node::start(config, Plain(Counter::default())).await?;
+//!
+//!     let client = node.client();
+//!     assert_eq!(client.propose(5).await?, 5);
+//!     assert_eq!(client.query(()).await?, 5);
+//!
+//!     node.shutdown().await;
+//!     Ok(())
+//! }
+//! ```
+//!
+//! # Where to look
+//!
+//! | To | See |
+//! |---|---|
+//! | write a state machine | [`PlainMachine`] for a serde type, [`StateMachine`] for full control, [`store`] for a state on disk |
+//! | create a cluster | [`directory`] |
+//! | configure, start and stop a node | [`NodeConfig`], [`Node`] |
+//! | write, read, and follow the applied commands | [`Client`], [`ClientError`] |
+//! | add, replace or remove a member | [`Node::add_member`] |
+//! | back up and restore | [`Node::back_up`], [`directory::restore`], [`directory::plan_forced_bootstrap`] |
+//! | use TLS or your own transport | [`transport`] |
+//!
+//! The repository's manual has a tutorial and a production checklist, in `docs/learn/`. This crate re-exports the usual
+//! types of the core, and all of it as [`raft_core`]. It needs a Unix.
+//!
+//! # Cargo features
+//!
+//! - `kv` (default) builds the key-value server `raft-kv`. A library user should turn it off with
+//!   `default-features = false`.
+//! - `tls` adds the module `transport::tls`: TCP with mutual TLS.
+//! - `redb` re-exports `raft_redb`, for a state machine in the embedded database redb.
+//!
+//! # Logs and metrics
+//!
+//! A node logs through [`tracing`], and reports metrics named `raft_*` through [`metrics`]. Install the metrics
+//! recorder before you start the node. [`NodeConfig::record`] turns on a flight recorder, whose files
+//! `raft_sim::recording::replay` runs again with your state machine.
+//!
+//! # How it works
+//!
+//! A [`Node`] is a [`Replica`](raft_core::replica::Replica) with a socket, a data directory and a clock. This crate
+//! implements no rule of Raft. Elections, replication, durability and the outcome of requests are all in the core,
+//! which the simulator tests.
 //!
 //! ```text
 //! handles --requests--> event loop --payloads--> transport (by default: secure --sealed--> udp)
@@ -11,57 +94,15 @@
 //!                       journal thread --> files
 //! ```
 //!
-//! - [`directory`] creates and opens data directories; [`config`] has all settings of a node.
-//! - [`node`] is the handle. The event loop behind it is one task that owns all state but the state machine, which has a thread
-//!   unless it says [`IS_QUICK`](StateMachine::IS_QUICK).
-//! - One thread performs the journal's batches. After its first error, nothing is ever written, synced or sent.
-//! - A [`transport`] carries the messages. The default one has Noise sessions without I/O in [`secure`], and its socket in [`udp`].
+//! - The event loop is one task that owns all state except the state machine.
+//! - The state machine has its own thread, unless it sets [`IS_QUICK`](StateMachine::IS_QUICK). A slow state machine
+//!   therefore delays clients, but causes no election.
+//! - One thread writes the log. After its first error, nothing more is written, synced or sent.
+//! - A [`transport`] carries the messages. The default transport consists of Noise sessions in [`secure`] and a socket
+//!   in [`udp`]. Handshakes have their own thread, so they do not delay heartbeats even in an unoptimised build.
 //!
-//! Architecture Invariant: the transport finds the sender of each payload before anything else reads it. The core receives a
-//! message only if that sender is the member that the message names.
-//!
-//! # Which type to use
-//!
-//! [`Node`] is a running member; [`NodeConfig`] has its data directory and the addresses of all members. Any member takes
-//! commands and queries. A [`Client`] repeats them through elections, and has each command applied once.
-//!
-//! # A node on this machine
-//!
-//! ```no_run
-//! # use raft_net::{Index, StateMachine};
-//! # use raft_net::snapshot::{Sink, Source, SourceError, read_value, write_value};
-//! use raft_net::secure::{ClusterSecret, ClusterSecrets};
-//! use raft_net::{Node, NodeConfig, NodeId, directory};
-//! # struct Counter(u64);
-//! # impl StateMachine for Counter {
-//! #     type Command = u64;
-//! #     type Response = u64;
-//! #     type Query = ();
-//! #     type Answer = u64;
-//! #     type Image = u64;
-//! #     fn apply(&mut self, _: Index, add: u64) -> u64 { self.0 += add; self.0 }
-//! #     fn query(&self, (): ()) -> u64 { self.0 }
-//! #     fn freeze(&self) -> u64 { self.0 }
-//! #     fn write(image: &u64, out: &mut dyn Sink) { write_value(image, out) }
-//! #     fn restore(input: &mut dyn Source) -> Result<Counter, SourceError> { read_value(input).map(Counter) }
-//! # }
-//!
-//! # async fn start() -> Result<(), Box<dyn std::error::Error>> {
-//! // Once in the life of a cluster: a data directory for each member, and a secret that all members share.
-//! let folder = std::path::PathBuf::from("data/1");
-//! directory::initialise_set(&[(NodeId(1), folder.clone())])?;
-//! let secrets = ClusterSecrets::from(ClusterSecret::generate()?);
-//!
-//! // `Counter` is a `StateMachine` of yours.
-//! let config = NodeConfig::new(folder, NodeId(1), "127.0.0.1:7001".parse()?, secrets);
-//! let node = Node::start(config, Counter(0)).await?;
-//! println!("the sum is {}", node.client().propose(5).await?);
-//! node.shutdown().await;
-//! # Ok(())
-//! # }
-//! ```
-//!
-//! `examples/embed_node.rs` starts three nodes in one process.
+//! Architecture Invariant: the transport identifies the sender of each payload before anything else reads it. The core
+//! receives a message only if that sender is the member that the message names.
 #![forbid(unsafe_code)]
 
 mod alarm;

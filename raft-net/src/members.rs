@@ -19,29 +19,30 @@ use crate::node::Node;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum MemberError {
-    /// This member has the newcomer's number.
+    /// This existing member already has the new member's id.
     Taken(Member),
-    /// There is no voter of this number to replace.
+    /// There is no voter with this id to replace.
     NoSuchVoter(NodeId),
     /// The newcomer has no address, or its key can't be used.
     Contact(String),
     /// The member is the last voter.
     LastVoter,
-    /// Too few of the remaining voters answer, and the cluster would stand still.
+    /// Too few of the remaining voters respond, so the cluster would lose its majority.
     NoQuorum,
-    /// The newcomer did not catch up within `catch_up_timeout`, or too few of the voters that stay can serve: they are silent or behind, or
-    /// lack room.
+    /// The new member did not catch up within `catch_up_timeout`, or too many of the remaining voters are silent,
+    /// lagging or low on disk space.
     NotCaughtUp,
     /// Somebody called [`Node::cancel_change`].
     Cancelled,
     /// It was refused for another reason.
     Refused(String),
-    /// This node does not lead, and the cluster has a lower feature level than this, so the leader may not understand the request. If
-    /// this node led when the call began, the members may change all the same.
+    /// This node is not the leader, and it can forward the call only from this feature level on. If this node was the
+    /// leader when the call began, the change may still take effect.
     FeatureLevel(FeatureLevel),
-    /// No leader has worked on it for ten election timeouts, or ten seconds if that is longer. The members may change all the same.
+    /// No leader has worked on the call for ten election timeouts, and at least ten seconds. The change may still take
+    /// effect.
     TimedOut,
-    /// This node has stopped. The members may change all the same.
+    /// This node has stopped. The change may still take effect.
     Stopped,
 }
 
@@ -134,44 +135,111 @@ where
     S::Query: Send,
     S::Answer: Send,
 {
-    /// Adds a voter, and waits until that is committed. Start the newcomer first, from a directory of
-    /// [`directory::prepare`](crate::directory::prepare): it receives the log before it votes. A learner becomes a voter.
+    /// Adds a voter or promotes a learner, and waits until the change is committed.
     ///
-    /// Any member takes this call. It passes it to the leader, and to the next one if the leader changes. Dropping the future does not end
-    /// a change that has begun. But a later call cancels it if its newcomer has not caught up within a client's timeout after the drop,
-    /// and sooner if the newcomer is silent or that call removes it.
+    /// First create the new member's directory with [`directory::prepare`](crate::directory::prepare), and start its
+    /// node. The new member catches up as a learner before it gets a vote. You can call this at any member: a follower
+    /// passes the call to the leader (from feature level 2 on), and to the next leader after an election.
     ///
-    /// The next leader does not know whether the last one has made the change, and makes it again. So do not begin the opposite change
-    /// of a member while a call is open.
+    /// # Example
+    ///
+    /// `node` is a member that runs the `Counter` from the [crate's example](crate).
+    ///
+    /// ```
+    /// # use raft_net::secure::{ClusterSecret, ClusterSecrets};
+    /// # use raft_net::{Node, NodeConfig, NodeId, Plain, directory};
+    /// # #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
+    /// # struct Counter(u64);
+    /// # impl raft_net::PlainMachine for Counter {
+    /// #     type Command = u64;
+    /// #     type Response = u64;
+    /// #     type Query = ();
+    /// #     type Answer = u64;
+    /// #     fn apply(&mut self, amount: u64) -> u64 { self.0 += amount; self.0 }
+    /// #     fn query(&self, (): ()) -> u64 { self.0 }
+    /// # }
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let root = tempfile::tempdir()?;
+    /// # let path = root.path().join("1");
+    /// # directory::initialise_set(&[(NodeId(1), path.clone())])?;
+    /// # let sockets = [std::net::UdpSocket::bind("127.0.0.1:0")?, std::net::UdpSocket::bind("127.0.0.1:0")?];
+    /// # let (first_address, address) = (sockets[0].local_addr()?, sockets[1].local_addr()?);
+    /// # drop(sockets);
+    /// # let secret = ClusterSecret::generate()?;
+    /// # let config = NodeConfig::new(path, NodeId(1), first_address, ClusterSecrets::from(secret.clone()));
+    /// # let node = Node::start(config, Plain(Counter::default())).await?;
+    /// # node.client().propose(5).await?;
+    /// # let new_path = root.path().join("2");
+    /// // At any member: list the current members. Both kinds of record convert to and from text.
+    /// let members = node.record().await?;
+    ///
+    /// // On the new machine: create a data directory, and start the node.
+    /// let newcomer = directory::prepare(&new_path, NodeId(2), address, &members, &secret)?;
+    /// let mut config = NodeConfig::new(new_path, NodeId(2), address, ClusterSecrets::from(secret));
+    /// config.addresses.insert(NodeId(1), first_address);
+    /// let new_node = Node::start(config, Plain(Counter::default())).await?;
+    ///
+    /// // At any member: add it.
+    /// node.add_member(&newcomer).await?;
+    /// assert_eq!(new_node.client().query(()).await?, 5);
+    ///
+    /// // To retire a member, remove it and then stop it.
+    /// node.remove_member(NodeId(2)).await?;
+    /// new_node.shutdown().await;
+    /// # node.shutdown().await;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Waiting and cancelling
+    ///
+    /// The call waits up to `catch_up_timeout` for earlier changes, and as long again for the new member to catch up.
+    ///
+    /// Dropping the future does not end a change that has begun. However, a later call cancels that change if its new
+    /// member has not caught up within a client's timeout after the drop, and sooner if the new member is silent or the
+    /// later call removes it. An interrupted call can leave the new member as a learner: repeat the call, or use
+    /// [`remove_member`](Node::remove_member).
+    ///
+    /// A new leader does not know whether its predecessor completed the change, and makes it again. So do not remove a
+    /// member while a call to add it is pending, or the other way round.
     ///
     /// # Errors
-    /// [`MemberError`].
+    /// Returns a [`MemberError`], after which it is always safe to repeat the call. If no leader answers within a
+    /// client's default timeout, the error is [`TimedOut`](MemberError::TimedOut).
     pub async fn add_member(&self, newcomer: &MemberRecord) -> Result<(), MemberError> {
         self.amend(None, Some(newcomer.into()), false).await
     }
 
-    /// Adds a learner, as [`add_member`](Node::add_member) adds a voter. It receives the log and serves clients, and has no vote. The call
-    /// does not wait until it has caught up. A voter stays one.
+    /// Adds a learner, which receives the log and serves clients, but has no vote.
+    ///
+    /// The steps are those of [`add_member`](Node::add_member), which can promote the learner later. This call does not
+    /// wait until the learner has caught up, and it does not demote a voter.
     ///
     /// # Errors
-    /// [`MemberError`]. Below feature level 3, only the leader takes this call.
+    /// Returns a [`MemberError`]. Below feature level 3, only the leader accepts this call.
     pub async fn add_learner(&self, newcomer: &MemberRecord) -> Result<(), MemberError> {
         self.amend(None, Some(newcomer.into()), true).await
     }
 
-    /// Replaces a voter in one change, as [`add_member`](Node::add_member) adds one. The newcomer may have its number.
+    /// Replaces the voter `old` with a new member, in one membership change.
+    ///
+    /// Use this when a member has lost its disk. The steps are those of [`add_member`](Node::add_member). The new
+    /// member may reuse the id of the old member.
     ///
     /// # Errors
-    /// [`MemberError`].
+    /// Returns a [`MemberError`], after which it is always safe to repeat the call.
     pub async fn replace_member(&self, old: NodeId, newcomer: &MemberRecord) -> Result<(), MemberError> {
         self.amend(Some(old), Some(newcomer.into()), false).await
     }
 
-    /// Removes a member, as [`add_member`](Node::add_member) adds one. It may be the leader, or this node. If there is no such member,
-    /// nothing changes.
+    /// Removes a member, and waits until the change is committed. [`add_member`](Node::add_member) has an example.
+    ///
+    /// The member may be the leader, or this node. If there is no such member, the call succeeds and changes nothing.
     ///
     /// # Errors
-    /// [`MemberError`].
+    /// Returns a [`MemberError`]: for example, if the member is the last voter, or if too few of the remaining voters
+    /// respond.
     pub async fn remove_member(&self, id: NodeId) -> Result<(), MemberError> {
         self.amend(Some(id), None, false).await
     }

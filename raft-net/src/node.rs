@@ -47,9 +47,45 @@ pub struct FeatureLevels {
     pub needed: FeatureLevel,
 }
 
-/// A handle of a running node. Clones are cheap. When the last handle is dropped, the node shuts down, without a handover.
+/// A handle to one running member of a cluster. [`Node::start`] creates it.
 ///
-/// Verbs are requests, nouns are getters. Dropping the future of a request cancels the wait, but not a command that was sent.
+/// Clones are cheap and refer to the same node. Dropping the last handle stops the node without a leadership handover,
+/// so prefer [`shutdown`](Node::shutdown). Dropping the future of a request cancels the wait, but not a command that
+/// was already sent.
+///
+/// | To | Call |
+/// |---|---|
+/// | write and read, with retries | [`client`](Node::client) |
+/// | make a single attempt | [`propose`](Node::propose), [`query`](Node::query) |
+/// | manage sessions for remote clients | [`open_session`](Node::open_session), [`propose_in`](Node::propose_in), [`close_session`](Node::close_session) |
+/// | change one member, at any node | [`add_member`](Node::add_member), [`add_learner`](Node::add_learner), [`replace_member`](Node::replace_member), [`remove_member`](Node::remove_member) |
+/// | make other changes, at the leader | [`change_membership`](Node::change_membership), [`transfer_leadership`](Node::transfer_leadership), [`change_feature_level`](Node::change_feature_level) |
+/// | look after the data | [`back_up`](Node::back_up), [`take_snapshot`](Node::take_snapshot), [`scrub`](Node::scrub) |
+/// | observe the node | [`status`](Node::status), [`watch_status`](Node::watch_status), [`leaders`](Node::leaders), [`advice`](Node::advice) |
+/// | diagnose the network | [`connections`](Node::connections), [`links`](Node::links), [`dropped`](Node::dropped) |
+/// | stop the node, or learn why it stopped | [`shutdown`](Node::shutdown), [`stopped`](Node::stopped) |
+///
+/// # How a leader is replaced
+///
+/// - **After `shutdown`**, the leader hands over, provided that a voter answers its next heartbeat within a third of an
+///   election timeout plus two round trips. Below feature level 3 it may choose a successor that has just died, and
+///   writes then pause for an election timeout and an election.
+/// - **If its process has died and its machine refuses the port**, an election begins after two heartbeat intervals and
+///   a few round trips. This needs feature level 3, and a leader that has said that it uses no leases. On UDP, a
+///   quiescent cluster begins only at the next request.
+/// - **If it is silent for any other reason**, an election begins after one to two election timeouts.
+///
+/// The evidence of a death is a refused connection on TLS, and an ICMP "port unreachable" in reply to a probe on UDP.
+/// Both can be spoofed, so a follower first sends four pings, and any payload from the leader cancels the early
+/// election. On Linux, the node's main socket must also have received such an error within the last second, so that a
+/// firewall that rejects only unknown ports causes no election.
+///
+/// # Limits
+///
+/// - If the state machine hangs, the node hands over its leadership, but does not stop. Its own clients get refusals
+///   and timeouts until you restart it.
+/// - Each node has its own threads, socket and files. It reads the real clock, and does not follow tokio's paused time.
+/// - The log always has the built-in format, in local files.
 #[derive(Debug)]
 pub struct Node<S: StateMachine> {
     pub(crate) handle: Arc<Handle>,
@@ -78,27 +114,74 @@ where
     S::Query: Send,
     S::Answer: Send,
 {
-    /// Recovers the data directory and starts the node. `state` is the empty state: the log is applied to it. Or it is
-    /// [`OnDisk`](crate::store::OnDisk), and goes on from its store. It gets a thread of its own, unless it says
-    /// [`IS_QUICK`](StateMachine::IS_QUICK).
+    /// Locks and recovers the data directory, and starts the node on encrypted UDP.
+    ///
+    /// The directory must already exist: see [`directory`](crate::directory). Pass `state` as it is before the first
+    /// command, even after a restart, because the node restores its snapshot and applies its log. An
+    /// [`OnDisk`](crate::store::OnDisk) state machine continues from its store instead.
+    ///
+    /// This call does not wait for an election. A [`Client`](crate::Client) retries until there is a leader.
+    ///
+    /// # Example
+    ///
+    /// `Counter` is the state machine from the [crate's example](crate).
+    ///
+    /// ```
+    /// # use raft_net::secure::{ClusterSecret, ClusterSecrets};
+    /// # use raft_net::{Node, NodeConfig, NodeId, Plain, directory};
+    /// # #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
+    /// # struct Counter(u64);
+    /// # impl raft_net::PlainMachine for Counter {
+    /// #     type Command = u64;
+    /// #     type Response = u64;
+    /// #     type Query = ();
+    /// #     type Answer = u64;
+    /// #     fn apply(&mut self, amount: u64) -> u64 { self.0 += amount; self.0 }
+    /// #     fn query(&self, (): ()) -> u64 { self.0 }
+    /// # }
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let root = tempfile::tempdir()?;
+    /// # let path = root.path().join("1");
+    /// # directory::initialise_set(&[(NodeId(1), path.clone())])?;
+    /// # let secret_file = root.path().join("secret");
+    /// # std::fs::write(&secret_file, ClusterSecret::generate()?.to_text().as_bytes())?;
+    /// # let listen = "127.0.0.1:0".parse()?;
+    /// # let addresses = std::collections::BTreeMap::from([(NodeId(1), listen)]);
+    /// let secret: ClusterSecret = std::fs::read_to_string(&secret_file)?.trim().parse()?;
+    /// let mut config = NodeConfig::new(path, NodeId(1), listen, ClusterSecrets::from(secret));
+    /// config.addresses = addresses; // a `BTreeMap<NodeId, SocketAddr>`
+    /// let node = Node::start(config, Plain(Counter::default())).await?;
+    ///
+    /// // A service awaits `stopped`, because a node stops itself if its disk fails.
+    /// let watcher = node.clone();
+    /// let stopped = tokio::spawn(async move { watcher.stopped().await });
+    ///
+    /// node.shutdown().await;
+    /// assert_eq!(stopped.await?, raft_net::StopReason::Shutdown);
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
-    /// [`StartError`]; its text contains the cure.
+    /// Returns a [`StartError`], whose message says what to do. The usual causes are an invalid setting, a missing
+    /// address of a member, a port that is in use, and a directory that is missing, locked or belongs to another node.
     ///
     /// # Panics
-    /// Outside a tokio runtime with I/O and time.
+    /// Panics outside a tokio runtime that has I/O and time enabled.
     pub async fn start(config: NodeConfig, state: S) -> Result<Node<S>, StartError> {
         Node::start_with(config, state, Noise, None).await
     }
 
-    /// As [`start`](Node::start), on another [transport](crate::transport) than UDP with Noise. The settings `secrets`,
-    /// `socket_buffer_bytes` and `wire.datagram_bytes_max` are for Noise alone.
+    /// Starts the node like [`start`](Node::start), but on another [transport](crate::transport), such as TLS.
+    ///
+    /// The settings `secrets`, `socket_buffer_bytes` and `wire.datagram_bytes_max` apply only to the default transport.
     ///
     /// # Errors
-    /// [`StartError`], also that of [`Transport::open`].
+    /// Returns the errors of `start`, and those of [`Transport::open`].
     ///
     /// # Panics
-    /// Outside a tokio runtime with I/O and time.
+    /// Panics outside a tokio runtime that has I/O and time enabled.
     pub async fn start_on(
         config: NodeConfig,
         state: S,
@@ -118,28 +201,35 @@ where
         Ok(Node { handle, types: PhantomData })
     }
 
-    /// Applies a command. A follower forwards it to the leader, unless forwarding is turned off.
+    /// Makes one attempt to apply a command. A follower forwards it to the leader, unless forwarding is turned off.
     ///
-    /// This is one try. A [`client`](Node::client) tries again by itself, and applies the command once.
+    /// Most programs should use a [`client`](Node::client), which retries and prevents duplicates.
     ///
     /// # Errors
-    /// [`ProposeError`]. After [`UnknownOutcome`](ProposeError::UnknownOutcome) the command may still be applied.
+    /// Returns a [`ProposeError`]. After [`UnknownOutcome`](ProposeError::UnknownOutcome) the command may still be
+    /// applied.
     pub async fn propose(&self, command: S::Command) -> Result<S::Response, ProposeError> {
         self.handle.propose(None, AnyCommand::new::<S>(command)).await.map(AnyResponse::open)
     }
 
-    /// Opens a session. Each numbered command of a session is applied at most once.
+    /// Opens a session, in which each numbered command is applied at most once.
+    ///
+    /// A [`Client`](crate::Client) does this for you. Call it yourself for a remote client that must be able to retry
+    /// at another node, and send that client's commands with [`propose_in`](Node::propose_in).
     ///
     /// # Errors
-    /// [`ProposeError`]. After any of them it is safe to open another session.
+    /// Returns a [`ProposeError`]. After any error it is safe to open another session.
     pub async fn open_session(&self) -> Result<SessionId, ProposeError> {
         self.handle.open_session().await
     }
 
-    /// Closes a session that is needed no more. One that is not closed expires some day.
+    /// Closes a session that is no longer needed.
+    ///
+    /// A session that is never closed stays until `sessions_max` or `session_bytes_max` is reached. Then the least
+    /// recently used session is evicted.
     ///
     /// # Errors
-    /// [`ProposeError`]. It is safe to try again after all of them.
+    /// Returns a [`ProposeError`]. After any error it is safe to try again.
     pub async fn close_session(&self, session: SessionId) -> Result<(), ProposeError> {
         self.handle.close_session(session).await
     }
@@ -182,8 +272,9 @@ where
         answer.map(AnyAnswer::open)
     }
 
-    /// Sends a query to the state of this node, which may be old, and returns the status of the same moment with the answer: the answer is
-    /// that of all entries through `raft.applied`.
+    /// Queries this node's local state, which may be stale, and returns the answer with the status of the same moment.
+    ///
+    /// The answer reflects exactly the entries through `raft.applied` in that status.
     ///
     /// # Errors
     /// The node has stopped.
@@ -244,8 +335,11 @@ where
         Ok(FeatureLevels { in_force, known, needed })
     }
 
-    /// The setting that does not fit the deployment, by what this node has met lately; usually none. Ask each node: some advice
-    /// only the leader has. The node also logs a warning when advice of a new kind appears.
+    /// Returns advice about a setting that does not fit the delays or sizes that this node has recently observed, if
+    /// any.
+    ///
+    /// Ask every node, because some advice is known only to the leader. The node also logs a warning when a new kind of
+    /// advice appears.
     ///
     /// # Errors
     /// The node has stopped.
@@ -262,8 +356,9 @@ where
         self.handle.ask(|reply| Request::LeadershipEnd { reply }).await
     }
 
-    /// The present members, with their keys and addresses. With the newcomer's own record added, it is what
-    /// [`directory::join`](crate::directory::join) needs.
+    /// Lists the current members, with their public keys and addresses.
+    ///
+    /// Pass the result to [`directory::prepare`](crate::directory::prepare) to create the directory of a new member.
     ///
     /// # Errors
     /// The node has stopped.
@@ -271,17 +366,20 @@ where
         self.handle.ask(|reply| Request::Record { reply }).await
     }
 
-    /// Hands the leadership over to a voter, or to the best one that can serve. Returns when the handover has begun: the
-    /// [status](Node::watch_status) tells who leads. If nobody leads after an election timeout and a round trip, this node goes on.
+    /// Hands the leadership over to the given voter, or with `None` to the most suitable voter.
+    ///
+    /// Returns as soon as the handover has begun; [`leaders`](Node::leaders) reports the result. If there is no new
+    /// leader after an election timeout and a round trip, this node remains the leader.
     ///
     /// # Errors
-    /// [`ChangeError`]: for example, this node does not lead.
+    /// Returns a [`ChangeError`], for example if this node is not the leader.
     pub async fn transfer_leadership(&self, to: Option<NodeId>) -> Result<(), ChangeError> {
         self.handle.change(|reply| Request::Transfer { to, reply }).await
     }
 
-    /// Tells where a member is reached from now on, if this is known better than before: for example, a host name has another address. It
-    /// counts until the node stops. A member that calls from another address is followed there without this.
+    /// Changes the address at which this node reaches a member, for example after a new DNS answer.
+    ///
+    /// The change lasts until this node stops. It is not needed if the member itself connects from its new address.
     ///
     /// # Errors
     /// The node has stopped.
@@ -339,8 +437,10 @@ where
         if last >= applied { Ok(last) } else { Err(Stopped) }
     }
 
-    /// Does not listen to a member any more, nor send to it, until this node stops: for a member that disturbs the others, because it is
-    /// broken or in wrong hands. To the others this is a network failure, so it is always safe. Then remove the member.
+    /// Stops exchanging messages with a member until this node stops.
+    ///
+    /// Use it to cut off a broken or compromised member, and then remove that member. It is always safe, because to
+    /// Raft it looks like a network failure.
     ///
     /// # Errors
     /// The node has stopped.
@@ -355,8 +455,9 @@ where
         self.status()
     }
 
-    /// An index that covers each response and answer that this node has given. A read at any member sees all of those with
-    /// [`Freshness::After`](crate::Freshness::After).
+    /// Returns a log index that covers every response and answer that this node has given.
+    ///
+    /// A read with [`Freshness::After`](crate::Freshness::After) and this index sees all of them, at any member.
     #[must_use]
     pub fn applied(&self) -> Index {
         self.handle.positions.applied.load()
@@ -382,9 +483,10 @@ where
         self.handle.status()
     }
 
-    /// The published status, with a notice of each change.
+    /// Returns a receiver that is notified of each change of the status.
     ///
-    /// What `borrow` and `wait_for` return is a lock: **the node stands still while you hold it**. Clone what you need, and drop it.
+    /// Its methods `borrow` and `wait_for` return a lock guard, and **the node is blocked while you hold that guard**.
+    /// Clone what you need, and drop the guard.
     #[must_use]
     pub fn watch_status(&self) -> watch::Receiver<NodeStatus> {
         self.handle.watch_status()
@@ -437,14 +539,16 @@ where
         self.handle.ask(|reply| Request::Log { from, limit, reply }).await
     }
 
-    /// Shuts the node down: it sends no more messages, finishes the writes under way, marks its last batch as durable and unlocks
-    /// the data directory. Returns after that, or at once if the node had stopped before.
+    /// Stops the node gracefully, and returns when its data directory is unlocked.
     ///
-    /// Later requests are refused. A leader first hands over if a majority stays, and waits for its successor and for its open requests: for
-    /// two election timeouts at most, and never for more than four seconds.
+    /// A leader first hands over to another voter if a majority remains. It waits for its successor and its pending
+    /// requests for at most two election timeouts, and never for more than four seconds. The node then stops sending,
+    /// finishes the writes in progress, and marks its last batch as durable. Later requests are refused. If the node
+    /// has already stopped, the call returns at once.
     ///
-    /// It waits for a call of the state machine only for [`stop_after`](crate::config::DiskConfig::stop_after). Then it logs a warning and
-    /// returns, and a store stays open until that call has ended.
+    /// A running call of the state machine is awaited for at most
+    /// [`stop_after`](crate::config::DiskConfig::stop_after). After that, `shutdown` logs a warning and returns, and an
+    /// on-disk store stays open until that call ends.
     pub async fn shutdown(&self) {
         // A send fails only if the node has stopped already.
         let _ = self.handle.send(Request::Shutdown { hands_over: true }).await;
@@ -452,6 +556,11 @@ where
     }
 
     /// Waits until the node has stopped, and returns the reason.
+    ///
+    /// A service should always await this, because a node can stop itself: for example, when a disk operation fails or
+    /// takes longer than [`stop_after`](crate::config::DiskConfig::stop_after), when a file disappears from its data
+    /// directory, or when its state differs from the majority's. A node that has stopped never reports that it is the
+    /// leader.
     pub async fn stopped(&self) -> StopReason {
         self.handle.stopped().await
     }

@@ -14,6 +14,10 @@
 //!   repeats what matters. It must not let a third party replay them later.
 //! - **Bound its memory**, and connect again by itself after a failure.
 //!
+//! A transport that learns that a peer's process has died can call [`Inbox::note_gone`], so that an election begins sooner. The
+//! built-in transports replace a silent connection after a fixed time, whatever `election_timeout` is: 0.5 seconds for UDP, and
+//! 2 seconds for TLS.
+//!
 //! # What only Noise gives
 //!
 //! - It refuses the calls of a peer whose boot went back, and reports that in [`safety_broken`](crate::NodeStatus::safety_broken).

@@ -9,23 +9,57 @@ use crate::backup::BackupError;
 use crate::feed::FeedError;
 use crate::members::MemberError;
 
-/// Why a request of a [`Client`](crate::Client) failed. [`retry`](ClientError::retry) says whether another try can help.
+/// Why a request of a [`Client`](crate::Client) failed.
+///
+/// The client has already retried temporary failures until its timeout. [`retry`](ClientError::retry) says whether a
+/// further attempt can help:
+///
+/// | Error | Did the request take effect? | [`Retry`] |
+/// |---|---|---|
+/// | `Refused`: `NotLeader`, `Busy`, `TimedOut` or `LeaderChanged` | no | `Later` |
+/// | `Refused`: `Stopped` | no | `Elsewhere` |
+/// | `Refused`: any other reason, such as `TooLarge` | no | `Never` |
+/// | `UnknownOutcome` | **possibly**, now or later | `IfIdempotent` |
+/// | `NotMember`, `NoState`, `Feed` | no | `Elsewhere` |
+/// | `Ahead`, `Io` | no | `Never` |
+/// | `Member` | possibly, but it is safe to repeat | depends on the [`MemberError`] |
+///
+/// # Example
+/// ```
+/// use raft_net::{ClientError, Refused, Retry};
+///
+/// fn http_status(error: &ClientError) -> u16 {
+///     match error.retry() {
+///         Retry::Later | Retry::Elsewhere => 503, // Nothing happened: the caller may try again.
+///         Retry::IfIdempotent => 504,             // The command may have been applied.
+///         _ => 400,
+///     }
+/// }
+///
+/// assert_eq!(http_status(&ClientError::Refused(Refused::NotLeader(None))), 503);
+/// assert_eq!(http_status(&ClientError::UnknownOutcome), 504);
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ClientError {
-    /// It had no effect. Either no further try could succeed, or the time is over and this was the last refusal.
+    /// The request had no effect. Either a retry could not succeed, or the timeout expired and this was the last
+    /// refusal.
     Refused(Refused),
-    /// **The command may or may not be applied, now or later.** The time is over, the node has stopped or the session has expired, after
-    /// a try whose outcome is unknown.
+    /// **The command may or may not be applied, now or later.**
+    ///
+    /// An attempt had an unknown outcome, and the timeout expired, the node stopped or the session expired before a
+    /// retry could settle it.
     UnknownOutcome,
-    /// The index of [`Freshness::After`](crate::Freshness::After) is beyond the last entry of the cluster.
+    /// The index in [`Freshness::After`](crate::Freshness::After) is beyond the end of the cluster's log.
     #[non_exhaustive]
     Ahead {
-        /// That entry.
+        /// The index of the cluster's last entry.
         last: Index,
     },
-    /// The node has no replica of this group, or its replica has left the group. The request had no effect. Only the client of a
-    /// multi-Raft group returns this; a [`Node`](crate::Node) that was removed tries until the time is over.
+    /// The node has no replica of this group, or its replica has left the group. The request had no effect.
+    ///
+    /// Only the client of a multi-Raft group returns this. The client of a removed [`Node`](crate::Node) retries until
+    /// its timeout.
     NotMember,
     /// A member was not added, replaced or removed, or it is not known whether it was.
     Member(MemberError),

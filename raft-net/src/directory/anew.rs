@@ -19,14 +19,88 @@ pub struct Recover<S> {
 /// The same type as [`Recover`], under a name that can't be mistaken for a normal start.
 pub type ForcedBootstrapPlan<S> = Recover<S>;
 
-/// For a cluster that has lost most of its voters for ever, or goes back to a copy of one directory: makes the member of this directory
-/// the only voter of a new epoch. It keeps all that is whole in the directory and in the store, and no index or session comes again.
-/// **Acknowledged writes may be lost.** `docs/how-to/operations.md` has the procedure.
+/// Plans a forced bootstrap, which makes this directory's member the only voter. **It can lose acknowledged writes.**
 ///
-/// `config` and `state` are those of [`Node::start`](crate::Node::start). No member of the cluster may run.
+/// Use it only if a majority of the voters are permanently lost, or to go back to a copy of one directory. A normal
+/// start after a crash does not need it. Stop all members first, and pass the same `config` and `state` as to
+/// [`Node::start`](crate::Node::start). Nothing changes until you call [`perform`](Recover::perform).
+///
+/// The cluster begins a new *epoch*, which makes old members stop when they reach it. No index or session id is reused.
+/// `docs/how-to/operations.md` has the full procedure.
+///
+/// # Example
+///
+/// `config` belongs to a stopped member that ran the `Counter` from the [crate's example](crate).
+///
+/// ```
+/// # use raft_net::secure::{ClusterSecret, ClusterSecrets};
+/// # use raft_net::{Node, NodeConfig, NodeId, Plain, directory};
+/// # #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
+/// # struct Counter(u64);
+/// # impl raft_net::PlainMachine for Counter {
+/// #     type Command = u64;
+/// #     type Response = u64;
+/// #     type Query = ();
+/// #     type Answer = u64;
+/// #     fn apply(&mut self, amount: u64) -> u64 { self.0 += amount; self.0 }
+/// #     fn query(&self, (): ()) -> u64 { self.0 }
+/// # }
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let root = tempfile::tempdir()?;
+/// # let path = root.path().join("1");
+/// # directory::initialise_set(&[(NodeId(1), path.clone())])?;
+/// # let (listen, secrets) = ("127.0.0.1:0".parse()?, ClusterSecrets::from(ClusterSecret::generate()?));
+/// # let config = NodeConfig::new(path, NodeId(1), listen, secrets.clone());
+/// # let node = Node::start(config.clone(), Plain(Counter::default())).await?;
+/// # node.client().propose(5).await?;
+/// # node.shutdown().await;
+/// let plan = directory::plan_forced_bootstrap(&config, Plain(Counter::default()))?;
+/// println!("{}", plan.report()); // Let an operator confirm this.
+/// plan.perform(std::time::Duration::ZERO)?;
+///
+/// let node = Node::start(config, Plain(Counter::default())).await?;
+/// assert_eq!(node.client().query(()).await?, 5);
+/// # node.shutdown().await;
+/// # Ok(())
+/// # }
+/// ```
+///
+/// # What a damaged survivor keeps
+///
+/// It keeps the newest intact state, from a snapshot or from the store, and all intact entries that follow that state
+/// without a hole. If an interrupted start or bootstrap has left an unfinished copy of a segment, that copy can fill a
+/// hole.
+///
+/// | Damaged or lost | Kept |
+/// |---|---|
+/// | entries that the snapshot or the store covers, a checkpoint, a segment header, or both hard-state files | everything |
+/// | a later entry | all entries before its batch |
+/// | the end of the log, while the store has more (`Misfit::Ahead`) | the state of the store |
+/// | the snapshot of an in-memory state | everything if the log begins at entry 1; otherwise the call is refused |
+/// | the store (`Misfit::Behind`) | everything if the log reaches back to the store's state, or to entry 1 for a new store; otherwise the call is refused |
+/// | both copies of the identity, the founding configuration, the key or the file `members`; any unreadable file | the call is refused: copy the readable files to another disk, or restore a backup |
+///
+/// An ordinary start of a damaged member may use less of the log, but it leaves the remaining segments on the disk for
+/// a later forced bootstrap. They are removed once a leader has repaired the member, or with its next snapshot, so
+/// until then the member can need space for its log twice. Releases 0.1.2 and earlier delete those segments at the
+/// start. A start also drops a snapshot that has arrived but is not installed yet. So copy the directory of a damaged
+/// survivor before you start it again, and use `OnDamage::Refuse` if a supervisor might start it.
+///
+/// # Resources
+///
+/// A forced bootstrap needs disk space for one more segment, and for a snapshot of an in-memory state. A store is not
+/// copied. A damaged log is read completely, which takes about three times its size in memory.
+///
+/// # After a crash
+///
+/// From the first change to the last, the directory has an empty file `unfinished-bootstrap`, and no node starts from
+/// it. Do not remove that file, and do not start release 0.1.1 there, because it ignores the file. Plan and perform the
+/// bootstrap again. Each repetition may add `lost_time` again.
 ///
 /// # Errors
-/// [`DirectoryError`]: among others, the directory is served, the store is that of another member, or nothing would be kept.
+/// Returns a [`DirectoryError`]: for example, if a node is running in the directory, if the store belongs to another
+/// member, or if no data would be kept.
 pub fn recover<S: StateMachine>(config: &NodeConfig, state: S) -> Result<Recover<S>, DirectoryError> {
     let faults = config.disk.faults.clone();
     let survivor =
@@ -50,13 +124,15 @@ impl<S: StateMachine> Recover<S> {
         self.bootstrap.report()
     }
 
-    /// Forces the bootstrap, and blocks meanwhile. Then start the node as ever, with the same store.
+    /// Performs the forced bootstrap, and blocks until it is done. Then start the node as usual, with the same store.
     ///
-    /// The [replicated time](StateMachine::time) advances by `lost_time`. Give the time since the last write that is kept, or more: then
-    /// no client sees a time again. It means nothing to a state machine without the time.
+    /// The [replicated time](StateMachine::time) advances by `lost_time`. Pass at least the time since the last write
+    /// that is kept, so that no client sees the time go back. The argument has no effect on a state machine that does
+    /// not use the time.
     ///
     /// # Errors
-    /// The disk failed or is full, or the log can't be applied. After an error or a crash, begin again with [`recover`].
+    /// Fails if the disk fails or is full, or if the log cannot be applied. After an error or a crash, begin again with
+    /// [`recover`].
     pub fn perform(self, lost_time: Duration) -> Result<(), DirectoryError> {
         let ahead = index_after_loss(self.report().last.index, since_1970(), random()?);
         self.perform_ahead(ahead, lost_time)

@@ -9,15 +9,31 @@ use raft_core::snapshot::{Source, SourceError};
 use super::*;
 use crate::clock::since_1970;
 
-/// Creates the directory of the only member of a new cluster, from a backup of [`Node::back_up`](crate::Node::back_up). It blocks
-/// meanwhile. No index or session of the old cluster comes again, and the replicated time advances by the age of the backup.
-/// `docs/how-to/operations.md` has the procedure.
+/// Restores a backup into a new data directory, whose member is the only voter of a new cluster.
 ///
-/// `config` and `state` are those of [`Node::start`](crate::Node::start), which comes next. The directory must be absent or empty, and a
-/// store must be new. The cluster gets a new number, so `config.cluster` must be none. The backup is read once, as a stream.
+/// Stop all old members first. Pass the same `config` and `state` as to [`Node::start`](crate::Node::start), which you
+/// call next, and then add the other members again. [`Node::back_up`](crate::Node::back_up) has an example, and
+/// `docs/how-to/operations.md` has the full procedure.
+///
+/// The directory must be absent or empty, and an on-disk store must be new. The cluster gets a new id, so
+/// `config.cluster` must be `None`. The call blocks, and reads the backup once, as a stream.
+///
+/// # Indexes, sessions and time
+///
+/// The log continues at the current Unix time in microseconds, so indexes are not reused even if one backup is restored
+/// twice. If the clock is before 2025, after 2112 or behind the last index, a random multiple of 2^32 indexes is
+/// skipped instead. Fencing tokens of an earlier restore may then be higher, as they may be if this clock is behind the
+/// clock of that restore.
+///
+/// All sessions expire. The session ids of two restores collide with a probability of about 2^-47 for each entry.
+///
+/// The replicated time advances by the age of the backup. It can still be behind a time that a client has seen if the
+/// backup was stale, or if the clock of either machine is wrong.
 ///
 /// # Errors
-/// [`DirectoryError`]. After an error or a crash no node starts from the directory: call this again, with the same store.
+/// Returns a [`DirectoryError`], for example if the backup is truncated or damaged. After an error or a crash, the
+/// directory has the file `unfinished-restore`, and no node starts from it. Leave that file, and call this function
+/// again with the same store.
 pub fn restore<S: StateMachine>(
     config: &NodeConfig,
     state: S,

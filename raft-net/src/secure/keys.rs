@@ -20,17 +20,42 @@ pub struct PrivateKey([u8; KEY_BYTES]);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PublicKey([u8; KEY_BYTES]);
 
-/// The secret that all members of a cluster share. Members answer only senders that have it. It is overwritten when it is
-/// dropped, and never printed.
+/// The secret that all members of a cluster share. A member does not answer a sender that lacks it.
+///
+/// Generate it once per cluster, and keep its text in a file that only your service can read. The value is overwritten
+/// when it is dropped, and `Debug` does not print it.
+///
+/// # Example
+/// ```
+/// use raft_net::secure::{ClusterSecret, ClusterSecrets};
+///
+/// let text = ClusterSecret::generate()?.to_text();
+/// let secret: ClusterSecret = text.parse()?;
+/// let secrets = ClusterSecrets::from(secret); // for `NodeConfig::new`
+/// assert_eq!(*secrets.current.to_text(), *text);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone)]
 pub struct ClusterSecret([u8; KEY_BYTES]);
 
-/// The cluster secrets of one member. There are two during a rotation.
+/// The cluster secrets that one member knows: usually one, and two during a rotation.
 ///
-/// To rotate the secret, do these steps, each on every member before the next one. Sessions go on meanwhile.
-/// 1. Set the new secret as `other`.
-/// 2. Set the new secret as `current` and the old one as `other`.
-/// 3. Remove the old secret.
+/// To rotate the secret without downtime, complete each of these steps on every member before you begin the next step.
+///
+/// # Example
+/// ```
+/// use raft_net::secure::{ClusterSecret, ClusterSecrets};
+///
+/// # let old = ClusterSecret::generate()?;
+/// let new = ClusterSecret::generate()?;
+/// // 1. Accept the new secret.
+/// let secrets = ClusterSecrets { current: old.clone(), other: Some(new.clone()) };
+/// // 2. Use the new secret, and still accept the old secret.
+/// let secrets = ClusterSecrets { current: new.clone(), other: Some(old) };
+/// // 3. Drop the old secret.
+/// let secrets = ClusterSecrets::from(new);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Debug)]
 pub struct ClusterSecrets {
     /// The secret of the handshakes that this member begins.

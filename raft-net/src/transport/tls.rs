@@ -10,6 +10,12 @@
 //! wildcard in place of the first label gives one certificate for all incarnations of a node. Its holder can then pose as each
 //! later member with that number.
 //!
+//! The certificate of a removed or replaced member stops working ten seconds later. The exception is a member that a forced
+//! bootstrap has left behind: it remains a peer, so that it can learn that its epoch is over.
+//!
+//! A key must be Ed25519, P-256 or P-384 (with the curve's name and an uncompressed public part), or RSA with 2,048, 3,072 or
+//! 4,096 bits.
+//!
 //! Absent: a post-quantum key exchange, and revocation lists. [`Tls::renew`] takes new certificates. Expiry is
 //! checked when a connection begins. Anybody who reaches the port can read the node's certificate.
 //!
