@@ -105,9 +105,9 @@ impl<S: StateMachine> Node<S> {
     /// # let new_config = NodeConfig::new(root.path().join("restored"), NodeId(1), listen, secrets);
     /// node.client().propose(5).await?;
     /// node.back_up(&file, Consistency::Linearizable).await?;
-    /// node.shutdown().await;
     ///
     /// // After a disaster: stop all old members, and restore into an empty directory.
+    /// node.shutdown().await;
     /// directory::restore(&new_config, Plain(Counter::default()), File::open(&file)?)?;
     /// let node = Node::start(new_config, Plain(Counter::default())).await?;
     /// assert_eq!(node.client().query(()).await?, 5);

@@ -148,7 +148,7 @@ where
     /// # std::fs::write(&secret_file, ClusterSecret::generate()?.to_text().as_bytes())?;
     /// # let listen = "127.0.0.1:0".parse()?;
     /// # let addresses = std::collections::BTreeMap::from([(NodeId(1), listen)]);
-    /// let secret: ClusterSecret = std::fs::read_to_string(&secret_file)?.trim().parse()?;
+    /// let secret: ClusterSecret = std::fs::read_to_string(&secret_file)?.parse()?;
     /// let mut config = NodeConfig::new(path, NodeId(1), listen, ClusterSecrets::from(secret));
     /// config.addresses = addresses; // a `BTreeMap<NodeId, SocketAddr>`
     /// let node = Node::start(config, Plain(Counter::default())).await?;
