@@ -1,7 +1,7 @@
-//! Your store on the virtual disk, for `Check::on_disk`.
+//! The simulated disk for a state machine that keeps its state on disk. See `Check::on_disk`.
 //!
-//! Each process of a run gets a [`Disk`] for its store. The process may end at any operation of the store, with or without the
-//! power, and the disk may fail or be full.
+//! Each simulated process gets a [`Disk`] for its store. The process can be killed or lose power in any operation of the store, and
+//! the disk can fail or fill up.
 
 // The adapter is in this crate so that the feature `redb` does not compile the large crate raft-sim-world a second time.
 #[cfg(feature = "redb")]

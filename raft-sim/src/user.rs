@@ -1,4 +1,4 @@
-//! Runs your own state machine under the same attacks, in a plain `#[test]`. `hunt.rs` does that for a subject.
+//! Simulates the user's state machine in a plain `#[test]`. `hunt.rs` does the same for the user's host or Raft library.
 //!
 //! ```text
 //! driver.rs     runs a test in any world              watched.rs, kit.rs   what replicas apply and clients see
@@ -70,25 +70,36 @@ use kit::{Kit, Rules, specification};
 use panics::quietly;
 use watched::Watched;
 
-/// Runs a state machine in many worlds, and finds out whether replicas, snapshots and answers are what they should be.
+/// A test that runs your state machine in simulated clusters, under crashes, partitions and disk faults.
 ///
-/// | constructor | for |
+/// Create a check with one of these constructors, adjust it with the builder methods, and call [`run`](Check::run).
+///
+/// | constructor | use it for |
 /// |---|---|
-/// | [`plain`](Check::plain) | a serde type with `apply` and `query`: a [`PlainMachine`] |
-/// | [`new`](Check::new) | any [`StateMachine`](raft_core::replica::StateMachine), and clients that draw their operations |
-/// | [`mixed`](Check::mixed) | the same, with as many commands as queries |
-/// | [`with_clients`](Check::with_clients) | the same, and [`Clients`] of your own |
-/// | [`on_disk`](Check::on_disk) | a [`DiskMachine`] on the virtual disk |
+/// | [`plain`](Check::plain) | a [`PlainMachine`]: a serde type with `apply` and `query` |
+/// | [`mixed`](Check::mixed) | any [`StateMachine`], with equally many commands and queries |
+/// | [`new`](Check::new) | any [`StateMachine`], with one closure that chooses each operation |
+/// | [`with_clients`](Check::with_clients) | operations that depend on earlier answers |
+/// | [`on_disk`](Check::on_disk) | a [`DiskMachine`], which keeps its state on disk |
 ///
-/// Without further rules, a check finds: answers that are not linearizable, an `apply` that is not deterministic, replicas that differ, a
-/// snapshot that lacks a part of the state, state that leaks from run to run, and panics. The state machine itself says what the right
-/// answers are. So a machine that computes something wrong everywhere passes, unless an [`invariant`](Check::invariant) or a
-/// [`specification`](Check::specification) knows better.
+/// Every check detects answers that are not linearizable, a nondeterministic `apply`, replicas that diverge, a snapshot
+/// that omits part of the state or of its replicated time, a wake-up that `advance` never clears, state that leaks
+/// between runs through a static variable, and panics.
 ///
-/// [`run`](Check::run) simulates one replica on each machine. With the features `outside` and `groups`, `lasting` moves the same check into
-/// the whole node, and `in_groups` into multi-Raft.
+/// The expected answers come from your state machine itself, so a bug that gives the same wrong answer on every replica
+/// passes. Add an [`invariant`](Check::invariant) or a [`specification`](Check::specification) to catch such a bug.
 ///
-/// The worlds fit the lengths of your commands and states, which a short rehearsal measures.
+/// [`run`](Check::run) simulates one replica on each machine. To simulate the complete node under faults that persist,
+/// enable the feature `outside` and call `lasting().run()`. For multi-Raft, enable `groups` and call `in_groups().run()`.
+///
+/// The simulator first measures the size of your commands and states, and scales its limits to fit them.
+///
+/// # Limits
+///
+/// - All nodes run the same version of your types, so the constants `COMMANDS` and `RESPONSES` are not used.
+/// - `run` has no large states, no continuous load, no faults that a cluster cannot survive, and none of the
+///   random-interleaving tests of `cargo sim`.
+/// - Wake-ups that repeat for ever are paused while a run waits for the healed cluster to become idle.
 ///
 /// # Example
 /// ```
@@ -131,7 +142,9 @@ use watched::Watched;
 /// })
 /// .invariant("sums of even numbers are even", |counters| counters.iter().all(|counter| counter.0 % 2 == 0))
 /// .nodes(3)
+/// .clients(4)
 /// .faults(Faults::All)
+/// .events(10_000)
 /// .seeds(0..2)
 /// .run();
 /// ```
@@ -143,14 +156,14 @@ pub struct Check<S: Machine, C> {
     driver: Driver,
 }
 
-/// The faults that strike the runs of a [`Check`].
+/// Which faults the runs of a [`Check`] have. The example of [`Check`] sets them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Faults {
-    /// Each kind of fault is off in half of the runs, and its intensity differs from run to run. This finds most.
+    /// Each kind of fault is off in half of the runs, and its intensity varies. This is the default, and finds the most bugs.
     Varied,
-    /// Every kind of fault strikes every run.
+    /// Every run has every kind of fault.
     All,
-    /// Messages and disks take time, and nothing else happens.
+    /// There are no faults. Messages and disk operations still take time.
     None,
 }
 
@@ -169,8 +182,10 @@ where
     S: Machine,
     F: FnMut(&mut Draw<'_>, u32) -> AskOf<S> + Clone + Send,
 {
-    /// Takes the empty state machine, and a closure that returns the next operation of a client. The closure receives a source of
-    /// decisions and the client's number.
+    /// Creates a check from the initial state and a closure that returns a client's next command or query.
+    ///
+    /// The closure receives a random generator ([`Draw`]) and the number of the client, counted from 0. See the example of
+    /// [`Check`].
     pub fn new(prototype: S, ask: F) -> Check<S, Drawn<F>> {
         Check::with_clients(prototype, Drawn(ask))
     }
@@ -185,7 +200,10 @@ where
             Answer: Clone + Debug + PartialEq,
         > + Debug,
 {
-    /// Takes a state that is a serde type, and two closures: for the next command, and for the next query. See [`PlainMachine`].
+    /// Creates a check for a [`PlainMachine`], from its initial state and two closures that generate commands and queries.
+    ///
+    /// Clients send equally many commands and queries. The closures must take all their randomness from the [`Draw`] that
+    /// they receive. See the example on the [front page](crate).
     pub fn plain<F, G>(prototype: T, command: F, query: G) -> Check<Plain<T>, Mixed<F, G>>
     where
         F: FnMut(&mut Draw<'_>) -> T::Command + Clone + Send,
@@ -199,10 +217,25 @@ impl<M: DiskMachine> Check<Simulated<M>, ()>
 where
     Simulated<M>: Machine,
 {
-    /// Takes a function that opens a store on a [`Disk`], which is empty at first; and two closures, as [`mixed`](Check::mixed) does.
+    /// Creates a check for a *store*: a state machine that keeps its state on disk.
     ///
-    /// Processes end at any operation of the store, the power fails, writes are torn, and the disk fails or is full. A store that
-    /// comes back must have all that it has synced, and the state of the index that it names.
+    /// `open` opens the store on a simulated [`Disk`], which is initially empty. For redb, enable the feature `redb` and pass
+    /// `|disk| open_redb(disk, YourMachine)`. The other two closures generate commands and queries, as in
+    /// [`mixed`](Check::mixed). To use your own [`Clients`], pass `Simulated::new(open)` to
+    /// [`with_clients`](Check::with_clients) instead.
+    ///
+    /// The process can die in any operation of the store, power failures tear unsynced writes, and the disk fails or fills
+    /// up. After each restart, the store must contain everything that it synced (the rule `store-durable`), and its state
+    /// must match the log index that it reports (`store-atomic`).
+    ///
+    /// The store must do all its I/O through the [`Disk`], on the calling thread, and the same calls must cause the same I/O.
+    ///
+    /// # Limits
+    ///
+    /// - The store's files are never corrupted at rest, and its individual operations take no simulated time.
+    /// - A sync that follows a failed sync still writes the data, which Linux does not promise.
+    /// - An invariant sees a single store that applies the log on its own, and reads it with `DiskMachine::query`. A failure
+    ///   cannot print that state, so give the reason with [`try_invariant`](Check::try_invariant).
     pub fn on_disk<F, G>(
         open: impl Fn(&Disk) -> Result<M, StoreError> + Send + Sync + 'static,
         command: F,
@@ -217,8 +250,9 @@ where
 }
 
 impl<S: Machine> Check<S, ()> {
-    /// Takes the empty state machine, and two closures: for the next command, and for the next query. Clients send as many of the one as of
-    /// the other.
+    /// Creates a check for any state machine, from its initial state and two closures that generate commands and queries.
+    ///
+    /// Clients send equally many commands and queries. Use [`new`](Check::new) for another ratio.
     pub fn mixed<F, G>(prototype: S, command: F, query: G) -> Check<S, Mixed<F, G>>
     where
         F: FnMut(&mut Draw<'_>) -> S::Command + Clone + Send,
@@ -229,21 +263,62 @@ impl<S: Machine> Check<S, ()> {
 }
 
 impl<S: Machine, C: Clients<S>> Check<S, C> {
-    /// Takes the empty state machine, and a model of its clients.
+    /// Creates a check from the initial state and your own model of the clients. See the example of [`Clients`].
     pub fn with_clients(mut prototype: S, clients: C) -> Check<S, C> {
         let machine = xxh3_64(format!("{prototype:?}").as_bytes());
         let driver = Driver::new(Some(machine), prototype.store().is_some());
         Check { prototype, clients, rules: Rules::none(), driver }
     }
 
-    /// Adds a rule about the states of all replicas that run. It must hold after each command that any of them applies. Replicas lag
-    /// behind each other, so their states may differ. A rule is broken if it returns false or panics.
+    /// Adds a condition that must hold after every command that any replica applies.
+    ///
+    /// `holds` receives the states of all running replicas. Replicas lag behind each other, so their states may differ. The
+    /// run fails under `name` if `holds` returns false or panics. See the example of [`Check`].
     #[must_use]
     pub fn invariant(self, name: &str, holds: impl Fn(&[&S]) -> bool + Send + Sync + 'static) -> Check<S, C> {
         self.try_invariant(name, move |states| if holds(states) { Ok(()) } else { Err(String::new()) })
     }
 
-    /// As [`invariant`](Check::invariant), for a rule that says why it is broken. The message of the failure has that reason.
+    /// Like [`invariant`](Check::invariant), but the condition returns a reason, which the failure then shows.
+    ///
+    /// # Example
+    ///
+    /// This account has a bug: it allows an overdraft. The test expects the failure, and then replays it.
+    ///
+    /// ```
+    /// use raft_sim::{Check, Plain, PlainMachine};
+    ///
+    /// #[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
+    /// struct Account(i64);
+    ///
+    /// impl PlainMachine for Account {
+    ///     type Command = i64;
+    ///     type Response = ();
+    ///     type Query = ();
+    ///     type Answer = i64;
+    ///     fn apply(&mut self, amount: i64) {
+    ///         self.0 += amount;
+    ///     }
+    ///     fn query(&self, (): ()) -> i64 {
+    ///         self.0
+    ///     }
+    /// }
+    ///
+    /// let check = Check::plain(Account::default(), |draw| draw.between(0, 20) as i64 - 15, |_| ())
+    ///     .try_invariant("no overdraft", |replicas| match replicas.iter().find(|Plain(account)| account.0 < 0) {
+    ///         Some(Plain(account)) => Err(format!("the balance is {}", account.0)),
+    ///         None => Ok(()),
+    ///     })
+    ///     .seeds(0..2);
+    ///
+    /// let report = check.first_failure().expect("the invariant catches the bug");
+    /// let failure = report.failure.as_ref().expect("the run has failed");
+    /// assert_eq!(failure.oracle, "no overdraft");
+    /// assert!(failure.what.contains("the balance is -"));
+    ///
+    /// // The plan repeats the run exactly. After the fix, the same plan serves as a regression test.
+    /// assert_eq!(check.replay(&report.plan()).failure, report.failure);
+    /// ```
     #[must_use]
     pub fn try_invariant(
         mut self,
@@ -254,10 +329,12 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
         self
     }
 
-    /// Turns a rule off, by the name that a failure shows: one of the simulator's, or an invariant that was added before. Use it to see what
-    /// a known failure hides. The output names the rule.
+    /// Turns off a rule, to see what a known failure hides. The test's output names the rule.
     ///
-    /// A run can't go on after a rule about the cluster is broken. It ends there, and what has happened until then is judged.
+    /// `name` is the name that the failure shows: one of the simulator's rules, or an invariant that you have already added.
+    ///
+    /// A run cannot continue after a rule about the cluster is violated. Such a run ends there and is checked up to that
+    /// point, except by [`Clients::check`]. The output counts these runs.
     ///
     /// # Panics
     /// If no rule has that name.
@@ -272,16 +349,23 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
         self
     }
 
-    /// For how long a failing run is made smaller; without it, 15 seconds. The environment variable `RAFT_SIM_SHRINK_SECONDS` replaces it.
+    /// Sets the time limit for shrinking, which reduces a failing run to a small run with the same failure.
+    ///
+    /// The default is 15 seconds. The environment variable `RAFT_SIM_SHRINK_SECONDS` overrides this setting.
     #[must_use]
     pub fn shrink_for(mut self, time: Duration) -> Check<S, C> {
         self.driver.shrinking = time;
         self
     }
 
-    /// Adds a specification of the answers, beside the state machine itself: a first state, and a function that applies one operation to
-    /// it and says whether the answer is right. The operations come one by one, as from a single client. There is no answer if the client
-    /// got none. For a query, changes of the state are dropped.
+    /// Compares every answer with a simpler model of your state machine, at the end of each run.
+    ///
+    /// `first` is the model's initial state. `step` applies one operation to the model, and returns whether the answer is
+    /// right. It receives the operations one at a time, as if from a single client. The answer is `None` if the client
+    /// received none. Changes that `step` makes to the model during a query are discarded. The model sees neither the
+    /// replicated time nor wake-ups.
+    ///
+    /// # Example
     ///
     /// ```
     /// # #[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
@@ -319,27 +403,29 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
         self
     }
 
-    /// The seeds to run. The environment variables `RAFT_SIM_SEEDS` and `RAFT_SIM_START` replace them.
+    /// Sets the seeds. Each seed gives one run, and the default is `0..20`.
+    ///
+    /// The environment variables `RAFT_SIM_START` (the first seed) and `RAFT_SIM_SEEDS` (their number) override this setting.
     #[must_use]
     pub fn seeds(mut self, seeds: Range<u64>) -> Check<S, C> {
         self.driver.seeds = seeds;
         self
     }
 
-    /// The number of nodes that found the cluster, from 1 to 7. Without it, each seed has another one. In some runs, more nodes join later.
+    /// Sets the initial number of nodes. By default it varies with the seed. In some runs, more nodes join later.
     ///
     /// # Panics
-    /// For another number.
+    /// If `nodes` is not between 1 and 7.
     #[must_use]
     pub fn nodes(mut self, nodes: u8) -> Check<S, C> {
         self.driver.wishes.want_nodes(nodes);
         self
     }
 
-    /// The number of clients, from 1 to 1,000. Without it, each seed has another one.
+    /// Sets the number of concurrent clients. By default it varies with the seed.
     ///
     /// # Panics
-    /// For another number.
+    /// If `clients` is not between 1 and 1,000.
     #[must_use]
     pub fn clients(mut self, clients: u32) -> Check<S, C> {
         assert!((1..=1_000).contains(&clients), "a run can have 1 to 1,000 clients, not {clients}");
@@ -347,31 +433,37 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
         self
     }
 
-    /// The number of events until the faults end and the cluster is healed: messages, disk operations, timers. Without it, most runs have
-    /// 18,000 to 36,000. Runs with fewer events are quicker, and find less.
+    /// Sets how many events (messages, disk operations and timers) occur before the faults end and the cluster is healed.
+    ///
+    /// By default, most runs have 18,000 to 36,000 events. Shorter runs are faster, but find fewer bugs.
     ///
     /// # Panics
-    /// If there are fewer than 1,000: nothing would happen yet.
+    /// If `events` is below 1,000, because such a run would end before anything happens.
     #[must_use]
     pub fn events(mut self, events: u64) -> Check<S, C> {
         self.driver.wishes.want_events(events);
         self
     }
 
-    /// The faults. Without it, these are [`Faults::Varied`].
+    /// Sets which faults the runs have. The default is [`Faults::Varied`].
     #[must_use]
     pub fn faults(mut self, faults: Faults) -> Check<S, C> {
         self.driver.wishes.mode = faults.mode();
         self
     }
 
-    /// Runs one seed and records it, for a closer look: see [`Story`](crate::story::Story) and [`page`](crate::page).
+    /// Runs one seed and returns its report with a full trace. A failure is in the report, and does not cause a panic.
+    ///
+    /// [`Story`](crate::story::Story) explains such a report in words, and [`page`](crate::page) renders it as HTML.
     #[must_use]
     pub fn run_one(&self, seed: u64) -> RunReport {
         self.replay(&plan_of(seed, &self.driver.wishes, self.scale()))
     }
 
-    /// Runs a plan and records it. The [plan](RunReport::plan) of a report repeats its run.
+    /// Runs a plan (the settings, load and faults of a run) and returns its report with a full trace.
+    ///
+    /// [`RunReport::plan`] returns the plan that repeats a run. A failure is in the report, and does not cause a panic. See
+    /// the example of [`try_invariant`](Check::try_invariant).
     #[must_use]
     pub fn replay(&self, plan: &Plan) -> RunReport {
         self.driver.excused(self.run_plan(plan, RunOptions::traced()))
@@ -423,16 +515,31 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
 }
 
 impl<S: Machine + Send, C: Clients<S>> Check<S, C> {
-    /// Runs the seeds on all processors, and prints one line that says what was run. Each run has one thread.
+    /// Runs all seeds, in parallel on all cores, and prints a one-line summary.
+    ///
+    /// These environment variables override the settings in the code:
+    ///
+    /// | variable | effect |
+    /// |---|---|
+    /// | `RAFT_SIM_SEEDS=N` | the number of seeds |
+    /// | `RAFT_SIM_START=N` | the first seed |
+    /// | `RAFT_SIM_SHRINK_SECONDS=N` | the time limit for shrinking |
+    /// | `RAFT_SIM_REPLAY=FILE` | replays this file instead of running seeds; a file from another mode is an error |
+    /// | `RAFT_SIM_CHECK=N` | runs only the Nth check of the test |
     ///
     /// # Panics
-    /// If a run fails. The message has the failure, the smallest run that fails in the same way, its page, and the command that repeats it.
+    /// If a run fails. The message gives the violated rule, the size of the shrunk run, the path of an HTML page that shows
+    /// the run, and the command that replays it. A line `lost:` may name the event that made the failure all but certain.
+    ///
     /// Also if there is no seed to run, or if an environment variable is not a number.
     pub fn run(&self) -> Summary {
         self.driver.run(&|wishes| self.world(wishes), &|small, is_over| self.why(small, is_over), "")
     }
 
-    /// Runs the seeds until one fails, and returns the first one that does. For a test that expects a failure.
+    /// Returns the report of the first seed that fails, or `None` if all seeds pass.
+    ///
+    /// Use it to test that a rule catches a deliberate bug, as in the example of [`try_invariant`](Check::try_invariant).
+    /// Unlike [`run`](Check::run), it does not shrink the run, and it ignores `RAFT_SIM_REPLAY`.
     #[must_use]
     pub fn first_failure(&self) -> Option<RunReport> {
         self.driver.first_failure(&*self.world(self.driver.wishes.clone()))

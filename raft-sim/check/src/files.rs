@@ -64,7 +64,7 @@ impl From<FileModel> for HistoryModel {
     }
 }
 
-/// A history that was read from a file, with its model.
+/// A history from one of Jepsen's files or from the simulator, together with its model.
 ///
 /// ```
 /// use raft_check::{HistoryFile, HistoryModel};
@@ -74,6 +74,50 @@ impl From<FileModel> for HistoryModel {
 /// assert!(report.verdict.violation().is_some());
 /// # Ok::<(), raft_check::InputError>(())
 /// ```
+///
+/// # Formats
+///
+/// The format is detected from the content, and not from the file's name. A file may be UTF-8 or UTF-16, and may be compressed
+/// with gzip, in one member or several.
+///
+/// - `history.edn` has events such as `{:process 1, :type :invoke, :f :write, :value 3}`, one after another or in one vector.
+///   An event may contain any EDN, and what Clojure's printer adds: `##Inf`, ratios, records, patterns and namespaced maps. Two
+///   spellings of one `#inst` count as two values.
+/// - `history.txt` has lines such as `1 :invoke :write 3`, optionally followed by a tab and an error. Other lines are refused.
+/// - `jepsen.log` has the same lines after the logger's prefix. Other lines are skipped.
+/// - `raft-sim replay --history` writes JSON lines, which the head of `src/files/jsonl.rs` describes.
+///
+/// Jepsen's events as JSON are refused; use the `history.edn` of the same run.
+///
+/// # Keys and operations
+///
+/// [`HistoryModel`] lists the operations of each model, and any other operation is an error. The value of a `:cas` is
+/// `[FROM TO]`, and that of a `:txn` is a list of steps such as `[[:read :x 1] [:write :y 2]]`.
+///
+/// If the values have the form `[KEY VALUE]`, or the events have a field `:key`, each key is a separate object. Either all
+/// operations have a key or none has. Events of the nemesis are skipped, and so are those of other named processes that have
+/// no known operation, no `:ok` and no `:fail`.
+///
+/// The register model also accepts what the simulator writes: `:increment`; `:append`, for which 1 and `"1"` are the same value;
+/// and a numeric `:version` in a completion, which a read must share with the write that it saw.
+///
+/// # Completions
+///
+/// Completions have the same meaning as in Knossos:
+///
+/// - An `:ok` took effect, with the value of the completion. Its call may have nil where the value was not yet known.
+/// - A `:fail` had no effect, and says nothing about the state.
+/// - An `:info`, or a call without a completion, may take effect at any later time, or never.
+///
+/// A completion without a call is an error, and so is a completion whose `:f`, key or value differs from that of its call.
+///
+/// Two kinds of failed `:cas` do show that the register held another value: those with the simulator's field `:saw`, and those
+/// in the logs of Jepsen's etcd test of 2014, whose lines begin with `INFO  jepsen.util -`.
+///
+/// # Limits
+///
+/// A file may have at most 4 GiB, both before and after decompression. Values may be nested 64 deep, and one event may contain
+/// 1,048,576 values.
 #[derive(Clone, Debug)]
 pub struct HistoryFile(Content);
 
@@ -87,7 +131,7 @@ pub enum Content {
 }
 
 impl HistoryFile {
-    /// Reads a file in UTF-8 or UTF-16, which may be compressed with gzip. `docs/how-to/testing.md` has the formats and the limits.
+    /// Reads a file in UTF-8 or UTF-16, which may be compressed with gzip. [`HistoryFile`] describes the formats.
     ///
     /// # Errors
     /// The file can't be read, or is no history of this model.

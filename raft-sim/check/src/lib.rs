@@ -1,22 +1,42 @@
-//! A linearizability checker, usable alone.
+//! A linearizability checker for the histories that clients of a concurrent or distributed system record.
 //!
-//! Architecture Invariant: it depends on neither raft-core nor the simulator.
+//! A history is *linearizable* if its operations can be put in a single order that respects real time, and in which a
+//! sequential model gives the same answers. Record the calls and answers in a [`History`], and pass it to [`check`]:
 //!
-//! A [`History`] has the operations of the clients, their answers and the times. A [`Model`] defines the result of each operation
-//! when no other one runs; [`kv::KvModel`] is a key-value store. [`check`] decides whether the operations can be put in one order
-//! that respects the clock and the model. It proves its verdict: by a witness that was replayed through the model, or by a
-//! minimal counterexample.
+//! ```
+//! use raft_check::kv::{Answer, KvHistory, KvModel, Operation};
+//! use raft_check::{Budget, ProcessId, check};
 //!
-//! Each independent part (a key) is decided by the first algorithm that applies:
+//! // One client writes a key. After the write has returned, another client reads the key and finds nothing.
+//! let mut history = KvHistory::new();
+//! let put = history.invoke_next(ProcessId(1), Operation::put("color", "red"))?;
+//! history.ok_next(put, Answer::done())?;
+//! let get = history.invoke_next(ProcessId(2), Operation::get("color"))?;
+//! history.ok_next(get, Answer::got(None))?;
+//!
+//! let report = check(KvModel::new(), &history, Budget::default());
+//! assert!(report.verdict.violation().is_some(), "the read is stale");
+//! println!("{report}");
+//! # Ok::<(), raft_check::HistoryError>(())
+//! ```
+//!
+//! [`kv::KvModel`] models a key-value store. For another kind of object, implement [`Model`]. To check a file that Jepsen
+//! wrote, use [`HistoryFile`]. This crate depends on neither raft-core nor the simulator.
+//!
+//! # How it decides
+//!
+//! Independent parts of the object, such as keys, are checked separately, each by the first algorithm that applies:
 //!
 //! | part | algorithm | time |
 //! |---|---|---|
 //! | a register whose values (or versions) are unique | zones | O(n log n) |
 //! | anything else | search | exponential at worst; bounded by a [`Budget`] |
 //!
-//! A verdict depends on the history alone, never on the clock or on how fast the machine is. An operation of
-//! unknown outcome may take effect at any time after its call, or never. An undecided history is
-//! [`Verdict::Unknown`], which is never a pass.
+//! A verdict comes with evidence: either an order that was replayed through the model, or a minimal counterexample. It depends
+//! only on the history, and never on the speed of the machine. An operation with an unknown outcome may take effect at any time
+//! after its call, or never. If the budget runs out, the verdict is [`Verdict::Unknown`], which is not a pass.
+
+// Architecture Invariant: this crate depends on neither raft-core nor the simulator.
 
 mod counterexample;
 mod explain;
@@ -66,13 +86,14 @@ impl Default for Budget {
 /// The share of each undecided part in the first round. Each further round doubles it.
 const ROUND_FIRST: u64 = 4096;
 
-/// Decides whether a history is linearizable.
+/// Decides whether a history is linearizable with respect to a model.
 ///
-/// All undecided parts get their shares of the budget in rounds, so a hard part can't hide an easy violation.
+/// The [front page](crate) has an example with the key-value model, and [`Model`] has an example with a model of your own.
+/// The budget is shared among the undecided parts in rounds, so a part that is hard to decide cannot hide an easy violation.
 ///
 /// # Panics
-/// If a witness doesn't replay through the model. Then the checker has a bug, or the `register` view or `read_only` of the model
-/// contradicts its `step`.
+/// If the order that the checker found does not replay through the model. Then either the model's `register` or `read_only`
+/// contradicts its `step`, or the checker has a bug.
 pub fn check<M: Model>(mut model: M, history: &History<M::Operation, M::Answer>, budget: Budget) -> Report {
     let calls: Vec<_> = part::possible_calls(history).collect();
     model.prepare(&calls);

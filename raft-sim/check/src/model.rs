@@ -19,10 +19,48 @@ impl<O, A> Clone for Call<'_, O, A> {
 
 impl<O, A> Copy for Call<'_, O, A> {}
 
-/// A sequential object: it defines the result of each operation when no other one runs.
+/// The sequential specification of an object: the result of each operation when no other operation runs.
 ///
-/// Only `parts`, `initial`, `step` and `describe` are required. `read_only` and `register` make the check faster. The witness is
-/// always replayed through `step`, so a wrong hint can't make a bad history pass.
+/// Only `parts`, `initial`, `step` and `describe` are required. `read_only` and `register` are hints that make the check faster.
+/// The order that the checker finds is always replayed through `step`, so a wrong hint cannot make a bad history pass.
+///
+/// # Example
+/// ```
+/// use raft_check::{Budget, Call, History, Model, ProcessId, check};
+///
+/// /// An operation adds a number, and its answer is the new total.
+/// struct Counter;
+///
+/// impl Model for Counter {
+///     type Operation = u64;
+///     type Answer = u64;
+///     type State = u64;
+///     type Part = String;
+///
+///     fn parts(&self, _: &u64) -> Vec<String> {
+///         Vec::new() // Every operation touches the entire object.
+///     }
+///     fn initial(&self) -> u64 {
+///         0
+///     }
+///     fn step(&self, total: &mut u64, call: Call<'_, u64, u64>) -> bool {
+///         *total += call.operation;
+///         call.answer.is_none_or(|answer| answer == total)
+///     }
+///     fn describe(&self, call: Call<'_, u64, u64>) -> String {
+///         format!("add {} -> {:?}", call.operation, call.answer)
+///     }
+/// }
+///
+/// // The two additions overlap, so the second may take effect first.
+/// let mut history = History::new();
+/// let one = history.invoke_next(ProcessId(1), 1)?;
+/// let ten = history.invoke_next(ProcessId(2), 10)?;
+/// history.ok_next(one, 11)?;
+/// history.ok_next(ten, 10)?;
+/// assert!(check(Counter, &history, Budget::default()).verdict.is_linearizable());
+/// # Ok::<(), raft_check::HistoryError>(())
+/// ```
 pub trait Model {
     /// The operations of the object.
     type Operation: Ord;

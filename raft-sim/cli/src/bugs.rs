@@ -1,5 +1,26 @@
 //! `bugs`: plants known bugs one by one into a copy of the source, and measures how soon the swarm of `run` catches each one. A
 //! simulator that never found a bug proves nothing.
+//!
+//! The bugs are the patches in `raft-sim/bugs`, which a language model wrote. The first letter of a name gives the origin:
+//!
+//! - A: outages in which a healthy majority does not serve, and mistakes in reads, the feed and the leader's succession. They need
+//!   `--outside`.
+//! - B: bug reports, fixes and outages of other projects, and the Raft paper and thesis. B35 has no patch in its file, because the
+//!   design excludes that bug.
+//! - D: earlier defects of this library that its simulator did not reach at the time.
+//! - G: gaps of the simulator: mutants that no rule noticed, mistakes found by reading, and bugs made to show that a rule fires.
+//! - L: mistakes of the link layer, most of them against a rule of an RFC.
+//! - M: mistakes of multi-Raft. They need `--groups`, or `cargo groups bugs`.
+//! - R: mistakes in a restore, a forced bootstrap or a start.
+//! - W: mistakes that this code had or could have, and rules of the paper, the thesis and RFCs.
+//!
+//! Each bug runs with three ranges of seeds. The command fails if their median needs more than 400 seeds, or if the failing run also
+//! fails without the bug. A patch names the rules that should catch it, and the command says so if another rule is first. A bug that
+//! only slows the cluster down expects `speed`, and must change a result of the fixed plans. Bugs that change only the bodies of
+//! functions share one build of the simulator.
+//!
+//! A panic does not count as a catch, because the command measures the rules. A patch therefore also removes the assertions that its
+//! mistake would trip. D03 and D09 also remove a later check that would mask them.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -2,6 +2,9 @@
 //!
 //! No formula predicts the speed of every deployment that a seed can draw, so a bound on fresh seeds raises false alarms. A fixed
 //! plan needs no formula: it is compared with itself. The figures do not depend on the machine.
+//!
+//! Each plan in `raft-sim/bugs/speed` runs with seven seeds, and the medians are compared. To add a plan, name its file in
+//! `results.json`, and run `speed --write`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -73,21 +73,33 @@ pub(crate) struct Rate {
     pub(crate) queue_bytes: u64,
 }
 
-/// A kind of fault. `docs/how-to/testing.md` describes each.
+/// A kind of fault in the first phase of a run. Each seed turns on some kinds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Kind {
+    /// One node is killed or loses power.
     Crash,
+    /// A kill, a power loss or an I/O error at any disk operation of a batch, a job or a recovery.
     Interruption,
+    /// All nodes lose power.
     Blackout,
+    /// A node stays down or is paused, or its disk is slow or hangs.
     Machine,
+    /// A disk has at most 16 KiB of free space for a while, and each operation that needs more fails.
     FullDisk,
+    /// The jobs of one kind find no thread.
     Threads,
+    /// Lost, duplicated and late datagrams; links of 1 to 64 kB/s; partitions, also one-way and partial.
     Links,
+    /// A state machine stalls, panics or has a wrong digest.
     State,
+    /// A read of a job fails.
     RefusedRead,
+    /// Sectors are flipped, zeroed or misplaced, and files are lost or truncated, while the node is down.
     DamageAtRest,
+    /// The same damage while the node runs.
     Damage,
+    /// A disk is replaced by an earlier copy of itself.
     Rollback,
 }
 
@@ -110,25 +122,50 @@ const KINDS: [(Kind, u64); 15] = [
     (Kind::Rollback, 5),
 ];
 
-/// A stage that may follow the storm. `docs/how-to/testing.md` describes each.
+/// A stage that may follow the phase of random faults. Half of the seeds have one of the stages after `Overload`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Stage {
+    /// One node keeps a fault, and some groups stay stuck in a command or a snapshot, until each group with a healthy
+    /// majority has served a request. Then each unharmed group that can spare a replica loses one and must get a new
+    /// one, while the stuck groups stay stuck. In half of the seeds the node's fault lasts too.
     Lasting,
+    /// All faults are healed, and the cluster must become quiescent.
     Rest,
+    /// One node dies, is cut off or has a hung disk, and later returns; or it is drained.
     Outage,
+    /// All nodes lose power, and an entry that has replaced another one is damaged.
     PowerLoss,
+    /// In one seed of 32, 150 to 249 more groups are created, each link is limited to 8, 16 or 32 kB/s, and all groups
+    /// are read five times. They must become quiescent within 120 election timeouts, plus 3 for each group.
     Overload,
+    /// The disk of a leader's node has no free byte for about twenty election timeouts, and the node is restarted again
+    /// and again. Then it must remove a replica.
     StartOnFullDisk,
+    /// The same, but the node is asked for snapshots.
     SnapshotOnFullDisk,
+    /// The same, but the node gets writes.
     WritesOnFullDisk,
+    /// A node misses writes and returns with an empty disk. The groups must become quiescent before the operator
+    /// repairs them.
     EmptyDisk,
+    /// 30 groups of one node get a second voter behind a narrow link. Meanwhile a voter of another group returns, needs
+    /// a snapshot from that node, and must catch up within 20 election timeouts.
     Growth,
+    /// The state machine of one follower is stuck, while its group writes four times `log_bytes_max`.
     StuckFollower,
+    /// One node has a slow disk for 100 election timeouts, and all groups get writes.
     SlowNode,
+    /// A group loses all replicas but one. It is restored from a backup, or gets a forced bootstrap, amid up to three
+    /// crashes.
     Recovery,
+    /// Commands of 20 kB for one group arrive at a follower, faster than its link carries them. Another group gets
+    /// short writes there.
     BusyFollower,
+    /// The states in memory keep the replicated time and have a deadline a day away. They must append nothing for 40
+    /// election timeouts.
     FarDeadline,
+    /// A newcomer starts with another digest than the founder, and must not become a voter.
     OtherState,
 }
 

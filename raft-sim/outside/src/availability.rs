@@ -3,6 +3,44 @@
 //! If links are cut, there may be several such majorities. Then one of them must serve, and the subject may choose which.
 //!
 //! Architecture Invariant: no condition and no bound here names a mechanism of Raft or of a node.
+//!
+//! # The clauses
+//!
+//! - When the load is below half of what lines, disks and state machines can take, the cluster must complete each
+//!   request at one of those voters within 5 seconds; a refusal or a timeout does not count.
+//! - Under any load, the cluster must complete some request of each kind within 10 seconds.
+//! - When no machine has a fault, and a command gets a single attempt, the cluster must complete or refuse the command,
+//!   and not leave its outcome unknown.
+//! - When an operator's call is possible, the cluster must not refuse the call, and finish it within 10 seconds plus
+//!   twice the time to transfer the new member's state.
+//! - When a membership change would end the service, the cluster must not make the change: the previous voters must
+//!   keep serving, and a cluster that took writes without a pause must keep taking some.
+//! - When a sound voter has asked for a snapshot to replace its damaged state, the cluster must deliver it within 15
+//!   seconds plus twice the time to transfer it, even if links drop out for up to a second and a fifth of the time.
+//! - When all calls have ended, the cluster must keep the voters that the last call left.
+//! - When nothing changes, the cluster must use at most four more terms.
+//!
+//! The kinds of request are writes, linearizable reads, reads within an age, reads after a write, and pages of a feed. An empty page
+//! does not count as an answer if a write at or after its index was acknowledged more than 5 seconds ago, so a feed may lag by that
+//! much. If a membership change rules out the majority that serves, the next majority gets ten seconds. No process may exit on a
+//! machine without a fault.
+//!
+//! # What the rule does not judge
+//!
+//! - Requests at a machine that is in no healthy majority. `run --details` prints how many requests were judged. A run
+//!   in which no majority was ever healthy, for example because its only voter died, passes: safety was still checked,
+//!   and the output says that availability was not.
+//! - The first clause, for 25 seconds after an overload, because clients retry the overload's requests for ten seconds
+//!   and the majority then gets its ten. A call's deadline starts again whenever any fault begins or ends. Many bursts
+//!   or short faults can therefore hide an outage.
+//! - A membership change, for what nobody could know when it was made: a later fault, a later rise of the load, or a
+//!   link between two other members that flaps, is late, or is cut and leads to a new member. Nothing excuses a change
+//!   to voters of which half have been down, paused or without a disk for ten seconds.
+//!
+//! With a cut between voters that stay, the clause on changes demands only that some writes go on. That demand is off
+//! if the voters stay the same, or if, in the ten seconds before the change, ten writes arrived during two seconds in
+//! which none completed. The clause can still blame a change in a cluster that has no healthy majority and hardly
+//! serves.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,17 @@
 //! Combinations of circumstances that independent draws would bring together only once in hundreds or thousands of seeds.
+//!
+//! About two fifths of the seeds replace their faults and tasks by one of these:
+//!
+//! - Three of seven voters lose power under many requests.
+//! - One of three voters is up to 50 ms away, and each leader is killed while it sends a long command.
+//! - A follower finds its state damaged, and its links drop out more often than a snapshot takes to transfer.
+//! - A follower finds its state damaged while a new member has no disk space for its snapshot.
+//! - The leader's disk runs low, and two of its six followers would be bad successors.
+//! - The leaders of a nearly idle cluster are killed in turn, each with commands that it has not yet sent.
+//! - The operator removes a healthy voter while the disk of another one is low.
+//! - A follower with a large state on disk misses hundreds of megabytes of writes.
+//! - Long commands overload a slow line whose queue holds two seconds.
+//! - The leader reaches only two of its four followers, and one of those has a low or hung disk.
 
 use raft_sim_world::choices::{Choices, Draw};
 

@@ -1,5 +1,40 @@
 //! What a seed means. No range here depends on what the subject can bear. Two limit what a run costs: the size of the state, and
 //! the bytes that clients write.
+//!
+//! - cluster: 1 to 5 voters, or 7 in two of the combinations of `coincidences.rs`. In an eighth of the seeds, some machines run a
+//!   release without links.
+//! - settings: Even seeds use the defaults. Odd seeds draw priorities, quiescence and leases. In half of the odd seeds,
+//!   each node has its own settings.
+//! - network: Each machine sends through one line of 10 Mbit/s to 10 Gbit/s, with a queue of 10 ms to 2 s. Round trips
+//!   take up to 100 ms. Up to 5 % of the datagrams are lost, up to 5 % arrive twice, and up to 2 % arrive again as much
+//!   as 30 s later. A third of the seeds use streams instead, which keep the order and lose nothing by chance.
+//! - clocks: In half of the seeds, each clock runs up to 2 % fast or slow. A node with leases is configured with the
+//!   true bound.
+//! - machines: Disks write at least 100 MB/s, a sync takes up to 20 ms, and a command up to 2 ms. The state has up to
+//!   32 MB in memory or 256 MB on disk, and is installed at 4 to 500 MB/s.
+//! - large states: An eighth of the seeds have 1.1 to 4 GiB on disk, and a task that may need a snapshot transfer.
+//!   There one real byte stands for 16, also in the rates and in the node's limits. Such a run needs up to 2 GB of
+//!   memory.
+//! - faults: A planned stop, a kill, a power loss or a pause. A disk that is full, slow, throttled or hung, or whose
+//!   syncs fail. A state machine that is slow or hung. Links that are cut, one-way, flapping or late. Each fault is
+//!   temporary or permanent, and the leader is the most frequent target.
+//! - two faults at once: In half of the seeds with five voters, first a follower and then the leader get a permanent
+//!   fault, so the leader must pick its successor among the other three.
+//! - load: Writes and reads arrive at every voter, whether or not earlier ones were answered. Commands have up to 900
+//!   kB. Bursts and surges reach four times the capacity.
+//! - nearly idle load: In about a seventh of the seeds, a request comes only every 2 to 30 s, apart from a short burst
+//!   just before each fault of the leader. No later write then helps a request that is stuck.
+//! - signs: A *sign* is the network's report that no process listens at a machine, like ICMP "port unreachable". A
+//!   third of the seeds have true signs, and another third have forged ones all the time.
+//! - readers: In half of the seeds that are not idle, ten reads within a bound and ten pages of a feed are requested
+//!   each second, at any machine.
+//! - operator: Adds, removes and replaces voters, hands the leadership over, and does rolling restarts. It also
+//!   abandons calls whose new member never starts. Some faults strike right after a call, also at the machine that took
+//!   it.
+//!
+//! All datagrams of a machine share a send buffer of 425,984 bytes, which is what a stock Linux kernel grants. Datagrams for a machine
+//! without power stay in that buffer for three seconds, as they do while ARP gets no answer. A failed sync ends the process, as it
+//! stops a real node, and the simulator restarts the process after two seconds.
 
 use raft_sim_world::choices::{Choices, Draw};
 

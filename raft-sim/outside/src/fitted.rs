@@ -12,8 +12,9 @@ const COMMAND_BYTES: u64 = 200;
 /// The usual length of a user's run: in seconds here, and in the events of `Check::events`.
 const USUAL_LENGTH: (u64, u64) = (100, 27_000);
 
-/// A kind of trouble that many Rafts do not claim to bear. Without all of them, machines still die, stand still and are cut off, for a while
-/// or for ever.
+/// A kind of fault or load that `Lasting::without` can leave out, because many Raft implementations do not claim to tolerate it.
+///
+/// Even without all of these, machines are killed, paused and isolated, temporarily or permanently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Hardship {

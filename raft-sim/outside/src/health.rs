@@ -2,6 +2,9 @@
 //!
 //! A machine is *sound* while its process runs and no fault is on it. It is *healthy* once it has also had twice the time that links,
 //! disk and state machine need for what it lacks.
+//!
+//! An operation that a fault has slowed down counts as that fault until it ends. Clock drift, mixed settings and repeated datagrams
+//! are not faults, so they excuse nothing.
 
 use crate::faults::is_whole;
 use crate::plan::{MACHINES_MAX, Plan};

@@ -1,6 +1,8 @@
 //! Defects that are not mended yet. They narrow nothing: a run that has one fails, and a hunt counts it apart.
 //!
 //! A failure is put down to a defect if the same plan passes without any one of the circumstances that the defect needs.
+//!
+//! Each count is therefore an upper bound, and can hide another defect with the same circumstances.
 
 use crate::availability::OUTAGE;
 use crate::plan::{Links, Plan, Trouble, Work};

@@ -1,4 +1,14 @@
 //! All that a run starts from. It is a file of JSON that people can edit.
+//!
+//! For example, with these faults a follower reaches only the leader from second 4 on, and the leader's syncs fail for two seconds:
+//!
+//! ```json
+//! "faults": [
+//!   {"at_ms": 4000, "for_ms": null, "target": {"follower": 3}, "what": {"cut": "followers"}},
+//!   {"at_ms": 8000, "for_ms": 2000, "target": "leader", "what": "syncs-fail"}]
+//! ```
+//!
+//! `has_mixed_settings` needs `"has_default_settings": false`.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,5 +1,9 @@
 //! Planned stops, signs of dead processes, and the rule `succession`: a leader that ends is replaced before any election timeout is over, and
 //! a forged sign replaces none.
+//!
+//! The bound of 240 ms applies only to three or more healthy voters with round trips up to 4 ms, syncs up to 5 ms, no loss, no surge
+//! so far and no second fault. A single long command does not count as a surge. `run --details` prints how many successions were
+//! judged. In all other cases, only the 5 seconds of the rule `availability` bound a succession.
 
 use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_world::subject::Request;

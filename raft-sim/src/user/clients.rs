@@ -5,16 +5,17 @@ use raft_core::replica::StateMachine;
 use raft_sim_world::choices::Draw;
 use raft_sim_world::workload::{AnswerOf, Ask, AskOf};
 
-/// An operation of a client: the process that called it, what it asked, when, and how that ended.
+/// One operation of a client: the request, its outcome, and the true simulated times of its call and its return.
 pub type Operation<S> = Record<AskOf<S>, AnswerOf<S>>;
 
 /// How many operations each client has after the faults, unless the user says otherwise. All of them must be answered.
 const CLOSING: u32 = 3;
 
-/// The clients of a state machine, as a model of your own: for operations that depend on earlier answers, and for rules about what clients
-/// see. A closure is enough for operations that are drawn at random: see [`Check::new`](super::Check::new).
+/// Your own model of the clients, for operations that depend on earlier answers and for checks of what clients see.
 ///
-/// One value plays all clients of a run. Each client has one operation at a time.
+/// If your operations are simply random, a closure is enough: see [`Check::new`](super::Check::new).
+///
+/// One value plays all the clients of a run. Each client has at most one operation in progress.
 ///
 /// # Example
 /// ```
@@ -63,11 +64,13 @@ pub trait Clients<S: StateMachine>: Clone + Send {
     /// The next operation of a client. The clients are numbered from 0.
     fn next(&mut self, draw: &mut Draw<'_>, client: u32) -> AskOf<S>;
 
-    /// An operation of a client is over: it was answered, had no effect, or has an unknown outcome.
+    /// Called when an operation ends: it was answered, it had no effect, or its outcome is unknown.
     fn ended(&mut self, _client: u32, _operation: &Operation<S>) {}
 
-    /// After the faults, a client's last operations by number, from 0; none after the last one. Each of them must be answered, and is
-    /// repeated until it is. By default these are three more operations of [`next`](Clients::next).
+    /// Returns a client's final operations, which it sends after the faults have ended. `number` counts from 0, and `None` ends the list.
+    ///
+    /// Each final operation is retried until it is answered, so [`check`](Clients::check) can rely on a final read. By default these are
+    /// three more operations from [`next`](Clients::next).
     fn closing(&mut self, draw: &mut Draw<'_>, client: u32, number: u32) -> Option<AskOf<S>> {
         (number < CLOSING).then(|| self.next(draw, client))
     }
@@ -75,7 +78,7 @@ pub trait Clients<S: StateMachine>: Clone + Send {
     /// Checks at the end of a run what all clients saw. The operations are in the order in which they were called.
     ///
     /// # Errors
-    /// What is wrong.
+    /// Return a description of what is wrong, to fail the run.
     fn check(&self, _operations: &[Operation<S>]) -> Result<(), String> {
         Ok(())
     }

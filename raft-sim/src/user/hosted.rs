@@ -30,10 +30,11 @@ where
     S: Machine<Command: Send, Response: Send, Query: Send, Answer: Send> + Send + 'static,
     C: Clients<S>,
 {
-    /// The same check in the whole node that raft-net ships, under faults that last. It needs the feature `outside`.
+    /// Moves this check into the complete node that raft-net ships, under faults that persist: `check.lasting().run()`. It needs
+    /// the feature `outside`.
     ///
-    /// All settings and rules apply. The faults end only after the last second of a run, for [`Clients::closing`] and [`Clients::check`].
-    /// A store loses unsynced data with the power, but none of its operations fails; the output says so.
+    /// All settings and rules apply. The faults end only after the last second of a run, for [`Clients::closing`] and
+    /// [`Clients::check`]. [`Lasting`] describes these runs and their limits.
     #[must_use]
     pub fn lasting<'c>(self) -> Lasting<'c>
     where

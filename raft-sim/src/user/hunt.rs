@@ -16,10 +16,14 @@ use super::driver::Driver;
 use super::panics::quietly;
 use super::{Faults, Summary};
 
-/// Runs a [`Subject`] in many worlds. It checks the rules of Raft, that the answers are linearizable, and that a healed cluster makes progress.
+/// A test that runs your own Raft host, or another Raft library, in simulated clusters under faults.
+///
+/// You implement [`Subject`] for one process; the module [`subject`](crate::subject) lists the steps. The test checks that
+/// the answers are linearizable and that the cluster makes progress after the faults. If the process reports what it does,
+/// the test also checks Raft's safety rules. To test only a state machine, use [`Check`](super::Check) instead.
 ///
 /// # Example
-/// The smallest subject is a cluster of one node, which needs no Raft:
+/// The smallest system to test is a cluster of one node, which needs no Raft:
 /// ```
 /// use raft_sim::Hunt;
 /// use raft_sim::subject::{Capabilities, Io, Reply, Request, Store, Subject, Wal};
@@ -64,8 +68,10 @@ pub struct Hunt<'s> {
 }
 
 impl<'s> Hunt<'s> {
-    /// Takes a function that starts a process from its disk, which is empty at first. An error fails the run, unless a disk operation has
-    /// failed: then the process starts again later.
+    /// Creates a test from a function that starts a process from its disk. The disk is initially empty.
+    ///
+    /// `start` runs at the first start and after each crash. If it returns an error, the run fails, unless a disk operation has
+    /// failed: in that case the process is started again later.
     pub fn new<S: Subject + 's>(
         capabilities: Capabilities,
         start: impl Fn(&mut Io<'_>) -> Result<S, Box<dyn Error>> + Sync + 's,
@@ -115,11 +121,11 @@ impl<'s> Hunt<'s> {
         self
     }
 
-    /// Runs the seeds on all processors, and prints one line that says what was run. A subject does not report the snapshots that it takes.
+    /// Runs all seeds, in parallel on all cores, and prints a one-line summary, which does not count your snapshots.
     ///
     /// # Panics
-    /// If a run fails, or the first seed gives another run when it is repeated. The message has the failure, the smallest run that fails in the same
-    /// way, its page, and the command that repeats it.
+    /// If a run fails, with the same message as [`Check::run`](super::Check::run). Also if the first seed gives a different run
+    /// when it is repeated, because the implementation is then not deterministic.
     pub fn run(&self) -> Summary {
         self.driver.run(&|wishes| self.world(wishes), &|_, _| None, "")
     }
@@ -130,14 +136,14 @@ impl<'s> Hunt<'s> {
         self.driver.first_failure(&*self.world(self.driver.wishes.clone()))
     }
 
-    /// The same subject and settings, under faults that last. It needs the feature `outside`.
+    /// Moves this test into a simulation with faults that persist. It needs the feature `outside`.
     #[cfg(feature = "outside")]
     #[must_use]
     pub fn lasting(self) -> super::Lasting<'s> {
         super::Lasting::of_subject(self.start, self.capabilities, self.driver)
     }
 
-    /// What a seed means for this subject.
+    /// Returns the plan (the settings, load and faults) that a seed generates for this test.
     #[must_use]
     pub fn plan(&self, seed: u64) -> Plan {
         self.capabilities.plan_of(seed, &self.driver.wishes)

@@ -29,8 +29,45 @@ const CLIENTS: u32 = 48;
 /// The caveat of a run in which a group could not answer its closing operations.
 const UNCLOSED: &str = "a group was deleted or lost its majority for good, so `Clients::closing` and `Clients::check` were skipped for that group";
 
-/// Runs a state machine in many groups that share nodes, logs and links. [`Check::in_groups`] makes one. `docs/how-to/testing.md` has the
-/// world and its rules.
+/// A [`Check`] that runs in multi-Raft: in many groups that share nodes, logs and network links.
+///
+/// [`Check::in_groups`] creates it. Each group gets your state machine, your invariants and its own copy of your clients.
+///
+/// # Settings
+///
+/// | setting of the check | meaning here |
+/// |---|---|
+/// | `nodes` | the number of nodes; a group has up to five voters among them |
+/// | `clients` | the clients of each group; 48 by default |
+/// | `events` | scales the simulated time of the fault phase; 27,000 gives the usual length |
+/// | `Faults::None` | no faults, clock drift or bandwidth limits, and no group is moved or deleted |
+/// | `Faults::All` | every run has every kind of fault, clock drift and bandwidth limits |
+///
+/// # What is left out
+///
+/// - Commands are not sent in sessions, and the client API of raft-net-groups does not run. Neither do scrubbing,
+///   `poll_action_applying`, or the stages of `cargo groups` that test only the library.
+/// - [`Clients::closing`] and [`Clients::check`] are skipped for a group that was deleted or lost its majority for good.
+/// - Some runs have a data loss that no Raft can detect. A group that then violates a rule is not checked any further.
+/// - A store's disk loses unsynced data in a crash, but never fails or fills up.
+/// - A command may be at most 1 KiB longer than four times the longest of 200 sample commands. If your clients later send
+///   only longer commands, the run fails with the rule `availability`.
+///
+/// The summary line reports the skipped checks.
+///
+/// # Reading a failure
+///
+/// A failure names its group (`g3`, counted from 0) and its node (`n2`). A rule about an entire node, such as `memory`,
+/// names no group. A bug that shows only when the log is replayed after the run, such as an incomplete snapshot, names no
+/// node. The trace and the HTML page show only the failing group, and draw a node without a running replica of it as down.
+///
+/// Faults that are called *injected* are not bugs in your state machine. The simulator stalls state machines, makes them
+/// fail and falsifies their digests, to check that the other groups continue.
+///
+/// A bug in a state machine usually shrinks to a few operations. A bug that needs a rare coincidence of faults shrinks
+/// little, because almost any change to the plan gives a different schedule.
+///
+/// The front page of the crate raft-sim-groups describes the faults and the additional rules.
 pub struct InGroups<'c> {
     driver: Driver,
     /// Measures the lengths of the longest command and of the final state.
@@ -38,11 +75,11 @@ pub struct InGroups<'c> {
     run: Box<Runner<'c, Plan>>,
 }
 
-/// A run of [`InGroups`] that has failed. `Display` tells all of it.
+/// A failed run of [`InGroups`]. `Display` prints all its fields.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct GroupsFailure {
-    /// The seed that has found it.
+    /// The seed of the run.
     pub seed: u64,
     /// The name of the rule.
     pub rule: String,
@@ -59,10 +96,10 @@ pub struct GroupsFailure {
 }
 
 impl<S: Machine + Send + 'static, C: Clients<S>> Check<S, C> {
-    /// The same check in 3 to 48 groups of raft-groups, each with its own copy of the clients. It needs the feature `groups`.
+    /// Moves this check into multi-Raft, with 3 to 48 groups: `check.in_groups().run()`. It needs the feature `groups`.
     ///
-    /// All settings and rules apply, to each group. An invariant gets the last state of each node, also of a replica that has crashed or
-    /// left. A store loses unsynced data at a crash, but none of its operations fails; the output says so.
+    /// All settings and rules apply to each group. An invariant receives the last state of each node, including replicas that
+    /// have crashed or left. [`InGroups`] lists what these runs leave out.
     #[must_use]
     pub fn in_groups<'c>(self) -> InGroups<'c>
     where
@@ -89,7 +126,7 @@ impl<S: Machine + Send + 'static, C: Clients<S>> Check<S, C> {
 }
 
 impl InGroups<'_> {
-    /// Runs the seeds on all processors, and prints one line that says what was run.
+    /// Runs all seeds, in parallel on all cores, and prints a one-line summary.
     ///
     /// # Panics
     /// If a run fails, with the same message as [`Check::run`].
@@ -97,16 +134,16 @@ impl InGroups<'_> {
         self.driver.run(&|wishes| self.world(wishes), &|_, _| None, " in many groups");
     }
 
-    /// Runs the seeds until one fails, and returns the first one that does, shrunk. For a test that expects a failure.
+    /// Returns the shrunk failure of the first seed that fails, or `None` if all seeds pass. Use it in a test that expects a failure.
     #[must_use]
     pub fn first_failure(&self) -> Option<GroupsFailure> {
         self.driver.first_small_failure(&*self.world(self.driver.wishes.clone())).and_then(failure_of)
     }
 
-    /// Runs the JSON of a plan. Returns its failure, if it has one.
+    /// Runs a plan, given as the JSON text from a failure. Returns `None` if the run passes.
     ///
     /// # Errors
-    /// What is wrong with the plan, and where.
+    /// If the text is not a valid plan. The message says what is wrong, and where.
     pub fn replay(&self, plan: &str) -> Result<Option<GroupsFailure>, String> {
         self.driver
             .replay(&*self.world(self.driver.wishes.clone()), "the plan".as_ref(), plan)

@@ -16,9 +16,34 @@ use super::panics::quietly;
 /// The plan of a seed, without some hardships.
 type Planner<'s> = dyn Fn(u64, &Wishes, &[Hardship]) -> Plan + Sync + 's;
 
-/// Runs a cluster under steady load and faults that are never healed, and demands all the time that a healthy majority serves.
-/// [`Check::lasting`](super::Check::lasting) and [`Hunt::lasting`](super::Hunt::lasting) make one. `docs/explanation/how-it-is-tested.md` has the world and
-/// its rule.
+/// A test that runs a cluster under continuous load and faults that persist, and requires a healthy majority to keep serving.
+///
+/// [`Check::lasting`](super::Check::lasting) and [`Hunt::lasting`](super::Hunt::lasting) create it. A run lasts 100 simulated
+/// seconds. The setting `events` scales that time, down to 30 seconds. `docs/explanation/how-it-is-tested.md` explains the
+/// rule `availability`.
+///
+/// # With a `Check`
+///
+/// Your state machine runs in the complete node, whose client retries refused requests. There are up to 48 clients and at
+/// most 10 requests a second, apart from the first seconds and from bursts. A command takes the simulated time that the
+/// plan gives it, however long your code runs. At the end all faults stop, the operations of `Clients::closing` must be
+/// answered within 60 seconds, and `Clients::check` is called.
+///
+/// A store's disk loses power with its machine, but never fails or fills up. An invariant also receives the last state of
+/// a crashed node.
+///
+/// The known issues `slow-leader`, `out-of-reach` and `no-link` end a run and are counted, but do not fail the test. Another
+/// known issue of the node can fail a correct state machine with the rule `availability`.
+///
+/// # With a `Hunt`
+///
+/// Your implementation gets the operator's requests that its capabilities allow, and even seeds take the first value of each
+/// `Io::setting`. Commands have at most 200 bytes, and use a quarter of the capacity if each takes three syncs. Clock drift,
+/// failed syncs and repeated datagrams occur only in a plan that you write.
+///
+/// The simulator forwards a refused request to the leader. It does not retry a request without a reply, so it does not judge
+/// the ten seconds after each fault and each request of the operator. To change the voters, it sends `Request::Members` to the
+/// leader until a majority of the new voters has the change, and then shuts down the machine that has left.
 pub struct Lasting<'s> {
     pub(super) driver: Driver,
     pub(super) plan: Box<Planner<'s>>,
@@ -26,11 +51,11 @@ pub struct Lasting<'s> {
     pub(super) without: Vec<Hardship>,
 }
 
-/// A run of [`Lasting`] that has failed. `Display` tells all of it.
+/// A failed run of [`Lasting`]. `Display` prints all its fields.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct LastingFailure {
-    /// The seed that has found it.
+    /// The seed of the run.
     pub seed: u64,
     /// The name of the rule, such as `availability`.
     pub rule: String,
@@ -57,14 +82,14 @@ impl<'s> Lasting<'s> {
         }
     }
 
-    /// Leaves a kind of trouble out. The output says so.
+    /// Leaves out one kind of fault or load, such as [`Hardship::Overload`]. The summary line says what was left out.
     #[must_use]
     pub fn without(mut self, hardship: Hardship) -> Lasting<'s> {
         self.without.push(hardship);
         self
     }
 
-    /// Runs the seeds on all processors, and prints one line that says what was run.
+    /// Runs all seeds, in parallel on all cores, and prints a one-line summary.
     ///
     /// # Panics
     /// If a run fails, with the same message as [`Check::run`](super::Check::run).
@@ -78,16 +103,16 @@ impl<'s> Lasting<'s> {
         );
     }
 
-    /// Runs the seeds until one fails, and returns the first one that does, shrunk. For a test that expects a failure.
+    /// Returns the shrunk failure of the first seed that fails, or `None` if all seeds pass. Use it in a test that expects a failure.
     #[must_use]
     pub fn first_failure(&self) -> Option<LastingFailure> {
         self.driver.first_small_failure(&*self.world(self.driver.wishes.clone())).and_then(failure_of)
     }
 
-    /// Runs the JSON of a plan. Returns its failure, if it has one.
+    /// Runs a plan, given as the JSON text from a failure. Returns `None` if the run passes.
     ///
     /// # Errors
-    /// What is wrong with the plan, and where.
+    /// If the text is not a valid plan. The message says what is wrong, and where.
     pub fn replay(&self, plan: &str) -> Result<Option<LastingFailure>, String> {
         self.driver
             .replay(&*self.world(self.driver.wishes.clone()), "the plan".as_ref(), plan)

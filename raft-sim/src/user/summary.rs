@@ -5,7 +5,7 @@ use std::fmt;
 use raft_sim_world::counts::Effect;
 use raft_sim_world::run::RunReport;
 
-/// What a check ran. It prints as one line.
+/// The totals of all runs of a test. `Display` prints them on one line.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
     /// The seeds.

@@ -23,11 +23,11 @@ fn wrong_machines_and_broken_invariants_are_found_in_groups() {
 
 #[test]
 fn each_rule_in_the_manual_of_groups_can_be_turned_off() {
-    let page = include_str!("../../../docs/how-to/testing.md");
-    let rows =
-        page.lines().skip_while(|line| !line.starts_with("| rule |")).take_while(|line| !line.is_empty());
+    let page = include_str!("../../groups/src/lib.rs");
+    let section = page.split("//! # ").find(|section| section.starts_with("Rules")).expect("a list of rules");
+    let items = section.lines().filter_map(|line| line.strip_prefix("//! - "));
     let names: Vec<&str> =
-        rows.flat_map(|row| row.split('|').nth(1).unwrap().split('`').skip(1).step_by(2)).collect();
+        items.flat_map(|item| item.split(':').next().unwrap().split('`').skip(1).step_by(2)).collect();
     assert!(names.contains(&"moves"));
     names.into_iter().for_each(|name| drop(check(Flaw::None, add_or_ask).without_rule(name)));
 }

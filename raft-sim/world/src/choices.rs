@@ -278,7 +278,32 @@ fn generator(seed: u64, name: u64) -> ChaCha8Rng {
     rng
 }
 
-/// Decisions from one stream.
+/// The random generator that the simulator passes to your closures and clients.
+///
+/// Take all randomness from it, because only then can a run be replayed. Shrinking tries to replace each random number by
+/// the lowest possible value, so put the simplest case first.
+///
+/// # Example
+/// ```
+/// # use raft_sim_world::choices::{Choices, Draw};
+/// enum Command {
+///     Deposit { account: u64, amount: u64 },
+///     Close { account: u64 },
+/// }
+///
+/// fn next_command(draw: &mut Draw<'_>) -> Command {
+///     // With few accounts, the commands of different clients often conflict.
+///     let account = draw.below(4);
+///     match draw.below(10) {
+///         0..9 => Command::Deposit { account, amount: draw.between(1, 100) },
+///         _ => Command::Close { account },
+///     }
+/// }
+/// # let mut choices = Choices::seeded(1);
+/// # let stream = choices.stream("example", 0, 0);
+/// # let (Command::Deposit { account, .. } | Command::Close { account }) = next_command(&mut Draw::new(&mut choices, stream));
+/// # assert!(account < 4);
+/// ```
 #[derive(Debug)]
 pub struct Draw<'a> {
     choices: &'a mut Choices,
@@ -301,14 +326,14 @@ impl<'a> Draw<'a> {
         Draw { now, ..self }
     }
 
-    /// The virtual time since the run began. It is the true time, whatever the clocks of the nodes show, and that of the stamps in
-    /// an `Operation`.
+    /// The simulated time since the run began. This is the true time, whatever the nodes' clocks show. The times in an `Operation` use
+    /// the same clock.
     #[must_use]
     pub fn now(&self) -> std::time::Duration {
         std::time::Duration::from_micros(self.now)
     }
 
-    /// One of 0 up to below `count`, which must not be 0.
+    /// Returns a number in `0..count`. `count` must not be 0.
     pub fn below(&mut self, count: u64) -> u64 {
         self.drawn += 1;
         let varies = self.drawn > PLAIN_DRAWS_MAX && count > 0;
@@ -316,7 +341,7 @@ impl<'a> Draw<'a> {
         self.choices.below_or(self.stream, count, default)
     }
 
-    /// One of `low..=high`.
+    /// Returns a number in `low..=high`.
     pub fn between(&mut self, low: u64, high: u64) -> u64 {
         low + self.below(high.saturating_sub(low).saturating_add(1))
     }

@@ -1,8 +1,62 @@
-//! Runs any Raft in the simulator: your own host around `Replica` or `Raft`, or another library.
+//! Runs any Raft implementation in the simulator: your own host around `Replica` or `Raft`, or another library.
 //!
-//! A [`Subject`] is one process. It starts from a disk, takes datagrams, time and requests, and acts through an [`Io`]. It replicates a
-//! [`Store`], whose commands and queries are bytes, and reports [facts](Fact) to the rules. `Hunt` runs it under seeded
-//! faults, and has a whole example. `docs/how-to/testing.md` is the manual.
+//! A [`Subject`] is one process of the system under test. It replicates a key-value [`Store`], whose commands and queries are
+//! bytes, and it reaches its clock, network, disk and random numbers only through [`Io`]. `Hunt` runs it, and has a complete
+//! small example. The folder `raft-sim/subjects` has adapters for real libraries; `cargo test` there needs Rust 1.93.
+//!
+//! # Writing an adapter
+//!
+//! 1. **Declare what the process can do**, with [`Capabilities`]. They decide which faults and requests it gets.
+//! 2. **Start from the disk.** The start function runs at the first start and after each crash. [`Io::id`] is the node, and
+//!    [`Io::founders`] are the initial voters. If your library has no storage, [`Wal`] keeps records that survive a crash
+//!    entirely or not at all. Otherwise pass its disk operations to [`Io::perform`], which waits, or to [`Io::submit`], which
+//!    does not.
+//! 3. **Handle datagrams, timers and requests** in the methods of [`Subject`]. The network duplicates datagrams, so a command
+//!    that you forward needs an id by which the receiver can drop a duplicate.
+//! 4. **Write, then send, then apply.** The process can be killed in any call of [`Io`] that has an effect. If a disk operation
+//!    fails, call [`Io::exit`]. For each committed entry, [`Store::apply`] returns the bytes for [`Io::reply`]. Reply `Refused`
+//!    only if the request can never take effect.
+//! 5. **Run it.** This already checks linearizability and progress. [`Io::setting`] varies an option of your library, such as
+//!    pre-vote, with the seed.
+//! 6. **Report each [`Fact`]** with [`Io::report`]. A failure then shows at its cause, and its HTML page has roles and logs.
+//!
+//! Each row of this table turns on more rules, and needs `Role` too. `Restored` is needed only with snapshots. A run fails with
+//! the rule `facts` if a capability lacks the facts that it needs.
+//!
+//! | facts | rules |
+//! |---|---|
+//! | none | `linearizability`, `liveness`, `slow-answer`, `busy-loop`, `panic`, `recovery-refused`, `outcome`, `disk-operation` |
+//! | `Role` | `election-safety`; the operator and the faults can also find the leader |
+//! | `Members` | none, but the operator can change the membership |
+//! | `Voted`, `Acknowledged`, `Recovered` | `vote-once`, `vote-durable`, `ack-durable` |
+//! | `Appended`, `Restored` | `log-matching` |
+//! | `Appended`, `Restored`, `Committed` | `committed-never-lost`, `leader-completeness` |
+//! | `Applied`, `Restored` | `state-machine-safety`, `apply-order`; each member must catch up after the faults |
+//! | `Read` | `stale-read` |
+//!
+//! # Faults
+//!
+//! - Processes are killed, even during a write, and are paused or slowed down. One machine or all machines lose power.
+//! - Clocks have their own offsets and rates, and jump ahead.
+//! - Disks stall, fill up, and fail writes and syncs. A power loss drops unsynced sectors and file names.
+//! - The network is partitioned, also by kind of message. It loses, delays, reorders and duplicates datagrams, and delivers
+//!   very old ones. A leader that is cut off receives its last datagrams again.
+//! - Depending on the capabilities, there are membership changes, leadership transfers, snapshots, flipped bits and datagrams
+//!   at the wrong receiver.
+//!
+//! After the faults, all machines are healed and the nodes that are not members are shut down. Each client must then get its
+//! answers, and each member must catch up. Finally the network loses nothing, and each request must get a reply.
+//!
+//! # Limits
+//!
+//! - There are fewer faults than for this project's own replica. Synced sectors are not corrupted, disks are not wiped or
+//!   rolled back, clocks do not go back, and bandwidth is unlimited. A round trip is shorter than an election timeout.
+//! - Progress is required of the entire healed cluster, and not of a bare quorum.
+//! - The rules trust the reported facts. They cannot read your disk format, so they notice a lost write only at the next start.
+//! - [`Io::perform`] delays later calls, but not what the current call sends.
+//! - A state that reverts to an older snapshot violates no rule until a client sees it.
+//! - The analysis `why` is not available, because it needs copies of a process.
+//! - A library with its own threads or clock cannot be simulated.
 
 mod capabilities;
 mod closing;

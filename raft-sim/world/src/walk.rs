@@ -11,6 +11,12 @@
 //! A walk has no wrong states, drifting clocks or sectors of zeros in a node's own disk, and its syncs never fail halfway. Only a server
 //! that is no member is wiped. A walk ends without a failure if a node that has lost data refuses to start and has been the only voter at
 //! any time, or if a node stops while another one checks for a rollback. A test bounds how often that happens.
+//!
+//! A walk has two to five machines, and three rounds of about 64 random steps. Some steps are triggered right after a rare event, such
+//! as a log truncation. After each round the faults end, and the cluster must converge and serve. Nodes run different versions. One
+//! walk in eight sends its messages through the real link layer, one in four has the safety rules of timed runs, and a third lose their
+//! cluster and restore it. One in twelve repeats a step up to thousands of times, to overflow the queues that no setting can shrink.
+//! One in ten runs two links without replicas.
 
 mod audits;
 mod calm;

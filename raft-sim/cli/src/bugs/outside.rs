@@ -1,4 +1,9 @@
 //! Looks for planted bugs in the world of lasting faults, or in that of many groups. Each bug gets one hunt.
+//!
+//! The faults of these simulations were developed with the bugs in view, and several combinations and stages were written for one
+//! bug each. So the results say nothing about unknown defects. A07, A11 and A17 need circumstances that seeds rarely draw, and have
+//! plans in `bugs/regressions/outside`: `leader-with-a-narrow-disk`, `removal-of-the-leader-between-two-voters` and
+//! `feed-beside-repeated-commands`. Seeds may miss A13 too.
 
 use super::catalogue::Bug;
 use super::simulator::verdict;

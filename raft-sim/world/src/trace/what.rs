@@ -8,7 +8,10 @@ use serde::Serialize;
 use super::Facts;
 use crate::counts::Tally;
 
-/// What happened. Nodes are counted from 1. `docs/reference/traces.md` has the JSON form of each.
+/// What happened in one record of a trace. Nodes are counted from 1.
+///
+/// In JSON, the field `what` has the variant's name in snake case, and the variant's fields stand beside it under their own names. So
+/// do the fields of [`Facts`]. Optional fields and empty texts may be left out. `docs/reference/traces.md` describes the file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "what", rename_all = "snake_case")]
 pub enum What {
