@@ -9,6 +9,9 @@
 //! exception is a failure that this would cause, as a needless election is.
 //!
 //! The search goes back from the failure. So the long futures of early events are tried last, when the jump is known.
+//!
+//! Continuations are disturbed by pauses, lost messages and omitted faults. A shrunk run leaves so little to chance that it would
+//! otherwise seem lost as soon as its last fault is certain to come. Disturbances cannot undo a mistake that has already happened.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

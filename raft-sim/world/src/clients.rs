@@ -1,4 +1,6 @@
 //! The clients of a run, what is on its way between them and the nodes, and the history of what they saw.
+//!
+//! Clients stop using a key after a few operations with unknown outcomes, because the checker's work grows exponentially with those.
 
 mod client;
 mod records;

@@ -3,6 +3,9 @@
 //! Each kind of fault is off half of the time; otherwise its intensity is log-uniform. A run in which everything goes wrong all
 //! the time finds less than many runs in which some things go wrong. One run in eight has all faults on. One run in sixteen has
 //! latency only, against false alarms.
+//!
+//! The search is not coverage-guided. The settings and planned faults decide most of what a run can meet, and clones of a run would all
+//! share them, whereas the next seed draws new ones.
 
 pub(crate) mod catalogue;
 mod changes;

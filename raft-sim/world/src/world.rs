@@ -3,6 +3,10 @@
 //! ```text
 //!   chaos: anything may happen  ->  outage: no node reaches another one  ->  healed: a quorum must make progress
 //! ```
+//!
+//! There are two kinds of host behind the private trait `Hosts`. The public trait `Subject` is narrow, so that any Raft fits it. Most
+//! faults and rules for our own replica need more: they damage its journal's files and read its messages. As capabilities of `Subject`
+//! they would be in every user's API, so `replicas/` has a host of its own.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 

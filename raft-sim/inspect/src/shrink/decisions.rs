@@ -1,5 +1,8 @@
 //! The ways in which a list of decisions becomes shorter. A decision that leaves the list has its default answer: the datagram arrives, the
 //! process goes on, the delay is the usual one. All other decisions keep their stream and their number.
+//!
+//! A shrunk run lists its decisions instead of deriving them from a seed. A single random crash can then be removed, and the file keeps
+//! its meaning when a probability changes.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

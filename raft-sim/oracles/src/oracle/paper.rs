@@ -9,6 +9,9 @@
 //! - `comparison.rs` and `sent.rs`: which rule explains what a node did, and what the paper leaves to the node.
 //!
 //! Disks are left out: a node that starts is taken as it is. The other oracles compare it with what it promised.
+//!
+//! The model follows each node and is not a cluster of its own, because the paper leaves open when a server campaigns and which messages
+//! it handles. It is checked last, so that each of the other rules must still prove that it catches its planted bugs.
 
 mod comparison;
 mod log;

@@ -11,6 +11,9 @@
 //!
 //! In some runs, there is no majority for a long time before the healing. Everything that grows with the time without a leader is
 //! large then, and must do no harm.
+//!
+//! A run ends with an idle period, then writes, then another idle period. The first finds a node that stalls until the next write, which
+//! writes would have repaired. The second finds a leader that fails only in an idle cluster.
 
 mod advice;
 mod bad_link;
