@@ -11,6 +11,8 @@
 //! A read under a lease needs no round: see `rules/replica/leases.rs`.
 //!
 //! The second rule finds a leader that answers without a quorum in every run, even if no other leader exists at that time.
+//!
+//! A stale read needs a rare coincidence, so its cause is checked at every read: a quorum answered a round that began after the read.
 
 use std::sync::Arc;
 

@@ -1,6 +1,4 @@
 //! The reads of one load, as the host notes them for a [fact](super::fact::Fact::Loaded).
-//!
-//! A stale read needs a rare coincidence, so the cause is checked at every read: a quorum answered a round that began after the read.
 
 use raft_sim_oracles::sorted::Map;
 
