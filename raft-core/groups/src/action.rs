@@ -14,22 +14,24 @@ use raft_node::{Call, Page, Unfed};
 use crate::error::{EnterRefusal, Stop};
 use crate::job::Job;
 
-/// A group is a cluster. Its id is drawn when it is founded.
+/// The id of a group, chosen at random when the group is created. Each group is a Raft cluster of its own.
 pub type GroupId = ClusterId;
 
-/// Which replica this is. A node that joins a group again has another `member`, so name a store by both.
+/// Identifies one replica. A node that joins a group again gets a different `member`, so name a store after both the
+/// group and the member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Seat {
-    /// Its group.
+    /// The group that the replica belongs to.
     pub group: GroupId,
-    /// Its node, and a number that was drawn with the replica.
+    /// The node id, together with a random number that was chosen when the replica was created.
     pub member: Member,
-    /// What the host gave when it founded or joined the group, such as the number of a shard.
+    /// The number that the host passed when it created the replica, such as a shard number.
     pub tag: u64,
 }
 
-/// Work and news for the host. New kinds of work become jobs, so a host may ignore a variant that it does not know.
+/// Work or a notification for the host. New kinds of work become jobs, so a host may ignore a variant that it does not
+/// know.
 #[must_use]
 #[non_exhaustive]
 pub enum Action<S: StateMachine> {
@@ -40,7 +42,7 @@ pub enum Action<S: StateMachine> {
     Job(Job<S>),
     /// A request has ended. Each start of a replica numbers its tickets anew.
     Reply(GroupId, Ticket, OutcomeOf<S>),
-    /// News of a group.
+    /// Something has happened to this node's replica of a group.
     Event(GroupId, Event),
     /// For [`Services`](crate::Services). A host without them ignores it.
     #[doc(hidden)]
@@ -63,7 +65,7 @@ pub(crate) enum Cue {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Event {
-    /// It is durable, and runs as this member.
+    /// The replica is durable, and runs as this member.
     Started(Member),
     /// Its role, term or leader has changed.
     RoleChanged(RoleChange),
@@ -71,7 +73,8 @@ pub enum Event {
     ChangeEnded(ChangeId, ChangeOutcome),
     /// What [`enter`](crate::Groups::enter) has asked for is committed.
     Entered,
-    /// It was a member, and is none any more. It stays until the host [removes](crate::Groups::remove) it.
+    /// The replica has been removed from the membership. Its data stays until the host [removes](crate::Groups::remove)
+    /// it.
     Left,
     /// The node of this member says that it has no such replica. Nothing is deleted because of that.
     Missing(Member),
@@ -91,17 +94,17 @@ pub enum Event {
     Decayed(String),
 }
 
-/// The state of a node as a whole.
+/// Statistics of a node as a whole.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Figures {
-    /// Replicas.
+    /// The number of replicas.
     pub groups: usize,
-    /// Those that run.
+    /// The number of running replicas.
     pub running: usize,
-    /// Those that are quiet.
+    /// The number of idle replicas, which send no heartbeats.
     pub quiet: usize,
-    /// Those that lead.
+    /// The number of replicas that are leaders.
     pub leaders: usize,
     /// What counts towards [`memory_bytes_max`](crate::Options::memory_bytes_max).
     pub memory_bytes: u64,
@@ -109,7 +112,7 @@ pub struct Figures {
     pub live_bytes: u64,
     /// Bytes of the log's files.
     pub log_bytes: u64,
-    /// Messages of groups that were sent. Pings are none.
+    /// The number of Raft messages sent, not counting the pings between nodes.
     pub messages_sent: u64,
     /// Whether the node refuses new work because its [disk is low](crate::Groups::handle_disk_low).
     pub is_disk_low: bool,

@@ -93,7 +93,7 @@ pub enum GroupError {
     StillMember(GroupId),
     /// The replica has refused.
     Refused(Refused),
-    /// The node has so many replicas, which is [`groups_max`](crate::Options::groups_max).
+    /// The node already has this number of replicas, which is its [`groups_max`](crate::Options::groups_max).
     TooManyGroups(usize),
     /// The disk has failed, and all replicas have stopped.
     DiskFailed,

@@ -37,14 +37,27 @@ use crate::action::{Action, Figures, GroupId, Seat, Tapped};
 use crate::error::GroupError;
 use crate::job::Guard;
 
-/// All replicas of one node. [`Recovery`] makes it.
+/// All replicas on one node. [`Recovery::finish`] creates it, as the [crate's example](crate#example) shows.
 ///
-/// After any number of events and calls, a host takes [`poll_action`](Groups::poll_action) until there is none, and then
-/// [`poll_transmit`](Groups::poll_transmit). It calls [`tick`](Groups::tick) at [`next_tick`](Groups::next_tick). Each action may be
-/// performed the moment it is seen. The more events come between two rounds of polls, the more groups share a datagram and a sync.
+/// The host passes in datagrams, client calls and I/O results. After any number of these inputs, it calls
+/// [`poll_action`](Groups::poll_action) until that returns `None`, and then does the same with
+/// [`poll_transmit`](Groups::poll_transmit). It also calls [`tick`](Groups::tick) at [`next_tick`](Groups::next_tick).
+/// Each action may be performed immediately. The more inputs arrive between two rounds of polling, the more groups
+/// share a datagram and an fsync.
 ///
-/// Architecture Invariant: no message creates or removes a replica, and no caller chooses its identity. So a removed replica never
-/// returns, and there are no tombstones.
+/// | Call | Effect | Final event |
+/// |---|---|---|
+/// | [`found`](Groups::found) | creates a group with this node as its only voter | `Started` |
+/// | [`join`](Groups::join) | creates an empty replica of an existing group | `Started` |
+/// | [`enter`](Groups::enter) | makes that replica a voter | `Entered` or `NotEntered` |
+/// | [`remove`](Groups::remove), [`force_remove`](Groups::force_remove) | deletes a replica | `Removed` |
+/// | [`restart`](Groups::restart) | restarts a replica from disk | `Started` or `Stopped` |
+/// | [`restore`](Groups::restore), [`force_bootstrap`](Groups::force_bootstrap) | recovers a lost group | `Started` or `Stopped` |
+///
+/// A diverged state, a failed store or a panic stops one replica. A failed write to the log's directory stops the node.
+///
+/// Architecture Invariant: no message creates or removes a replica, and no caller chooses its identity. So a removed
+/// replica never returns, and there are no tombstones.
 pub struct Groups<S: StateMachine> {
     groups: Map<GroupId, Box<Group<S>>>,
     node: Node<S>,
@@ -61,7 +74,7 @@ impl<S: StateMachine> Groups<S> {
         self.ping();
     }
 
-    /// Takes the time. May be called at any moment.
+    /// Advances the time, and fires the timers that are due. It may be called at any moment.
     pub fn tick(&mut self, now: Instant) {
         self.node.advance(now);
         self.keep_up();
@@ -72,7 +85,7 @@ impl<S: StateMachine> Groups<S> {
         }
     }
 
-    /// When the next tick is needed: within a heartbeat interval.
+    /// Returns when [`tick`](Groups::tick) must next be called, which is at most a heartbeat interval away.
     #[must_use]
     pub fn next_tick(&self) -> Instant {
         let node = &self.node;
@@ -91,7 +104,7 @@ impl<S: StateMachine> Groups<S> {
     /// Use it only for a state machine that is [quick](StateMachine::IS_QUICK), since all groups wait for it. Stores, queries and long
     /// runs of commands still get jobs.
     ///
-    /// ```no_run
+    /// ```
     /// # use raft_core::replica::StateMachine;
     /// # fn poll<S: StateMachine>(groups: &mut raft_groups::Groups<S>) {
     /// use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -129,7 +142,7 @@ impl<S: StateMachine> Groups<S> {
         }
     }
 
-    /// The next datagram to send, and its receiver. It may be lost, doubled or late.
+    /// Returns the next datagram to send, and its receiver. The network may lose, duplicate or delay it.
     #[must_use]
     pub fn poll_transmit(&mut self, now: Instant) -> Option<(NodeId, &[u8])> {
         let now = self.node.advance(now);
@@ -151,7 +164,7 @@ impl<S: StateMachine> Groups<S> {
         group.replica().ok_or_else(|| group.refusal())
     }
 
-    /// The other nodes that this one can work with now.
+    /// Returns the other nodes that are reachable in both directions and have a working disk.
     #[must_use]
     pub fn present(&self) -> &[NodeId] {
         &self.node.peers.present
@@ -168,7 +181,7 @@ impl<S: StateMachine> Groups<S> {
         self.node.has_failed
     }
 
-    /// The state of the node as a whole. It looks at each group.
+    /// Returns statistics of the whole node. The cost grows with the number of replicas.
     #[must_use]
     pub fn figures(&self) -> Figures {
         let (node, running) = (&self.node, || self.groups.values().filter_map(|group| group.replica()));

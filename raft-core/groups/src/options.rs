@@ -5,12 +5,28 @@ use raft_core::replica::{ReplicaConfig, Scrubber};
 use raft_core::wire::DATAGRAM_BYTES_MIN;
 use raft_core::{Config, ConfigError, FeatureLevel, Span};
 
-/// The settings of a node of many groups. Nodes may differ in them; `docs/how-to/upgrades.md` says what a difference costs.
+/// The settings of a multi-Raft node. Nodes may use different settings; `docs/how-to/upgrades.md` explains the
+/// consequences.
+///
+/// ```
+/// use raft_groups::Options;
+///
+/// let mut options = Options::default();
+/// assert_eq!(options.replica.sessions_max, 1_024);
+/// options.replica.sessions_max = 4_096;
+/// options.memory_bytes_max = 1 << 30;
+/// assert!(options.validate().is_ok());
+///
+/// options.segment_bytes = 1_000_000;
+/// assert_eq!(options.validate().unwrap_err().setting, "segment_bytes");
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Options {
-    /// The settings of each replica. Thousands of replicas share the node's memory and disk, so these defaults differ from those of a
-    /// single group. All others are equal.
+    /// The settings of each replica, with lower default limits than for a single group.
+    ///
+    /// Thousands of replicas share the node's memory and disk, so the following defaults differ. All others are the
+    /// same.
     ///
     /// | setting | single group | here |
     /// |---|---|---|
@@ -30,30 +46,74 @@ pub struct Options {
     /// | `snapshot_after_bytes` | 16 MiB | 4 MiB |
     /// | `snapshot_after_terms` | 1,024 | 64 |
     pub replica: ReplicaConfig,
-    /// Replicas on this node.
+    /// The maximum number of replicas on this node.
     pub groups_max: usize,
-    /// Bytes of a segment of the log: a multiple of 512. Keep it above `unsynced_bytes_max`, because the reserve for a full disk is two
-    /// segments, and a longer burst of writes would stop the node there.
+    /// The size of one segment file of the shared log, which must be a multiple of 512.
+    ///
+    /// Keep it above `unsynced_bytes_max`, because the reserve for a full disk is two segments, and a longer burst of
+    /// writes would then stop the node. Another program, or a store, that immediately takes all freed space can also
+    /// use up that reserve.
     pub segment_bytes: u64,
-    /// A batch takes no further group once it has so many bytes, and no further write of a group that has a quarter of them.
+    /// The size at which a batch of log writes, which share one fsync, accepts no further group.
+    ///
+    /// A single group may fill a quarter of a batch, and always gets at least one write.
     pub batch_bytes_max: u64,
-    /// Above so many bytes of entries on the disk, the groups with the longest logs take snapshots. Above twice as many, groups that do
-    /// not keep up get no more entries. A start reads the whole log.
+    /// The size of all live log entries above which the groups with the longest logs take snapshots.
+    ///
+    /// Above twice this size, a group gets no new entries while it has more than its share of unapplied entries. A
+    /// leader hands its group over if a stuck command or snapshot has kept it from appending for an election timeout.
+    /// Entries that `trailing_entries` retains count on top of this limit.
+    ///
+    /// The node reads the whole log when it starts. The disk needs space for about twice this size, and for four times
+    /// this size while state machines lag. If the log alone fills a smaller disk, removing groups frees space only once
+    /// more than half of the log is garbage.
     pub log_bytes_max: u64,
-    /// Bytes of entries and commands in the memory of all replicas. A quarter is kept in equal shares, so busy groups can't stop the others.
+    /// The maximum memory for the log entries and pending commands of all replicas together.
+    ///
+    /// New commands are refused once a quarter of it is in use. Another quarter is divided into equal shares for the
+    /// groups, so that busy groups cannot starve the others. While stuck groups hold a quarter of the memory, a command
+    /// that is longer than its group's share is refused. Beyond half of the memory, each stuck group keeps one more
+    /// entry, and if those entries fill the third quarter, the other groups accept only appends within their shares.
+    ///
+    /// A replica keeps an applied entry in memory only as a leader, while a follower lacks it, and up to
+    /// `cache_bytes_max`. The entries that leaders append themselves, about 100 bytes each, may exceed the limit,
+    /// because no leader could be elected without them.
+    ///
+    /// The limit does not cover state machines, sessions, pending queries, the log's index (48 bytes for each stretch
+    /// of consecutive entries), or network buffers (at most about 70 MiB outgoing and 40 MiB incoming for each peer).
     pub memory_bytes_max: u64,
-    /// This many snapshots are written at a time. As many are sent to voters, and as many to newcomers; the same holds for receiving. A few
-    /// more are written beside ones that may be stuck: see `docs/how-to/multi-raft.md`.
+    /// The maximum number of snapshots that the node writes at a time, which also limits concurrent snapshot transfers.
+    ///
+    /// The limit applies separately to sending and receiving, and separately to voters and new members, so the repair
+    /// of a voter never waits for a rebalancing. The transfers are divided equally among the peers that want them. If
+    /// there are more such peers than this limit, a peer may have to wait for a running transfer to end. A transfer
+    /// that stalls for 3 election timeouts loses its turn.
+    ///
+    /// A snapshot that never ends must not block the others. So one more snapshot begins when all running snapshots
+    /// have taken 3 election timeouts if a follower needs it, or 768 election timeouts otherwise. This wait doubles for
+    /// each further snapshot.
+    ///
+    /// The copy of a store stays on the leader's disk until it has been sent, so a node keeps at most twice this number
+    /// of copies for voters, and as many for new members. It writes one more if no transfer has advanced for 3 election
+    /// timeouts, and this wait doubles too.
     pub copies_max: usize,
-    /// So many groups without a request start at a time, or wake because a node has gone or come.
+    /// The maximum number of groups that start or wake at a time without a client request.
+    ///
+    /// Groups wake when a node fails or returns. As many groups may repeat an election at a time. A group with a client
+    /// request does not wait. While a connection is congested, the limit is lower, leaders send only two heartbeats per
+    /// election timeout, and leader balancing pauses, so that the overload ends.
     pub wakes_max: usize,
-    /// Bytes of one datagram.
+    /// The maximum size of a datagram between two nodes.
     pub datagram_bytes_max: usize,
-    /// Whether this node hands groups over to nodes that lead fewer.
+    /// Whether this node transfers leadership to nodes that lead fewer groups.
+    ///
+    /// A node counts as slow for 32 election timeouts after a log write has taken half an election timeout, or a state
+    /// machine has taken a whole one. A slow node is given leadership only by other slow nodes, or by a draining node
+    /// that has no other choice.
     pub balances_leaders: bool,
-    /// The average rate at which the node reads its files again to find damage. 0 turns scrubbing off.
+    /// The average rate at which the node rereads its files to detect damage (scrubbing), or 0 to turn that off.
     pub scrub_bytes_per_second: u64,
-    /// The time between two rounds of scrubbing, and before the first one.
+    /// The pause before the first pass of scrubbing, and between two passes.
     pub scrub_pause: Span,
 }
 

@@ -4,6 +4,8 @@
 //! majority. So a group first waits for one of its peer's turns, and only then for one of the node's.
 //!
 //! Voters and newcomers have separate turns. So the repair of a voter, which a majority may need, never waits for a rebalancing.
+//!
+//! A group that sends to several peers at once waits for a turn of the first peer.
 
 use alloc::collections::BTreeMap;
 

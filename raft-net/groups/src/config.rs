@@ -1,4 +1,4 @@
-//! The settings of a node of many groups.
+//! The settings of a multi-Raft node.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,34 +9,73 @@ use raft_net::{DiskConfig, NodeConfig};
 
 const POOL_THREADS_MAX: usize = 256;
 
-/// The settings of a [`GroupNode`](crate::GroupNode).
+/// The settings of a [`GroupNode`](crate::GroupNode). Start from [`GroupsConfig::new`], and change the fields that you
+/// need.
+///
+/// ```
+/// use raft_net_groups::GroupsConfig;
+/// use raft_net_groups::raft_net::secure::ClusterSecret;
+/// use raft_net_groups::raft_net::{NodeConfig, NodeId};
+///
+/// # fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let data = tempfile::tempdir()?;
+/// # let (folder, listen) = (data.path().join("root"), "127.0.0.1:0".parse()?);
+/// let root = NodeConfig::new(folder, NodeId(1), listen, ClusterSecret::generate()?.into());
+/// let mut config = GroupsConfig::new(root);
+/// config.directory = data.path().join("groups");
+/// config.apply_threads = 8;
+/// config.options.replica.sessions_max = 4_096;
+/// config.validate()?;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct GroupsConfig {
-    /// Those of this machine's member of the root cluster. Its `requests_max` counts for the groups too.
+    /// The settings of this node's member of the root group.
+    ///
+    /// Its `requests_max` also limits the concurrent requests to the other groups.
     pub root: NodeConfig,
-    /// Those of the groups. `datagram_bytes_max` is replaced by what the transport carries.
+    /// The limits and timeouts of all groups other than the root group.
+    ///
+    /// The node replaces `datagram_bytes_max` with the size that its transport can carry.
     pub options: Options,
-    /// Where the log and the snapshots of the groups are. It is created if its parent exists. By default `groups` in the root's directory.
+    /// The directory for the shared log and the snapshots of the groups, by default `groups` inside the root group's
+    /// directory.
+    ///
+    /// It is created if its parent exists.
     pub directory: PathBuf,
-    /// The time limits of that directory's disk, and the free space below which the node [refuses new work](raft_groups::Groups::handle_disk_low).
+    /// The timeouts for operations in the groups' directory, and the free space to keep on its disk.
+    ///
+    /// Below that free space, the node [refuses new work](raft_groups::Groups::handle_disk_low).
     pub disk: DiskConfig,
-    /// Threads that apply commands and answer queries.
+    /// The number of threads that apply commands and answer queries.
+    ///
+    /// A state machine that sets `IS_QUICK` runs in the event loop instead, for up to 10 ms in each round. If such a
+    /// state machine blocks, all groups wait. After `disk.stop_after`, and at least eight election timeouts, the node
+    /// stops with `StopReason::Broken`. Its directory then stays locked and it reports no more events, so end the
+    /// process.
     pub apply_threads: usize,
-    /// Threads that start and remove replicas, and write and restore snapshots.
+    /// The number of threads that start and remove replicas, and that write and restore snapshots.
     pub file_threads: usize,
-    /// Threads that read entries and pieces of snapshots.
+    /// The number of threads that read log entries and snapshot chunks from disk.
     pub read_threads: usize,
-    /// So many of the apply threads can be replaced at a time, and as many of the file threads. That happens to one whose job takes more than
-    /// an election timeout while others wait. It ends with that job.
+    /// The maximum number of extra threads that stand in for blocked threads, counted separately for the apply threads
+    /// and the file threads.
+    ///
+    /// A thread is replaced when its job has taken one to two election timeouts while other jobs wait, and it exits
+    /// when that job ends. Each thread of a pool is replaced at most once in two election timeouts, so many state
+    /// machines that block at once still delay the others. If no spare is left and all threads of a pool are blocked,
+    /// the node hands over its groups until a thread returns.
     pub spare_threads: usize,
 }
 
 impl GroupsConfig {
-    /// The defaults, with the election timeout and the heartbeat interval of the root.
+    /// Returns the default settings, with the root group's election timeout and heartbeat interval.
     ///
-    /// A group has lower limits than a single [`Node`](raft_net::Node), and an idle group sends no heartbeats: [`Options::replica`] lists
-    /// each difference. Also, a command has at most 1 MiB here, while a `Node` allows 1 KiB more for the key beside a value of that size.
+    /// A group has lower limits than a single [`Node`](raft_net::Node), and an idle group sends no heartbeats.
+    /// [`Options::replica`] lists each difference. Also, a command may have at most 1 MiB here, while a `Node` allows 1
+    /// KiB more so that a key fits beside a value of that size.
     #[must_use]
     pub fn new(root: NodeConfig) -> GroupsConfig {
         let mut options = Options::default();
@@ -55,10 +94,10 @@ impl GroupsConfig {
         }
     }
 
-    /// Checks the settings.
+    /// Checks the settings. [`GroupNode::start`](crate::GroupNode::start) does this too.
     ///
     /// # Errors
-    /// The first one that can't work.
+    /// Names the first invalid setting and the rule that it breaks.
     pub fn validate(&self) -> Result<(), ConfigError> {
         self.root.validate()?;
         self.options.validate()?;

@@ -11,11 +11,11 @@ use raft_node::Unanswered;
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum StartError {
-    /// As for a node of one group: a setting, a directory, the transport or the system.
+    /// The same errors as for a single node: a setting, a directory, the transport or the operating system.
     Node(raft_net::StartError),
     /// The log of the groups in this directory can't be recovered.
     Log(PathBuf, OpenError),
-    /// This machine has had groups, and the directory lacks their log or has another one.
+    /// This node has hosted groups before, but the groups' directory has no log or a different log.
     #[non_exhaustive]
     LogMissing {
         /// The directory of the groups.
@@ -49,15 +49,24 @@ impl fmt::Display for StartError {
 
 impl std::error::Error for StartError {}
 
-/// Why a call failed. A command is never applied after any of these but [`UnknownOutcome`](CallError::UnknownOutcome).
+/// Why a call failed. A command is never applied after any of these errors except
+/// [`UnknownOutcome`](CallError::UnknownOutcome).
+///
+/// | Error | What to do |
+/// |---|---|
+/// | `Group(Unknown)`, `Group(Removing)`, `Left` | Look the shard up again, and ask another node. |
+/// | `Group(Stopped)` | Fix the cause and `restart`. If the other voters are a majority, `force_remove` and `enter` also work. |
+/// | `Group(TooManyGroups)` | Raise `groups_max`, or use another node. |
+/// | `Group(Starting)`, `Refused` | Nothing happened. Try again, unless the reason is permanent, as `TooLarge` is. |
+/// | `UnknownOutcome` | Repeat a command only with the same session and sequence number. |
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CallError {
     /// The replica is unknown, removed or stopped, or the node is at a limit. Never [`GroupError::Refused`].
     Group(GroupError),
-    /// The replica has refused, or the time is over.
+    /// The replica refused the call, or the timeout expired.
     Refused(Refused),
-    /// This node's replica is no member of the group any more.
+    /// This node's replica has been removed from the group.
     Left(GroupId),
     /// **The call may or may not take effect, now or later.**
     UnknownOutcome,
@@ -65,7 +74,7 @@ pub enum CallError {
     Expired,
     /// The replica has not become a voter in time, and the call was cancelled. A change that was nearly done may still complete.
     NotEntered(GroupId),
-    /// The node still leads so many groups, and goes on handing them over.
+    /// The node still leads this number of groups, and keeps trying to hand them over.
     NotDrained(usize),
     /// The node has stopped.
     Stopped,

@@ -1,4 +1,4 @@
-//! The news of a node's replicas, for the program and for the log.
+//! The events of a node's replicas, for the program and for the log.
 
 use std::fmt;
 
@@ -17,7 +17,8 @@ pub struct Events(pub(crate) broadcast::Receiver<(GroupId, Event)>);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum EventsError {
-    /// The reader was more than 4,096 events behind, and has missed so many. The next call goes on after them.
+    /// The reader fell more than 4,096 events behind, and missed this number of events. The next call continues after
+    /// them.
     Missed(u64),
     /// The node has stopped.
     Stopped,

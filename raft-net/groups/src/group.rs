@@ -24,9 +24,25 @@ use crate::error::{BackupError, CallError};
 use crate::handle::{Effect, Handle, repeat};
 use crate::states::Machine;
 
-/// A handle of one group at one node. Any member takes commands and queries. Clones are cheap.
+/// A handle to one group on one node, from [`GroupNode::group`](crate::GroupNode::group). Clones are cheap.
 ///
-/// Each call fails with a [`CallError`]; with [`CallError::Group`] if the node's replica is unknown, removed or stopped.
+/// Most programs only call [`connect`](Group::connect), and use the client that it returns. The other methods inspect
+/// and administer the replica, or make single attempts for a router that retries on several nodes. Any member accepts
+/// commands and queries.
+///
+/// Calls fail with a [`CallError`], whose documentation says how to react.
+///
+/// ```
+/// use raft_net_groups::{CallError, Group, GroupError, Machine};
+///
+/// /// Starts a replica again if it has stopped, for example because its store could not grow.
+/// async fn restart_if_stopped<S: Machine>(group: &Group<S>) -> Result<(), CallError> {
+///     match group.status().await {
+///         Err(CallError::Group(GroupError::Stopped(..))) => group.restart().await,
+///         result => result.map(drop),
+///     }
+/// }
+/// ```
 pub struct Group<S: Machine> {
     pub(crate) handle: Arc<Handle<S>>,
     id: GroupId,
@@ -37,13 +53,13 @@ pub struct Group<S: Machine> {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct GroupStatus {
-    /// Role, term, leader and log; at a leader also the progress of its peers.
+    /// The role, term, leader and log. At a leader, it also has the followers' progress.
     pub raft: Status,
-    /// The members, as its latest configuration says, committed or not.
+    /// The members in the latest configuration, whether or not it is committed.
     pub configuration: Configuration,
-    /// It sends no heartbeats, and has no timer.
+    /// Whether the replica is idle, and so sends no heartbeats and runs no election timer.
     pub is_quiet: bool,
-    /// It was a member, and is none any more.
+    /// Whether the replica was a member and has been removed from the group.
     pub has_left: bool,
 }
 
@@ -52,37 +68,42 @@ impl<S: Machine> Group<S> {
         Group { timeout: handle.patience(), handle, id }
     }
 
-    /// The name of the group on all nodes.
+    /// Returns the id of the group, which is the same on all nodes.
     #[must_use]
     pub fn id(&self) -> GroupId {
         self.id
     }
 
-    /// The same handle, whose commands and queries take at most so long, as those of its new clients do. The default is ten election
-    /// timeouts, or ten seconds if that is longer.
+    /// Sets the timeout for the commands and queries of this handle, and of the clients that are then created from it.
+    /// The default is ten election timeouts or ten seconds, whichever is longer.
     #[must_use]
     pub fn with_timeout(self, timeout: Duration) -> Group<S> {
         Group { timeout, ..self }
     }
 
-    /// A new client of this node's replica. It has the same type as the client of a single [`Node`](raft_net::Node), so code that is
-    /// written for one group runs on a shard unchanged: commands, all kinds of reads, the feed, membership changes and backups.
+    /// Returns a new client of this node's replica. It has the same type as the client of a single
+    /// [`Node`](raft_net::Node), so code that was written for one group runs on a shard unchanged: commands, all kinds
+    /// of reads, the feed, membership changes and backups.
     ///
-    /// Keep the client, and clone it for further tasks: each new one opens a session of its own.
+    /// Keep the client and clone it for further tasks, because each new client opens its own session. The client stays
+    /// on this node: once the replica has left the group, its calls fail with `ClientError::NotMember`.
     ///
-    /// ```no_run
-    /// # use raft_net_groups::raft_net::{Client, ClientError, Node};
-    /// # use raft_net_groups::{Group, Machine};
-    /// async fn add_one<S: Machine<Command = u64, Response = u64>>(client: &Client<S>) -> Result<u64, ClientError> {
+    /// ```
+    /// use raft_net_groups::raft_net::{Client, ClientError, Node};
+    /// use raft_net_groups::{Group, Machine};
+    ///
+    /// async fn add_one<S: Machine<Command = u64>>(client: &Client<S>) -> Result<S::Response, ClientError> {
     ///     client.propose(1).await
     /// }
     ///
-    /// # async fn both<S: Machine<Command = u64, Response = u64>>(node: Node<S>, shard: Group<S>) -> Result<(), ClientError> {
-    /// add_one(&node.client()).await?;
-    /// add_one(&shard.connect()).await?;
-    /// # Ok(())
-    /// # }
+    /// async fn add_to_both<S: Machine<Command = u64>>(node: Node<S>, shard: Group<S>) -> Result<(), ClientError> {
+    ///     add_one(&node.client()).await?;
+    ///     add_one(&shard.connect()).await?;
+    ///     Ok(())
+    /// }
     /// ```
+    ///
+    /// The [crate's example](crate#example) shows a client in a complete program.
     #[must_use]
     pub fn connect(&self) -> raft_net::Client<S> {
         connect(Arc::new(self.clone()), self.timeout)
@@ -94,12 +115,14 @@ impl<S: Machine> Group<S> {
         Client::new(self.clone())
     }
 
-    /// One try to apply a command. After [`CallError::UnknownOutcome`] it may still be applied.
+    /// Makes one attempt to apply a command, without a session. After [`CallError::UnknownOutcome`], the command may
+    /// still be applied.
     pub async fn propose(&self, command: S::Command) -> Result<S::Response, CallError> {
         self.apply(None, command).await
     }
 
-    /// One try to apply a command of a session. It is applied at most once, however often and at whichever members it is tried.
+    /// Makes one attempt to apply a command in a session. The command is applied at most once, however often and at
+    /// whichever members you repeat the same `request`.
     pub async fn propose_in(
         &self,
         request: SessionRequest,
@@ -118,21 +141,24 @@ impl<S: Machine> Group<S> {
         if let Outcome::Done(response) = outcome { Ok(response.open()) } else { Err(error_of(outcome)) }
     }
 
-    /// One try to open a session. After an error it is safe to open another one.
+    /// Makes one attempt to open a session. After an error, it is safe to open another session.
     pub async fn open_session(&self) -> Result<SessionId, CallError> {
         let outcome = self.try_once(Groups::open_session).await?;
         if let Outcome::Opened(session) = outcome { Ok(session) } else { Err(error_of(outcome)) }
     }
 
-    /// One try to close a session. One that is not closed expires some day.
+    /// Makes one attempt to close a session. A session that is never closed is evicted when the group exceeds
+    /// `sessions_max` or `session_bytes_max`.
     pub async fn close_session(&self, session: SessionId) -> Result<(), CallError> {
         let outcome = self.try_once(move |groups, now, id| groups.close_session(now, id, session)).await?;
         if let Outcome::Closed = outcome { Ok(()) } else { Err(error_of(outcome)) }
     }
 
-    /// Sends a query, until it is answered or the time is over. A stale one wakes no quiet group.
+    /// Sends a query, and retries until it is answered or the timeout expires. A stale query does not wake an idle
+    /// group.
     ///
-    /// [`Node::query`](raft_net::Node::query) makes only one try. The clients of [`connect`](Group::connect) and of a node behave alike.
+    /// In contrast, [`Node::query`](raft_net::Node::query) makes only one attempt. The client from
+    /// [`connect`](Group::connect) behaves like the client of a node.
     pub async fn query(&self, query: S::Query, consistency: Consistency) -> Result<S::Answer, CallError> {
         let query = AnyQuery::new::<S>(query);
         let ask = match consistency {
@@ -145,7 +171,7 @@ impl<S: Machine> Group<S> {
         Ok(answer.open())
     }
 
-    /// The status of this node's replica. It wakes no quiet group.
+    /// Returns the status of this node's replica, without waking an idle group.
     pub async fn status(&self) -> Result<GroupStatus, CallError> {
         let id = self.id;
         let status = self.handle.call(Effect::None, move |engine| {
@@ -157,10 +183,12 @@ impl<S: Machine> Group<S> {
         status.await
     }
 
-    /// Changes the members, if this node leads, and waits for the end of the change. `edit` makes the wanted members from the present ones.
-    /// Newcomers come from [`GroupNode::join`](crate::GroupNode::join), and need no address.
+    /// Changes the membership, and waits until the change has ended. This node must be the leader. `edit` computes the
+    /// desired members from the current ones. New members come from [`GroupNode::join`](crate::GroupNode::join), and
+    /// need no address.
     ///
-    /// A leader that is new or was quiet has not heard its voters yet. So the call is tried again for an election timeout.
+    /// A leader that is new or was idle has not heard from its voters yet, so the call retries for one election
+    /// timeout.
     pub async fn change_membership(
         &self,
         edit: impl Fn(&Configuration) -> Target + Send + Sync + 'static,
@@ -190,8 +218,8 @@ impl<S: Machine> Group<S> {
         if let Event::ChangeEnded(_, outcome) = event { Ok(outcome) } else { Err(CallError::UnknownOutcome) }
     }
 
-    /// Gives up the [change](Group::change_membership) under way, as long as its newcomers catch up. At the leader, it also gives up
-    /// the change of a [client](raft_net::Client::add_member).
+    /// Cancels the [membership change](Group::change_membership) in progress, which is possible while its new members
+    /// are catching up. At the leader, it also cancels a change that a [client](raft_net::Client::add_member) started.
     pub async fn cancel_change(&self) -> Result<(), CallError> {
         let id = self.id;
         let cancelled = self.handle.call(Effect::Possible, move |engine| {
@@ -202,7 +230,8 @@ impl<S: Machine> Group<S> {
         cancelled.await
     }
 
-    /// Begins to hand over to a voter, or to the best one, if this node leads. [Balancing](crate::Options::balances_leaders) may undo it.
+    /// Starts a leadership transfer to the given voter, or to the most suitable voter. This node must be the leader.
+    /// [Leader balancing](crate::Options::balances_leaders) may move the leadership again.
     pub async fn transfer_leadership(&self, to: Option<NodeId>) -> Result<(), CallError> {
         let id = self.id;
         self.handle
@@ -210,7 +239,8 @@ impl<S: Machine> Group<S> {
             .await
     }
 
-    /// Starts this node's replica again from the disk, with a new state machine: for one that has stopped.
+    /// Restarts this node's replica from disk with a new instance of the state machine. Use it after the replica has
+    /// stopped.
     pub async fn restart(&self) -> Result<(), CallError> {
         let id = self.id;
         self.handle
@@ -221,7 +251,16 @@ impl<S: Machine> Group<S> {
             .map(drop)
     }
 
-    /// As [`Node::back_up`](raft_net::Node::back_up). [`directory::restore`](raft_net::directory::restore) makes a single cluster of it.
+    /// Writes a backup of this group to a file, like [`Node::back_up`](raft_net::Node::back_up). A replica that has
+    /// left its group can still give a stale backup.
+    ///
+    /// [`GroupNode::restore`](crate::GroupNode::restore) turns the file into a new group, as the [crate's
+    /// example](crate#example) shows. [`directory::restore`](raft_net::directory::restore) turns it into a single
+    /// cluster.
+    ///
+    /// # Errors
+    /// [`BackupError::Call`] if the replica does not run or cannot confirm the requested consistency, and
+    /// [`BackupError::Write`] if the file cannot be written.
     pub async fn back_up(
         &self,
         file: impl AsRef<Path>,
@@ -230,7 +269,8 @@ impl<S: Machine> Group<S> {
         self.save(Place::File(file.as_ref().to_path_buf()), consistency).await
     }
 
-    /// As [`Node::back_up_to`](raft_net::Node::back_up_to).
+    /// Like [`back_up`](Group::back_up), but writes to a stream, as [`Node::back_up_to`](raft_net::Node::back_up_to)
+    /// does.
     pub async fn back_up_to(
         &self,
         out: impl Write + Send + 'static,

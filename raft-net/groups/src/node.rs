@@ -1,4 +1,4 @@
-//! The handle of a node of many groups.
+//! The handle of a multi-Raft node.
 
 use std::pin::pin;
 use std::sync::{Arc, PoisonError};
@@ -25,39 +25,56 @@ const DRAIN_TIMEOUTS: u32 = 4;
 /// A replica that has missed its removal learns of it when it campaigns, within so many election timeouts.
 const REMOVE_TIMEOUTS: u32 = 4;
 
-/// A handle of a node that hosts replicas of many groups. Clones are cheap.
+/// A handle to a node that hosts replicas of many groups. Clones are cheap. The [crate's example](crate#example) starts
+/// one.
 ///
-/// When the last handle of the node, of its groups and of their clients is dropped, it stops without a drain. Dropping the future of a
-/// call ends the wait, but not what has begun. Each call fails with [`CallError::Stopped`] after the node has stopped.
+/// | To | Call |
+/// |---|---|
+/// | create a group | [`found`](GroupNode::found) |
+/// | add or move a voter | [`enter`](GroupNode::enter) |
+/// | send commands and queries | [`group`](GroupNode::group), then [`connect`](Group::connect) |
+/// | delete a replica | [`remove`](GroupNode::remove), [`force_remove`](GroupNode::force_remove) |
+/// | recover a lost group | [`restore`](GroupNode::restore), [`force_bootstrap`](GroupNode::force_bootstrap) |
+/// | observe the node | [`list`](GroupNode::list), [`figures`](GroupNode::figures), [`events`](GroupNode::events) |
+/// | prepare for maintenance | [`drain`](GroupNode::drain), [`shutdown`](GroupNode::shutdown) |
+///
+/// When the last handle to the node, its groups and their clients is dropped, the node stops without handing over
+/// leadership. Dropping the future of a call ends the wait, but does not cancel the operation. After the node has
+/// stopped, every call fails with [`CallError::Stopped`].
 pub struct GroupNode<S: Machine>(pub(crate) Arc<Handle<S>>);
 
-/// The state of a node as a whole. The counters begin at its start.
+/// Statistics of a node as a whole. The counters start at zero when the node starts.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct NodeFigures {
-    /// Its replicas, their memory and their log.
+    /// The number of replicas, and their use of memory and of the log.
     pub replicas: Figures,
-    /// The other nodes that it can work with now.
+    /// The other nodes that are reachable in both directions and have a working disk.
     pub present: Vec<NodeId>,
-    /// What the groups' link to each other node has measured.
+    /// Measurements of the groups' connection to each other node.
     pub links: Vec<(NodeId, LinkFigures)>,
-    /// Batches of the log.
+    /// The number of batches written to the shared log.
     pub batches: u64,
-    /// Their syncs.
+    /// The number of fsyncs for those batches.
     pub syncs: u64,
-    /// Datagrams that were invalid, or had no room on their way to the transport.
+    /// The number of datagrams that were invalid, or that did not fit into the queue to the transport.
     pub datagrams_dropped: u64,
 }
 
 impl<S: Machine> GroupNode<S> {
-    /// Starts this machine's member of the root cluster with the state `root`, as [`Node::start`] does, and the groups beside it. If one of
-    /// the two stops, so does the other. It returns when the log is recovered; the replicas then start a few at a time.
+    /// Starts a node: its member of the root group, and its replicas of all other groups. See the [crate's
+    /// example](crate#example).
+    ///
+    /// `root` is the root group's empty state, as for [`Node::start`], and `states` creates the state of every other
+    /// replica. The call returns when the shared log has been recovered; the replicas then start a few at a time. If
+    /// the root group stops on this node, the other groups stop too, and vice versa.
     ///
     /// # Errors
-    /// [`StartError`].
+    /// A [`StartError`] if a setting is invalid, a directory or the socket cannot be used, or the shared log is missing
+    /// or cannot be recovered.
     ///
     /// # Panics
-    /// Outside a tokio runtime with I/O and time.
+    /// Outside a tokio runtime with I/O and time enabled.
     pub async fn start<R: Machine>(
         config: GroupsConfig,
         root: R,
@@ -66,7 +83,7 @@ impl<S: Machine> GroupNode<S> {
         GroupNode::start_on(config, root, states, Noise::default()).await
     }
 
-    /// As [`start`](GroupNode::start), on another transport than UDP with Noise.
+    /// Like [`start`](GroupNode::start), but uses the given transport instead of UDP with Noise encryption.
     ///
     /// # Errors
     /// [`StartError`].
@@ -80,19 +97,24 @@ impl<S: Machine> GroupNode<S> {
         Ok((GroupNode(Arc::new(handle)), root))
     }
 
-    /// The handle of a group. Its calls fail while this node has no replica of it.
+    /// Returns a handle to a group. Calls on the handle fail while this node has no replica of the group.
     #[must_use]
     pub fn group(&self, id: GroupId) -> Group<S> {
         Group::new(Arc::clone(&self.0), id)
     }
 
-    /// Founds a group whose only voter is this node, and returns when that is durable. `tag` is kept in its [`Seat`].
+    /// Creates a group with a random id and this node as its only voter, and returns when the group is durable. The
+    /// node stores `tag`, for example a shard number, in the replica's [`Seat`]. See the [crate's
+    /// example](crate#example).
     ///
-    /// Calls of `found` and [`enter`](GroupNode::enter) run [`wakes_max`](crate::Options::wakes_max) at a time. The others wait.
+    /// A node runs at most [`wakes_max`](crate::Options::wakes_max) calls of `found` and [`enter`](GroupNode::enter) at
+    /// a time, and queues the rest.
     ///
     /// # Errors
-    /// [`GroupError::TooManyGroups`], the disk is low, or its state can't be opened: then the replica stays, stopped. The outcome is unknown after
-    /// `catch_up_timeout`: look for the tag in [`list`](GroupNode::list).
+    /// - [`GroupError::TooManyGroups`] at the node's limit, and [`CallError::Refused`] if the disk is nearly full.
+    /// - [`GroupError::Stopped`] if the state cannot be opened. The replica then remains, stopped.
+    /// - [`CallError::UnknownOutcome`] after `catch_up_timeout`, ten minutes by default. Look for the tag in
+    ///   [`list`](GroupNode::list) before you try again, as you should after a crash.
     pub async fn found(&self, tag: u64) -> Result<Group<S>, CallError> {
         let _turn = self.0.turns.acquire().await;
         let founded = self.0.await_event(self.0.catch_up_timeout(), move |groups, now| {
@@ -101,11 +123,13 @@ impl<S: Machine> GroupNode<S> {
         Ok(self.group(founded.await?.0))
     }
 
-    /// Makes an empty replica of a group, and returns the member that [`Group::change_membership`] can add. For a voter,
-    /// [`enter`](GroupNode::enter) does both.
+    /// Creates an empty replica of an existing group, without making it a member. Pass the result to the `add_learner`
+    /// or `add_member` of a client, or to [`Group::change_membership`]. For a voter, [`enter`](GroupNode::enter) does
+    /// both steps.
     ///
     /// # Errors
-    /// [`GroupError::Exists`], [`GroupError::Removing`] or [`GroupError::TooManyGroups`], or its state can't be opened.
+    /// [`GroupError::Exists`] or [`GroupError::Removing`] if this node has a replica of the group, and the errors of
+    /// [`found`](GroupNode::found).
     pub async fn join(&self, id: GroupId, tag: u64) -> Result<Member, CallError> {
         self.0
             .await_event(self.0.catch_up_timeout(), move |groups, now| {
@@ -115,13 +139,31 @@ impl<S: Machine> GroupNode<S> {
         Ok(self.group(id).status().await?.raft.member)
     }
 
-    /// Makes this node a voter of a group, in place of the member on the node `instead_of`, and returns when that is committed. It makes a
-    /// replica if there is none, so the call can be repeated. To end a move, [`remove`](GroupNode::remove) the replica at the other node.
+    /// Makes this node a voter of a group, and returns when that change is committed. With `instead_of`, the new voter
+    /// replaces the member on that node.
+    ///
+    /// The call creates a replica if there is none, and the replica first catches up as a learner. It is safe to repeat
+    /// the call after an error or a restart. To finish a move, [`remove`](GroupNode::remove) the replica on the old
+    /// node:
+    ///
+    /// ```
+    /// use raft_net_groups::raft_net::NodeId;
+    /// use raft_net_groups::{CallError, GroupNode, Machine, Seat};
+    ///
+    /// /// Moves the replica `seat` from the node `from` to the node `to`.
+    /// async fn move_replica<S: Machine>(seat: Seat, from: &GroupNode<S>, to: &GroupNode<S>) -> Result<(), CallError> {
+    ///     let old_node: NodeId = seat.member.id;
+    ///     to.enter(seat.group, seat.tag, Some(old_node)).await?;
+    ///     from.remove(seat.group).await
+    /// }
+    /// ```
     ///
     /// # Errors
-    /// [`CallError::EnterRefused`], for example if the group has no member on `instead_of`, or if this node is a voter beside that member.
-    /// [`CallError::NotEntered`] if the replica knows no leader after the default time of a call, or after `catch_up_timeout`. Or as
-    /// [`join`](GroupNode::join).
+    /// - [`CallError::EnterRefused`], for example if the group has no member on `instead_of`, or if that node and this
+    ///   node are both voters already.
+    /// - [`CallError::NotEntered`] if the replica knows no leader after the [default timeout](Group::with_timeout) of a
+    ///   call, or has not become a voter after `catch_up_timeout`.
+    /// - The errors of [`join`](GroupNode::join), except that the replica may exist.
     pub async fn enter(
         &self,
         id: GroupId,
@@ -148,20 +190,23 @@ impl<S: Machine> GroupNode<S> {
         }
     }
 
-    /// Ends the open calls of [`enter`](GroupNode::enter) for a group, also one whose future was dropped. The replica stays. If it has already
-    /// caught up, it may still become a voter.
+    /// Cancels the pending calls of [`enter`](GroupNode::enter) for a group, including a call whose future was dropped.
+    /// The replica is kept. If it has already caught up, it may still become a voter.
     ///
     /// # Errors
-    /// [`GroupError::Unknown`].
+    /// [`GroupError::Unknown`] if this node has no replica of the group.
     pub async fn cancel_enter(&self, id: GroupId) -> Result<(), CallError> {
         self.0.call(Effect::Possible, move |engine| engine.groups.cancel_enter(engine.now(), id)).await
     }
 
-    /// Removes a replica that is no member any more, with its log, its snapshots and its store, for good.
+    /// Permanently deletes a replica that has left its group, with its log, its snapshots and its store.
+    /// [`enter`](GroupNode::enter) has an example.
     ///
     /// # Errors
-    /// [`GroupError::StillMember`] if it does not learn within four election timeouts that it has left. Or it is unknown or stopped.
-    /// One that abstains, or knows none of the present members, can't learn that: use [`force_remove`](GroupNode::force_remove).
+    /// - [`GroupError::StillMember`] if the replica does not learn within four election timeouts that it has left. A
+    ///   replica that abstains from voting after disk damage, or that knows none of the current members, cannot learn
+    ///   that. Check the membership at the leader, and use [`force_remove`](GroupNode::force_remove).
+    /// - [`GroupError::Unknown`] or [`GroupError::Stopped`] if the replica does not run.
     pub async fn remove(&self, id: GroupId) -> Result<(), CallError> {
         let may_pass = |error: &CallError| matches!(error, CallError::Group(GroupError::StillMember(_)));
         let remove = || {
@@ -172,10 +217,12 @@ impl<S: Machine> GroupNode<S> {
         repeat(self.0.election_timeouts(REMOVE_TIMEOUTS), may_pass, remove).await.map(drop)
     }
 
-    /// Removes any replica. **To its group that is a lost disk**: if it is done to most voters, the group has ended.
+    /// Permanently deletes a replica, even if it is still a member. **To its group, this is the same as a lost disk**,
+    /// so doing it to a majority of the voters destroys the group. See the [crate's example](crate#example).
     ///
     /// # Errors
-    /// [`GroupError::Unknown`], or its store can't be removed.
+    /// [`GroupError::Unknown`] if this node has no replica of the group. The call also fails if the store cannot be
+    /// removed.
     pub async fn force_remove(&self, id: GroupId) -> Result<(), CallError> {
         let removed = self.0.await_event(self.0.patience(), move |groups, now| {
             groups.force_remove(now, id).map(|()| (id, Awaited::Removed))
@@ -183,17 +230,18 @@ impl<S: Machine> GroupNode<S> {
         removed.await.map(drop)
     }
 
-    /// All replicas of this node that are not being removed.
+    /// Lists the replicas on this node, except those that are being removed.
     pub async fn list(&self) -> Result<Vec<Seat>, CallError> {
         self.0.call(Effect::None, |engine| Ok(engine.groups.seats().collect())).await
     }
 
-    /// The state of the node as a whole. It looks at each group.
+    /// Returns statistics of the whole node. The cost grows with the number of replicas.
     pub async fn figures(&self) -> Result<NodeFigures, CallError> {
         self.0.call(Effect::None, |engine| Ok(engine.figures())).await
     }
 
-    /// The events of all replicas. The first reader gets them from the start of the node, and each later one from its call.
+    /// Subscribes to the events of all replicas. The first subscriber gets the events since the node started, and each
+    /// later subscriber gets the events since its call.
     #[must_use]
     pub fn events(&self) -> Events {
         let (kept, is_given) = &mut *self.0.events.lock().unwrap_or_else(PoisonError::into_inner);
@@ -201,16 +249,17 @@ impl<S: Machine> GroupNode<S> {
         if mem::replace(is_given, true) { from_now } else { mem::replace(kept, from_now) }
     }
 
-    /// Hands over each group that this node leads, and returns when it leads none. It still votes, follows and serves clients. That lasts
-    /// until [`end_drain`](GroupNode::end_drain) or a restart.
+    /// Transfers the leadership of every group that this node leads, and returns when it leads none. The node still
+    /// votes, replicates and serves clients. It keeps handing over leadership until [`end_drain`](GroupNode::end_drain)
+    /// or a restart.
     ///
     /// # Errors
-    /// [`CallError::NotDrained`] after four election timeouts without a handover.
+    /// [`CallError::NotDrained`] if four election timeouts pass without a successful transfer.
     pub async fn drain(&self) -> Result<(), CallError> {
         self.hand_over(|groups| groups.figures().leaders).await
     }
 
-    /// This node takes its share of the leaders again.
+    /// Ends a [drain](GroupNode::drain), so that this node takes its share of the leaders again.
     pub async fn end_drain(&self) -> Result<(), CallError> {
         self.set_draining(false).await
     }
@@ -240,10 +289,11 @@ impl<S: Machine> GroupNode<S> {
         }
     }
 
-    /// Hands over the groups that keep a majority, waits an election timeout for open requests, syncs all stores, seals the log, and shuts
-    /// the root down. Returns when the directories are free.
+    /// Stops the node gracefully, and returns when its directories are unlocked.
     ///
-    /// It waits for a state machine only for [`stop_after`](raft_net::DiskConfig::stop_after). Then it logs a warning and returns.
+    /// The node hands over the groups that keep a majority without it, and waits one election timeout for pending
+    /// requests. Then it syncs all stores, seals the log, and shuts the root group's member down. If a state machine
+    /// blocks for [`stop_after`](raft_net::DiskConfig::stop_after), the call logs a warning and returns.
     pub async fn shutdown(&self) {
         let node = self.clone();
         // A task, so that a dropped future leaves no node that only drains.

@@ -19,15 +19,20 @@ use crate::states::Machine;
 const NOTICE_TIMEOUTS: u32 = 16;
 
 impl<S: Machine> GroupNode<S> {
-    /// Founds a new group from each backup file, with this node as its only voter and with the given tag. A backup may be of a group or of a
-    /// single [`Node`](raft_net::Node). No index or session of the old group is used again, and the replicated time advances by the age of
-    /// the backup. The results are in the order of the backups.
+    /// Creates a **new** group from each pair of a tag and a backup file, with this node as its only voter. The results
+    /// are in the order of the backups. See the [crate's example](crate#example).
+    ///
+    /// A backup may come from a group or from a single [`Node`](raft_net::Node). The new group reuses no log index or
+    /// session id of the old group, and its replicated time advances by the age of the backup. Afterwards, add voters
+    /// with [`enter`](GroupNode::enter), and [`force_remove`](GroupNode::force_remove) the old group's replicas, which
+    /// would otherwise still accept writes.
     ///
     /// A restore that fails, or that a crash interrupts, leaves nothing behind. After a crash, look for the tags in
-    /// [`list`](GroupNode::list), and repeat the call for the others.
+    /// [`list`](GroupNode::list), and repeat the call for the missing ones.
     ///
     /// # Errors
-    /// [`GroupError::Stopped`] with the reason, if a backup can't be read or stored. Or as [`found`](GroupNode::found).
+    /// [`GroupError::Stopped`] with the reason if a backup cannot be read or stored, and the errors of
+    /// [`found`](GroupNode::found).
     pub async fn restore(
         &self,
         backups: impl IntoIterator<Item = (u64, impl Into<PathBuf>)>,
@@ -44,15 +49,19 @@ impl<S: Machine> GroupNode<S> {
             .await
     }
 
-    /// Makes this node the only voter of each of these groups, with all entries of its replica's log. **Acknowledged writes may be lost**, so
-    /// use it only for groups whose other voters are lost for good, and at one node for each group. The groups keep their ids. No index or
-    /// session is used again, and the replicated time advances by `lost_time`: give at least the time since the last write that is kept.
+    /// Makes this node the only voter of each of these groups, keeping all entries in its replica's log. **Acknowledged
+    /// writes may be lost.** Use it only for groups whose other voters are permanently lost, and only on one node for
+    /// each group. `docs/how-to/multi-raft-operations.md` has the full procedure.
     ///
-    /// The results are in the order of the ids. After an error or a crash, repeat the call.
+    /// The groups keep their ids, and reuse no log index or session id. The replicated time advances by `lost_time`, so
+    /// pass at least the time since the last write that is kept. The results are in the order of the ids. After an
+    /// error or a crash, repeat the call.
     ///
     /// # Errors
-    /// [`GroupError::HasMajority`] for a group that needs no bootstrap, which includes one that has already had it. [`GroupError::Stopped`]
-    /// with the reason, if the replica has no usable state. Or the replica is unknown.
+    /// - [`GroupError::HasMajority`] if the group needs no bootstrap, which includes a group that has already had one.
+    ///   A group with a reachable majority is accepted only if it has elected no leader for eight election timeouts.
+    /// - [`GroupError::Stopped`] with the reason, or [`GroupError::NoData`], if the replica has no usable state.
+    /// - [`GroupError::Unknown`] if this node has no replica of the group.
     pub async fn force_bootstrap(
         &self,
         ids: impl IntoIterator<Item = GroupId>,

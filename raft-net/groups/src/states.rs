@@ -4,7 +4,8 @@ use raft_core::replica::StateMachine;
 use raft_core::replica::store::StoreError;
 use raft_groups::Seat;
 
-/// Any state machine that can move between threads, with its values.
+/// A state machine that can be sent between threads, as can its commands, queries and their results. It is implemented
+/// automatically.
 pub trait Machine:
     StateMachine<Command: Send, Response: Send, Query: Send, Answer: Send> + Send + 'static
 {
@@ -15,20 +16,26 @@ impl<S> Machine for S where
 {
 }
 
-/// Makes the state of each replica. Its methods may block.
+/// Creates and removes the state of each replica. The methods may block.
 ///
-/// For states in memory, a closure is enough: `|_: &Seat| Counter(0)`.
+/// For in-memory state, pass a closure such as `|_: &Seat| Plain(Counter::default())`, as the [crate's
+/// example](crate#example) does. For on-disk state, implement this trait to open and delete one store (the state
+/// machine's database) for each [`Seat`].
+///
+/// The node does not keep a store open if the process would have fewer than 64 file descriptors left. If a method of
+/// this trait or of the state machine never returns, `restart` and `force_remove` of that replica wait too.
 pub trait States<S>: Send + Sync + 'static {
-    /// The empty state of a replica that starts, or its store. Name a store by the group and the member of the seat.
+    /// Returns the empty state of a starting replica, or opens its store. Name a store after both the group and the
+    /// member in `seat`, because a node that joins a group again gets a new replica.
     ///
     /// # Errors
-    /// That replica stops.
+    /// An error stops this replica only.
     fn open(&self, seat: &Seat) -> Result<S, StoreError>;
 
-    /// Removes the store of a removed replica durably. It may be missing.
+    /// Durably deletes the store of a removed replica. The store may not exist.
     ///
     /// # Errors
-    /// The removal fails. This is called again at the next removal or start.
+    /// After an error, the node calls this method again at the next removal or start.
     fn remove(&self, seat: &Seat) -> Result<(), StoreError>;
 }
 

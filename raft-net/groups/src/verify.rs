@@ -17,11 +17,11 @@ pub struct Verified {
     pub damaged_segments: Vec<(String, u64)>,
 }
 
-/// Reads the shared log and all snapshots of a stopped node, and changes nothing, so the mount may be read-only. It blocks meanwhile. It needs neither the root's
-/// directory nor the state machine, and does not check stores.
+/// Checks the shared log and all snapshots of a stopped node. The call blocks, and changes nothing, so the mount may be
+/// read-only. It needs neither the root group's directory nor the state machine, and does not check stores.
 ///
 /// # Errors
-/// The directory has no log or is in use, or a start would refuse it.
+/// The directory has no log or is in use, or the node would refuse to start from it.
 pub fn verify(config: &GroupsConfig) -> Result<Verified, StartError> {
     let no_log =
         || StartError::system(format!("{} has no log of groups; check the path", config.directory.display()));

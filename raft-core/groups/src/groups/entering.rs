@@ -72,15 +72,27 @@ struct Request {
 }
 
 impl<S: StateMachine> Groups<S> {
-    /// Makes this node's replica a voter, in place of the member on the node `instead_of`, and of an earlier one on this node. It first catches
-    /// up as a learner. The call ends in [`Event::Entered`] or [`Event::NotEntered`] once the group has a leader and a majority. After a restart
-    /// of the node, call it again.
+    /// Makes this node's replica a voter. It replaces the member on the node `instead_of`, if given, and any earlier
+    /// member on this node. The replica first catches up as a learner. The call ends in [`Event::Entered`] or
+    /// [`Event::NotEntered`] once the group has a leader and a majority. After a restart of the node, call it again.
     ///
-    /// So a group moves by [`join`](Groups::join) and `enter` at the new node, and [`remove`](Groups::remove) at the old one. A call changes
-    /// the voters at most once, and repeating it after it has succeeded changes nothing.
+    /// To move a replica, call [`join`](Groups::join) and `enter` on the new node, and [`remove`](Groups::remove) on
+    /// the old node. A call changes the voters at most once, however long its node is partitioned, and repeating it
+    /// after it has succeeded changes nothing.
+    ///
+    /// The leader refuses the call for the reasons in [`EnterRefusal`]. (A leader of version 0.1.2 makes none of these
+    /// checks, and a new member of that version is not told of a refusal.) Only `enter` compares the initial states. A
+    /// member that is added by a membership change is compared at the next digest, and may give wrong answers until
+    /// then.
+    ///
+    /// The leader gives up on a replica that has been silent for six election timeouts, and resumes when the replica is
+    /// back. A change of leader can leave the replica behind as a learner; if its node has another member, the next
+    /// `enter` drops it. A pending call takes effect when it first reaches a leader, even if the replica was already a
+    /// voter and has been removed in the meantime. So [cancel](Groups::cancel_enter) the call before you remove that
+    /// member.
     ///
     /// # Errors
-    /// The replica is unknown, removed or stopped. It may be starting.
+    /// The replica is unknown, removed or stopped. A replica that is still starting is accepted.
     pub fn enter(
         &mut self,
         now: Instant,

@@ -43,7 +43,8 @@ impl<S: StateMachine> Phase<S> {
 }
 
 impl<S: StateMachine> Groups<S> {
-    /// Founds a group whose only voter is this node. It survives a crash from [`Event::Started`] on. `tag` is kept for the host.
+    /// Creates a group with a random id and this node as its only voter. The group survives a crash once
+    /// [`Event::Started`] has been reported. `tag` is stored in its [`Seat`]. See the [crate's example](crate#example).
     ///
     /// # Errors
     /// [`GroupError::TooManyGroups`], or [`Limit::DiskReserve`] while the disk is low.
@@ -107,7 +108,12 @@ impl<S: StateMachine> Groups<S> {
         Ok(())
     }
 
-    /// Removes a replica that is no member, with its log, its snapshots and its store. Ends in [`Event::Removed`].
+    /// Deletes a replica that has left its group, with its log, its snapshots and its store. The call ends in
+    /// [`Event::Removed`].
+    ///
+    /// A replica that was removed from the membership during a partition reports [`Event::Left`] only after it wakes,
+    /// which this call makes it do. A replica that abstains, or that knows none of the current members, never does, and
+    /// needs [`force_remove`](Groups::force_remove).
     ///
     /// # Errors
     /// [`GroupError::StillMember`], or the replica does not run, and so can't tell.
@@ -122,7 +128,8 @@ impl<S: StateMachine> Groups<S> {
         }
     }
 
-    /// Removes any replica. **To its group that is a lost disk**: if it is done to most voters, the group has ended.
+    /// Deletes a replica, even if it is still a member. **To its group, this is the same as a lost disk**, so doing it
+    /// to a majority of the voters destroys the group.
     ///
     /// # Errors
     /// [`GroupError::Unknown`].

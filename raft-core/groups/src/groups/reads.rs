@@ -1,5 +1,8 @@
 //! A leader whose read hangs may be unable to send what a majority lacks, while its heartbeats keep the others from electing one that can.
 //! It then takes no message until a read ends. So it loses its office, and wins no election.
+//!
+//! This happens when commands and a disk read have both waited for four election timeouts. The wait doubles each time,
+//! up to 1,024 election timeouts, until the node restarts.
 
 use core::mem;
 

@@ -21,7 +21,8 @@ use crate::error::OpenError;
 use crate::log::{Cursor, Log, Recovered};
 use crate::options::Options;
 
-/// A directory that was read. Perform its [operations](Recovery::ops), then [finish](Recovery::finish) it.
+/// The first step of every start of a node: a data directory that has been read. Perform its
+/// [operations](Recovery::ops), and then [finish](Recovery::finish) it, as the [crate's example](crate#example) does.
 #[derive(Debug)]
 pub struct Recovery {
     id: NodeId,
@@ -40,7 +41,7 @@ impl Recovery {
     /// tell such directories apart compares [`owner`](Recovery::owner) with the one that it has recorded.
     ///
     /// # Errors
-    /// Damage to the log or to a snapshot is none: the groups that it has hit get [`Event::Damaged`].
+    /// An [`OpenError`]. Damage to the log or to a snapshot is not an error: the affected groups get [`Event::Damaged`].
     pub fn start(options: Options, owner: Member, directory: &dyn Directory) -> Result<Recovery, OpenError> {
         options.validate().map_err(OpenError::Options)?;
         let mut found = Log::recover(directory, owner, options.segment_bytes, options.batch_bytes_max)?;

@@ -56,9 +56,11 @@ impl<S: StateMachine> Groups<S> {
         Ok(id)
     }
 
-    /// Makes this node's replica the only voter of its group, with all entries of its log, committed or not. **Acknowledged writes may be
-    /// lost.** The group keeps its id, and begins a new epoch in which no index or session is used again. Old members stop when they learn of
-    /// it: remove them by force, and let new replicas [enter](Groups::enter).
+    /// Makes this node's replica the only voter of its group, with all entries of its log, committed or not.
+    /// **Acknowledged writes may be lost.** The group keeps its id, and begins a new epoch that reuses no log index or
+    /// session id. Old members stop when they learn of the new epoch, but an idle majority of them that was only
+    /// partitioned does not learn of it, and can still acknowledge writes. So remove the old members by force, and let
+    /// new replicas [enter](Groups::enter).
     ///
     /// `time_of_day` is the time since 1970. The replicated time advances by `lost_time`. The call ends in
     /// [`Event::Started`](crate::Event::Started) or [`Event::Stopped`](crate::Event::Stopped). After a failure or a crash, the replica stays

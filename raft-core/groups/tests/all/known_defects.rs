@@ -1,4 +1,4 @@
-//! The known defects of `docs/how-to/multi-raft.md`. Each test asserts today's wrong behaviour, so it fails when the defect is fixed.
+//! The known defects of `docs/reference/known-issues.md`. Each test asserts today's wrong behaviour, so it fails when the defect is fixed.
 
 use raft_groups::{Event, Groups, OpenError, Recovery};
 

@@ -1,4 +1,6 @@
 //! What one thread does with batches and jobs.
+//!
+//! An incoming snapshot is synced after each write job, so a large transfer takes more fsyncs than on a single `Node`.
 
 use std::convert::Infallible;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -2,6 +2,13 @@
 //!
 //! With `RAFT_GROUPS_RELEASE=$(.ci/release groups)`, the nodes begin with the last release. Each kill then upgrades a node, and one node goes
 //! back for a while.
+//!
+//! The full form runs 1,000 groups for ten minutes. Processes get SIGKILL, connections are cut in one or both
+//! directions, and replicas move all the time. Each group's history must be linearizable, each replica must have each
+//! acknowledged write once, and no removed replica may return. A kill leaves the page cache intact, so power loss is
+//! left to the simulator.
+//!
+//! `RAFT_TESTS=full cargo test --release -p raft-net-groups --test all long_each -- --nocapture`
 
 pub(crate) mod ledger;
 

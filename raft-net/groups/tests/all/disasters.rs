@@ -1,6 +1,12 @@
 //! An operator follows `docs/how-to/multi-raft-operations.md` on four processes with their groups in redb, while clients write and read.
 //!
 //! A comment that begins with a number is the step with that number in the runbook.
+//!
+//! Each disk is a tmpfs of limited size, so the test needs the right to mount in a namespace. It covers full disks, a
+//! forced bootstrap of the root group, and forced bootstraps and restores of groups. It leaves out the restore of the
+//! root group and the missing directory of the groups.
+//!
+//! `RAFT_TESTS=full cargo test -p raft-net-groups --test all long_the_runbook -- --nocapture`
 
 mod disk;
 mod run;
