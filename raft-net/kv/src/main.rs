@@ -1,5 +1,8 @@
 //! `raft-kv`: a key-value store on `raft-net`, to run, kill and measure.
 //! Its manual is raft-net/kv/README.md.
+//!
+//! raft-kv uses the system allocator. mimalloc is about 6 % faster, but it lengthens the first build, and an idle node keeps more than
+//! twice the memory after a burst.
 
 mod accept;
 mod args;
