@@ -1,6 +1,19 @@
 //! The list of the cases that a cluster does not survive. A run that meets one is exempt from a rule, and `run` bounds the share of such runs.
 //!
 //! The table of `docs/reference/known-issues.md` is generated from the list. The list is public only for the command line, and is no part of the API.
+//!
+//! After an unnoticed rollback, a member that has the lost write stops when the new leader's log contradicts it. It does not notice if it
+//! receives a snapshot from beyond its log, or if both histories have used the same term; then members differ until their next digest. A
+//! rolled-back member that forwards the same bytes as in an earlier start, in the same term and with the same number, can get the outcome
+//! of that earlier command. It may also ask members of its old log for votes, who may be gone (`quorum-lost`). A leader keeps no record
+//! of acknowledgements for entries that it had compacted before its election, but those count towards no majority.
+//!
+//! No Raft survives most of these cases. A different design could avoid the following:
+//! - `refused-founding`, by giving the configuration in a snapshot more than 4 KiB;
+//! - `slow-transfer` and part of `short-timeout`, by fitting those times to the measured round trip;
+//! - `wrong-majority` after a restart, by storing that a state is a copy;
+//! - `lost-state`, by taking the state from a learner, or from a log that still has all entries;
+//! - `two-epochs`, by having no forced bootstrap.
 
 macro_rules! exemptions {
     ($($variant:ident $name:literal $ceiling:literal $words:literal),* $(,)?) => {

@@ -1,4 +1,4 @@
-//! noraft as a subject: elections, replication and changes of members. `docs/how-to/testing.md` walks through this file.
+//! noraft as a subject: elections, replication and changes of members. The rustdoc of `raft_sim::subject` lists the steps of an adapter.
 //!
 //! noraft leaves timers, storage, encoding and the bytes of commands to its host. Queries go through the log like commands.
 

@@ -1,4 +1,4 @@
-//! What the hunt finds in noraft 0.7.1. `docs/how-to/testing.md` describes it.
+//! What the hunt finds in noraft 0.7.1. `report.md` describes it.
 
 use noraft::{Action, ClusterConfig, Message, Node, NodeId};
 use subject_noraft::hunt;
