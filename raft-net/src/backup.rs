@@ -61,8 +61,8 @@ impl<S: StateMachine> Node<S> {
     ///
     /// Any member can do this while it serves. The state is frozen as for a snapshot, and a separate thread streams it
     /// to the file in checksummed blocks of 64 KiB. A backup contains the state and its replicated time, but no
-    /// sessions, members or keys. It is not encrypted, so only its owner can read the file. With redb, the store's file
-    /// grows during the backup by the pages that change.
+    /// sessions, members or keys. Because it is not encrypted, the file is created with permissions that let only its
+    /// owner read it. With redb, the store's file grows during the backup by the pages that change.
     ///
     /// - A [`Linearizable`](Consistency::Linearizable) backup includes every command that was acknowledged before the
     ///   call. It needs a leader, and costs one log entry. With forwarding turned off, call it at the leader.

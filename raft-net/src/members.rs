@@ -257,11 +257,12 @@ where
     }
 }
 
-/// These calls work at any member, and go on for as long as a leader works on them, whatever the client's timeout is. Each one fails with
-/// [`ClientError::Member`] or [`ClientError::NotMember`], and is safe to repeat. [`Node::add_member`] describes them in full.
+/// These calls work at any member, and go on for as long as a leader works on them, whatever the client's timeout is.
+/// Their only errors are [`ClientError::Member`] and [`ClientError::NotMember`], and they are safe to repeat.
+/// [`Node::add_member`] describes them in full.
 ///
-/// In a multi-Raft group, an abandoned call needs no later one to end: the leader cancels it if its newcomer has not caught up about
-/// ten seconds after the future was dropped.
+/// In a multi-Raft group, if you drop the future, the leader cancels the change after about ten seconds, unless the new
+/// member has caught up.
 impl<S: StateMachine> Client<S> {
     /// Adds a voter, or promotes a learner, and waits until that is committed. The newcomer receives the log before it votes.
     pub async fn add_member(&self, newcomer: impl Into<Newcomer>) -> Result<(), ClientError> {

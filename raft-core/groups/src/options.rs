@@ -71,9 +71,10 @@ pub struct Options {
     /// The maximum memory for the log entries and pending commands of all replicas together.
     ///
     /// New commands are refused once a quarter of it is in use. Another quarter is divided into equal shares for the
-    /// groups, so that busy groups cannot starve the others. While stuck groups hold a quarter of the memory, a command
-    /// that is longer than its group's share is refused. Beyond half of the memory, each stuck group keeps one more
-    /// entry, and if those entries fill the third quarter, the other groups accept only appends within their shares.
+    /// groups, so that busy groups cannot starve the others. A group is *stuck* if its entries stay in memory, for
+    /// example because its state machine hangs. While stuck groups hold a quarter of the memory, a command that is
+    /// longer than its group's share is refused. Once half of the memory is in use, a stuck group takes only one more
+    /// entry. If usage still reaches three quarters, every group is limited to its share.
     ///
     /// A replica keeps an applied entry in memory only as a leader, while a follower lacks it, and up to
     /// `cache_bytes_max`. The entries that leaders append themselves, about 100 bytes each, may exceed the limit,
@@ -89,9 +90,9 @@ pub struct Options {
     /// there are more such peers than this limit, a peer may have to wait for a running transfer to end. A transfer
     /// that stalls for 3 election timeouts loses its turn.
     ///
-    /// A snapshot that never ends must not block the others. So one more snapshot begins when all running snapshots
-    /// have taken 3 election timeouts if a follower needs it, or 768 election timeouts otherwise. This wait doubles for
-    /// each further snapshot.
+    /// A snapshot that never ends must not block the others. So an extra snapshot starts once all running snapshots
+    /// have taken 768 election timeouts, or only 3 if a follower is waiting for it. This wait doubles for each further
+    /// snapshot.
     ///
     /// The copy of a store stays on the leader's disk until it has been sent, so a node keeps at most twice this number
     /// of copies for voters, and as many for new members. It writes one more if no transfer has advanced for 3 election
@@ -99,9 +100,10 @@ pub struct Options {
     pub copies_max: usize,
     /// The maximum number of groups that start or wake at a time without a client request.
     ///
-    /// Groups wake when a node fails or returns. As many groups may repeat an election at a time. A group with a client
-    /// request does not wait. While a connection is congested, the limit is lower, leaders send only two heartbeats per
-    /// election timeout, and leader balancing pauses, so that the overload ends.
+    /// Groups wake when a node fails or returns. The same limit applies to groups that repeat an election, and in
+    /// raft-net-groups to concurrent calls of `found` and `enter`. A group with a client request does not wait. While a
+    /// connection is congested, the limit is lower, leaders send only two heartbeats per election timeout, and leader
+    /// balancing pauses, so that the overload ends.
     pub wakes_max: usize,
     /// The maximum size of a datagram between two nodes.
     pub datagram_bytes_max: usize,

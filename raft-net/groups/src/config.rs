@@ -74,8 +74,8 @@ impl GroupsConfig {
     /// Returns the default settings, with the root group's election timeout and heartbeat interval.
     ///
     /// A group has lower limits than a single [`Node`](raft_net::Node), and an idle group sends no heartbeats.
-    /// [`Options::replica`] lists each difference. Also, a command may have at most 1 MiB here, while a `Node` allows 1
-    /// KiB more so that a key fits beside a value of that size.
+    /// [`Options::replica`] lists each difference. A command is limited to 1 MiB here, and to 1 MiB plus 1 KiB on a
+    /// `Node`.
     #[must_use]
     pub fn new(root: NodeConfig) -> GroupsConfig {
         let mut options = Options::default();

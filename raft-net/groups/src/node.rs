@@ -163,7 +163,7 @@ impl<S: Machine> GroupNode<S> {
     ///   node are both voters already.
     /// - [`CallError::NotEntered`] if the replica knows no leader after the [default timeout](Group::with_timeout) of a
     ///   call, or has not become a voter after `catch_up_timeout`.
-    /// - The errors of [`join`](GroupNode::join), except that the replica may exist.
+    /// - The errors of [`join`](GroupNode::join), other than [`GroupError::Exists`].
     pub async fn enter(
         &self,
         id: GroupId,

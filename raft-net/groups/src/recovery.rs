@@ -27,8 +27,9 @@ impl<S: Machine> GroupNode<S> {
     /// with [`enter`](GroupNode::enter), and [`force_remove`](GroupNode::force_remove) the old group's replicas, which
     /// would otherwise still accept writes.
     ///
-    /// A restore that fails, or that a crash interrupts, leaves nothing behind. After a crash, look for the tags in
-    /// [`list`](GroupNode::list), and repeat the call for the missing ones.
+    /// A restore that fails, or that a crash interrupts, leaves nothing behind. Each call creates new groups, and an
+    /// old replica may have the same tag. So after a crash, repeat the call only for the tags that have no replica with
+    /// a new id in [`list`](GroupNode::list).
     ///
     /// # Errors
     /// [`GroupError::Stopped`] with the reason if a backup cannot be read or stored, and the errors of
@@ -59,7 +60,8 @@ impl<S: Machine> GroupNode<S> {
     ///
     /// # Errors
     /// - [`GroupError::HasMajority`] if the group needs no bootstrap, which includes a group that has already had one.
-    ///   A group with a reachable majority is accepted only if it has elected no leader for eight election timeouts.
+    ///   If a majority is reachable, the call succeeds only after the group has had no leader for eight election
+    ///   timeouts.
     /// - [`GroupError::Stopped`] with the reason, or [`GroupError::NoData`], if the replica has no usable state.
     /// - [`GroupError::Unknown`] if this node has no replica of the group.
     pub async fn force_bootstrap(

@@ -11,7 +11,7 @@ use crate::error::StartError;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Verified {
-    /// Each replica, and its damage if it has any. After a start, its group repairs it.
+    /// Each replica, with a description of any damage. Once the node starts, the other voters repair a damaged replica.
     pub replicas: Vec<(Seat, Option<String>)>,
     /// The damaged segments of the log, each with its first damaged byte. Some may hold nothing that a replica still needs.
     pub damaged_segments: Vec<(String, u64)>,
