@@ -32,6 +32,8 @@ pub enum Payload {
     /// Nothing: a new leader's first entry. Its commit also commits all entries before it (Raft §8, thesis §6.4).
     Noop,
     /// A command for the state machine.
+    ///
+    /// The commands of a decoded append share one allocation, so copy a command that you keep for long.
     Command(Bytes),
     /// A configuration, in force as soon as it is in the log (Raft §6).
     Configuration(Box<Configuration>),

@@ -28,6 +28,10 @@ pub struct Plan {
     /// Otherwise the seed draws priorities, and the subject's settings.
     pub has_default_settings: bool,
     /// Each machine of the whole node has settings of its own, and gets new ones when the task `restart-all` restarts it.
+    ///
+    /// The seed draws an election timeout of 300 to 600 ms, a heartbeat interval of 25, 50 or 100 ms, a priority of 0 to 2, and whether
+    /// quiescence and leases are on. `append_bytes_max` and `chunk_bytes_max` go down to a quarter of their defaults, `trailing_entries`
+    /// down to an eighth, and `snapshot_after_bytes` up to twice its default.
     #[serde(default)]
     pub has_mixed_settings: bool,
     /// By machine: how much faster than true time its clock runs, in parts per million. The clocks of further machines are exact.

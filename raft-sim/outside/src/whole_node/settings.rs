@@ -57,8 +57,8 @@ impl Settings {
     }
 }
 
-/// Gives a machine settings of its own, and new ones whenever the operator restarts it. `docs/how-to/upgrades.md` calls each such difference
-/// harmless, as long as every election timeout has at least three of the longest heartbeat intervals.
+/// Gives a machine settings of its own, and new ones whenever the operator restarts it. `docs/how-to/upgrades.md` allows each such
+/// difference, as long as every election timeout has at least three of the longest heartbeat intervals.
 fn mix(io: &mut Io<'_>, replica: &mut ReplicaConfig, drift_ppm: u32) {
     let (name, raft) = ([io.id() as u8, machine(io).restarts], &mut replica.raft);
     let mut bits = xxh3_64_with_seed(&name, rig(io).plan.seed);

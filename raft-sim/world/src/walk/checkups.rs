@@ -240,6 +240,7 @@ impl Cluster<'_> {
         }
         self.grow_and_snapshot(leader)?;
         let is_kept = self.at(leader).raft().snapshot_last() == before.snapshot;
+        // One such failure of the rule `waste` is unexplained, and no plan reproduces it: seed 86300286 at commit a9549927.
         demand(is_kept, "waste", leader, "replaces a snapshot that a follower is receiving")
     }
 
