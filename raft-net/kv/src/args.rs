@@ -27,7 +27,7 @@ pub(crate) struct Arguments {
 const EXIT_CODES: &str = "\
 Exit codes: 0 ok, 1 other, 2 usage or configuration, 3 disk failed or full, 4 data directory refused (damaged beyond what peers \
 can repair, not initialised, another node's, in use), 5 address can't be listened on, 6 key does not exist, 7 unavailable and nothing happened, \
-8 outcome unknown, 9 conflict, 10 status has found a problem.";
+8 outcome unknown, 9 conflict, 10 status detected a problem.";
 
 fn after_help() -> String {
     format!("{EXIT_CODES}\n\nTry it: {} demo", program::name())
@@ -74,7 +74,7 @@ pub(crate) enum Action {
     /// Create the data directories of a new cluster: identities, keys and the initial member list.
     #[command(subcommand)]
     Init(InitAction),
-    /// Show the state of every node, and compare the nodes. A problem ends with exit code 10, and a missing leader with 7.
+    /// Show the state of every node, and compare the nodes. Exits with code 10 if there is a problem, or 7 if there is no leader.
     Status {
         /// Show the link of each node to each peer instead: round trip, loss, window and queue.
         #[arg(long)]
@@ -84,10 +84,10 @@ pub(crate) enum Action {
     },
     /// Rebuild the cluster from one survivor after a majority is lost, or from a copy of one directory. Shows first what may be lost.
     Recover {
-        /// The data directory of a node that does not run. Of those that are left, take the one with the longest log.
+        /// The data directory of a stopped node. Choose the survivor with the longest log.
         #[arg(value_parser = path())]
         directory: PathBuf,
-        /// Do it.
+        /// Perform the recovery, instead of only showing what may be lost.
         #[arg(long)]
         yes: bool,
     },
@@ -103,7 +103,7 @@ pub(crate) enum Action {
     Watch(WatchArguments),
     /// Show the members of the cluster, and how far each one's log is behind the leader's.
     Members(ClientArguments),
-    /// Add a node that `serve` started without other nodes to the cluster. Returns when it is a voter.
+    /// Add a node to the cluster. Start it first with `serve` and no other nodes. Returns when it is a voter.
     Add {
         /// The node's address for HTTP clients.
         #[arg(value_name = "HOST:PORT")]
@@ -121,7 +121,7 @@ pub(crate) enum Action {
     },
     /// Remove a member from the cluster.
     Remove {
-        /// Its number.
+        /// The id of the member.
         id: u64,
         /// First make all other nodes ignore it. For a member that disrupts the cluster, because it is faulty
         /// or compromised.
@@ -132,7 +132,7 @@ pub(crate) enum Action {
     },
     /// Transfer the leadership. Returns when another node leads.
     Transfer {
-        /// The number of the next leader. Without it, the leader chooses the best candidate.
+        /// The id of the next leader. Without it, the leader chooses the best candidate.
         to: Option<u64>,
         #[command(flatten)]
         client: ClientArguments,
@@ -160,7 +160,7 @@ pub(crate) enum Action {
     Put(PutArguments),
     /// Delete a key.
     Del(DelArguments),
-    /// Add to a number.
+    /// Increment the number stored at a key.
     Incr(IncrArguments),
     /// Check a data directory.
     #[command(subcommand)]
@@ -302,7 +302,7 @@ pub(crate) struct ServeArguments {
 /// `replay`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Exit codes: 0 ok, 2 no recording, 3 invariant, 6 the node did something else, 7 panic."
+    after_help = "Exit codes: 0 ok, 2 no recording, 3 invariant, 6 the replay differs from the recording, 7 panic."
 )]
 pub(crate) struct ReplayArguments {
     /// The file of `serve --record`. The older ones beside it (FILE.1, FILE.2 and so on) come first.
@@ -335,16 +335,16 @@ pub(crate) struct RestoreArguments {
     /// The data directory to create.
     #[arg(long, value_name = "DIR", value_parser = path())]
     pub(crate) data: PathBuf,
-    /// The number of the new node.
+    /// The id of the new node.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) id: u64,
     /// The address at which other nodes will reach it.
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:7001", value_parser = address())]
     pub(crate) raft: String,
-    /// Its address for HTTP clients, for the commands that are printed. The default is port 8001 on the host of --raft.
+    /// Its address for HTTP clients, used in the suggested next commands. The default is port 8001 on the host of --raft.
     #[arg(long, value_name = "HOST:PORT", value_parser = address())]
     pub(crate) http: Option<String>,
-    /// File with the token of the clients, for the commands that are printed.
+    /// File with the client token, used in the suggested next commands.
     #[arg(long, env = "RAFT_KV_TOKEN_FILE", value_name = "FILE", value_parser = path())]
     pub(crate) token_file: Option<PathBuf>,
 }
@@ -361,7 +361,7 @@ pub(crate) struct ListArguments {
     /// Only keys after this one.
     #[arg(long, value_name = "KEY", allow_hyphen_values = true)]
     pub(crate) after: Option<String>,
-    /// List the keys as they were at this index, which the first page of the list has.
+    /// List the keys as they were at this log index. Use the index from the first page to get consistent pages.
     #[arg(long, value_name = "INDEX")]
     pub(crate) at: Option<u64>,
     #[command(flatten)]
@@ -374,7 +374,7 @@ pub(crate) struct WatchArguments {
     /// Only keys that begin with this.
     #[arg(default_value = "")]
     pub(crate) prefix: String,
-    /// Begin after this version, which an earlier change had. Without it, begin now.
+    /// Begin after the change with this version. Without it, show only new changes.
     #[arg(long, value_name = "VERSION")]
     pub(crate) from: Option<u64>,
     #[command(flatten)]
@@ -404,7 +404,7 @@ pub(crate) enum InitAction {
     },
     /// Step 2, on each machine: create a data directory with a new key. Prints a line with the public key, for step 3.
     Node {
-        /// The number of the node.
+        /// The id of the node.
         #[arg(long)]
         id: u64,
         /// The data directory. It must be absent or empty.
@@ -433,7 +433,7 @@ pub(crate) enum InitAction {
 pub(crate) enum JournalAction {
     /// Read the whole directory and check every checksum. Changes nothing.
     Verify {
-        /// The data directory of a node that does not run.
+        /// The data directory of a stopped node.
         #[arg(value_parser = path())]
         directory: PathBuf,
     },
@@ -482,13 +482,13 @@ pub(crate) enum Output {
 pub(crate) struct GetArguments {
     /// The key.
     pub(crate) key: String,
-    /// Read the state of the node that answers. It may be old.
+    /// Read the local state of the node that answers, which may be stale.
     #[arg(long)]
     pub(crate) stale: bool,
     /// Accept an answer that is up to this many milliseconds old.
     #[arg(long, value_name = "MS", conflicts_with = "stale")]
     pub(crate) max_age_ms: Option<u64>,
-    /// Accept any answer that has the write with this version, and all before it.
+    /// Accept any answer that reflects the write with this version and all earlier writes.
     #[arg(long, value_name = "VERSION", conflicts_with_all = ["stale", "max_age_ms"])]
     pub(crate) min_version: Option<u64>,
     #[command(flatten)]
@@ -551,7 +551,7 @@ pub(crate) struct IncrArguments {
 /// `bench`.
 #[derive(Debug, Args)]
 pub(crate) struct BenchArguments {
-    /// Numbers of clients. Each number is a run of its own.
+    /// Numbers of concurrent clients. Each number is measured in a separate run.
     #[arg(long, value_delimiter = ',', default_value = "1,16,64,256")]
     pub(crate) clients: Vec<usize>,
     /// Number of nodes.
@@ -560,7 +560,7 @@ pub(crate) struct BenchArguments {
     /// Operations of each client in a run. A single client makes three times as many.
     #[arg(long, default_value_t = 250)]
     pub(crate) operations: usize,
-    /// Bytes of a value.
+    /// Size of each value, in bytes.
     #[arg(long, default_value_t = 256)]
     pub(crate) value_bytes: usize,
     /// Protocol of the clients.
@@ -572,7 +572,7 @@ pub(crate) struct BenchArguments {
     /// Directory for the data, on the disk to measure.
     #[arg(long, value_name = "DIR", value_parser = path())]
     pub(crate) data: Option<PathBuf>,
-    /// Record each node to a file of this directory, to see what that costs.
+    /// Write a flight recording of each node to this directory, to measure the cost of recording.
     #[arg(long, value_name = "DIR", value_parser = path())]
     pub(crate) record: Option<PathBuf>,
 }

@@ -6,32 +6,32 @@ const GAUGES: &[(&str, &str)] = &[
     ("raft_term", "The current term."),
     ("raft_commit_index", "The last entry that this node knows to be committed."),
     ("raft_applied_index", "The last entry that this node has applied."),
-    ("raft_is_leader", "1 when leading."),
+    ("raft_is_leader", "1 while this node is the leader."),
     ("raft_has_leader", "1 while this node knows the leader of its term, which may be the node itself."),
     ("raft_member", "1 for each member, including this node, and 0 for a former member."),
     ("raft_voter", "1 for each member that votes, and 0 for a learner or a former member."),
     ("raft_abstaining", "1 while this node's log is damaged or rolled back, and not repaired yet."),
-    ("raft_safety_broken", "1 after the first proof that the cluster's safety is broken."),
-    ("raft_disk_low", "1 while the disk has less room than its reserve, and the node takes no new commands."),
-    ("raft_sessions", "Open sessions of clients."),
+    ("raft_safety_broken", "1 once this node has seen proof of a safety violation in the cluster."),
+    ("raft_disk_low", "1 while free disk space is below the reserve, so the node refuses new commands."),
+    ("raft_sessions", "Open client sessions."),
     (
         "raft_follower_lag_entries",
-        "Entries of this leader that the peer has not acknowledged; 0 at other nodes. For a peer that has never answered this leader, only those that came since it was first asked.",
+        "On the leader, the entries that the peer has not acknowledged; 0 on other nodes. For a peer that has never answered this leader, only the entries appended since it was first contacted.",
     ),
     (
         "raft_link_up",
-        "1 while the peer answers on its link; 0 if it is out of reach, or has no links. An idle link keeps its last value.",
+        "1 while the peer responds on its link; 0 if it is unreachable or does not use the link protocol. An idle link keeps its last value.",
     ),
-    ("raft_link_round_trip_seconds", "The usual round trip to the peer, without its disk."),
+    ("raft_link_round_trip_seconds", "The typical round-trip time to the peer, excluding its disk latency."),
     ("raft_link_window_bytes", "The congestion window to the peer."),
-    ("raft_link_queue_bytes", "Bytes for the peer that wait in its link, or are not acknowledged yet."),
+    ("raft_link_queue_bytes", "Bytes that are queued for the peer, or sent but not yet acknowledged."),
 ];
 
 const COUNTERS: &[(&str, &str)] = &[
-    ("raft_elections_total", "Changes of leader seen."),
+    ("raft_elections_total", "Leader changes that this node has seen."),
     (
         "raft_requests_total",
-        "Proposals and linearizable queries, by outcome: done, opened, closed, answered, lost, unknown, refused or expired. A call of a `Client` counts once, whatever its retries.",
+        "Proposals and linearizable queries, by outcome: done, opened (a session), closed (a session), answered (a query), lost, unknown, refused or expired. A `Client` call counts once, however often it retries.",
     ),
     (
         "raft_snapshots_written_total",
@@ -39,39 +39,39 @@ const COUNTERS: &[(&str, &str)] = &[
     ),
     (
         "raft_snapshots_restored_total",
-        "Snapshots that have replaced the state: those of a leader, and this node's own at its start.",
+        "Snapshots loaded into the state machine: received from a leader, or read from disk at startup.",
     ),
     ("raft_snapshot_sent_bytes_total", "Bytes of snapshots that were sent to other members."),
-    ("raft_disk_batches_total", "Batches of the journal."),
-    ("raft_disk_syncs_total", "Syncs of the journal."),
-    ("raft_disk_bytes_total", "Bytes that the journal wrote, with padding."),
+    ("raft_disk_batches_total", "Write batches of the journal (the on-disk log)."),
+    ("raft_disk_syncs_total", "Disk syncs made by the journal."),
+    ("raft_disk_bytes_total", "Bytes that the journal wrote, including padding."),
     ("raft_disk_entries_total", "Entries made durable."),
-    ("raft_disk_scrubbed_bytes_total", "Bytes of the log and the snapshot that were read again and checked."),
-    ("raft_disk_damaged_files_total", "Damaged files that this check or the node's start has found."),
+    ("raft_disk_scrubbed_bytes_total", "Log and snapshot bytes that scrubbing has reread and verified."),
+    ("raft_disk_damaged_files_total", "Damaged files detected by scrubbing or at startup."),
     ("raft_datagrams_in_total", "Datagrams that arrived, valid or not."),
     ("raft_datagrams_out_total", "Datagrams handed to the kernel."),
-    ("raft_datagrams_unsent_total", "Datagrams that were not sent: no room, too large, or no route."),
+    ("raft_datagrams_unsent_total", "Datagrams that were not sent: buffer full, too large, or no route."),
     ("raft_link_packets_sent_total", "Packets with messages that were sent to the peer."),
-    ("raft_link_packets_lost_total", "Those of them that were lost."),
+    ("raft_link_packets_lost_total", "Packets with messages that were sent to the peer and lost."),
     ("raft_receive_errors_total", "Failed reads from the socket."),
     ("raft_dropped_total", "Received datagrams and messages that were dropped, by reason."),
     (
         "raft_violations_total",
-        "Messages that break a rule of Raft, by kind; a kind appears with its first violation.",
+        "Messages that violate the Raft protocol, by kind. The series for a kind appears with its first violation.",
     ),
 ];
 
 const DISTRIBUTIONS: &[(&str, &str)] = &[
     (
         "raft_proposal_seconds",
-        "The time from a command's arrival at this node to its response, with all tries of a client.",
+        "The time from a command's arrival at this node to its response, including a client's retries.",
     ),
     (
         "raft_apply_seconds",
-        "The time of the state machine for an entry: the mean of each batch, with its queries and its commit to a store.",
+        "State machine time per entry, averaged over each batch, including the batch's queries and its commit to a store.",
     ),
-    ("raft_disk_batch_seconds", "The time of each batch."),
-    ("raft_disk_sync_seconds", "The time of the slowest sync of each batch."),
+    ("raft_disk_batch_seconds", "The duration of each write batch of the journal."),
+    ("raft_disk_sync_seconds", "The duration of the slowest sync in each write batch."),
 ];
 
 pub(super) fn describe() {

@@ -58,28 +58,28 @@ const EVENTS_NEAR: u64 = 20;
 pub(crate) struct BugsArguments {
     /// Bugs by name, as in B01 [default: all]
     names: Vec<String>,
-    /// List the catalogue, plant nothing
+    /// List the planted bugs without applying them
     #[arg(long)]
     list: bool,
-    /// Look for them with `explore` instead of seeds: for each bug that names a small world. With --shrink: with both, to compare
+    /// Use `explore` instead of seeds, for each bug that names a small model. With --shrink, use both and compare them
     #[arg(long)]
     explore: bool,
-    /// Look for them with `cargo outside` [default names: the bugs that only it can catch]
+    /// Use the complete-node simulation, `cargo outside` [default names: the bugs that only it can catch]
     #[arg(long, conflicts_with_all = ["explore", "shrink", "table"])]
     outside: bool,
-    /// Take the bugs of many groups, and look for them with `cargo groups`
+    /// Use the multi-Raft bugs and their simulation, `cargo groups`
     #[arg(long, conflicts_with_all = ["explore", "shrink", "table", "outside"])]
     groups: bool,
-    /// Make a failing run of each bug small, for so long at most: 90s, 10m
+    /// Shrink a failing run of each bug, for at most this long: 90s, 10m
     #[arg(long, value_parser = parse_duration, value_name = "TIME")]
     shrink: Option<Duration>,
-    /// Ask `why` when the small run was lost, for so long at most, and compare that with the first wrong result of the bug
+    /// Run `why` on the shrunk run for at most this long, and compare its answer with the bug's first wrong result
     #[arg(long, value_parser = parse_duration, value_name = "TIME", requires = "shrink")]
     why: Option<Duration>,
-    /// Put the results into the table of this Markdown file; its other rows and its text stay
+    /// Update the table in this Markdown file with the results; other rows and text are kept
     #[arg(long, value_name = "FILE", conflicts_with = "explore")]
     table: Option<PathBuf>,
-    /// Keep the seeds that catch each bug in this file, and hunt only the bugs that their seeds no longer catch
+    /// Store the seeds that catch each bug in this file, and search again only for bugs that their stored seeds no longer catch
     #[arg(long, value_name = "FILE", conflicts_with_all = ["explore", "shrink", "outside", "groups"])]
     witnesses: Option<PathBuf>,
 }

@@ -20,7 +20,7 @@ pub(crate) struct CheckArguments {
     /// The history: Jepsen's history.edn, history.txt or jepsen.log, or what `replay --history` wrote. It may be compressed
     /// with gzip
     file: PathBuf,
-    /// What the clients used. kv: strings by key, each initially empty; kv-nopart: the same, but all keys are checked as one
+    /// The data model. kv: strings by key, each initially empty; kv-nopart: the same, but all keys are checked as one
     /// object; etcd or register: registers with :read, :write and :cas, initially nil; mutex: a lock; multi-register:
     /// transactions on registers
     #[arg(long, value_name = "kv|kv-nopart|etcd|mutex|multi-register")]

@@ -27,10 +27,10 @@ const SEEDS_USUAL: u64 = 5;
 /// Which hunt to measure.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct CoverageArguments {
-    /// Print the source of the missed and rare regions in the files whose path contains one of these texts, as in raft/leader.rs
+    /// Print the code that is never or rarely executed, for files whose path contains one of these strings, as in raft/leader.rs
     #[arg(value_name = "TEXT")]
     patterns: Vec<String>,
-    /// The seeds to run, as A..B without B
+    /// The seeds to run, as A..B (B is excluded)
     #[arg(long, value_parser = parse_seeds, value_name = "A..B", default_value = "0..200")]
     seeds: Range<u64>,
     /// End with exit code 8 if the seeds execute less than this share of the regions of a folder

@@ -9,10 +9,10 @@ use super::{EXIT_OK, out, replay};
 /// The runs to compare.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct DiffArguments {
-    /// A seed, or the file of a setup
+    /// A seed, or a plan file
     #[arg(value_name = "SEED|FILE")]
     one: String,
-    /// Another one
+    /// The seed or plan file to compare it with
     #[arg(value_name = "SEED|FILE")]
     other: String,
 }

@@ -19,21 +19,21 @@ use super::{EXIT_OK, hint, out, parse_duration};
 /// The worlds to search, and when to stop.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ExploreArguments {
-    /// Worlds by name [default: all small ones]
+    /// The models to check, by name [default: all small models]
     #[arg(value_name = "WORLD")]
     worlds: Vec<String>,
-    /// List the worlds, search nothing
+    /// List the models without checking them
     #[arg(long)]
     list: bool,
     #[command(flatten)]
     own: Own,
-    /// Stop the search of a world after this time: 90s, 10m, 8h
+    /// Stop checking a model after this time: 90s, 10m, 8h
     #[arg(long = "for", value_parser = parse_duration, value_name = "TIME")]
     time: Option<Duration>,
-    /// Stop the search of a world when it takes about so many GiB of memory
+    /// Stop checking a model when the search uses about this many GiB of memory
     #[arg(long, value_name = "GIB", default_value_t = 8, value_parser = clap::value_parser!(u64).range(1..=1 << 20))]
     memory: u64,
-    /// The file for the counterexample; a world with a script prints its own
+    /// The file for the counterexample; a scripted model prints its counterexample instead
     #[arg(long, value_name = "FILE", default_value = "explored.json")]
     out: PathBuf,
 }
@@ -41,34 +41,34 @@ pub(crate) struct ExploreArguments {
 /// A world of your own. Each bound holds for all servers together.
 #[derive(Args, Clone, Debug)]
 struct Own {
-    /// Search a world with so many voters, and the bounds below
+    /// Check a custom model with this many voters and the bounds below
     #[arg(long, value_name = "N", conflicts_with = "worlds")]
     voters: Option<u8>,
     /// The highest term
     #[arg(long, value_name = "N", default_value_t = 1, requires = "voters")]
     terms: u8,
-    /// Timer expiries, and election timeouts without a message from a leader
+    /// Maximum number of timer expiries, and of election timeouts without a message from a leader
     #[arg(long, value_name = "N", default_value_t = 1, requires = "voters")]
     timeouts: u8,
-    /// Commands
+    /// Maximum number of proposed commands
     #[arg(long, value_name = "N", default_value_t = 0, requires = "voters")]
     proposals: u8,
-    /// Reads
+    /// Maximum number of reads
     #[arg(long, value_name = "N", default_value_t = 0, requires = "voters")]
     reads: u8,
-    /// The highest round of heartbeats of a leader; without this bound, a world with reads has no end
+    /// The highest heartbeat round of a leader; without this bound, a model with reads would be infinite
     #[arg(long, value_name = "N", default_value_t = 2, requires = "voters")]
     rounds: u8,
-    /// Crashes, each with a restart
+    /// Maximum number of crashes, each followed by a restart
     #[arg(long, value_name = "N", default_value_t = 0, requires = "voters")]
     restarts: u8,
-    /// Restarts after which a sector of a disk is damaged
+    /// Maximum number of restarts with a damaged disk sector
     #[arg(long, value_name = "N", default_value_t = 0, requires = "voters")]
     damages: u8,
-    /// Membership changes: a new server replaces the first one
+    /// Maximum number of membership changes, in which a new server replaces the first server
     #[arg(long, value_name = "N", default_value_t = 0, requires = "voters")]
     changes: u8,
-    /// Crashes may come while a disk writes
+    /// Allow crashes during a disk write
     #[arg(long, requires = "voters")]
     slow_disks: bool,
 }

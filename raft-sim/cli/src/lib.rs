@@ -61,7 +61,7 @@ pub(crate) const EXIT_USAGE: u8 = 2;
 struct Arguments {
     #[command(subcommand)]
     command: Option<Command>,
-    /// Print the tables of all effects, situations and costs
+    /// Print the full tables of fault effects, rare situations reached, and costs
     #[arg(long)]
     details: bool,
 }
@@ -70,7 +70,7 @@ struct Arguments {
 enum Command {
     #[command(flatten)]
     Shared(Shared),
-    /// Estimates the event after which a failure was all but certain.
+    /// Estimates which event made a failure almost certain.
     Why(why::WhyArguments),
     /// Model checking: tries every order of events in a small cluster of the production core.
     Explore(explore::ExploreArguments),
@@ -78,28 +78,28 @@ enum Command {
     Check(check::CheckArguments),
     /// Runs fixed plans, and compares their speed in virtual time with recorded results.
     Speed(speed::SpeedArguments),
-    /// Plants known bugs one by one and measures how soon each is caught.
+    /// Applies planted bugs (deliberate mistakes) one by one, and measures how soon each is caught.
     Bugs(bugs::BugsArguments),
     /// Mutation testing: measures how many of the changes that cargo-mutants makes to the core are caught.
     Mutants(mutants::MutantsArguments),
-    /// Lists the code of the core that no seed of a hunt executes, and the code that few do.
+    /// Lists the code of the core that no seed executes, and the code that few seeds execute.
     Coverage(coverage::CoverageArguments),
 }
 
 /// The commands that each world has.
 #[derive(Subcommand, Debug)]
 enum Shared {
-    /// Runs many seeds: safety at every step, linearizability and liveness at the end of each.
+    /// Runs many seeds, checking safety at every step, and linearizability and liveness at the end of each run.
     Run(run::RunArguments),
     /// Adds up the results of `run --shard` into one report; exit code 2 if a shard is missing.
     Merge(merge::MergeArguments),
-    /// Runs one seed again, or an edited setup, and prints the results.
+    /// Runs one seed again, or a plan file, and prints the results.
     Replay(replay::ReplayArguments),
-    /// Makes a failing run small: fewer faults, nodes, clients and events.
+    /// Reduces a failing run to fewer faults, nodes, clients and events.
     Shrink(shrink::ShrinkArguments),
-    /// Shows the first thing that two runs do differently.
+    /// Shows the first event in which two runs differ.
     Diff(diff::DiffArguments),
-    /// Prints the setup of a seed, as a file to edit and replay.
+    /// Prints the plan of a seed (its settings, load and faults) as JSON to edit and replay.
     #[command(visible_alias = "plan")]
     Setup(setup::SetupArguments),
 }
@@ -109,14 +109,14 @@ enum Shared {
 #[command(
     name = "raft-sim",
     version,
-    after_help = "Exit codes: 0 ok, or only known defects; 1 two runs differ; 2 wrong usage or input; 3 invariant; \
+    after_help = "Exit codes: 0 ok, or only known issues; 1 two runs differ; 2 wrong usage or input; 3 invariant; \
     4 linearizability; 5 availability or progress; 6 a run is not reproducible; 7 panic; 8 a planted bug was missed; 9 undecided."
 )]
 #[allow(clippy::large_enum_variant, reason = "a program has one command")]
 enum OtherCommand {
     #[command(flatten)]
     Shared(Shared),
-    /// Plants this world's bugs in a copy of the source, and looks for each one. Run it in the checkout.
+    /// Applies this simulation's planted bugs to a copy of the source, and checks that each is caught. Needs a checkout.
     Bugs {
         /// Bugs by name [default: all]
         names: Vec<String>,

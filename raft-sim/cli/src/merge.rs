@@ -13,13 +13,13 @@ use super::summary::{Occasion, Totals};
 /// The files to merge.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct MergeArguments {
-    /// What `run --shard I/N --results FILE` wrote: a file for each shard
+    /// The files that `run --shard I/N --results FILE` wrote, one for each shard
     #[arg(required = true, value_name = "FILES")]
     files: Vec<PathBuf>,
-    /// Print the tables of all effects, situations and costs
+    /// Print the full tables of fault effects, rare situations reached, and costs
     #[arg(long)]
     details: bool,
-    /// Write the share of seeds that reached each effect and situation, from which the coverage minimums follow
+    /// Write the share of seeds that reached each fault effect and rare situation; the coverage minimums are derived from these shares
     #[arg(long, value_name = "FILE")]
     shares: Option<PathBuf>,
 }

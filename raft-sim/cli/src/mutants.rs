@@ -29,22 +29,22 @@ const SLOW_TESTS: [&str; 3] = ["::explore::", "::slow_disks::", "however_many_di
 /// Which mutants to judge, and how.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct MutantsArguments {
-    /// Only the mutants whose name contains one of these texts, as in raft/leader.rs [default: all]
+    /// Only the mutants whose name contains one of these strings, as in raft/leader.rs [default: all]
     #[arg(value_name = "TEXT")]
     patterns: Vec<String>,
     /// Every N-th mutant, from number I on: 0/25 is a sample of 4 %
     #[arg(long, value_name = "I/N", default_value = "0/1")]
     shard: Shard,
-    /// Judge the patches in this folder instead. A text is the name of one of them
+    /// Test the patches in this folder instead of mutants. Each TEXT is then the name of a patch
     #[arg(long, value_name = "FOLDER", conflicts_with = "shard")]
     patches: Option<PathBuf>,
-    /// The hunt for each mutant; coverage below its minimum counts as a catch
+    /// The seeds to run for each mutant; coverage below its minimum also counts as catching it
     #[arg(long, value_parser = parse_seeds, value_name = "A..B", default_value = "0..60")]
     seeds: Range<u64>,
-    /// Do not run the tests of the core for what the hunt missed
+    /// Do not run the core's tests on mutants that the seeds missed
     #[arg(long)]
     no_tests: bool,
-    /// A mutant hangs if no seed and no test ends for so long
+    /// Treat a mutant as hanging if no seed and no test finishes for this long
     #[arg(long, value_parser = parse_duration, value_name = "TIME", default_value = "60s")]
     timeout: Duration,
 }

@@ -28,7 +28,7 @@ const KV: &str = "raft-kv";
 /// The run to repeat, and the output.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ReplayArguments {
-    /// A seed, the file of a setup that `setup` or `shrink` wrote, or the recording of `raft-kv serve --record`
+    /// A seed, a plan file from `setup` or `shrink`, or a flight recording from `raft-kv serve --record`
     #[arg(value_name = "SEED|FILE")]
     what: String,
     /// Write a page that shows the run; it opens in any browser, without a network
@@ -51,7 +51,7 @@ pub(crate) struct ReplayArguments {
     /// Write a log for ShiViz, with vector clocks
     #[arg(long, value_name = "FILE")]
     shiviz: Option<PathBuf>,
-    /// Write a folder with all of that, to attach to a report
+    /// Write a folder with all of these outputs, to attach to a bug report
     #[arg(long, value_name = "FOLDER")]
     bundle: Option<PathBuf>,
 }
@@ -74,7 +74,7 @@ pub(crate) struct Part {
     /// Only these milliseconds, as in 2000..2100; for multi-Raft, with the messages of all groups
     #[arg(long, value_name = "A..B", value_parser = parse_milliseconds)]
     messages: Option<Range<u64>>,
-    /// Only the last lines of all that
+    /// Only this many lines from the end of the filtered trace
     #[arg(long, value_name = "LINES")]
     last: Option<usize>,
 }

@@ -31,13 +31,13 @@ static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 /// The seeds to run, and the output.
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct RunArguments {
-    /// The seeds to run, as A..B without B [default: 0..1000; 0..100 for the whole node, 0..200 for multi-Raft]
+    /// The seeds to run, as A..B (B is excluded) [default: 0..1000; 0..100 for `cargo outside`, 0..200 for `cargo groups`]
     #[arg(long, value_parser = parse_seeds, value_name = "A..B")]
     seeds: Option<Range<u64>>,
     /// Run seeds for this long instead: 90s, 10m, 8h
     #[arg(long = "for", value_parser = parse_duration, value_name = "TIME")]
     time: Option<Duration>,
-    /// Runs at a time [default: the number of cores]
+    /// Number of seeds to run in parallel [default: the number of cores]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     jobs: Option<u16>,
     /// Write one JSON object for each seed to this file
@@ -46,7 +46,7 @@ pub(crate) struct RunArguments {
     /// Write the results to this file as JUnit XML, for CI servers
     #[arg(long, value_name = "FILE")]
     junit: Option<PathBuf>,
-    /// Stop at the first failure that is no known defect; in `cargo sim`, panics of the core are only counted
+    /// Stop at the first failure that is not a known issue; in `cargo sim`, panics of the core are only counted
     #[arg(long)]
     until_caught: bool,
     /// Run one part of the seeds: 0/8 is the first of eight, 7/8 the last. `merge` puts the results together
@@ -55,7 +55,7 @@ pub(crate) struct RunArguments {
     /// Write the results to this file for `merge`
     #[arg(long, value_name = "FILE", conflicts_with_all = ["time", "until_caught"])]
     results: Option<PathBuf>,
-    /// Print the tables of all effects, situations and costs; multi-Raft always prints its counts
+    /// Print the full tables of fault effects, rare situations reached, and costs; multi-Raft always prints its counts
     #[arg(long)]
     details: bool,
 }

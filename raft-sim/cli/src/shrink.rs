@@ -22,16 +22,16 @@ const SEARCH_BYTES_MAX: usize = 2 << 30;
 /// The run to make small, and the output.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ShrinkArguments {
-    /// A failing seed, the file of a setup (that of an earlier `shrink` goes on from there), or a file of steps
+    /// A failing seed, a plan file (pass the output of an earlier `shrink` to continue it), or a counterexample from `explore`
     #[arg(value_name = "SEED|FILE")]
     what: String,
-    /// The smallest setup so far [default: shrunk-SEED.json, shrunk-FILE; the standard output for the whole node and multi-Raft]
+    /// Where to write the smallest plan so far [default: shrunk-SEED.json or shrunk-FILE; standard output for `cargo outside` and `cargo groups`]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     /// Stop after this time: 90s, 10m, 8h
     #[arg(long = "for", value_parser = parse_duration, value_name = "TIME", default_value = "2m")]
     time: Duration,
-    /// The steps that `explore` found for the same mistake: say how much longer the result is
+    /// A counterexample from `explore` for the same bug; report how much longer the shrunk run is
     #[arg(long, value_name = "FILE")]
     shortest: Option<PathBuf>,
 }

@@ -55,7 +55,7 @@ pub(crate) struct SpeedArguments {
     /// The file of recorded results, which names the plans in its folder [default: raft-sim/bugs/speed/results.json]
     #[arg(value_name = "FILE")]
     results: Option<PathBuf>,
-    /// Record the present figures in that file
+    /// Record the current results in that file
     #[arg(long)]
     write: bool,
 }

@@ -23,13 +23,13 @@ use super::{EXIT_OK, EXIT_USAGE, hint, out, parse_duration, parse_seeds, replay,
 /// The run, and how closely to look.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct WhyArguments {
-    /// A failing seed, or the file of a setup; with the file of `shrink`, this is much faster
+    /// A failing seed, or a plan file; a plan from `shrink` is much faster
     #[arg(value_name = "SEED|FILE")]
     what: String,
     /// Write a page that shows the run, with this event and the share of continuations that fail
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
-    /// Random continuations to try from each event; only 16 if these all end alike
+    /// Number of random continuations to try from each event; only 16 if those all have the same outcome
     #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u64).range(4..=10_000))]
     futures: u64,
     /// Stop after this time: 90s, 10m, 8h

@@ -10,6 +10,6 @@ fn main() -> std::process::ExitCode {
                 report(plan, None, options.trace, detailed.clone())
             })
         },
-        "Runs nodes of many groups under faults, and judges each group.",
+        "Simulates multi-Raft nodes under faults, and checks each group.",
     )
 }

@@ -7,6 +7,6 @@ fn main() -> std::process::ExitCode {
     let run = |plan: &Plan, trace| run_recorded(plan, &whole_node::start, None, trace);
     raft_sim_cli::main_of(
         &|_| worlds::new(Plan::of_seed, move |plan, options| report(plan, options.trace, &run)),
-        "Runs the whole node under faults that last, and demands that a healthy majority serves.",
+        "Simulates complete nodes under lasting faults, and checks that a healthy majority stays available.",
     )
 }
