@@ -40,7 +40,7 @@ exemptions! {
     ClocksBeyondBound "clocks-beyond-bound" 200
         "Clocks drift more than a lease allows, so a read is stale. The client retries it.",
     UnnoticedRollback "unnoticed-rollback" 50
-        "A node starts unnoticed from an old copy of its disk. If safety then fails, only the rollback rules remain.",
+        "A node starts unnoticed from an old copy of its disk. After a safety violation, only the rollback rules are checked.",
     SilentLoss "silent-loss" 10
         "A disk loses synced data without a trace. The run treats that like an unnoticed rollback.",
     QuorumLost "quorum-lost" 100
@@ -54,7 +54,7 @@ exemptions! {
     WrongAnswers "wrong-answers" 40
         "A replica with a wrong state answers clients. The history is checked up to that answer.",
     ShortTimeout "short-timeout" 90
-        "A timeout is too short for the network or the disks. Progress is not required if a node says so.",
+        "A timeout is too short for the network or the disks. Progress is not required if a node reports the short timeout.",
     SlowTransfer "slow-transfer" 10
         "An election takes longer than a leadership transfer waits. The last transfer may fail.",
     LongCommand "long-command" 40

@@ -17,10 +17,13 @@ The node records each sample, so in your own program the exporter's `set_buckets
 
 | label | is on |
 |---|---|
-| `node` | all |
-| `cluster` | all, except for the first of the clusters that run in a process. While that has no node there, a new cluster takes its place. After `raft_net::label_all_clusters()`, that one has it too |
-| `peer` | those that speak of a peer |
-| `outcome`, `reason`, `kind` | those that count by it |
+| `node` | all metrics |
+| `cluster` | all metrics of the second and later clusters in a process |
+| `peer` | metrics about one peer |
+| `outcome`, `reason`, `kind` | counters that are split by that label |
+
+The first cluster in a process has no `cluster` label. If all its nodes stop, the next new cluster becomes the unlabelled one.
+`raft_net::label_all_clusters()` labels every cluster.
 
 ";
 
