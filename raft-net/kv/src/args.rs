@@ -84,7 +84,7 @@ pub(crate) enum Action {
     },
     /// Rebuild the cluster from one survivor after a majority is lost, or from a copy of one directory. Shows first what may be lost.
     Recover {
-        /// The data directory of a stopped node. Choose the survivor with the longest log.
+        /// The data directory of a stopped node. Choose an intact survivor whose last entry has the highest term, and then the highest index.
         #[arg(value_parser = path())]
         directory: PathBuf,
         /// Perform the recovery, instead of only showing what may be lost.
