@@ -92,9 +92,12 @@ async fn any_member_of_a_group_changes_its_members() {
         .await;
     assert_eq!(leaver.propose(8).await.unwrap_err().retry(), Retry::Elsewhere);
     let mut fed = feed.next().await;
-    // The replica may not have applied the first command when the feed began.
+    // The replica may not have applied the first command when the feed began, and a snapshot may have overtaken the feed since.
     if fed.as_ref().is_ok_and(|(_, token)| *token == 7) {
         fed = feed.next().await;
+    }
+    if let Err(FeedError::Gone { first, .. }) = fed {
+        fed = leaver.feed(first).next().await;
     }
     assert_eq!(fed, Err(FeedError::Removed));
 

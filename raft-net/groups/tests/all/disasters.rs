@@ -118,6 +118,9 @@ fn a_batch_frees_more_of_the_reserve_if_the_freed_space_is_taken() {
     let mut config = site::config(&cluster, 1);
     (config.options.segment_bytes, config.options.batch_bytes_max) = (64 << 10, 16 << 10);
     (config.directory, config.disk.reserve_bytes) = (folder.join("disk/groups"), 0);
+    // The reserve also holds two of the longest messages. With these limits, it is complete with ten files.
+    let raft = &mut config.options.replica.raft;
+    (raft.command_bytes_max, raft.append_bytes_max, raft.chunk_bytes_max) = (16 << 10, 16 << 10, 16 << 10);
     let path = config.directory.clone();
     let files = |prefix: &str| {
         let names = fs::read_dir(&path).unwrap().map(|file| file.unwrap().file_name().into_string().unwrap());
@@ -137,6 +140,7 @@ fn a_batch_frees_more_of_the_reserve_if_the_freed_space_is_taken() {
                 return assert_eq!(node.figures().await.unwrap().replicas.running, 1);
             }
             let result = client.propose(token).await;
+            assert!(result.is_ok() || files("log-") != segments, "{result:?}");
             assert!(!matches!(result, Err(CallError::Stopped | CallError::UnknownOutcome)), "{result:?}");
         }
         panic!("the log has begun no segment");
