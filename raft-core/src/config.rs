@@ -50,19 +50,20 @@ pub struct Config {
     pub recall_timeout: Span,
     /// The most bytes of entries in one append message, except that a single entry always fits.
     pub append_bytes_max: u64,
-    /// The most bytes of unacknowledged entries sent to a follower, unless its link allows more.
+    /// The limit on the bytes of unacknowledged entries for each follower, which a link (`wire::Links`) may raise.
     ///
     /// A link raises the limit to what its congestion window has space for, up to `unsynced_bytes_max`.
     pub window_bytes_max: u64,
-    /// The most unacknowledged append messages sent to a follower without a link.
+    /// The maximum number of unacknowledged append messages for each follower, used only if there is no link to it.
     pub window_appends_max: usize,
     /// The bytes of uncommitted entries above which a leader refuses proposals.
     ///
     /// Above this limit, a follower keeps uncommitted entries that are durable only on disk.
     pub uncommitted_bytes_max: u64,
-    /// The size of the largest command that a node accepts.
+    /// The size of the largest command that a node accepts, including the header that the replica adds.
+    /// `NodeConfig::new` adds 1 KiB for that header.
     pub command_bytes_max: u64,
-    /// The bytes of writes waiting for the disk above which proposals are refused.
+    /// Proposals are refused while more than this many bytes are waiting to be written to disk.
     ///
     /// Use the same value on every member, because a follower with a lower value receives parts of a snapshot several
     /// times.
@@ -88,14 +89,14 @@ pub struct Config {
     /// A leader's snapshot that is refused takes no disk space. If the node's own snapshot is refused, its log keeps
     /// growing, and it tries again later. Use the same value on every member.
     pub snapshot_bytes_max: u64,
-    /// The most unacknowledged snapshot chunks sent to a follower without a link.
+    /// The maximum number of unacknowledged snapshot chunks for each follower, used only if there is no link to it.
     pub chunks_in_flight_max: usize,
     /// The number of entries kept in the log behind a snapshot, so that a slightly lagging follower needs no snapshot.
     ///
     /// Entries more than 8 MiB before the end of the log are discarded anyway, unless `cache_bytes_max` is too small
     /// for the node to know their size.
     pub trailing_entries: u64,
-    /// The bytes of new entries for which a leader postpones log compaction while a follower is catching up.
+    /// While a follower catches up, the leader postpones log compaction until this many more bytes are applied.
     ///
     /// While a follower receives a snapshot, or catches up on entries that it covers, no newer snapshot replaces it
     /// until this many bytes of later entries are applied. After that, the follower must start again. The limit should

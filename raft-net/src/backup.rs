@@ -146,8 +146,9 @@ impl<S: StateMachine> Node<S> {
 }
 
 impl<S: StateMachine> Client<S> {
-    /// Writes a backup of this replica's state to a new file, as [`Node::back_up`] does, and returns the last entry that it has. The
-    /// client's timeout limits only the wait for a leader, since a large state may take any time to write.
+    /// Writes a backup of this replica's state to a new file, as [`Node::back_up`] does, and returns the id of the last
+    /// log entry that the backup covers. The client's timeout limits only the wait for a leader, since a large state
+    /// may take any time to write.
     ///
     /// # Errors
     /// [`ClientError`]; also if the file exists.

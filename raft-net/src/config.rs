@@ -104,7 +104,7 @@ pub struct RecordConfig {
     pub file: PathBuf,
     /// The disk space for all recordings, which must be at least four times the size of the node's state.
     pub bytes_max: u64,
-    /// The name of your program, which says whose state machine a replay needs.
+    /// The name of your program. It is stored in the recording, to identify the program that can replay it.
     pub program: String,
     /// The version of your program.
     pub version: String,

@@ -256,8 +256,8 @@ pub fn join(
 /// [`Node::replace_member`](crate::Node::replace_member).
 ///
 /// # Errors
-/// Returns the errors of [`generate`] and [`join`], which this function combines. If the directory was empty before a
-/// failed call, wipe it before you try again.
+/// Returns the errors of [`generate`] and [`join`], which this function combines. A failed call can leave files behind.
+/// Delete them before you try again, but only if the directory was empty before the call.
 pub fn prepare(
     directory: &Path,
     id: NodeId,

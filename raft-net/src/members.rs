@@ -257,9 +257,9 @@ where
     }
 }
 
-/// These calls work at any member, and go on for as long as a leader works on them, whatever the client's timeout is.
-/// Their only errors are [`ClientError::Member`] and [`ClientError::NotMember`], and they are safe to repeat.
-/// [`Node::add_member`] describes them in full.
+/// You can call the following membership methods at any member. They wait for as long as a leader is working on the
+/// change, even beyond the client's timeout. Their only errors are [`ClientError::Member`] and
+/// [`ClientError::NotMember`], and they are safe to repeat. [`Node::add_member`] describes them in full.
 ///
 /// In a multi-Raft group, if you drop the future, the leader cancels the change after about ten seconds, unless the new
 /// member has caught up.

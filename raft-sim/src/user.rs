@@ -333,8 +333,9 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
     ///
     /// `name` is the name that the failure shows: one of the simulator's rules, or an invariant that you have already added.
     ///
-    /// A run cannot continue after a rule about the cluster is violated. Such a run ends there and is checked up to that
-    /// point, except by [`Clients::check`]. The output counts these runs.
+    /// If the rule is about the cluster itself, a run that violates it does not fail, but cannot continue either. The
+    /// run ends at the violation. The other rules are checked up to that point, but [`Clients::check`] is skipped. The
+    /// output counts these runs.
     ///
     /// # Panics
     /// If no rule has that name.
@@ -529,7 +530,8 @@ impl<S: Machine + Send, C: Clients<S>> Check<S, C> {
     ///
     /// # Panics
     /// If a run fails. The message gives the violated rule, the size of the shrunk run, the path of an HTML page that shows
-    /// the run, and the command that replays it. A line `lost:` may name the event that made the failure all but certain.
+    /// the run, and the command that replays it. It may also have a line that starts with `lost:`, which names the
+    /// event after which the run almost always fails.
     ///
     /// Also if there is no seed to run, or if an environment variable is not a number.
     pub fn run(&self) -> Summary {

@@ -79,11 +79,12 @@ impl core::error::Error for OpenError {}
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum GroupError {
-    /// This node has no replica of the group: it never had one, or that was removed.
+    /// This node never had a replica of the group, or the replica was removed.
     Unknown(GroupId),
     /// This node has a replica of the group already.
     Exists(GroupId),
-    /// The replica does not run yet. A request puts it first in line.
+    /// The replica is not ready yet, so try again. If it is waiting to start, a request moves it to the front of the
+    /// queue.
     Starting(GroupId),
     /// The replica is being removed.
     Removing(GroupId),
@@ -151,9 +152,12 @@ pub enum EnterRefusal {
     NoMember(NodeId),
     /// The replica is a voter already, so it can't take the place of another member.
     AlreadyVoter,
-    /// The replica was cut off for a while, and may have entered and been removed again meanwhile.
+    /// This node was unreachable for a while during the call. In that time the group may have made the replica a voter
+    /// and then removed it, so the leader refuses rather than undo that removal. If the node should still become a
+    /// voter, repeat the call.
     Outdated,
-    /// The state with which the replica has started differs from the leader's first state, by their [digests](raft_core::replica::StateMachine::digest).
+    /// The new replica's initial state has a different [digest](raft_core::replica::StateMachine::digest) from the
+    /// leader's initial state.
     StateDiffers,
     /// The host has called [`cancel_enter`](crate::Groups::cancel_enter), or the replica has stopped.
     Cancelled,

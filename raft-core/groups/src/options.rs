@@ -50,19 +50,21 @@ pub struct Options {
     pub groups_max: usize,
     /// The size of one segment file of the shared log, which must be a multiple of 512.
     ///
-    /// Keep it above `unsynced_bytes_max`, because the reserve for a full disk is two segments, and a longer burst of
-    /// writes would then stop the node. Another program, or a store, that immediately takes all freed space can also
-    /// use up that reserve.
+    /// Keep it above `unsynced_bytes_max`. On a full disk the log has a reserve of only two segments, and a burst of
+    /// writes that exceeds the reserve stops the node. Another program, or a store, that immediately takes all freed
+    /// space can also use up that reserve.
     pub segment_bytes: u64,
-    /// The size at which a batch of log writes, which share one fsync, accepts no further group.
+    /// Log writes of several groups share one fsync. Once such a batch reaches this size, no further group's writes are
+    /// added to it.
     ///
     /// A single group may fill a quarter of a batch, and always gets at least one write.
     pub batch_bytes_max: u64,
-    /// The size of all live log entries above which the groups with the longest logs take snapshots.
+    /// When the uncompacted entries of all groups exceed this size, the groups with the longest logs take snapshots.
     ///
-    /// Above twice this size, a group gets no new entries while it has more than its share of unapplied entries. A
-    /// leader hands its group over if a stuck command or snapshot has kept it from appending for an election timeout.
-    /// Entries that `trailing_entries` retains count on top of this limit.
+    /// If the log still grows to twice this size, the node throttles the groups whose state machines lag. A group then
+    /// gets no new entries while its committed but unapplied entries exceed its share, which is this size divided by
+    /// the number of groups. A leader hands its group over if a stuck command or snapshot has kept it from appending
+    /// for an election timeout. Entries that `trailing_entries` retains count on top of this limit.
     ///
     /// The node reads the whole log when it starts. The disk needs space for about twice this size, and for four times
     /// this size while state machines lag. If the log alone fills a smaller disk, removing groups frees space only once
@@ -90,15 +92,16 @@ pub struct Options {
     /// there are more such peers than this limit, a peer may have to wait for a running transfer to end. A transfer
     /// that stalls for 3 election timeouts loses its turn.
     ///
-    /// A snapshot that never ends must not block the others. So an extra snapshot starts once all running snapshots
-    /// have taken 768 election timeouts, or only 3 if a follower is waiting for it. This wait doubles for each further
-    /// snapshot.
+    /// A snapshot that never ends must not block the others. So the node starts one snapshot beyond the limit when each
+    /// running snapshot has lasted 768 election timeouts. If a follower needs the waiting snapshot, 3 election timeouts
+    /// are enough. This wait doubles for each further snapshot.
     ///
     /// The copy of a store stays on the leader's disk until it has been sent, so a node keeps at most twice this number
     /// of copies for voters, and as many for new members. It writes one more if no transfer has advanced for 3 election
     /// timeouts, and this wait doubles too.
     pub copies_max: usize,
-    /// The maximum number of groups that start or wake at a time without a client request.
+    /// The maximum number of groups that the node starts or wakes at a time. A group with a client request is not held
+    /// back by this limit.
     ///
     /// Groups wake when a node fails or returns. The same limit applies to groups that repeat an election, and in
     /// raft-net-groups to concurrent calls of `found` and `enter`. A group with a client request does not wait. While a

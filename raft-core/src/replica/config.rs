@@ -39,7 +39,8 @@ pub struct ReplicaConfig {
     ///
     /// [`RESPONSE_OVERHEAD_BYTES`]: super::sessions::RESPONSE_OVERHEAD_BYTES
     pub session_bytes_max: u64,
-    /// The maximum number of requests in progress at this member, above which new requests are refused.
+    /// The maximum number of requests in progress at this member, each of which is identified by a *ticket*. Further
+    /// requests are refused.
     pub tickets_max: usize,
     /// Whether a follower forwards commands to the leader instead of refusing them.
     pub forwarding: bool,

@@ -100,7 +100,7 @@ const QUIET_FRACTION: u64 = 16;
 ///   those commands at the leader.
 /// - While a majority runs, `advance` is called once the time from `wake_at` is reached, even in an idle cluster. The
 ///   call can be late by a heartbeat interval and a commit, or by an election if the leader is gone. If the last
-///   command waited behind a backlog, that wait is added.
+///   command waited in a backlog, the call is late by that waiting time too.
 ///
 /// So a lease may end late, but it ends early only if a leader's clock runs fast or jumps ahead.
 ///
@@ -123,8 +123,8 @@ const QUIET_FRACTION: u64 = 16;
 ///
 /// A quiescent cluster, such as an idle multi-Raft group, instead waits for a sixteenth of the remaining time if that
 /// is longer: 90 minutes for a deadline that is a day away. When one member restarts, the leader stamps at once. But
-/// if the next leader has itself restarted since the last stamp, for example because all members were down, up to that
-/// sixteenth is lost.
+/// if the next leader has itself restarted since the last stamp, for example because all members were down, the
+/// deadline can be late by up to that interval.
 ///
 /// After a restore or a forced bootstrap, the time continues and no index is used again.
 ///

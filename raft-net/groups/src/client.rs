@@ -12,8 +12,8 @@ use crate::error::CallError;
 use crate::group::Group;
 use crate::states::Machine;
 
-/// Applies each command at most once, and exactly once if its call succeeds. New code should use [`Group::connect`], whose client has
-/// more calls and also runs on a single group.
+/// Applies each command at most once, and exactly once if its call succeeds. Prefer [`Group::connect`]: its
+/// `raft_net::Client` has more methods, and is the same type that an unsharded `Node` returns.
 ///
 /// Clones share one session. The first command opens it, and it is closed when the last clone is dropped. A client does not follow a group
 /// that moves away: to try a command at several nodes, use [`Group::propose_in`].

@@ -143,8 +143,9 @@ impl<S: Machine> GroupNode<S> {
     /// replaces the member on that node.
     ///
     /// The call creates a replica if there is none, and the replica first catches up as a learner. It is safe to repeat
-    /// the call after an error or a restart. To finish a move, [`remove`](GroupNode::remove) the replica on the old
-    /// node:
+    /// the call after an error or a restart. Repeating a move that has already finished succeeds and changes nothing,
+    /// even though the group no longer has a member on `instead_of`. To finish a move, [`remove`](GroupNode::remove)
+    /// the replica on the old node:
     ///
     /// ```
     /// use raft_net_groups::raft_net::NodeId;
@@ -159,8 +160,8 @@ impl<S: Machine> GroupNode<S> {
     /// ```
     ///
     /// # Errors
-    /// - [`CallError::EnterRefused`], for example if the group has no member on `instead_of`, or if that node and this
-    ///   node are both voters already.
+    /// - [`CallError::EnterRefused`], for example if this node is not a voter yet and the group has no member on
+    ///   `instead_of`, or if that node and this node are both voters already.
     /// - [`CallError::NotEntered`] if the replica knows no leader after the [default timeout](Group::with_timeout) of a
     ///   call, or has not become a voter after `catch_up_timeout`.
     /// - The errors of [`join`](GroupNode::join), other than [`GroupError::Exists`].
@@ -206,7 +207,8 @@ impl<S: Machine> GroupNode<S> {
     /// - [`GroupError::StillMember`] if the replica does not learn within four election timeouts that it has left. A
     ///   replica that abstains from voting after disk damage, or that knows none of the current members, cannot learn
     ///   that. Check the membership at the leader, and use [`force_remove`](GroupNode::force_remove).
-    /// - [`GroupError::Unknown`] or [`GroupError::Stopped`] if the replica does not run.
+    /// - [`GroupError::Unknown`] if this node has no replica of the group, for example because it is already removed.
+    /// - [`GroupError::Stopped`] if the replica has stopped. Use [`force_remove`](GroupNode::force_remove) instead.
     pub async fn remove(&self, id: GroupId) -> Result<(), CallError> {
         let may_pass = |error: &CallError| matches!(error, CallError::Group(GroupError::StillMember(_)));
         let remove = || {

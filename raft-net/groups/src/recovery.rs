@@ -28,8 +28,8 @@ impl<S: Machine> GroupNode<S> {
     /// would otherwise still accept writes.
     ///
     /// A restore that fails, or that a crash interrupts, leaves nothing behind. Each call creates new groups, and an
-    /// old replica may have the same tag. So after a crash, repeat the call only for the tags that have no replica with
-    /// a new id in [`list`](GroupNode::list).
+    /// old replica may have the same tag. So save the result of [`list`](GroupNode::list) before you restore. After a
+    /// crash, restore only the tags that have not gained a new group id since then.
     ///
     /// # Errors
     /// [`GroupError::Stopped`] with the reason if a backup cannot be read or stored, and the errors of
@@ -60,7 +60,7 @@ impl<S: Machine> GroupNode<S> {
     ///
     /// # Errors
     /// - [`GroupError::HasMajority`] if the group needs no bootstrap, which includes a group that has already had one.
-    ///   If a majority is reachable, the call succeeds only after the group has had no leader for eight election
+    ///   A group whose majority is reachable counts as lost only after it has had no leader for eight election
     ///   timeouts.
     /// - [`GroupError::Stopped`] with the reason, or [`GroupError::NoData`], if the replica has no usable state.
     /// - [`GroupError::Unknown`] if this node has no replica of the group.

@@ -16,7 +16,7 @@ const GAUGES: &[(&str, &str)] = &[
     ("raft_sessions", "Open client sessions."),
     (
         "raft_follower_lag_entries",
-        "On the leader, the entries that the peer has not acknowledged; 0 on other nodes. For a peer that has never answered this leader, only the entries appended since it was first contacted.",
+        "On the leader, the entries that the peer has not acknowledged; 0 on other nodes. If the peer has never answered this leader, only the entries appended since the leader first tried to reach it count, so the real lag may be larger.",
     ),
     (
         "raft_link_up",

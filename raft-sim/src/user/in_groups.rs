@@ -39,19 +39,20 @@ const UNCLOSED: &str = "a group was deleted or lost its majority for good, so `C
 /// |---|---|
 /// | `nodes` | the number of nodes; a group has up to five voters among them |
 /// | `clients` | the clients of each group; 48 by default |
-/// | `events` | scales the simulated time of the fault phase; 27,000 gives the usual length |
+/// | `events` | how long faults are injected, in proportion to this number; 27,000 gives the standard duration |
 /// | `Faults::None` | no faults, clock drift or bandwidth limits, and no group is moved or deleted |
 /// | `Faults::All` | every run has every kind of fault, clock drift and bandwidth limits |
 ///
 /// # What is left out
 ///
-/// - Commands are not sent in sessions, and the client API of raft-net-groups does not run. Neither do scrubbing,
-///   `poll_action_applying`, or the stages of `cargo groups` that test only the library.
+/// - Commands are not sent in sessions, and the client API of raft-net-groups does not run. The simulation also omits
+///   scrubbing (rereading files to detect damage), `Groups::poll_action_applying`, and the phases of this repository's
+///   own multi-Raft simulation (`cargo groups`) that test the library rather than your state machine.
 /// - [`Clients::closing`] and [`Clients::check`] are skipped for a group that was deleted or lost its majority for good.
 /// - Some runs have a data loss that no Raft can detect. A group that then violates a rule is not checked any further.
 /// - A store's disk loses unsynced data in a crash, but never fails or fills up.
-/// - A command may be at most 1 KiB longer than four times the longest of 200 sample commands. If your clients later send
-///   only longer commands, the run fails with the rule `availability`.
+/// - The simulator draws 200 sample commands, and limits commands to four times the longest sample, plus 1 KiB. If your
+///   clients later send only longer commands, the run fails with the rule `availability`.
 ///
 /// The summary line reports the skipped checks.
 ///

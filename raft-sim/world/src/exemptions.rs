@@ -40,7 +40,7 @@ exemptions! {
     ClocksBeyondBound "clocks-beyond-bound" 200
         "Clocks drift more than a lease allows, so a read is stale. The client retries it.",
     UnnoticedRollback "unnoticed-rollback" 50
-        "A node starts unnoticed from an old copy of its disk. After a safety violation, only the rollback rules are checked.",
+        "A node starts from an old copy of its disk, and nobody detects it. After a safety violation, the rest of the run checks only the rollback rules.",
     SilentLoss "silent-loss" 10
         "A disk loses synced data without a trace. The run treats that like an unnoticed rollback.",
     QuorumLost "quorum-lost" 100
@@ -56,7 +56,7 @@ exemptions! {
     ShortTimeout "short-timeout" 90
         "A timeout is too short for the network or the disks. Progress is not required if a node reports the short timeout.",
     SlowTransfer "slow-transfer" 10
-        "An election takes longer than a leadership transfer waits. The last transfer may fail.",
+        "A leadership transfer times out before its election ends. The final transfer of the run is allowed to fail.",
     LongCommand "long-command" 40
         "A command is longer than a network queue. It must still arrive, but may take longer.",
     LostState "lost-state" 30

@@ -23,6 +23,9 @@ to start with a value that cannot work, and the error names the setting.
 
 Times in raft-core have the type `Span`, as in `Span::from_millis(1_000)`. The service raft-kv has flags of its own, which
 `raft-kv serve --help` lists.
+
+A *link* is the connection to one peer that `wire::Links` provides over UDP, with retransmission, flow control and
+congestion control. A `Node` uses links from feature level 3 on.
 ";
 
 /// Only a program that uses `Secure` without a node sets this struct, so it is left to the rustdoc.

@@ -13,7 +13,9 @@ A `Node` reports these to the recorder of [`metrics`](https://docs.rs/metrics) t
 together with [metrics of its own](../../raft-net/kv/README.md), and has alert rules and a dashboard.
 
 The types are those that raft-kv and `metrics-exporter-prometheus` export by default. A summary has a label `quantile`, and the series `_sum` and `_count`.
-The node records each sample, so in your own program the exporter's `set_buckets` turns the summaries into histograms.
+To export histograms instead of summaries from your own program, call the exporter's `set_buckets`.
+
+A *link* is the connection to one peer that the node maintains over UDP, with retransmission and congestion control.
 
 | label | is on |
 |---|---|

@@ -8,7 +8,7 @@ pub(super) fn page() -> String {
 
 A rule is an invariant that the simulator checks. There are {} rules, and a run fails when it breaks one. The failure gives
 the rule's name, and the HTML report of the run also names the source file that checks it. An invariant that you add to a
-`Check` fails under the name that you gave it. Simulations of lasting faults and of multi-Raft have further rules, which
+`Check` fails under the name that you gave it. Simulations of persistent faults and of multi-Raft have further rules, which
 are listed in [lasting.rs](../../raft-sim/inspect/src/story/lasting.rs) and [groups.rs](../../raft-sim/inspect/src/story/groups.rs).
 
 The list begins with safety, goes on with what clients observe, and ends with liveness. \"Raft\" is Ongaro and Ousterhout,
