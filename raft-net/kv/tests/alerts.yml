@@ -146,7 +146,7 @@ tests:
           - exp_labels: {severity: "critical", node: "1"}
             exp_annotations:
               summary: Node 1 has found damaged data on its disk.
-              runbook: docs/runbook.md#a-disk-is-damaged
+              runbook: docs/how-to/runbook.md#a-disk-is-damaged
 
   - name: broken safety alerts at once
     interval: 1m
