@@ -130,9 +130,9 @@ impl fmt::Display for StopReason {
             }
             StopReason::Differs { ours, theirs } => write!(
                 f,
-                "the state differs from that of most members (entry/state/sessions: {ours} here, {theirs} there); restart the node, \
-                 and if it stops again, remove its snapshot files, so that its peers repair it; if the state is in a store of its own, \
-                 remove that store before the restart"
+                "the state differs from that of most members (entry/state/sessions: {ours} here, {theirs} there); copy the node's data \
+                 first, because most members may be wrong; then restart the node, and if it stops again, remove its snapshot files, \
+                 so that its peers repair it; if the state is in a store of its own, remove that store before the restart"
             ),
         }
     }
