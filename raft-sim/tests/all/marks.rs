@@ -57,8 +57,15 @@ fn long_marks_of_snapshots_need_snapshots() {
     assert_needed(Ingredient::Snapshots, &|setup| {
         setup.settings.snapshot_after_bytes = u64::MAX;
         setup.settings.snapshot_after_terms = u64::MAX;
+        // A downgrade takes snapshots to remove the entries of the higher feature level.
         let takes_one = |what: &FaultKind| {
-            matches!(what, FaultKind::Snapshot(_) | FaultKind::Overtake | FaultKind::StateDamage(_))
+            matches!(
+                what,
+                FaultKind::Snapshot(_)
+                    | FaultKind::Overtake
+                    | FaultKind::StateDamage(_)
+                    | FaultKind::Downgrade
+            )
         };
         setup.faults.retain(|fault| !takes_one(&fault.what));
     });
