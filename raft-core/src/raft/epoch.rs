@@ -5,7 +5,7 @@
 //! So members of different epochs take nothing from each other but this: whoever speaks in an earlier epoch gets an answer, from which it
 //! learns that its epoch is over. It writes that it abstains, so that it does not campaign after a restart either, and stops.
 //!
-//! Once so many old members have stopped that the rest is no majority, the old cluster commits nothing more.
+//! The old cluster can commit nothing more once fewer than a majority of its voters are running.
 //! `docs/explanation/design.md` states the promise and its assumptions.
 
 use super::{Raft, Sender};
