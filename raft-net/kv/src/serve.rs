@@ -115,6 +115,7 @@ pub(crate) async fn run(arguments: ServeArguments) -> Result<(), Fatal> {
     if let Some(line) = line {
         let _ = line.await;
     }
+    service.flush_watchers().await;
     node.shutdown().await;
     let _ = http.await;
     match reason {

@@ -118,6 +118,8 @@ pub(crate) struct Service {
     is_draining: AtomicBool,
     /// Each HTTP request holds a read lock until its answer begins, so that a node that stops can wait for them.
     pub(crate) requests: RwLock<()>,
+    /// Becomes true just before an orderly stop. Each watcher holds a receiver until it has caught up after that.
+    is_stopping: flag::Sender<bool>,
     paged_states: Mutex<PagedStates>,
 }
 
@@ -137,6 +139,7 @@ impl Service {
                 due_index: AtomicU64::new(node.known_commit().0),
                 is_draining: AtomicBool::new(false),
                 requests: RwLock::default(),
+                is_stopping: flag::Sender::new(false),
                 paged_states: Mutex::default(),
                 node,
                 settings,

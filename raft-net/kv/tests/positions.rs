@@ -145,7 +145,8 @@ fn a_quiet_watch_keeps_its_place_through_a_restart_between_two_snapshots() {
 
 #[test]
 fn a_watch_goes_on_while_a_node_that_stops_waits_for_a_slow_request() {
-    let mut cluster = Cluster::start(3);
+    // A node that stops waits two election timeouts for requests, which must be enough on a busy machine too.
+    let mut cluster = Cluster::start_with(3, &["--election-timeout-ms", "3000"]);
     said(&["transfer", "1", "--node", &cluster.all_nodes()]);
     let stream = open(cluster.address(2), "prefix=quiet/").unwrap();
     stream.peek(&mut [0]).unwrap();
@@ -157,10 +158,10 @@ fn a_watch_goes_on_while_a_node_that_stops_waits_for_a_slow_request() {
     assert_eq!(cluster.ask(2, "POST", "/shutdown", "").status, 200);
     eventually("it takes no more connections", || TcpStream::connect(cluster.address(2)).err());
 
-    // The node applies this change, and could take a snapshot behind it.
+    // The node applies both changes, the second just before it stops, and could take a snapshot behind them.
     let version = number(&cluster.command(1, "SET other v").json()["version"]);
     slow.write_all(b"SET k v").unwrap();
     let heard = listen(stream, u64::MAX, Duration::from_secs(10));
-    assert!(heard.ids.last() >= Some(&version), "{version}: {heard:?}");
+    assert!(heard.ids.last() > Some(&version), "{version}: {heard:?}");
     cluster.kill(2);
 }

@@ -16,9 +16,10 @@ use std::io;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use futures_util::future::OptionFuture;
 use serde_json::Value;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::failures::{odd, stopped};
 use super::{Consistency, Service};
@@ -29,6 +30,8 @@ use crate::store::{Answer, Batch, Change, Query};
 const SIGN_OF_LIFE: Duration = Duration::from_secs(5);
 /// About so many bytes are sent at once. A watcher that does not read holds a few such pieces, and no change: all share the store's.
 const PIECE_BYTES: usize = 8 << 10;
+/// How long a node that stops waits for watchers that read slowly.
+const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 /// The time for the last words to leave before the connection is broken.
 const LAST_WORDS: Duration = Duration::from_millis(50);
 
@@ -59,6 +62,12 @@ impl Service {
         Ok(receiver)
     }
 
+    /// Gives the watchers a moment to receive all applied changes, which they cannot read once the node has stopped.
+    pub(crate) async fn flush_watchers(&self) {
+        self.is_stopping.send_replace(true);
+        let _ = timeout(FLUSH_TIMEOUT, self.is_stopping.closed()).await;
+    }
+
     async fn serve_watcher(self: Arc<Service>, mut watcher: Watcher) {
         let sender = watcher.sender.clone();
         self.metrics.watchers.increment(1);
@@ -74,9 +83,13 @@ impl Service {
 
     async fn follow(&self, watcher: &mut Watcher) -> Result<(), Failure> {
         let (mut status, mut sign_at) = (self.node.watch_status(), Instant::now() + SIGN_OF_LIFE);
+        let mut stopping = Some(self.is_stopping.subscribe());
         loop {
+            let is_stopping = *self.is_stopping.borrow();
             self.send_applied(watcher).await?;
             watcher.flush().await;
+            // Dropping the receiver tells `flush_watchers` that this watcher has caught up.
+            stopping.take_if(|_| is_stopping);
             if Instant::now() >= sign_at {
                 // A node that is cut off hears of no change either.
                 self.confirmed_index().await?;
@@ -86,10 +99,12 @@ impl Service {
             }
             let last = watcher.last;
             let news = status.wait_for(|status| status.raft.applied.0 > last || status.stopped.is_some());
-            if timeout_at(sign_at, news)
-                .await
-                .is_ok_and(|news| news.map_or(true, |now| now.stopped.is_some()))
-            {
+            let has_stopped = tokio::select! {
+                news = news => news.map_or(true, |now| now.stopped.is_some()),
+                Some(_) = OptionFuture::from(stopping.as_mut().map(|flag| flag.changed())) => false,
+                () = sleep_until(sign_at) => false,
+            };
+            if has_stopped {
                 return Err(stopped());
             }
         }
