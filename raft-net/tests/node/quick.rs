@@ -103,3 +103,39 @@ async fn a_panic_stops_the_node_and_frees_its_directory() {
     assert_eq!(node.propose(Call::Panic).await, Err(ProposeError::UnknownOutcome));
     assert_eq!(node.stopped().await, StopReason::Broken);
 }
+
+/// The next version of `Counter`, which refuses the command that made it panic.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Corrected(u64);
+
+impl PlainMachine for Corrected {
+    type Command = Call;
+    type Response = (u64, bool);
+    type Query = ();
+    type Answer = u64;
+
+    fn apply(&mut self, call: Call) -> (u64, bool) {
+        self.0 += u64::from(!matches!(call, Call::Panic));
+        (self.0, false)
+    }
+
+    fn query(&self, (): ()) -> u64 {
+        self.0
+    }
+}
+
+/// Follows "A command panics on every node" in docs/how-to/operations.md.
+#[tokio::test]
+async fn a_command_that_panics_stops_each_restart_until_the_program_is_corrected() {
+    let cluster = Cluster::initialised(1);
+    let node = start::<false>(&cluster).await;
+    assert_eq!(node.propose(Call::Panic).await, Err(ProposeError::UnknownOutcome));
+    assert_eq!(node.stopped().await, StopReason::Broken);
+
+    let node = Node::start(cluster.config(NodeId(1)), Plain(Counter::<false>::default())).await.unwrap();
+    assert_eq!(timeout(PATIENCE, node.stopped()).await, Ok(StopReason::Broken));
+
+    let node = Node::start(cluster.config(NodeId(1)), Plain(Corrected::default())).await.unwrap();
+    assert_eq!(node.client().propose(Call::Count).await.unwrap().0, 2, "the first command is kept");
+    node.shutdown().await;
+}
