@@ -136,6 +136,18 @@ impl Answer {
     pub fn sum(value: i64) -> Answer {
         Answer::Sum { value, version: None }
     }
+
+    /// Whether an action can have an answer of this kind.
+    pub(crate) fn fits(&self, action: &Action) -> bool {
+        match self {
+            Answer::Got { .. } => *action == Action::Get,
+            Answer::Sum { .. } => matches!(action, Action::Increment(_)),
+            Answer::Done { .. } => !matches!(action, Action::Get | Action::Increment(_)),
+            Answer::Mismatch { .. } | Answer::MismatchUnseen => {
+                matches!(action, Action::CompareAndSet { .. })
+            }
+        }
+    }
 }
 
 /// The state of a key.

@@ -20,9 +20,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{InputProblem, LineResult};
+use super::{InputProblem, LineResult, malformed};
 use crate::history::{EventKind, History, OperationId, Outcome, ProcessId, Stamp};
-use crate::kv::{self, KvHistory, KvModel};
+use crate::kv::{self, Key, KvHistory, KvModel, Value};
 
 const FORMAT: &str = "raft-sim-history";
 const VERSION: u32 = 1;
@@ -38,45 +38,49 @@ struct Header {
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "snake_case", deny_unknown_fields)]
 enum Line {
-    Invoke { id: u64, process: u64, at: (u64, u64), key: String, action: Action },
-    Ok { id: u64, at: (u64, u64), answer: Answer },
-    Fail { id: u64 },
-    Unknown { id: u64 },
+    Invoke {
+        id: u64,
+        process: u64,
+        at: (u64, u64),
+        key: Key,
+        #[serde(with = "Action")]
+        action: kv::Action,
+    },
+    Ok {
+        id: u64,
+        at: (u64, u64),
+        #[serde(with = "Answer")]
+        answer: kv::Answer,
+    },
+    Fail {
+        id: u64,
+    },
+    Unknown {
+        id: u64,
+    },
 }
 
+/// How a [`kv::Action`] is spelled in a file.
 #[derive(Serialize, Deserialize)]
-#[serde(rename_all = "snake_case", deny_unknown_fields)]
+#[serde(remote = "kv::Action", rename_all = "snake_case", deny_unknown_fields)]
 enum Action {
     Get,
-    Put(String),
-    Append(String),
+    Put(Value),
+    Append(Value),
     Delete,
-    CompareAndSet { expected: Option<String>, new: String },
+    CompareAndSet { expected: Option<Value>, new: Value },
     Increment(i64),
 }
 
+/// How a [`kv::Answer`] is spelled in a file.
 #[derive(Serialize, Deserialize)]
-#[serde(rename_all = "snake_case", deny_unknown_fields)]
+#[serde(remote = "kv::Answer", rename_all = "snake_case", deny_unknown_fields)]
 enum Answer {
-    Got { value: Option<String>, version: Option<u64> },
+    Got { value: Option<Value>, version: Option<u64> },
     Done { version: Option<u64> },
-    Mismatch { saw: Option<String>, version: Option<u64> },
+    Mismatch { saw: Option<Value>, version: Option<u64> },
     MismatchUnseen,
     Sum { value: i64, version: Option<u64> },
-}
-
-impl Answer {
-    /// Whether an action can have an answer of this kind.
-    fn fits(&self, action: &kv::Action) -> bool {
-        match self {
-            Answer::Got { .. } => *action == kv::Action::Get,
-            Answer::Sum { .. } => matches!(action, kv::Action::Increment(_)),
-            Answer::Done { .. } => !matches!(action, kv::Action::Get | kv::Action::Increment(_)),
-            Answer::Mismatch { .. } | Answer::MismatchUnseen => {
-                matches!(action, kv::Action::CompareAndSet { .. })
-            }
-        }
-    }
 }
 
 /// Writes a history in our own format, which [`super::read_file`] reads. The head of this source file describes the format.
@@ -92,11 +96,11 @@ pub fn export(history: &KvHistory, model: &KvModel) -> String {
                 id,
                 process: record.process.0,
                 at: (record.call.time, record.call.sequence),
-                key: record.operation.key.to_string(),
-                action: Action::from(&record.operation.action),
+                key: record.operation.key.clone(),
+                action: record.operation.action.clone(),
             },
             (EventKind::End, Outcome::Ok { answer, at }) => {
-                Line::Ok { id, at: (at.time, at.sequence), answer: Answer::from(answer) }
+                Line::Ok { id, at: (at.time, at.sequence), answer: answer.clone() }
             }
             (EventKind::End, Outcome::Failed) => Line::Fail { id },
             (EventKind::End, Outcome::Unknown | Outcome::Open) => Line::Unknown { id },
@@ -122,7 +126,7 @@ pub(super) fn is_it(text: &str) -> bool {
 pub(super) fn read(text: &str) -> LineResult<(KvHistory, KvModel)> {
     let mut lines = (1u64..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty());
     let expected = format!("expected a first line with \"format\":\"{FORMAT}\",\"version\":{VERSION}");
-    let (number, first) = lines.next().ok_or_else(|| (1, InputProblem::Malformed(expected.clone())))?;
+    let (number, first) = lines.next().ok_or_else(|| malformed(1, &expected))?;
     // Another version may have other fields.
     let begin = serde_json::from_str::<serde_json::Value>(first).unwrap_or_default();
     if begin["format"] == FORMAT && begin["version"].is_u64() && begin["version"] != VERSION {
@@ -131,18 +135,18 @@ pub(super) fn read(text: &str) -> LineResult<(KvHistory, KvModel)> {
              use the release of raft-sim that wrote it",
             begin["version"]
         );
-        return Err((number, InputProblem::Malformed(what)));
+        return Err(malformed(number, what));
     }
-    let header: Header = serde_json::from_str(first)
-        .map_err(|error| (number, InputProblem::Malformed(format!("{expected}: {error}"))))?;
+    let header: Header =
+        serde_json::from_str(first).map_err(|error| malformed(number, format!("{expected}: {error}")))?;
     if header.format != FORMAT || header.version != VERSION {
-        return Err((number, InputProblem::Malformed(expected)));
+        return Err(malformed(number, expected));
     }
     let mut history = History::new();
     let mut ids = BTreeMap::new();
     for (number, line) in lines {
-        let line = serde_json::from_str(line)
-            .map_err(|error| (number, InputProblem::Malformed(format!("no event: {error}"))))?;
+        let line =
+            serde_json::from_str(line).map_err(|error| malformed(number, format!("no event: {error}")))?;
         apply(&mut history, &mut ids, line).map_err(|problem| (number, problem))?;
     }
     let model = header.initial.map_or_else(KvModel::new, KvModel::starting_with);
@@ -166,7 +170,7 @@ fn apply(
                 let what = format!("id {id} is used twice; give each operation an id of its own");
                 return Err(InputProblem::Malformed(what));
             }
-            let operation = kv::Operation { key: key.into(), action: action.into() };
+            let operation = kv::Operation { key, action };
             ids.insert(id, history.invoke(ProcessId(process), operation, stamp(at))?);
         }
         Line::Ok { id, at, answer } => {
@@ -177,68 +181,10 @@ fn apply(
                 );
                 return Err(InputProblem::Malformed(what));
             }
-            history.ok(called, answer.into(), stamp(at))?;
+            history.ok(called, answer, stamp(at))?;
         }
         Line::Fail { id } => history.fail(find(ids, id)?)?,
         Line::Unknown { id } => history.unknown(find(ids, id)?)?,
     }
     Ok(())
-}
-
-fn owned(value: &Option<kv::Value>) -> Option<String> {
-    value.as_ref().map(ToString::to_string)
-}
-
-impl From<&kv::Action> for Action {
-    fn from(action: &kv::Action) -> Action {
-        match action {
-            kv::Action::Get => Action::Get,
-            kv::Action::Put(value) => Action::Put(value.to_string()),
-            kv::Action::Append(value) => Action::Append(value.to_string()),
-            kv::Action::Delete => Action::Delete,
-            kv::Action::CompareAndSet { expected, new } => {
-                Action::CompareAndSet { expected: owned(expected), new: new.to_string() }
-            }
-            kv::Action::Increment(by) => Action::Increment(*by),
-        }
-    }
-}
-
-impl From<Action> for kv::Action {
-    fn from(action: Action) -> kv::Action {
-        match action {
-            Action::Get => kv::Action::Get,
-            Action::Put(value) => kv::Action::Put(value.into()),
-            Action::Append(value) => kv::Action::Append(value.into()),
-            Action::Delete => kv::Action::Delete,
-            Action::CompareAndSet { expected, new } => {
-                kv::Action::CompareAndSet { expected: expected.map(Into::into), new: new.into() }
-            }
-            Action::Increment(by) => kv::Action::Increment(by),
-        }
-    }
-}
-
-impl From<&kv::Answer> for Answer {
-    fn from(answer: &kv::Answer) -> Answer {
-        match answer {
-            kv::Answer::Got { value, version } => Answer::Got { value: owned(value), version: *version },
-            kv::Answer::Done { version } => Answer::Done { version: *version },
-            kv::Answer::Mismatch { saw, version } => Answer::Mismatch { saw: owned(saw), version: *version },
-            kv::Answer::MismatchUnseen => Answer::MismatchUnseen,
-            kv::Answer::Sum { value, version } => Answer::Sum { value: *value, version: *version },
-        }
-    }
-}
-
-impl From<Answer> for kv::Answer {
-    fn from(answer: Answer) -> kv::Answer {
-        match answer {
-            Answer::Got { value, version } => kv::Answer::Got { value: value.map(Into::into), version },
-            Answer::Done { version } => kv::Answer::Done { version },
-            Answer::Mismatch { saw, version } => kv::Answer::Mismatch { saw: saw.map(Into::into), version },
-            Answer::MismatchUnseen => kv::Answer::MismatchUnseen,
-            Answer::Sum { value, version } => kv::Answer::Sum { value, version },
-        }
-    }
 }
