@@ -210,20 +210,17 @@ impl KvModel {
     }
 }
 
-/// The version that a mutation answered; `Err` if this is no mutation's answer.
-fn mutation_version(answer: Option<&Answer>) -> Result<Option<u64>, ()> {
-    match answer {
-        None => Ok(None),
-        Some(Answer::Done { version } | Answer::Sum { version, .. }) => Ok(*version),
-        Some(Answer::Got { .. } | Answer::Mismatch { .. } | Answer::MismatchUnseen) => Err(()),
+/// The version in an answer, if it is the answer to a mutation.
+fn mutation_version(answer: Option<&Answer>) -> Option<u64> {
+    match answer? {
+        Answer::Done { version } | Answer::Sum { version, .. } => *version,
+        Answer::Got { .. } | Answer::Mismatch { .. } | Answer::MismatchUnseen => None,
     }
 }
 
-fn number(value: &Option<Value>) -> Option<i64> {
-    match value {
-        None => Some(0),
-        Some(text) => text.parse().ok(),
-    }
+/// The result of an increment; `None` if the value is no number, or the sum overflows.
+fn sum(value: &Option<Value>, by: i64) -> Option<i64> {
+    value.as_deref().map_or(Ok(0), str::parse::<i64>).ok()?.checked_add(by)
 }
 
 impl Model for KvModel {
@@ -236,7 +233,7 @@ impl Model for KvModel {
         self.claimed = calls
             .iter()
             .filter_map(|call| {
-                let version = mutation_version(call.answer).ok().flatten()?;
+                let version = mutation_version(call.answer)?;
                 Some((call.operation.key.clone(), version))
             })
             .collect();
@@ -254,69 +251,36 @@ impl Model for KvModel {
     fn step(&self, state: &mut BTreeMap<Key, Cell>, call: Call<'_, Operation, Answer>) -> bool {
         let key = &call.operation.key;
         let cell = self.cell(state, key);
-        let after = match (&call.operation.action, call.answer) {
-            (Action::Get, None) => None,
-            (Action::Get, Some(Answer::Got { value, version })) => {
-                if !self.shows(key, &cell, value, *version) {
-                    return false;
-                }
-                None
-            }
-            (Action::Put(value), None | Some(Answer::Done { .. })) => Some(Some(value.clone())),
-            (Action::Append(value), None | Some(Answer::Done { .. })) => {
+        let action = &call.operation.action;
+        if call.answer.is_some_and(|answer| !answer.fits(action)) {
+            return false;
+        }
+        let is_refused = matches!(action, Action::CompareAndSet { expected, .. } if cell.value != *expected);
+        let sum = if let Action::Increment(by) = action { sum(&cell.value, *by) } else { None };
+        let is_right = match call.answer {
+            None => true,
+            Some(Answer::Got { value, version }) => self.shows(key, &cell, value, *version),
+            Some(Answer::Done { .. }) => !is_refused,
+            Some(Answer::Mismatch { saw, version }) => is_refused && self.shows(key, &cell, saw, *version),
+            Some(Answer::MismatchUnseen) => is_refused,
+            Some(Answer::Sum { value, .. }) => sum == Some(*value),
+        };
+        if !is_right {
+            return false;
+        }
+        let after = match action {
+            Action::Get => None,
+            Action::Put(value) => Some(Some(value.clone())),
+            Action::Append(value) => {
                 let held = cell.value.as_deref().unwrap_or("");
                 Some(Some(format!("{held}{value}").into()))
             }
-            (Action::Delete, None | Some(Answer::Done { .. })) => Some(None),
-            (Action::CompareAndSet { expected, new }, None) => {
-                (cell.value == *expected).then(|| Some(new.clone()))
-            }
-            (Action::CompareAndSet { expected, new }, Some(Answer::Done { .. })) => {
-                if cell.value != *expected {
-                    return false;
-                }
-                Some(Some(new.clone()))
-            }
-            (Action::CompareAndSet { expected, .. }, Some(Answer::Mismatch { saw, version })) => {
-                if cell.value == *expected || !self.shows(key, &cell, saw, *version) {
-                    return false;
-                }
-                None
-            }
-            (Action::CompareAndSet { expected, .. }, Some(Answer::MismatchUnseen)) => {
-                if cell.value == *expected {
-                    return false;
-                }
-                None
-            }
-            (Action::Increment(by), None) => {
-                number(&cell.value).and_then(|n| n.checked_add(*by)).map(|n| Some(n.to_string().into()))
-            }
-            (Action::Increment(by), Some(Answer::Sum { value, .. })) => {
-                if number(&cell.value).and_then(|n| n.checked_add(*by)) != Some(*value) {
-                    return false;
-                }
-                Some(Some(value.to_string().into()))
-            }
-            // An answer to another kind of operation.
-            (
-                Action::Get
-                | Action::Put(_)
-                | Action::Append(_)
-                | Action::Delete
-                | Action::CompareAndSet { .. }
-                | Action::Increment(_),
-                Some(
-                    Answer::Got { .. }
-                    | Answer::Done { .. }
-                    | Answer::Mismatch { .. }
-                    | Answer::MismatchUnseen
-                    | Answer::Sum { .. },
-                ),
-            ) => return false,
+            Action::Delete => Some(None),
+            Action::CompareAndSet { new, .. } => (!is_refused).then(|| Some(new.clone())),
+            Action::Increment(_) => sum.map(|sum| Some(sum.to_string().into())),
         };
         if let Some(value) = after {
-            let version = mutation_version(call.answer).unwrap_or(None);
+            let version = mutation_version(call.answer);
             match state.get_mut(key) {
                 Some(cell) => *cell = Cell { value, version },
                 None => {

@@ -46,16 +46,9 @@ impl Numbers {
                 Action::Delete => numbers.absent_possible = true,
                 Action::Increment(_) => {
                     increments = true;
-                    match call.answer {
-                        Some(Answer::Sum { value: 0, .. }) => note("0"),
-                        Some(Answer::Sum { .. }) => {}
-                        Some(
-                            Answer::Got { .. }
-                            | Answer::Done { .. }
-                            | Answer::Mismatch { .. }
-                            | Answer::MismatchUnseen,
-                        )
-                        | None => return None,
+                    let Some(Answer::Sum { value, .. }) = call.answer else { return None };
+                    if *value == 0 {
+                        note("0");
                     }
                 }
             }
@@ -169,22 +162,21 @@ impl<'a> Tokens<'a> {
         numbers: &Numbers,
         call: Call<'a, Operation, Answer>,
     ) -> Option<Access> {
-        let version = mutation_version(call.answer).unwrap_or(None);
+        if call.answer.is_some_and(|answer| !answer.fits(&call.operation.action)) {
+            return None;
+        }
+        let version = mutation_version(call.answer);
         match (&call.operation.action, call.answer) {
             (Action::Get, Some(Answer::Got { value, .. })) => {
                 Some(Access { seen: self.seen(model, call, value.as_deref()), left: None })
             }
             // A read without an answer proves nothing.
-            (Action::Get, None) => Some(Access { seen: Seen::Anything, left: None }),
-            (Action::Put(value), None | Some(Answer::Done { .. })) => {
+            (Action::Get, _) => Some(Access { seen: Seen::Anything, left: None }),
+            (Action::Put(value), _) => {
                 Some(Access { seen: Seen::Anything, left: self.left(Some(value.as_ref()), version) })
             }
-            (Action::Delete, None | Some(Answer::Done { .. })) => {
+            (Action::Delete, _) => {
                 Some(Access { seen: Seen::Anything, left: self.left(None::<&str>, version) })
-            }
-            (Action::CompareAndSet { expected, new }, None | Some(Answer::Done { .. })) => {
-                let seen = Seen::Kind(self.kind(expected.as_deref()));
-                Some(Access { seen, left: self.left(Some(new.as_ref()), version) })
             }
             (Action::CompareAndSet { expected, .. }, Some(Answer::Mismatch { saw, .. })) => {
                 // If it failed although it saw the expected value, the answer contradicts itself. No token expresses this.
@@ -192,6 +184,10 @@ impl<'a> Tokens<'a> {
             }
             (Action::CompareAndSet { expected, .. }, Some(Answer::MismatchUnseen)) => {
                 Some(Access { seen: Seen::NotKind(self.kind(expected.as_deref())), left: None })
+            }
+            (Action::CompareAndSet { expected, new }, _) => {
+                let seen = Seen::Kind(self.kind(expected.as_deref()));
+                Some(Access { seen, left: self.left(Some(new.as_ref()), version) })
             }
             (Action::Increment(by), Some(Answer::Sum { value, version })) => {
                 let from = value.checked_sub(*by)?;
@@ -202,22 +198,7 @@ impl<'a> Tokens<'a> {
                 let seen = Seen::Kind(self.kind(from));
                 Some(Access { seen, left: self.left(Some(value.to_string()), *version) })
             }
-            (
-                Action::Get
-                | Action::Put(_)
-                | Action::Append(_)
-                | Action::Delete
-                | Action::CompareAndSet { .. }
-                | Action::Increment(_),
-                None
-                | Some(
-                    Answer::Got { .. }
-                    | Answer::Done { .. }
-                    | Answer::Mismatch { .. }
-                    | Answer::MismatchUnseen
-                    | Answer::Sum { .. },
-                ),
-            ) => None,
+            (Action::Append(_) | Action::Increment(_), _) => None,
         }
     }
 

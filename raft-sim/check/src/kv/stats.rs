@@ -19,16 +19,10 @@ pub fn stats(history: &KvHistory) -> HistoryStats {
         *writer = writer.filter(|process| *process == record.process);
     }
     let reads = history.records().iter().filter(|record| {
-        let value = match record.outcome.answer() {
-            Some(Answer::Got { value: Some(value), .. } | Answer::Mismatch { saw: Some(value), .. }) => value,
-            Some(
-                Answer::Got { value: None, .. }
-                | Answer::Mismatch { saw: None, .. }
-                | Answer::Done { .. }
-                | Answer::MismatchUnseen
-                | Answer::Sum { .. },
-            )
-            | None => return false,
+        let Some(Answer::Got { value: Some(value), .. } | Answer::Mismatch { saw: Some(value), .. }) =
+            record.outcome.answer()
+        else {
+            return false;
         };
         let writer = writers.get(&(&record.operation.key, value.as_ref())).copied().flatten();
         writer.is_some_and(|writer| writer != record.process)
