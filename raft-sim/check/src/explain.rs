@@ -3,9 +3,9 @@
 use super::counterexample::{Counterexample, ShownOperation, sentence};
 use super::history::{History, Outcome};
 use super::model::Model;
-use super::part::{AnyMachine, Part};
+use super::part::Part;
 use super::problem::{NEVER, Op, Problem};
-use super::search::{Progress, Search};
+use super::search::{Machine, Progress, Search, States};
 use super::zones::{self, Zones};
 
 /// The budget for finding the earliest event, in multiples of the verdict's cost.
@@ -22,7 +22,7 @@ const TRIAL_COST: u64 = 40;
 
 /// Decides within a budget whether there is certainly no order. If the decision would cost more, an order counts as possible.
 struct Judge<'j, 'p, M: Model> {
-    machine: &'j mut AnyMachine<'p, M>,
+    machine: &'j mut Machine<'p, M>,
     left: u64,
     trial: u64,
 }
@@ -52,7 +52,7 @@ pub(crate) fn explain<M: Model>(
     hint: &[u32],
     at_least: u32,
 ) -> Counterexample {
-    let mut machine = part.machine(model);
+    let mut machine = part.machine(model, States::default());
     let cost = part.spent() + TRIAL_MIN;
     let mut judge = Judge { machine: &mut machine, left: cost * EARLIEST_FACTOR, trial: cost };
     let earliest = earliest(&part.problem, &mut judge, hint, at_least);

@@ -12,11 +12,13 @@ pub(crate) struct Interner {
     hashes: Vec<u64>,
 }
 
-impl Interner {
-    pub(crate) fn new() -> Interner {
+impl Default for Interner {
+    fn default() -> Interner {
         Interner { slots: vec![0; 64], hashes: Vec::new() }
     }
+}
 
+impl Interner {
     /// The number of the item, and whether it is new. `same(n)` compares it with item `n`.
     pub(crate) fn intern(&mut self, hash: u64, same: impl Fn(u32) -> bool) -> (u32, bool) {
         if self.hashes.len() * 2 >= self.slots.len() {

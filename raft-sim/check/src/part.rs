@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::history::{EventKind, History, OperationId, Outcome, Record, Stamp};
-use super::model::{Access, Call, Model, Seen};
+use super::model::{Call, Model};
 use super::problem::{NEVER, Op, Problem};
 use super::report::{Method, PartReport};
-use super::search::{GenericMachine, Machine, Progress, RegisterMachine, Search, States};
+use super::search::{Machine, Progress, Search, States};
 use super::zones::{self, Zones};
 
 /// The decision about a part.
@@ -33,47 +33,15 @@ pub(crate) struct Part<'a, M: Model> {
     method: Method,
     calls: Vec<Call<'a, M::Operation, M::Answer>>,
     records: Vec<u32>,
-    /// The accesses by call, if the part is a register.
-    accesses: Vec<Access>,
     search: Option<Search>,
     /// The states of a part that is no register, kept with the search.
     states: Option<States<M::State>>,
-}
-
-/// A machine for a register, or for any other model.
-pub(crate) enum AnyMachine<'p, M: Model> {
-    Register(RegisterMachine<'p>),
-    Generic(GenericMachine<'p, M>),
-}
-
-impl<M: Model> Machine for AnyMachine<'_, M> {
-    fn initial(&mut self) -> u32 {
-        match self {
-            AnyMachine::Register(machine) => machine.initial(),
-            AnyMachine::Generic(machine) => machine.initial(),
-        }
-    }
-
-    fn step(&mut self, state: u32, source: u32) -> Option<u32> {
-        match self {
-            AnyMachine::Register(machine) => machine.step(state, source),
-            AnyMachine::Generic(machine) => machine.step(state, source),
-        }
-    }
 }
 
 impl<'a, M: Model> Part<'a, M> {
     fn new(model: &M, name: String, members: Members<'a, M>) -> Part<'a, M> {
         let Members { ops, calls, records } = members;
         let problem = Problem::new(ops, model.register(&calls));
-        let nothing = Access { seen: Seen::Anything, left: None };
-        let mut accesses = Vec::new();
-        if problem.kinds.is_some() {
-            accesses.resize(calls.len(), nothing);
-            for op in &problem.ops {
-                accesses[op.source as usize] = op.access.unwrap_or(nothing);
-            }
-        }
         Part {
             name,
             problem,
@@ -81,7 +49,6 @@ impl<'a, M: Model> Part<'a, M> {
             method: Method::Zones,
             calls,
             records,
-            accesses,
             search: None,
             states: None,
         }
@@ -115,7 +82,7 @@ impl<'a, M: Model> Part<'a, M> {
     pub(crate) fn search(&mut self, model: &M, quota: u64) -> u64 {
         let (states, search) = (self.states.take(), self.search.take());
         let before = search.as_ref().map_or(0, Search::spent);
-        let mut machine = self.machine_with(model, states);
+        let mut machine = self.machine(model, states.unwrap_or_default());
         let mut search = search.unwrap_or_else(|| Search::new(&self.problem, &mut machine));
         let decision = match search.run(&mut machine, quota) {
             Progress::Legal(order) => Decision::Legal(order),
@@ -124,25 +91,15 @@ impl<'a, M: Model> Part<'a, M> {
             Progress::Exhausted => Decision::Exhausted,
         };
         let spent = search.spent() - before;
-        self.states = match machine {
-            AnyMachine::Register(_) => None,
-            AnyMachine::Generic(machine) => Some(machine.into_states()),
-        };
+        self.states = Some(machine.known);
         self.search = Some(search);
         self.decision = decision;
         spent
     }
 
     /// A machine for the problem of this part, or for a problem made from it.
-    pub(crate) fn machine<'p>(&'p self, model: &'p M) -> AnyMachine<'p, M> {
-        self.machine_with(model, None)
-    }
-
-    fn machine_with<'p>(&'p self, model: &'p M, states: Option<States<M::State>>) -> AnyMachine<'p, M> {
-        match &self.problem.kinds {
-            Some(kinds) => AnyMachine::Register(RegisterMachine { accesses: &self.accesses, kinds }),
-            None => AnyMachine::Generic(GenericMachine::new(model, &self.calls, states.unwrap_or_default())),
-        }
+    pub(crate) fn machine<'p>(&'p self, model: &'p M, known: States<M::State>) -> Machine<'p, M> {
+        Machine { model, calls: &self.calls, kinds: self.problem.kinds.as_deref(), known }
     }
 
     /// Gives the same number to operations that do the same.

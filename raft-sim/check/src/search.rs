@@ -20,13 +20,13 @@ mod configuration;
 mod machine;
 mod plan;
 
-pub(crate) use machine::{GenericMachine, Machine, RegisterMachine, States};
+pub(crate) use machine::{Machine, States};
 
 use configuration::{Configurations, Scratch};
 use plan::Plan;
 
 use super::interner::Interner;
-use super::model::Seen;
+use super::model::{Model, Seen};
 use super::problem::{NEVER, Problem};
 
 /// The progress of a search.
@@ -80,13 +80,13 @@ enum Item {
 }
 
 impl Search {
-    pub(crate) fn new(problem: &Problem, machine: &mut impl Machine) -> Search {
+    pub(crate) fn new(problem: &Problem, machine: &mut Machine<'_, impl Model>) -> Search {
         let plan = Plan::new(problem);
         let scratch = Scratch::new(plan.mask_words, plan.optional_words);
         let mut search = Search {
             configurations: Configurations::new(plan.mask_words + plan.optional_words),
             plan,
-            table: Interner::new(),
+            table: Interner::default(),
             stack: Vec::new(),
             scratch,
             children: Vec::new(),
@@ -105,7 +105,7 @@ impl Search {
     }
 
     /// Continues until the problem is decided, or until `quota` more configurations were seen.
-    pub(crate) fn run(&mut self, machine: &mut impl Machine, quota: u64) -> Progress {
+    pub(crate) fn run(&mut self, machine: &mut Machine<'_, impl Model>, quota: u64) -> Progress {
         let limit = self.spent() + quota;
         loop {
             if let Some(done) = self.done {
@@ -128,7 +128,7 @@ impl Search {
     }
 
     /// Stores the configuration in `scratch`. If it is new, pushes the moves from it, with the earliest return on top.
-    fn visit(&mut self, parent: u32, machine: &mut impl Machine) {
+    fn visit(&mut self, parent: u32, machine: &mut Machine<'_, impl Model>) {
         let Some(current) = self.remember(parent) else { return };
         let mut children = std::mem::take(&mut self.children);
         self.find_children(machine, &mut children);
@@ -138,7 +138,7 @@ impl Search {
     }
 
     /// The mutations that may be next in the configuration in `scratch`.
-    fn find_children(&mut self, machine: &mut impl Machine, children: &mut Vec<Child>) {
+    fn find_children(&mut self, machine: &mut Machine<'_, impl Model>, children: &mut Vec<Child>) {
         let plan = &mut self.plan;
         let here = &self.scratch;
         plan.epoch += 1;
@@ -159,7 +159,7 @@ impl Search {
             if op.read_only || plan.first_of_class(op.class) != Some(op.ret) {
                 continue;
             }
-            let Some(state) = machine.step(here.state, op.source) else { continue };
+            let Some(state) = machine.step(here.state, &op) else { continue };
             if leaving_is_lost
                 && state != here.state
                 && plan.required_seer_remains(here, here.state, Some(*index))
@@ -180,7 +180,7 @@ impl Search {
                 continue;
             }
             plan.note_class(op.class, NEVER);
-            let Some(state) = machine.step(here.state, op.source) else { continue };
+            let Some(state) = machine.step(here.state, &op) else { continue };
             if state == here.state
                 || (plan.is_register
                     && (leaving_is_lost || !plan.seen_next(here, &open, first_return, index, state)))
@@ -220,7 +220,7 @@ impl Search {
     }
 
     /// Takes every read that is legal now, moves the base up, and discards a state that no operation can see.
-    fn settle(&mut self, machine: &mut impl Machine) {
+    fn settle(&mut self, machine: &mut Machine<'_, impl Model>) {
         let plan = &mut self.plan;
         let here = &mut self.scratch;
         loop {
@@ -235,7 +235,7 @@ impl Search {
             let mut taken = false;
             for index in &open {
                 let op = plan.required[*index as usize];
-                if machine.step(here.state, op.source) == Some(here.state) {
+                if machine.step(here.state, &op) == Some(here.state) {
                     here.set(*index);
                     taken = true;
                 }

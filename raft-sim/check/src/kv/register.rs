@@ -58,6 +58,7 @@ impl Numbers {
 }
 
 /// Tokens: one for each pair of value and version, and one for each value of unknown version.
+#[derive(Default)]
 struct Tokens<'a> {
     /// The value of each kind.
     texts: Vec<Option<Cow<'a, str>>>,
@@ -76,16 +77,7 @@ struct Tokens<'a> {
 
 impl<'a> Tokens<'a> {
     fn new(model: &'a KvModel) -> Tokens<'a> {
-        let mut tokens = Tokens {
-            texts: Vec::new(),
-            text_numbers: Interner::new(),
-            plain: Vec::new(),
-            pairs: Vec::new(),
-            pair_numbers: Interner::new(),
-            pair_tokens: Vec::new(),
-            kinds: Vec::new(),
-            inhabited: Vec::new(),
-        };
+        let mut tokens = Tokens::default();
         let initial = tokens.kind(model.initial.as_deref());
         tokens.plain_token(initial);
         tokens

@@ -3,41 +3,20 @@
 use std::collections::BTreeMap;
 
 use crate::interner::{Interner, hash_words};
-use crate::model::{Access, Call, Model, Seen};
+use crate::model::{Call, Model, Seen};
+use crate::problem::Op;
 
-/// Runs operations on numbered states.
-pub(crate) trait Machine {
-    fn initial(&mut self) -> u32;
-
-    /// The state after the operation, or `None` if it is illegal in this one.
-    fn step(&mut self, state: u32, source: u32) -> Option<u32>;
+/// Runs operations on numbered states. The states of a register are its tokens. Those of any other model are numbered as they appear.
+pub(crate) struct Machine<'a, M: Model> {
+    pub(crate) model: &'a M,
+    pub(crate) calls: &'a [Call<'a, M::Operation, M::Answer>],
+    /// The kinds of tokens, if the part is a register.
+    pub(crate) kinds: Option<&'a [u32]>,
+    /// It may come from an earlier machine for the same operations.
+    pub(crate) known: States<M::State>,
 }
 
-/// A register: the states are its tokens.
-pub(crate) struct RegisterMachine<'a> {
-    pub(crate) accesses: &'a [Access],
-    pub(crate) kinds: &'a [u32],
-}
-
-impl Machine for RegisterMachine<'_> {
-    fn initial(&mut self) -> u32 {
-        0
-    }
-
-    fn step(&mut self, state: u32, source: u32) -> Option<u32> {
-        let access = self.accesses[source as usize];
-        let legal = match access.seen {
-            Seen::Anything => true,
-            Seen::Token(token) => token == state,
-            // A state that no operation can see any more has no kind. A search discards only such states.
-            Seen::Kind(kind) => self.kinds.get(state as usize) == Some(&kind),
-            Seen::NotKind(kind) => self.kinds.get(state as usize) != Some(&kind),
-        };
-        legal.then(|| access.left.unwrap_or(state))
-    }
-}
-
-/// The states that a generic machine has met, and the results of its runs.
+/// The states that a machine has met, and the results of its runs.
 pub(crate) struct States<S> {
     states: Vec<S>,
     numbers: BTreeMap<S, u32>,
@@ -52,7 +31,7 @@ impl<S> Default for States<S> {
         States {
             states: Vec::new(),
             numbers: BTreeMap::new(),
-            runs: Interner::new(),
+            runs: Interner::default(),
             pairs: Vec::new(),
             results: Vec::new(),
         }
@@ -71,25 +50,24 @@ impl<S: Clone + Ord> States<S> {
     }
 }
 
-/// Any model: states are numbered as they appear.
-pub(crate) struct GenericMachine<'a, M: Model> {
-    model: &'a M,
-    calls: &'a [Call<'a, M::Operation, M::Answer>],
-    known: States<M::State>,
-}
-
-impl<'a, M: Model> GenericMachine<'a, M> {
-    /// Reuses the results of an earlier machine for the same operations.
-    pub(crate) fn new(
-        model: &'a M,
-        calls: &'a [Call<'a, M::Operation, M::Answer>],
-        known: States<M::State>,
-    ) -> Self {
-        GenericMachine { model, calls, known }
+impl<M: Model> Machine<'_, M> {
+    pub(crate) fn initial(&mut self) -> u32 {
+        if self.kinds.is_some() { 0 } else { self.known.number(self.model.initial()) }
     }
 
-    pub(crate) fn into_states(self) -> States<M::State> {
-        self.known
+    /// The state after the operation, or `None` if it is illegal in this one.
+    pub(crate) fn step(&mut self, state: u32, op: &Op) -> Option<u32> {
+        let (Some(kinds), Some(access)) = (self.kinds, op.access) else {
+            return self.run_once(state, op.source);
+        };
+        let legal = match access.seen {
+            Seen::Anything => true,
+            Seen::Token(token) => token == state,
+            // A state that no operation can see any more has no kind. A search discards only such states.
+            Seen::Kind(kind) => kinds.get(state as usize) == Some(&kind),
+            Seen::NotKind(kind) => kinds.get(state as usize) != Some(&kind),
+        };
+        legal.then(|| access.left.unwrap_or(state))
     }
 
     fn run(&mut self, state: u32, source: u32) -> Option<u32> {
@@ -102,14 +80,9 @@ impl<'a, M: Model> GenericMachine<'a, M> {
         }
         Some(self.known.number(next))
     }
-}
 
-impl<M: Model> Machine for GenericMachine<'_, M> {
-    fn initial(&mut self) -> u32 {
-        self.known.number(self.model.initial())
-    }
-
-    fn step(&mut self, state: u32, source: u32) -> Option<u32> {
+    /// Like `run`, but remembers each result.
+    fn run_once(&mut self, state: u32, source: u32) -> Option<u32> {
         let pairs = &self.known.pairs;
         let hash = hash_words(&[u64::from(state) << 32 | u64::from(source)]);
         let (run, new) = self.known.runs.intern(hash, |run| pairs[run as usize] == (state, source));
