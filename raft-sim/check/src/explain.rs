@@ -4,9 +4,9 @@ use super::counterexample::{Counterexample, ShownOperation, sentence};
 use super::history::{History, Outcome};
 use super::model::Model;
 use super::part::Part;
-use super::problem::{NEVER, Op, Problem};
-use super::search::{Machine, Progress, Search, States};
-use super::zones::{self, Zones};
+use super::problem::{Decision, NEVER, Op, Problem};
+use super::search::{Machine, Search, States};
+use super::zones;
 
 /// The budget for finding the earliest event, in multiples of the verdict's cost.
 const EARLIEST_FACTOR: u64 = 8;
@@ -29,18 +29,13 @@ struct Judge<'j, 'p, M: Model> {
 
 impl<M: Model> Judge<'_, '_, M> {
     fn illegal(&mut self, problem: &Problem) -> bool {
-        match zones::decide(problem) {
-            Zones::Legal(_) => return false,
-            Zones::Illegal(_) => return true,
-            Zones::NotApplicable => {}
-        }
-        let mut search = Search::new(problem, self.machine);
-        let progress = search.run(self.machine, self.trial.min(self.left));
-        self.left = self.left.saturating_sub(search.spent() + TRIAL_COST);
-        match progress {
-            Progress::Illegal(_) => true,
-            Progress::Legal(_) | Progress::Open | Progress::Exhausted => false,
-        }
+        let decision = zones::decide(problem).unwrap_or_else(|| {
+            let mut search = Search::new(problem, self.machine);
+            let decision = search.run(self.machine, self.trial.min(self.left));
+            self.left = self.left.saturating_sub(search.spent() + TRIAL_COST);
+            decision
+        });
+        matches!(decision, Decision::Illegal { .. })
     }
 }
 

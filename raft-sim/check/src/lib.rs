@@ -68,7 +68,8 @@ pub use model::{Access, Call, Model, Register, Seen};
 pub use report::{HistoryStats, Method, PartReport, Report, Verdict, Witness};
 
 use explain::explain;
-use part::{Decision, Part, parts};
+use part::{Part, parts};
+use problem::Decision;
 
 /// The limit of a search. It counts configurations and not time, so that a verdict is the same on every machine.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -4,26 +4,10 @@ use std::collections::BTreeMap;
 
 use super::history::{EventKind, History, OperationId, Outcome, Record, Stamp};
 use super::model::{Call, Model};
-use super::problem::{NEVER, Op, Problem};
+use super::problem::{Decision, NEVER, Op, Problem};
 use super::report::{Method, PartReport};
-use super::search::{Machine, Progress, Search, States};
-use super::zones::{self, Zones};
-
-/// The decision about a part.
-#[derive(Debug)]
-pub(crate) enum Decision {
-    Open,
-    /// The memory is spent.
-    Exhausted,
-    /// An order of indices into the problem's operations.
-    Legal(Vec<u32>),
-    Illegal {
-        /// Operations that exclude each other, if the algorithm found them.
-        hint: Vec<u32>,
-        /// There is an order of everything before this position.
-        at_least: u32,
-    },
-}
+use super::search::{Machine, Search, States};
+use super::zones;
 
 /// One independent part of a history.
 pub(crate) struct Part<'a, M: Model> {
@@ -69,12 +53,11 @@ impl<'a, M: Model> Part<'a, M> {
 
     pub(crate) fn try_zones(&mut self) {
         match zones::decide(&self.problem) {
-            Zones::NotApplicable => {
+            Some(decision) => self.decision = decision,
+            None => {
                 self.method = Method::Search;
                 self.assign_classes();
             }
-            Zones::Legal(order) => self.decision = Decision::Legal(order),
-            Zones::Illegal(hint) => self.decision = Decision::Illegal { hint, at_least: 0 },
         }
     }
 
@@ -84,12 +67,7 @@ impl<'a, M: Model> Part<'a, M> {
         let before = search.as_ref().map_or(0, Search::spent);
         let mut machine = self.machine(model, states.unwrap_or_default());
         let mut search = search.unwrap_or_else(|| Search::new(&self.problem, &mut machine));
-        let decision = match search.run(&mut machine, quota) {
-            Progress::Legal(order) => Decision::Legal(order),
-            Progress::Illegal(at_least) => Decision::Illegal { hint: Vec::new(), at_least },
-            Progress::Open => Decision::Open,
-            Progress::Exhausted => Decision::Exhausted,
-        };
+        let decision = search.run(&mut machine, quota);
         let spent = search.spent() - before;
         self.states = Some(machine.known);
         self.search = Some(search);

@@ -43,6 +43,23 @@ impl Op {
     }
 }
 
+/// The decision about a problem.
+#[derive(Debug)]
+pub(crate) enum Decision {
+    /// Not decided yet. A search has spent its quota, and can continue.
+    Open,
+    /// The memory is spent. A further search is useless.
+    Exhausted,
+    /// An order of indices into the problem's operations.
+    Legal(Vec<u32>),
+    Illegal {
+        /// Operations that exclude each other, if the algorithm found them.
+        hint: Vec<u32>,
+        /// There is an order of everything before this position.
+        at_least: u32,
+    },
+}
+
 /// The operations of one part that may have taken effect, sorted by call.
 ///
 /// Optional operations that are read-only are never here, because they prove nothing.

@@ -27,20 +27,7 @@ use plan::Plan;
 
 use super::interner::Interner;
 use super::model::{Model, Seen};
-use super::problem::{NEVER, Problem};
-
-/// The progress of a search.
-#[derive(Debug)]
-pub(crate) enum Progress {
-    /// An order: indices into the problem's operations.
-    Legal(Vec<u32>),
-    /// No order. Some order includes every return before this position.
-    Illegal(u32),
-    /// The quota is spent.
-    Open,
-    /// The memory is spent. A further search is useless.
-    Exhausted,
-}
+use super::problem::{Decision, NEVER, Problem};
 
 /// No search keeps more words of configurations than this: 1 GiB.
 const WORDS_MAX: usize = 1 << 27;
@@ -105,20 +92,22 @@ impl Search {
     }
 
     /// Continues until the problem is decided, or until `quota` more configurations were seen.
-    pub(crate) fn run(&mut self, machine: &mut Machine<'_, impl Model>, quota: u64) -> Progress {
+    pub(crate) fn run(&mut self, machine: &mut Machine<'_, impl Model>, quota: u64) -> Decision {
         let limit = self.spent() + quota;
         loop {
             if let Some(done) = self.done {
-                return Progress::Legal(self.order(done));
+                return Decision::Legal(self.order(done));
             }
-            let Some((parent, child)) = self.stack.pop() else { return Progress::Illegal(self.furthest) };
+            let Some((parent, child)) = self.stack.pop() else {
+                return Decision::Illegal { hint: Vec::new(), at_least: self.furthest };
+            };
             if self.configurations.words() > WORDS_MAX || self.stack.len() > STACK_MAX {
                 self.stack.push((parent, child));
-                return Progress::Exhausted;
+                return Decision::Exhausted;
             }
             if self.spent() >= limit {
                 self.stack.push((parent, child));
-                return Progress::Open;
+                return Decision::Open;
             }
             self.configurations.load(parent, &mut self.scratch);
             self.take(&child);

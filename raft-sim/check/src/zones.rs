@@ -13,18 +13,7 @@
 //! forward zones that overlap, and for a backward zone strictly inside a forward one. If no two chains exclude each other,
 //! sorting by `min(f, s)` gives an order.
 
-use super::problem::{NEVER, Problem};
-
-/// The result of the fast path.
-#[derive(Debug)]
-pub(crate) enum Zones {
-    /// Values repeat, or some operation doesn't name the token that it saw.
-    NotApplicable,
-    /// An order: indices into the problem's operations.
-    Legal(Vec<u32>),
-    /// No order. These operations already exclude each other (with the writes that they saw).
-    Illegal(Vec<u32>),
-}
+use super::problem::{Decision, NEVER, Problem};
 
 const INITIAL: usize = 0;
 const NOBODY: u32 = u32::MAX;
@@ -61,25 +50,20 @@ impl Chain {
     }
 }
 
-/// Decides a register, if its tokens are unique.
-pub(crate) fn decide(problem: &Problem) -> Zones {
-    let Some(kinds) = &problem.kinds else { return Zones::NotApplicable };
-    if !problem.all_seen_exactly() {
-        return Zones::NotApplicable;
-    }
-    let Some(writer) = writers(problem, kinds.len()) else { return Zones::NotApplicable };
-    let kept = match kept(problem, &writer) {
-        Ok(kept) => kept,
-        Err(hint) => return Zones::Illegal(hint),
-    };
-    let blocks = match Blocks::new(problem, writer, &kept) {
-        Ok(blocks) => blocks,
-        Err(hint) => return Zones::Illegal(hint),
-    };
-    match blocks.chains(&kept) {
-        Ok((chains, order)) => sweep(chains, &order),
-        Err(hint) => Zones::Illegal(hint),
-    }
+/// Decides a register. `None` if values repeat, or if some operation doesn't name the token that it saw.
+pub(crate) fn decide(problem: &Problem) -> Option<Decision> {
+    let kinds = problem.kinds.as_ref().filter(|_| problem.all_seen_exactly())?;
+    Some(match find_order(problem, writers(problem, kinds.len())?) {
+        Ok(order) => Decision::Legal(order),
+        Err(hint) => Decision::Illegal { hint, at_least: 0 },
+    })
+}
+
+/// An order, or operations that already exclude each other (with the writes that they saw).
+fn find_order(problem: &Problem, writer: Vec<u32>) -> Result<Vec<u32>, Vec<u32>> {
+    let kept = kept(problem, &writer)?;
+    let (chains, order) = Blocks::new(problem, writer, &kept)?.chains(&kept)?;
+    sweep(chains, &order)
 }
 
 /// The writer of each token; `None` if a token has two writers, or if an operation left the initial token.
@@ -255,7 +239,7 @@ impl<'a> Blocks<'a> {
 }
 
 /// Sorts the chains and looks for two that exclude each other.
-fn sweep(mut chains: Vec<Chain>, order: &[u32]) -> Zones {
+fn sweep(mut chains: Vec<Chain>, order: &[u32]) -> Result<Vec<u32>, Vec<u32>> {
     chains.sort_unstable_by_key(Chain::key);
     let mut forward: Option<&Chain> = None;
     for chain in &chains {
@@ -264,7 +248,7 @@ fn sweep(mut chains: Vec<Chain>, order: &[u32]) -> Zones {
             && chain.earliest_return < holder.latest_call
         {
             let hint = [holder.returned_by, holder.called_by, chain.returned_by, chain.called_by];
-            return Zones::Illegal(hint.into_iter().filter(|index| *index != NOBODY).collect());
+            return Err(hint.into_iter().filter(|index| *index != NOBODY).collect());
         }
         if chain.forward() {
             forward = Some(chain);
@@ -274,5 +258,5 @@ fn sweep(mut chains: Vec<Chain>, order: &[u32]) -> Zones {
     for chain in &chains {
         sorted.extend_from_slice(&order[chain.start as usize..chain.end as usize]);
     }
-    Zones::Legal(sorted)
+    Ok(sorted)
 }
