@@ -1,7 +1,7 @@
 //! Reduces a history without an order to the few operations that show it.
 
 use super::counterexample::{Counterexample, ShownOperation, sentence};
-use super::history::{History, Outcome};
+use super::history::History;
 use super::model::Model;
 use super::part::Part;
 use super::problem::{Decision, NEVER, Op, Problem};
@@ -59,15 +59,11 @@ pub(crate) fn explain<M: Model>(
     let shown = ops.iter().map(|op| {
         let id = part.source_id(op.source);
         let record = &history.records()[id.index()];
-        let returned = match &record.outcome {
-            Outcome::Ok { at, .. } => Some(*at),
-            Outcome::Open | Outcome::Failed | Outcome::Unknown => None,
-        };
         ShownOperation {
             id,
             process: record.process,
             call: record.call,
-            returned,
+            returned: record.outcome.returned(),
             text: model.describe(part.call(op.source)),
             positions: (op.call, op.ret),
         }

@@ -137,12 +137,9 @@ impl HistoryFile {
     /// The file can't be read, or is no history of this model.
     pub fn read(path: impl AsRef<Path>, model: HistoryModel) -> Result<HistoryFile, InputError> {
         let path = path.as_ref();
-        let problem = InputProblem::Unreadable;
-        let bytes = bytes::read(path).map_err(|error| InputError {
-            path: path.into(),
-            line: None,
-            problem: problem(error),
-        })?;
+        let unreadable =
+            |error| InputError { path: path.into(), line: None, problem: InputProblem::Unreadable(error) };
+        let bytes = bytes::read(path).map_err(unreadable)?;
         HistoryFile::parse(bytes, model).map_err(|error| InputError { path: path.into(), ..error })
     }
 

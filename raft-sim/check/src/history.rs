@@ -84,6 +84,11 @@ impl<A> Outcome<A> {
             Outcome::Open | Outcome::Failed | Outcome::Unknown => None,
         }
     }
+
+    /// When the client received the answer, if there was one.
+    pub(crate) fn returned(&self) -> Option<Stamp> {
+        if let Outcome::Ok { at, .. } = self { Some(*at) } else { None }
+    }
 }
 
 /// One operation with its outcome.
@@ -285,14 +290,7 @@ impl<O, A> History<O, A> {
     /// # Errors
     /// When the operation is not open, or was called later than `at`.
     pub fn ok(&mut self, id: OperationId, answer: A, at: Stamp) -> Result<(), HistoryError> {
-        let record = self.open_record(id)?;
-        if at < record.call {
-            return Err(HistoryError::ReturnBeforeCall { id, call: record.call, at });
-        }
-        let process = record.process;
-        record.outcome = Outcome::Ok { answer, at };
-        let known = self.end(id, process);
-        known.last = at;
+        self.end(id, Outcome::Ok { answer, at })?.last = at;
         Ok(())
     }
 
@@ -301,11 +299,7 @@ impl<O, A> History<O, A> {
     /// # Errors
     /// When the operation is not open.
     pub fn fail(&mut self, id: OperationId) -> Result<(), HistoryError> {
-        let record = self.open_record(id)?;
-        let process = record.process;
-        record.outcome = Outcome::Failed;
-        self.end(id, process);
-        Ok(())
+        self.end(id, Outcome::Failed).map(drop)
     }
 
     /// Records that the client gave up. The operation may take effect at any time after its call, or never. The process can't
@@ -314,11 +308,7 @@ impl<O, A> History<O, A> {
     /// # Errors
     /// When the operation is not open.
     pub fn unknown(&mut self, id: OperationId) -> Result<(), HistoryError> {
-        let record = self.open_record(id)?;
-        let process = record.process;
-        record.outcome = Outcome::Unknown;
-        let known = self.end(id, process);
-        known.unknown = Some(id);
+        self.end(id, Outcome::Unknown)?.unknown = Some(id);
         Ok(())
     }
 
@@ -365,18 +355,19 @@ impl<O, A> History<O, A> {
         Stamp::at(self.next)
     }
 
-    fn open_record(&mut self, id: OperationId) -> Result<&mut Record<O, A>, HistoryError> {
+    /// Gives an open operation its outcome, and returns its process.
+    fn end(&mut self, id: OperationId, outcome: Outcome<A>) -> Result<&mut Process, HistoryError> {
         let record = self.records.get_mut(id.index()).ok_or(HistoryError::NoSuchOperation { id })?;
-        match record.outcome {
-            Outcome::Open => Ok(record),
-            Outcome::Ok { .. } | Outcome::Failed | Outcome::Unknown => Err(HistoryError::EndedTwice { id }),
+        if !matches!(record.outcome, Outcome::Open) {
+            return Err(HistoryError::EndedTwice { id });
         }
-    }
-
-    fn end(&mut self, id: OperationId, process: ProcessId) -> &mut Process {
+        if let Some(at) = outcome.returned().filter(|at| *at < record.call) {
+            return Err(HistoryError::ReturnBeforeCall { id, call: record.call, at });
+        }
+        record.outcome = outcome;
         self.events.push(Event { id, kind: EventKind::End });
-        let known = self.processes.entry(process).or_default();
+        let known = self.processes.entry(record.process).or_default();
         known.open = None;
-        known
+        Ok(known)
     }
 }

@@ -94,13 +94,9 @@ impl<'a, M: Model> Part<'a, M> {
             a.operation.cmp(b.operation).then_with(|| a.answer.cmp(&b.answer))
         };
         order.sort_by(compare);
-        let mut class = 0;
         let mut classes = vec![0; order.len()];
         for pair in order.windows(2) {
-            if compare(&pair[0], &pair[1]).is_ne() {
-                class += 1;
-            }
-            classes[pair[1]] = class;
+            classes[pair[1]] = classes[pair[0]] + u32::from(compare(&pair[0], &pair[1]).is_ne());
         }
         for (op, class) in self.problem.ops.iter_mut().zip(classes) {
             op.class = class;
@@ -143,17 +139,12 @@ impl<'a, M: Model> Part<'a, M> {
 
 /// The calls of a history that may have taken effect.
 pub(crate) fn possible_calls<O, A>(history: &History<O, A>) -> impl Iterator<Item = Call<'_, O, A>> {
-    history.records().iter().filter_map(|record| possible(record).map(|(call, _)| call))
+    history.records().iter().filter_map(possible)
 }
 
-/// The call, and the stamp of its return; `None` if it certainly had no effect.
-fn possible<O, A>(record: &Record<O, A>) -> Option<(Call<'_, O, A>, Option<Stamp>)> {
-    let operation = &record.operation;
-    match &record.outcome {
-        Outcome::Ok { answer, at } => Some((Call { operation, answer: Some(answer) }, Some(*at))),
-        Outcome::Open | Outcome::Unknown => Some((Call { operation, answer: None }, None)),
-        Outcome::Failed => None,
-    }
+/// The call; `None` if it certainly had no effect.
+fn possible<O, A>(Record { operation, outcome, .. }: &Record<O, A>) -> Option<Call<'_, O, A>> {
+    (!matches!(outcome, Outcome::Failed)).then(|| Call { operation, answer: outcome.answer() })
 }
 
 /// The operations of one part while they are collected.
@@ -177,7 +168,7 @@ pub(crate) fn parts<'a, M: Model>(
         by_call.sort_unstable_by_key(|index| positions[*index as usize].0);
     }
     for index in by_call {
-        let Some((call, _)) = possible(&history.records()[index as usize]) else { continue };
+        let Some(call) = possible(&history.records()[index as usize]) else { continue };
         let (called, ret) = positions[index as usize];
         let part = &mut members[part_of[index as usize] as usize];
         let source = part.calls.len() as u32;
@@ -202,14 +193,11 @@ fn positions<O, A>(history: &History<O, A>) -> Vec<(u32, u32)> {
     let mut events: Vec<(Stamp, EventKind, u32)> = Vec::with_capacity(history.len() * 2);
     for event in history.events() {
         let record = &history.records()[event.id.index()];
-        match event.kind {
-            EventKind::Invoke => events.push((record.call, EventKind::Invoke, event.id.0)),
-            EventKind::End => {
-                if let Outcome::Ok { at, .. } = &record.outcome {
-                    events.push((*at, EventKind::End, event.id.0));
-                }
-            }
-        }
+        let at = match event.kind {
+            EventKind::Invoke => Some(record.call),
+            EventKind::End => record.outcome.returned(),
+        };
+        events.extend(at.map(|at| (at, event.kind, event.id.0)));
     }
     if !events.is_sorted() {
         events.sort_unstable();
@@ -234,15 +222,11 @@ fn components<M: Model>(model: &M, history: &History<M::Operation, M::Answer>) -
         let touched = model.parts(&record.operation);
         whole |= touched.is_empty();
         for part in touched {
-            let count = joined.len() as u32;
-            let part = match known.get(&part) {
-                Some(part) => *part,
-                None => {
-                    joined.push(count);
-                    known.insert(part, count);
-                    count
-                }
-            };
+            let part = *known.entry(part).or_insert_with(|| {
+                let count = joined.len() as u32;
+                joined.push(count);
+                count
+            });
             if first_of[index] == u32::MAX {
                 first_of[index] = part;
             } else {

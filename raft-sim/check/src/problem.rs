@@ -115,20 +115,21 @@ impl Problem {
             let ret = if op.ret > last { NEVER } else { op.ret };
             Op { ret, ..*op }
         });
-        let ops = ops.filter(|op| !(op.optional() && op.read_only)).collect();
-        let mut cut = Problem { ops, kinds: self.kinds.clone() };
-        cut.drop_idle();
-        cut
+        self.with_ops(ops)
     }
 
     /// Only the operations for which `bound` returns true must happen; all others may. Every order of the whole problem is still
     /// an order of this one. If this one has no order, the whole problem has none.
     pub(crate) fn weakened(&self, bound: impl Fn(&Op) -> bool) -> Problem {
-        let ops = self.ops.iter().map(|op| if bound(op) { *op } else { Op { ret: NEVER, ..*op } });
+        self.with_ops(self.ops.iter().map(|op| if bound(op) { *op } else { Op { ret: NEVER, ..*op } }))
+    }
+
+    /// The same problem with other operations, of which those that prove nothing are left out.
+    fn with_ops(&self, ops: impl Iterator<Item = Op>) -> Problem {
         let ops = ops.filter(|op| !(op.optional() && op.read_only)).collect();
-        let mut weak = Problem { ops, kinds: self.kinds.clone() };
-        weak.drop_idle();
-        weak
+        let mut problem = Problem { ops, kinds: self.kinds.clone() };
+        problem.drop_idle();
+        problem
     }
 
     /// Whether every access names exactly the token that it saw.

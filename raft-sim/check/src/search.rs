@@ -20,6 +20,8 @@ mod configuration;
 mod machine;
 mod plan;
 
+use std::iter::successors;
+
 pub(crate) use machine::{Machine, States};
 
 use configuration::{Configurations, Scratch};
@@ -258,17 +260,13 @@ impl Search {
     /// The order that led to a configuration. Between a parent and its child there are hidden writes, then one mutation, then
     /// reads.
     fn order(&self, last: u32) -> Vec<u32> {
-        let mut path = vec![last];
-        let mut current = last;
-        while let Some(parent) = self.configurations.parent(current) {
-            path.push(parent);
-            current = parent;
-        }
+        let mut path: Vec<u32> =
+            successors(Some(last), |number| self.configurations.parent(*number)).collect();
         path.reverse();
         let mut order = Vec::with_capacity(self.plan.required.len());
         let mut taken = vec![false; self.plan.required.len()];
-        let mut before = self.scratch.cleared();
-        let mut after = self.scratch.cleared();
+        let mut before = Scratch::new(self.plan.mask_words, self.plan.optional_words);
+        let mut after = before.clone();
         for configuration in path {
             self.configurations.load(configuration, &mut after);
             self.plan.difference(&before, &after, &mut taken, &mut order);

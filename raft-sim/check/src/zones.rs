@@ -143,7 +143,6 @@ impl<'a> Blocks<'a> {
     fn chains(&self, kept: &[bool]) -> Result<(Vec<Chain>, Vec<u32>), Vec<u32>> {
         let mut order = Vec::with_capacity(self.problem.ops.len());
         let mut chains = Vec::new();
-        let mut placed = 0;
         let expected = kept.iter().filter(|kept| **kept).count();
         for head in 0..self.writer.len() {
             let writer = self.writer[head];
@@ -153,12 +152,11 @@ impl<'a> Blocks<'a> {
                 continue;
             }
             let chain = self.walk(head, &mut order)?;
-            placed += (chain.end - chain.start) as usize;
             if chain.end > chain.start {
                 chains.push(chain);
             }
         }
-        if placed == expected { Ok((chains, order)) } else { Err(self.cycle(kept, &order)) }
+        if order.len() == expected { Ok((chains, order)) } else { Err(self.cycle(kept, &order)) }
     }
 
     /// Follows one chain from its head. The order inside a chain is fixed, so no operation may return before an earlier one of
@@ -178,7 +176,8 @@ impl<'a> Blocks<'a> {
         let mut leaves = self.writer[head];
         loop {
             if leaves != NOBODY {
-                self.place(leaves, &mut chain, (0, NOBODY), order)?;
+                let before = (chain.latest_call, chain.called_by);
+                self.place(leaves, &mut chain, before, order)?;
             }
             // Readers of one token are concurrent, or in the order of their calls, by which they are sorted.
             let before = (chain.latest_call, chain.called_by);
@@ -189,13 +188,9 @@ impl<'a> Blocks<'a> {
             if leaves == NOBODY {
                 break;
             }
-            let before = (chain.latest_call, chain.called_by);
-            if self.problem.ops[leaves as usize].ret < before.0 {
-                return Err(vec![leaves, before.1]);
-            }
             // The order has no repeats. Each token has one writer, and the token of this writer was not walked yet: a chain that
             // starts with a plain write or the initial token can't come back to its head.
-            token = self.left(leaves);
+            token = self.problem.ops[leaves as usize].left_token().map_or(INITIAL, |left| left as usize);
         }
         chain.end = order.len() as u32;
         Ok(chain)
@@ -222,10 +217,6 @@ impl<'a> Blocks<'a> {
         }
         order.push(index);
         Ok(())
-    }
-
-    fn left(&self, index: u32) -> usize {
-        self.problem.ops[index as usize].left_token().map_or(INITIAL, |left| left as usize)
     }
 
     /// Compare-and-sets that saw each other's tokens in a ring.

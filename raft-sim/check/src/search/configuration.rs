@@ -60,10 +60,6 @@ impl Scratch {
         Scratch { base: 0, state: 0, bits: vec![0; mask_words + optional_words], mask_words }
     }
 
-    pub(super) fn cleared(&self) -> Scratch {
-        Scratch { base: 0, state: 0, bits: vec![0; self.bits.len()], mask_words: self.mask_words }
-    }
-
     fn head(&self) -> u64 {
         u64::from(self.base) << 32 | u64::from(self.state)
     }
@@ -102,17 +98,13 @@ impl Scratch {
 
     /// Moves the base up to the first operation that has not taken effect.
     pub(super) fn advance(&mut self) {
-        let mut window = &mut self.bits[..self.mask_words];
-        let mut whole = 0;
-        while whole < window.len() && window[whole] == u64::MAX {
-            whole += 1;
-        }
+        let window = &mut self.bits[..self.mask_words];
+        let whole = window.iter().take_while(|word| **word == u64::MAX).count();
         if whole > 0 {
             window.rotate_left(whole);
             let kept = window.len() - whole;
             window[kept..].fill(0);
             self.base += whole as u32 * 64;
-            window = &mut self.bits[..self.mask_words];
         }
         let Some(first) = window.first() else { return };
         let shift = first.trailing_ones();
