@@ -8,7 +8,6 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant as WallClock};
 
-use indicatif::ProgressBar;
 use raft_sim_inspect::page;
 use raft_sim_inspect::shrink::Shrunk;
 use raft_sim_inspect::story::Story;
@@ -16,6 +15,7 @@ use raft_sim_inspect::worlds::{World, WorldPlan as _};
 use raft_sim_world::run::{RunReport, WorldKind};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::layout::with_spinner;
 use super::replay::{counters, headline, lines_of};
 use super::{hint, setup};
 
@@ -72,14 +72,12 @@ fn small(world: &dyn World, what: &str, report: &RunReport) -> Result<Option<Shr
     if report.failure.is_none() {
         return Ok(None);
     }
-    let bar = ProgressBar::new_spinner().with_message("makes the run small, for a minute at most");
-    bar.enable_steady_tick(Duration::from_millis(200));
     let began = WallClock::now();
-    let small = setup::with(Path::new(what), |source| {
-        world.shrink(source, &|| began.elapsed() >= SHRINK, &mut |_| {})
-    });
-    bar.finish_and_clear();
-    small
+    with_spinner("makes the run small, for a minute at most", |_| {
+        setup::with(Path::new(what), |source| {
+            world.shrink(source, &|| began.elapsed() >= SHRINK, &mut |_| {})
+        })
+    })
 }
 
 /// What made the run.

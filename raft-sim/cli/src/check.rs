@@ -6,11 +6,11 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 
 use clap::Args;
-use indicatif::ProgressBar;
 use raft_check::{HistoryFile, HistoryModel, Report};
 use raft_sim_inspect::page;
 use raft_sim_oracles::failure::FailureKind;
 
+use super::layout::with_spinner;
 use super::output::{Output, check_distinct};
 use super::{out, parse_duration};
 
@@ -56,14 +56,10 @@ pub(crate) fn main(arguments: &CheckArguments) -> Result<u8, String> {
 /// Checks a history, and shows that it goes on. If the time is up, the program ends as undecided.
 #[allow(clippy::disallowed_methods, reason = "the check has one thread; this one only waits for it")]
 fn check_in_time(history: Arc<HistoryFile>, time: Duration) -> Result<Report, String> {
-    let bar =
-        ProgressBar::new_spinner().with_message(format!("checks {} operations", history.operations().0));
-    bar.enable_steady_tick(Duration::from_millis(200));
+    let message = format!("checks {} operations", history.operations().0);
     let (done, result) = channel();
     std::thread::spawn(move || done.send(history.check()));
-    let report = result.recv_timeout(time);
-    bar.finish_and_clear();
-    match report {
+    match with_spinner(&message, |_| result.recv_timeout(time)) {
         Ok(report) => Ok(report),
         Err(RecvTimeoutError::Timeout) => {
             out!(

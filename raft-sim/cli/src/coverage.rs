@@ -12,7 +12,7 @@ use clap::Args;
 use indicatif::ProgressBar;
 use raft_sim_oracles::failure::FailureKind;
 
-use super::layout::{group, wrap};
+use super::layout::{group, range, wrap};
 use super::workspace::Workspace;
 use super::{EXIT_OK, out, parse_seeds};
 use llvm::{Place, Tools};
@@ -185,9 +185,7 @@ fn lines(regions: &BTreeMap<Place, u64>, seeds: &Range<u64>) -> String {
         }
         follows = seeds.contains(count);
     }
-    let words =
-        |(first, last): (u32, u32)| if first == last { first.to_string() } else { format!("{first}-{last}") };
-    ranges.into_iter().map(words).collect::<Vec<_>>().join(" ")
+    ranges.iter().map(range).collect::<Vec<_>>().join(" ")
 }
 
 #[cfg(test)]

@@ -7,13 +7,14 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant as WallClock};
 
 use clap::Args;
-use indicatif::{HumanCount, ProgressBar};
+use indicatif::ProgressBar;
 use raft_sim_explore::explore::{
     Bounds, Broken, Counterexample, Finding, MODELS, Model, Path, Progress, Scripted, Verdict, explore,
 };
 use raft_sim_inspect::story::Story;
 use raft_sim_oracles::failure::FailureKind;
 
+use super::layout::{group, with_spinner};
 use super::{EXIT_OK, hint, out, parse_duration};
 
 /// The worlds to search, and when to stop.
@@ -126,15 +127,10 @@ fn stopped(progress: &Progress) -> String {
 
 fn print_row(name: &str, progress: &Progress, took: Duration, result: &str) {
     let Progress { states, depth, steps, .. } = *progress;
-    let (seconds, rate) = (took.as_millis() / 100, states as u128 * 1_000 / took.as_millis().max(1));
-    out!(
-        "{name:<18} {:>13} {depth:>6} {:>12} {:>6}.{} {:>10}  {result}",
-        HumanCount(states as u64).to_string(),
-        HumanCount(steps as u64).to_string(),
-        seconds / 10,
-        seconds % 10,
-        HumanCount(rate as u64).to_string()
-    );
+    let (tenths, rate) = (took.as_millis() / 100, states as u128 * 1_000 / took.as_millis().max(1));
+    let [states, steps, rate] = [states as u64, steps as u64, rate as u64].map(group);
+    let seconds = format!("{}.{}", tenths / 10, tenths % 10);
+    out!("{name:<18} {states:>13} {depth:>6} {steps:>12} {seconds:>8} {rate:>10}  {result}");
 }
 
 fn print_steps(Counterexample { broken, steps, .. }: &Counterexample) {
@@ -237,21 +233,17 @@ impl ExploreArguments {
         search: impl FnOnce(&mut dyn FnMut(&Progress) -> bool) -> Result<(T, Progress), String>,
     ) -> Result<(T, Progress, Duration), String> {
         let began = WallClock::now();
-        let bar = ProgressBar::new_spinner();
-        bar.enable_steady_tick(Duration::from_millis(200));
         let most = usize::try_from(self.memory << 30).unwrap_or(usize::MAX);
-        let mut goes_on = |progress: &Progress| {
+        let goes_on = |bar: &ProgressBar, progress: &Progress| {
             bar.set_message(format!(
                 "{name}: {} states, {} to expand, {} steps from the beginning",
-                HumanCount(progress.states as u64),
-                HumanCount((progress.states - progress.expanded) as u64),
+                group(progress.states as u64),
+                group((progress.states - progress.expanded) as u64),
                 progress.depth
             ));
             self.time.is_none_or(|time| began.elapsed() < time) && progress.bytes < most
         };
-        let found = search(&mut goes_on);
-        bar.finish_and_clear();
-        let (verdict, progress) = found?;
+        let (verdict, progress) = with_spinner("", |bar| search(&mut |progress| goes_on(bar, progress)))?;
         Ok((verdict, progress, began.elapsed()))
     }
 
@@ -259,16 +251,11 @@ impl ExploreArguments {
     fn tell(&self, broken: &Broken, path: &Path) -> Result<u8, String> {
         let file = self.out.display();
         let report = path.replay()?;
-        match Story::of(&report) {
-            Some(story) => out!("\n{}", story.to_string().trim_end()),
-            // The search and the replay must agree.
-            None => {
-                return Err(format!(
-                    "{}: {}, but a replay of {file} does not show it",
-                    broken.oracle, broken.what
-                ));
-            }
-        }
+        // The search and the replay must agree.
+        let story = Story::of(&report).ok_or_else(|| {
+            format!("{}: {}, but a replay of {file} does not show it", broken.oracle, broken.what)
+        })?;
+        out!("\n{}", story.to_string().trim_end());
         // The story is told first: a search may have taken hours.
         let text = serde_json::to_string_pretty(path).map_err(|error| error.to_string())?;
         std::fs::write(&self.out, text + "\n").map_err(|error| {

@@ -1,5 +1,9 @@
 //! Numbers and lines for a terminal.
 
+use std::time::Duration;
+
+use indicatif::{HumanCount, ProgressBar};
+
 /// A hunt or a replay prints at most so many lines, unless the user asks for more.
 pub(crate) const LINES_MAX: usize = 25;
 /// The width of a line.
@@ -31,17 +35,23 @@ pub(crate) fn wrap(prefix: &str, text: &str, lines_max: usize) -> String {
     format!("{prefix}{}", lines.join(&format!("\n{:indent$}", "")))
 }
 
+/// Shows a spinner while `work` runs, which may change the message.
+pub(crate) fn with_spinner<T>(message: &str, work: impl FnOnce(&ProgressBar) -> T) -> T {
+    let bar = ProgressBar::new_spinner().with_message(message.to_owned());
+    bar.enable_steady_tick(Duration::from_millis(200));
+    let result = work(&bar);
+    bar.finish_and_clear();
+    result
+}
+
+/// A range of numbers with both ends: `3-5`, or `3` if they are equal.
+pub(crate) fn range(&(first, last): &(u32, u32)) -> String {
+    if first == last { first.to_string() } else { format!("{first}-{last}") }
+}
+
 /// 1234567 as 1,234,567.
 pub(crate) fn group(number: u64) -> String {
-    let digits = number.to_string();
-    let mut grouped = String::with_capacity(digits.len() + digits.len() / 3);
-    for (place, digit) in digits.chars().enumerate() {
-        if place > 0 && (digits.len() - place).is_multiple_of(3) {
-            grouped.push(',');
-        }
-        grouped.push(digit);
-    }
-    grouped
+    HumanCount(number).to_string()
 }
 
 /// A number in few columns: 123,456 and 1.2 M.

@@ -6,6 +6,7 @@ use clap::Args;
 use raft_sim_world::run::WorldKind;
 
 use super::hint;
+use super::layout::range;
 use super::output::Output;
 use super::results::{self, Found, Header};
 use super::summary::{Occasion, Totals};
@@ -52,11 +53,13 @@ pub(crate) fn main(world: WorldKind, arguments: &MergeArguments) -> Result<u8, S
         details: arguments.details,
     });
     let Some((first, _)) = missing.first() else { return Ok(code) };
+    // As `sbatch --array` takes them: 0,3-5.
+    let missing: Vec<String> = missing.iter().map(range).collect();
     Err(format!(
         "this is not the whole hunt: of its {} shards, these are missing or were cut off: {}\n\
          run them again, as with: {} run --seeds {}..{} --shard {first}/{} --results shard-{first}.jsonl",
         shard.count,
-        words(&missing),
+        missing.join(","),
         hint::program(),
         seeds.start,
         seeds.end,
@@ -99,13 +102,4 @@ fn missing(shards: &[Found], count: u32) -> Vec<(u32, u32)> {
         next = index.saturating_add(1);
     }
     gaps
-}
-
-/// As `sbatch --array` takes them: 0,3-5.
-fn words(gaps: &[(u32, u32)]) -> String {
-    let words = gaps.iter().map(|(first, last)| match last - first {
-        0 => first.to_string(),
-        _ => format!("{first}-{last}"),
-    });
-    words.collect::<Vec<_>>().join(",")
 }

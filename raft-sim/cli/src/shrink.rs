@@ -13,6 +13,7 @@ use raft_sim_inspect::shrink::{Shrunk, Size, place};
 use raft_sim_inspect::worlds::{IsOver, World};
 use raft_sim_world::run::{RunReport, WorldKind};
 
+use super::layout::with_spinner;
 use super::output::{Output, check_distinct};
 use super::{EXIT_OK, EXIT_USAGE, complain, hint, out, parse_duration, setup};
 
@@ -87,17 +88,16 @@ fn shrink_setup(
     is_over: IsOver<'_>,
     output: Option<&Output>,
 ) -> Result<Option<Shrunk>, String> {
-    let bar = ProgressBar::new_spinner();
-    bar.enable_steady_tick(Duration::from_millis(200));
-    let mut on_progress = |report: &RunReport| {
+    let on_progress = |bar: &ProgressBar, report: &RunReport| {
         bar.set_message(format!("nodes: {}, events: {}", report.setup.nodes(), report.events));
         // If the reason lasts, the last write tells it.
         if let Some(output) = output.filter(|output| !output.is_stream()) {
             let _ = output.write(&report.plan_text());
         }
     };
-    let shrunk = setup::with(Path::new(what), |source| world.shrink(source, is_over, &mut on_progress));
-    bar.finish_and_clear();
+    let shrunk = with_spinner("", |bar| {
+        setup::with(Path::new(what), |source| world.shrink(source, is_over, &mut |it| on_progress(bar, it)))
+    });
     let Some(shrunk) = shrunk? else { return Ok(None) };
     match output {
         Some(output) => output.write(&shrunk.report.plan_text())?,

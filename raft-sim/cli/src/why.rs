@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant as WallClock};
 
 use clap::Args;
-use indicatif::ProgressBar;
 use raft_sim_inspect::page;
 use raft_sim_inspect::why::{Jump, NoAnswer, Why, memories_of_plan, why_plan};
 use raft_sim_inspect::worlds::World;
@@ -17,6 +16,7 @@ use raft_sim_world::run::RunReport;
 use raft_sim_world::seeds::cores;
 use raft_sim_world::trace::plain;
 
+use super::layout::with_spinner;
 use super::output::{Output, check_distinct, quoted};
 use super::{EXIT_OK, EXIT_USAGE, hint, out, parse_duration, parse_seeds, replay, setup};
 
@@ -63,11 +63,8 @@ pub(crate) fn main(world: &dyn World, arguments: &WhyArguments) -> Result<u8, St
     let html = arguments.html.as_deref().map(Output::at).transpose()?;
     let began = WallClock::now();
     let is_over = || began.elapsed() >= arguments.time;
-    let bar = ProgressBar::new_spinner().with_message("trying random continuations");
-    bar.enable_steady_tick(Duration::from_millis(200));
-    let found = why_plan(&start, arguments.futures, cores() as u64, &is_over);
-    bar.finish_and_clear();
-    let found = match found {
+    let search = || why_plan(&start, arguments.futures, cores() as u64, &is_over);
+    let found = match with_spinner("trying random continuations", |_| search()) {
         Ok(found) => found,
         Err(NoAnswer::Passes) => {
             out!("the run does not fail");

@@ -8,13 +8,12 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 
-use indicatif::ProgressBar;
 use serde_json::Value;
 
 use super::checkout::{source_root, target_directory};
 use super::hint;
+use super::layout::with_spinner;
 use lock::{Lock, try_lock};
 use switches::Switched;
 
@@ -145,18 +144,16 @@ impl Workspace {
 
     /// Runs cargo in the copy. Returns the programs that it built, or the errors of the compiler, of which there is one at least.
     fn compile(&self, arguments: &[&str]) -> Result<Result<Vec<PathBuf>, Vec<Value>>, String> {
-        let bar = ProgressBar::new_spinner().with_message("building the changed source");
-        bar.enable_steady_tick(Duration::from_millis(200));
-        let output = cargo()
+        let mut cargo = cargo();
+        cargo
             .current_dir(self.tree())
             .args(arguments)
             .args(["--locked", "--quiet", "--profile", "fast", "--message-format", "json", "--target-dir"])
             .arg(self.folder.join("build"))
             .env("RUSTFLAGS", self.flags)
             // Build scripts and macros count too.
-            .env("LLVM_PROFILE_FILE", self.folder.join("build.profraw"))
-            .output();
-        bar.finish_and_clear();
+            .env("LLVM_PROFILE_FILE", self.folder.join("build.profraw"));
+        let output = with_spinner("building the changed source", |_| cargo.output());
         let output = output.map_err(|error| format!("can't run cargo: {error}"))?;
         let text = String::from_utf8_lossy(&output.stdout);
         let lines = text.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
