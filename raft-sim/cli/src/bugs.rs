@@ -29,13 +29,14 @@ use clap::Args;
 use raft_sim_oracles::failure::FailureKind;
 
 use super::checkout::source_root;
+use super::output::{Output, check_distinct};
 use super::workspace::{Build, Planted, Rejected, Workspace};
 use super::{EXIT_OK, hint, out, parse_duration};
 use catalogue::Bug;
 pub(crate) use catalogue::read_catalogue;
 use simulator::Catch;
-pub(crate) use simulator::check_ended;
-use table::{Row, Table};
+pub(crate) use simulator::{printed, verdict};
+use table::Row;
 use witnesses::Witnesses;
 
 mod catalogue;
@@ -106,9 +107,9 @@ pub(crate) fn main(arguments: &BugsArguments) -> Result<u8, String> {
     } else if let Some(bug) = bugs.iter().find(|bug| needs_outside(bug) && !arguments.outside) {
         return Err(format!("{} needs faults that last; add --outside", bug.name));
     }
-    crate::output::check_distinct([arguments.table.as_deref(), arguments.witnesses.as_deref()])?;
+    check_distinct([arguments.table.as_deref(), arguments.witnesses.as_deref()])?;
     let witnesses = arguments.witnesses.as_deref().map(Witnesses::at).transpose()?;
-    let table = arguments.table.as_deref().map(Table::at).transpose()?;
+    let table = arguments.table.as_deref().map(Output::for_updates).transpose()?;
     if arguments.explore {
         bugs.retain(|bug| bug.world.is_some());
         if bugs.is_empty() {
@@ -172,10 +173,10 @@ fn hunt_all(
     build: Build<'_>,
     bugs: &[Bug],
     arguments: &BugsArguments,
-    table: Option<&Table>,
+    table: Option<&Output>,
     mut witnesses: Option<Witnesses>,
 ) -> Result<bool, String> {
-    out!("{:<6} {:<72} {:<22} {:>6} {:>8}  verdict", "bug", "mistake", "caught by", "seeds", "seconds");
+    print_row(["bug", "mistake", "caught by", "seeds", "seconds", "verdict"]);
     let control = build.control();
     let mut all_good = check_control(&control)?;
     if bugs.iter().any(|bug| bug.expected == ["speed"])
@@ -206,13 +207,7 @@ fn hunt_all(
             && passes(known[0])?
             && passes(known[1])?
         {
-            out!(
-                "{:<6} {:<72} {by:<22} {:>6} {:>8}  caught again, by its witnesses",
-                bug.name,
-                bug.title,
-                "-",
-                "-"
-            );
+            print_row([&bug.name, &bug.title, &by, "-", "-", "caught again, by its witnesses"]);
             return Ok(());
         }
         let mut catches = hunt(planted)?;
@@ -239,7 +234,7 @@ fn hunt_all(
         };
         let row = row(bug, &median, small.as_ref().filter(|small| small.needs_bug));
         smalls.extend(small);
-        table.map_or(Ok(()), |table| table.put(&row))
+        table.map_or(Ok(()), |file| table::put(file, &row))
     })?;
     if arguments.why.is_some() {
         let near = |event: fn(&Small) -> Option<u64>| {
@@ -298,9 +293,8 @@ fn check_control(control: &Planted<'_>) -> Result<bool, String> {
     control.hunt(RANGES[0]..RANGES[0] + SEEDS_MEDIAN_MAX, &mut catch)?;
     let silent = catch.oracle.is_none() && catch.panics == 0;
     let verdict = if silent { "passes, as it must" } else { "FAILS" };
-    let by = catch.oracle.unwrap_or_else(|| "-".into());
-    let (seeds, seconds) = (catch.seeds, catch.took.as_secs_f32());
-    out!("{:<6} {:<72} {by:<22} {seeds:>6} {seconds:>8.1}  {verdict}", "clean", "none: the control");
+    let [by, seeds, seconds] = catch.cells();
+    print_row(["clean", "none: the control", &by, &seeds, &seconds, verdict]);
     Ok(silent)
 }
 
@@ -308,9 +302,9 @@ fn check_control(control: &Planted<'_>) -> Result<bool, String> {
 fn report(bug: &Bug, catches: &[Catch]) -> bool {
     let median = &catches[catches.len() / 2];
     let panics: u64 = catches.iter().map(|catch| catch.panics).sum();
-    let by = median.oracle.as_deref().unwrap_or("-");
+    let [by, seeds, seconds] = median.cells();
     let caught = median.oracle.is_some() && median.seeds <= SEEDS_MEDIAN_MAX;
-    let expected = bug.expected.iter().any(|oracle| oracle == by);
+    let expected = bug.expected.contains(&by);
     let verdict = match (caught, expected) {
         (true, true) => "caught".to_owned(),
         (true, false) => format!("caught, but {} was expected", bug.expected.join(" or ")),
@@ -318,17 +312,15 @@ fn report(bug: &Bug, catches: &[Catch]) -> bool {
     };
     let panics =
         if panics > 0 { format!(" ({panics} panics of the core, not counted)") } else { String::new() };
-    let seeds: String =
+    let failing: String =
         catches.iter().filter_map(|catch| catch.caught).map(|seed| format!(" {seed}")).collect();
-    let seeds = if seeds.is_empty() { seeds } else { format!("; failing seeds:{seeds}") };
-    out!(
-        "{:<6} {:<72} {by:<22} {:>6} {:>8.1}  {verdict}{seeds}{panics}",
-        bug.name,
-        bug.title,
-        median.seeds,
-        median.took.as_secs_f32()
-    );
+    let failing = if failing.is_empty() { failing } else { format!("; failing seeds:{failing}") };
+    print_row([&bug.name, &bug.title, &by, &seeds, &seconds, &format!("{verdict}{failing}{panics}")]);
     caught
+}
+
+fn print_row([bug, mistake, by, seeds, seconds, verdict]: [&str; 6]) {
+    out!("{bug:<6} {mistake:<72} {by:<22} {seeds:>6} {seconds:>8}  {verdict}");
 }
 
 /// What is left of a failing run.
@@ -386,19 +378,11 @@ impl Small {
 }
 
 fn row(bug: &Bug, median: &Catch, small: Option<&Small>) -> Row {
-    let cell = |event: fn(&Small) -> Option<u64>| {
-        small.and_then(event).map_or("-".to_owned(), |event| event.to_string())
-    };
-    [
-        format!("{}: {}", bug.name, bug.title),
-        median.oracle.clone().unwrap_or_else(|| "-".to_owned()),
-        median.seeds.to_string(),
-        format!("{:.1}", median.took.as_secs_f32()),
-        cell(|small| small.before),
-        cell(|small| small.after),
-        cell(|small| small.first_mistake),
-        cell(|small| small.lost_at),
-    ]
+    let [by, seeds, seconds] = median.cells();
+    let events = small.map(|small| [small.before, small.after, small.first_mistake, small.lost_at]);
+    let [before, after, first_mistake, lost_at] =
+        events.unwrap_or_default().map(|event| event.map_or("-".to_owned(), |event| event.to_string()));
+    [format!("{}: {}", bug.name, bug.title), by, seeds, seconds, before, after, first_mistake, lost_at]
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::layout::with_spinner;
 use super::replay::{counters, headline, lines_of};
-use super::{hint, setup};
+use super::{hint, read, setup};
 
 /// A failing run is made small for so long at most.
 const SHRINK: Duration = Duration::from_secs(60);
@@ -36,8 +36,7 @@ pub(super) fn write(world: &dyn World, folder: &Path, what: &str, report: &RunRe
         ("trace.jsonl", "all that happened, see docs/reference/traces.md", lines_of(report)),
     ];
     if report.is_explored {
-        let steps = fs::read_to_string(what).map_err(|error| format!("can't read {what}: {error}"))?;
-        files.push(("steps.json", &of_steps, steps));
+        files.push(("steps.json", &of_steps, read(Path::new(what))?));
     } else {
         files.push(("setup.json", &of_setup, json(report)));
         let history = report.history.clone().unwrap_or_default();

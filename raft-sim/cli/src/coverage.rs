@@ -14,7 +14,7 @@ use raft_sim_oracles::failure::FailureKind;
 
 use super::layout::{group, range, wrap};
 use super::workspace::Workspace;
-use super::{EXIT_OK, out, parse_seeds};
+use super::{EXIT_OK, out, parse_seeds, read};
 use llvm::{Place, Tools};
 
 /// The sources of the core.
@@ -161,9 +161,7 @@ impl Reach {
             return Err(format!("no file in {CORE} has such a path; without a text, all are listed"));
         }
         for (file, regions) in self.0.iter().filter(|(file, _)| is_wanted(file)) {
-            let text = std::fs::read_to_string(sources.join(file))
-                .map_err(|error| format!("can't read {file}: {error}"))?;
-            for (line, source) in (1..).zip(text.lines()) {
+            for (line, source) in (1..).zip(read(&sources.join(file))?.lines()) {
                 let fewest = regions.range((line, 0)..(line + 1, 0)).map(|(_, seeds)| *seeds).min();
                 if let Some(seeds) = fewest.filter(|seeds| *seeds < SEEDS_USUAL) {
                     out!("{seeds} {file}:{line}: {}", source.trim());

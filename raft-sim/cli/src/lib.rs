@@ -34,7 +34,7 @@ mod workspace;
 
 use std::io::Write as _;
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -235,6 +235,11 @@ pub(crate) fn print_line(line: std::fmt::Arguments<'_>) {
         complain(&format!("raft-sim: can't print the results: {error}"));
         std::process::exit(i32::from(EXIT_USAGE));
     }
+}
+
+/// Reads a text file, or returns a message with the reason.
+pub(crate) fn read(path: &Path) -> Result<String, String> {
+    std::fs::read_to_string(path).map_err(|error| format!("can't read {}: {error}", path.display()))
 }
 
 /// Opens a file for writing, or returns a message with the reason.

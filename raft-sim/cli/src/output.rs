@@ -1,7 +1,7 @@
 //! Files that are written as a whole, at the end of a command.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::Write as _;
+use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 
 /// A file to write later. Until then, an older file with this name stays as it is.
@@ -24,6 +24,23 @@ impl Output {
         };
         output.stream = stream.map_err(|error| output.refused(&error))?;
         Ok(output)
+    }
+
+    /// The same for a file that `bugs` reads, and rewrites after each bug.
+    pub(crate) fn for_updates(path: &Path) -> Result<Output, String> {
+        let output = Output::at(path)?;
+        if output.is_stream() {
+            return Err(format!("{} is no file, and it is written again for each bug", path.display()));
+        }
+        output.read().map(|_| output)
+    }
+
+    /// The present text of the file, which is empty if the file does not exist.
+    pub(crate) fn read(&self) -> Result<String, String> {
+        match fs::read_to_string(&self.path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(String::new()),
+            text => text.map_err(|error| format!("can't read {}: {error}", self.path.display())),
+        }
     }
 
     /// Whether a second write would follow the first one, and not replace it.

@@ -48,7 +48,7 @@ pub(crate) fn read_catalogue(folder: &Path, names: &[String]) -> Result<Vec<Bug>
 }
 
 fn read_bug(path: &Path) -> Result<Bug, String> {
-    let text = fs::read_to_string(path).map_err(|error| format!("can't read {}: {error}", path.display()))?;
+    let text = crate::read(path)?;
     let split = text.find("diff --git").unwrap_or(text.len());
     let (header, patch) = text.split_at(split);
     let field = |key: &str| {

@@ -4,7 +4,6 @@
 #![allow(clippy::disallowed_types)]
 
 use std::ffi::OsStr;
-use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -15,7 +14,7 @@ use serde_json::Value;
 
 use super::catalogue::Bug;
 use crate::workspace::Planted;
-use crate::{setup, why};
+use crate::{read, setup, why};
 
 /// The result of one hunt.
 #[derive(Clone, Default)]
@@ -26,6 +25,14 @@ pub(super) struct Catch {
     pub(super) oracle: Option<String>,
     pub(super) panics: u64,
     pub(super) took: Duration,
+}
+
+impl Catch {
+    /// The rule, the seeds and the seconds, for a table.
+    pub(super) fn cells(&self) -> [String; 3] {
+        let by = self.oracle.clone().unwrap_or_else(|| "-".to_owned());
+        [by, self.seeds.to_string(), format!("{:.1}", self.took.as_secs_f32())]
+    }
 }
 
 impl Planted<'_> {
@@ -119,7 +126,7 @@ impl Planted<'_> {
             let trace = self.file(name);
             // The planted run fails, as it must.
             verdict(simulator.arg("replay").arg(file).arg("--jsonl").arg(&trace))?;
-            fs::read_to_string(&trace).map_err(|error| format!("can't read {}: {error}", trace.display()))
+            read(&trace)
         };
         let (planted, clean) =
             (trace(self.simulator(), "planted.jsonl")?, trace(control.simulator(), "clean.jsonl")?);
@@ -133,8 +140,7 @@ impl Planted<'_> {
     pub(super) fn hunt(&self, seeds: Range<u64>, catch: &mut Catch) -> Result<(), String> {
         let (json, seeds, started) = (self.file("hunt.jsonl"), format!("{seeds:?}"), WallClock::now());
         verdict(self.simulator().args(["run", "--until-caught", "--seeds", &seeds, "--json"]).arg(&json))?;
-        let text =
-            fs::read_to_string(&json).map_err(|error| format!("can't read {}: {error}", json.display()))?;
+        let text = read(&json)?;
         catch.took += started.elapsed();
         for line in text.lines() {
             let report: Value =
@@ -152,33 +158,26 @@ impl Planted<'_> {
     }
 }
 
-/// A simulator that was killed, or refused its work, has proved nothing, and its files may be those of the bug before.
-pub(crate) fn check_ended(output: &Output) -> Result<(), String> {
-    match output.status.code() {
-        Some(0 | 3..=9) => Ok(()),
-        Some(_) | None => Err(format!(
-            "the planted simulator gave no verdict ({}): {}",
-            output.status,
-            String::from_utf8_lossy(&output.stderr)
-        )),
-    }
-}
-
 fn run(command: &mut Command) -> Result<Output, String> {
-    command.output().map_err(|error| format!("can't run the planted simulator: {error}"))
+    command.output().map_err(|error| format!("can't run {}: {error}", command.get_program().display()))
 }
 
 /// What a simulator printed, whether its runs passed or failed.
-pub(super) fn verdict(command: &mut Command) -> Result<String, String> {
-    let output = run(command)?;
-    check_ended(&output).map(|()| String::from_utf8_lossy(&output.stdout).into_owned())
+pub(crate) fn verdict(command: &mut Command) -> Result<String, String> {
+    let Output { status, stdout, stderr } = run(command)?;
+    // A simulator that was killed, or refused its work, has proved nothing, and its files may be those of the bug before.
+    if !matches!(status.code(), Some(0 | 3..=9)) {
+        let said = String::from_utf8_lossy(&stderr);
+        return Err(format!("the planted simulator gave no verdict ({status}): {said}"));
+    }
+    Ok(String::from_utf8_lossy(&stdout).into_owned())
 }
 
 /// What a command printed, if it succeeded.
-fn printed(command: &mut Command) -> Result<String, String> {
+pub(crate) fn printed(command: &mut Command) -> Result<String, String> {
     let output = run(command)?;
     if !output.status.success() {
-        return Err(format!("{command:?}: {}", String::from_utf8_lossy(&output.stderr)));
+        return Err(format!("{command:?} failed: {}", String::from_utf8_lossy(&output.stderr)));
     }
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }

@@ -6,8 +6,6 @@
 //! traces are compared. The results depend on the speed of the machine, and both commands were developed with many of these bugs.
 
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
 
 use crate::output::Output;
 
@@ -20,36 +18,9 @@ const SHORT_HEAD: &str = "| mistake | caught by | seeds | seconds |\n|---|---|--
 /// The cells of a row. The first one begins with the name of a bug and a colon.
 pub(super) type Row = [String; 8];
 
-/// A file with the table.
-pub(super) struct Table {
-    path: PathBuf,
-    output: Output,
-}
-
-impl Table {
-    pub(super) fn at(path: &Path) -> Result<Table, String> {
-        let table = Table { path: path.to_owned(), output: Output::at(path)? };
-        if table.output.is_stream() {
-            return Err(format!(
-                "{} is no file, and the table is written again for each bug",
-                path.display()
-            ));
-        }
-        table.read()?;
-        Ok(table)
-    }
-
-    /// Adds the row of a bug, or replaces it. The file is read each time: somebody may edit it during a long measurement.
-    pub(super) fn put(&self, row: &Row) -> Result<(), String> {
-        self.output.write(&with_row(&self.read()?, row))
-    }
-
-    fn read(&self) -> Result<String, String> {
-        match std::fs::read_to_string(&self.path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(String::new()),
-            text => text.map_err(|error| format!("can't read {}: {error}", self.path.display())),
-        }
-    }
+/// Adds the row of a bug, or replaces it. The file is read each time: somebody may edit it during a long measurement.
+pub(super) fn put(file: &Output, row: &Row) -> Result<(), String> {
+    file.write(&with_row(&file.read()?, row))
 }
 
 /// All other rows and all other text stay. A text without the table gets it at its end.

@@ -1,7 +1,6 @@
 //! The seeds that have caught each bug, in a file: a line has the name of a bug and its seeds. As long as they catch it, it needs no hunt.
 
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
 use std::path::Path;
 
 use crate::output::Output;
@@ -16,15 +15,9 @@ pub(super) struct Witnesses {
 impl Witnesses {
     /// A file that does not exist has no seeds.
     pub(super) fn at(path: &Path) -> Result<Witnesses, String> {
-        let (output, name) = (Output::at(path)?, path.display());
-        if output.is_stream() {
-            return Err(format!("{name} is no file, and the seeds are written again for each bug"));
-        }
-        let text = match std::fs::read_to_string(path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
-            text => text.map_err(|error| format!("can't read {name}: {error}"))?,
-        };
-        Ok(Witnesses { seeds: parse(&text).map_err(|error| format!("{name}: {error}"))?, output })
+        let output = Output::for_updates(path)?;
+        let seeds = parse(&output.read()?).map_err(|error| format!("{}: {error}", path.display()))?;
+        Ok(Witnesses { seeds, output })
     }
 
     pub(super) fn of(&self, bug: &str) -> &[u64] {

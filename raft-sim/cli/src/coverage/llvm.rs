@@ -5,7 +5,7 @@ use std::process::Command;
 
 use serde::Deserialize;
 
-use crate::bugs::check_ended;
+use crate::bugs::{printed, verdict};
 
 /// The line and the column at which a region begins.
 pub(super) type Place = (u32, u32);
@@ -38,7 +38,7 @@ impl Tools {
     pub(super) fn find() -> Result<Tools, String> {
         let rustc = std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());
         let libraries = printed(Command::new(rustc).args(["--print", "target-libdir"]))?;
-        let tools = Tools(Path::new(String::from_utf8_lossy(&libraries).trim()).with_file_name("bin"));
+        let tools = Tools(Path::new(libraries.trim()).with_file_name("bin"));
         printed(tools.command("llvm-cov").arg("--version"))
             .map_err(|_| "llvm-cov is missing; run `rustup component add llvm-tools`".to_owned())?;
         Ok(tools)
@@ -59,8 +59,7 @@ impl Tools {
         let (raw, indexed) = (counts.with_extension("profraw"), counts.with_extension("profdata"));
         let mut run = Command::new(program);
         run.args(["run", "--jobs", "1", "--seeds", &format!("{seed}..{}", seed + 1)]);
-        let ended = run.env("LLVM_PROFILE_FILE", &raw).output();
-        check_ended(&ended.map_err(|error| format!("can't run {}: {error}", program.display()))?)?;
+        verdict(run.env("LLVM_PROFILE_FILE", &raw))?;
         printed(
             self.command("llvm-profdata").args(["merge", "--sparse", "--output"]).args([&indexed, &raw]),
         )?;
@@ -72,7 +71,7 @@ impl Tools {
             "--num-threads=1",
             "--instr-profile",
         ]);
-        regions(&printed(export.args([&indexed, program, sources]))?, sources)
+        regions(printed(export.args([&indexed, program, sources]))?.as_bytes(), sources)
     }
 }
 
@@ -86,15 +85,6 @@ fn regions(export: &[u8], sources: &Path) -> Result<Files, String> {
         Some((name, starts.map(|(line, column, count, ..)| ((line, column), count > 0)).collect()))
     };
     Ok(data.files.into_iter().filter_map(of_file).collect())
-}
-
-fn printed(command: &mut Command) -> Result<Vec<u8>, String> {
-    let name = command.get_program().display().to_string();
-    let output = command.output().map_err(|error| format!("can't run {name}: {error}"))?;
-    if !output.status.success() {
-        return Err(format!("{name} failed: {}", String::from_utf8_lossy(&output.stderr)));
-    }
-    Ok(output.stdout)
 }
 
 #[cfg(test)]
