@@ -116,10 +116,7 @@ pub(crate) fn main(worlds: Worlds<'_>, arguments: &ReplayArguments) -> Result<u8
         arguments.part.print(&report);
     }
     report::print(&report, arguments);
-    Ok(match &report.failure {
-        Some(failure) => failure.kind.exit_code(),
-        None => EXIT_OK,
-    })
+    Ok(report.failure.map_or(EXIT_OK, |failure| failure.kind.exit_code()))
 }
 
 /// What happened, as lines of JSON.

@@ -50,6 +50,7 @@ impl Spread {
     }
 }
 
+#[cfg(test)]
 impl FromIterator<u64> for Spread {
     fn from_iter<T: IntoIterator<Item = u64>>(values: T) -> Spread {
         let mut spread = Spread::default();

@@ -214,10 +214,8 @@ impl<'a> Build<'a> {
         let errors = match self.workspace.build_simulator(&all)? {
             // The control must outlive later builds.
             Ok(simulator) => {
-                let copied = fs::copy(&simulator, self.control().simulator);
-                return copied
-                    .map(|_| true)
-                    .map_err(|error| format!("can't copy {}: {error}", simulator.display()));
+                let failed = |error| format!("can't copy {}: {error}", simulator.display());
+                return fs::copy(&simulator, self.control().simulator).map(|_| true).map_err(failed);
             }
             Err(errors) => errors,
         };
