@@ -36,7 +36,7 @@ const SCRIPTS: [&str; 8] = [
 /// The page of a recorded run.
 #[must_use]
 pub fn of_run(report: &RunReport) -> String {
-    let story = Story::of(report).map(|story| story.for_page());
+    let story = Story::of(report).map(StoryOfPage::of);
     let title =
         if report.is_explored { "Steps of a search".to_owned() } else { format!("Seed {}", report.seed) };
     page(&title, &header(report), &report.trace, story.as_ref(), None)
@@ -54,7 +54,7 @@ pub fn of_why(report: &RunReport, why: &Why) -> String {
             story.facts.extend(place.map(|place| Fact { place, label }));
         }
         story.facts.sort_by_key(|fact| fact.place);
-        story.for_page()
+        StoryOfPage::of(story)
     });
     page(&format!("Seed {}", report.seed), &header(report), &report.trace, story.as_ref(), Some(why))
 }

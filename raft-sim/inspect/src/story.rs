@@ -149,20 +149,3 @@ impl fmt::Display for Story<'_> {
         Ok(())
     }
 }
-
-impl Story<'_> {
-    pub(crate) fn for_page(&self) -> StoryOfPage {
-        let Story { failure, rule, facts, operations, .. } = self;
-        let (title, rule) = rule.map_or(("The run failed", None), |rule| (rule.broken, Some(rule)));
-        let rule = rule.map(|rule| self.as_checked(rule));
-        // An invariant of the user has no entry among the rules, so only its name says what it is about.
-        let name = if rule.is_none() { format!("{}: ", failure.oracle) } else { String::new() };
-        StoryOfPage::new(
-            title,
-            name + &plain(&failure.what),
-            rule.as_ref(),
-            facts.clone(),
-            operations.clone(),
-        )
-    }
-}

@@ -73,25 +73,22 @@ fn records<M: Model>(
                 let key = key(&record.operation);
                 (record.call.time, What::Called { client, operation, key, asks: words(None) })
             }
-            (EventKind::End, Outcome::Ok { answer, at }) => {
-                lanes.leave(record.process);
-                let (outcome, answer) = (OperationEnd::Ok, words(Some(answer)));
-                (at.time, What::Ended { client, operation, outcome, answer })
-            }
             (EventKind::End, outcome) => {
-                lanes.leave(record.process);
-                let is_failed = matches!(outcome, Outcome::Failed);
-                let outcome = if is_failed { OperationEnd::Failed } else { OperationEnd::Unknown };
-                (last_time(&trace), What::Ended { client, operation, outcome, answer: words(None) })
+                lanes.busy.remove(&record.process);
+                // Only an answer has a time of its own.
+                let last = trace.records.last().map_or(0, |record| record.time);
+                let answer = words(outcome.answer());
+                let (time, outcome) = match outcome {
+                    Outcome::Ok { at, .. } => (at.time, OperationEnd::Ok),
+                    Outcome::Failed => (last, OperationEnd::Failed),
+                    Outcome::Open | Outcome::Unknown => (last, OperationEnd::Unknown),
+                };
+                (time, What::Ended { client, operation, outcome, answer })
             }
         };
         trace.add(Record { event: place, time, node: None, what }, 0);
     }
     trace
-}
-
-fn last_time(trace: &Trace) -> u64 {
-    trace.records.last().map_or(0, |record| record.time)
 }
 
 /// The lanes of the processes that have an operation under way.
@@ -113,9 +110,5 @@ impl Lanes {
         self.busy.insert(process, lane);
         self.last.insert(process, lane);
         lane
-    }
-
-    fn leave(&mut self, process: ProcessId) {
-        self.busy.remove(&process);
     }
 }

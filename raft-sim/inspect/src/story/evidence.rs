@@ -86,13 +86,7 @@ impl Search<'_> {
                     What::Applied { index, .. } => Some(index),
                     _ => None,
                 });
-                let has_it = |what: &What| match (what, commit) {
-                    (What::Appended { from, through, .. }, Some(commit)) => {
-                        (*from..=*through).contains(&commit)
-                    }
-                    _ => false,
-                };
-                ("where the entry came from", self.before(true, has_it))
+                ("where the entry came from", self.before(true, |what| appends(what, commit)))
             }
             "state-machine-safety" | "state-digest" | "deterministic-apply" => {
                 let What::Applied { index, .. } = act.what else { return ("before", None) };
@@ -105,13 +99,7 @@ impl Search<'_> {
             }
             "log-matching" => {
                 let index = facts.index.map(|index| index + facts.count.unwrap_or(0));
-                let is_same = |what: &What| match (what, index) {
-                    (What::Appended { from, through, .. }, Some(index)) => {
-                        (*from..=*through).contains(&index)
-                    }
-                    _ => false,
-                };
-                ("another log", self.before(false, is_same))
+                ("another log", self.before(false, |what| appends(what, index)))
             }
             "leader-completeness" | "stale-read" | "read-round" | "read-index" | "lease" => {
                 let commits = |what: &What| matches!(what, What::Committed { .. });
@@ -158,14 +146,18 @@ impl Search<'_> {
     /// The request that a vote answers.
     fn request(&self, vote: &What, term: Option<u64>) -> Option<usize> {
         let What::Sent { to: candidate, .. } = vote else { return None };
-        let is_it = |record: &Record| match &record.what {
-            What::Sent { facts, .. } => {
-                record.node == Some(*candidate) && facts.name == "RequestVote" && facts.term == term
-            }
-            _ => false,
+        let is_it = |record: &Record| {
+            let What::Sent { facts, .. } = &record.what else { return false };
+            record.node == Some(*candidate) && facts.name == "RequestVote" && facts.term == term
         };
         self.trace.records[..self.later].iter().rposition(is_it)
     }
+}
+
+/// Whether the entry with this index is appended.
+fn appends(what: &What, index: Option<u64>) -> bool {
+    let What::Appended { from, through, .. } = what else { return false };
+    index.is_some_and(|index| (*from..=*through).contains(&index))
 }
 
 fn is_sync(what: &What) -> bool {

@@ -1,9 +1,10 @@
 //! A failure, as the page shows it.
 
 use raft_check::Counterexample;
+use raft_sim_world::trace::plain;
 use serde::Serialize;
 
-use super::{Fact, Rule, rule_of};
+use super::{Fact, Rule, Story, rule_of};
 
 /// Title, rule and facts.
 #[derive(Clone, Debug, Serialize)]
@@ -19,28 +20,34 @@ pub(crate) struct StoryOfPage {
 }
 
 impl StoryOfPage {
-    pub(super) fn new(
-        title: &'static str,
-        found: String,
-        rule: Option<&Rule>,
-        facts: Vec<Fact>,
-        operations: Vec<u64>,
-    ) -> StoryOfPage {
+    fn new(title: &'static str, found: String, rule: Option<&Rule>) -> StoryOfPage {
         let file = rule.map_or_else(String::new, Rule::path);
         let (rule, source) = rule.map_or(("", ""), |rule| (rule.sentence, rule.source));
-        StoryOfPage { title, found, rule, source, file, facts, operations }
+        StoryOfPage { title, found, rule, source, file, facts: Vec::new(), operations: Vec::new() }
+    }
+
+    /// The failure of a run.
+    pub(crate) fn of(story: Story<'_>) -> StoryOfPage {
+        let rule = story.rule.map(|rule| story.as_checked(rule));
+        let Story { failure, facts, operations, .. } = story;
+        let title = rule.map_or("The run failed", |rule| rule.broken);
+        // An invariant of the user has no entry among the rules, so only its name says what it is about.
+        let name = if rule.is_none() { format!("{}: ", failure.oracle) } else { String::new() };
+        let found = name + &plain(&failure.what);
+        StoryOfPage { facts, operations, ..StoryOfPage::new(title, found, rule.as_ref()) }
     }
 
     /// A history that has no order.
     pub(crate) fn of_history(found: &Counterexample, facts: Vec<Fact>, operations: Vec<u64>) -> StoryOfPage {
         let sentence = format!("Key {}: {}", found.part, found.sentence);
         let rule = rule_of("linearizability");
-        StoryOfPage::new(rule.map_or("", |rule| rule.broken), sentence, rule, facts, operations)
+        let title = rule.map_or("", |rule| rule.broken);
+        StoryOfPage { facts, operations, ..StoryOfPage::new(title, sentence, rule) }
     }
 
     /// A history that is too hard to check.
     pub(crate) fn undecided() -> StoryOfPage {
         let found = "The check spent its budget before it found an order, or that there is none.".to_owned();
-        StoryOfPage::new("Undecided", found, rule_of("linearizability"), Vec::new(), Vec::new())
+        StoryOfPage::new("Undecided", found, rule_of("linearizability"))
     }
 }
