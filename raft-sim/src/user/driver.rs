@@ -109,8 +109,9 @@ impl Driver {
 
     /// Runs the text of a plan, and records the run.
     #[cfg(any(feature = "outside", feature = "groups"))]
-    pub(super) fn replay(&self, world: &dyn World, file: &Path, text: &str) -> Result<RunReport, String> {
-        world.run(Source::File(file, text), RunOptions::traced()).map(|report| self.excused(report))
+    pub(super) fn replay(&self, world: &dyn World, text: &str) -> Result<RunReport, String> {
+        let source = Source::File(Path::new("the plan"), text);
+        world.run(source, RunOptions::traced()).map(|report| self.excused(report))
     }
 
     /// Removes a failure that fails no test.

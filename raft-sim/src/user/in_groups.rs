@@ -146,9 +146,7 @@ impl InGroups<'_> {
     /// # Errors
     /// If the text is not a valid plan. The message says what is wrong, and where.
     pub fn replay(&self, plan: &str) -> Result<Option<GroupsFailure>, String> {
-        self.driver
-            .replay(&*self.world(self.driver.wishes.clone()), "the plan".as_ref(), plan)
-            .map(failure_of)
+        self.driver.replay(&*self.world(self.driver.wishes.clone()), plan).map(failure_of)
     }
 
     fn world(&self, wishes: Wishes) -> Box<dyn World + '_> {

@@ -34,18 +34,12 @@ pub(super) type Invariant<S> = Arc<dyn Fn(&[&S]) -> Result<(), String> + Send + 
 pub(super) type Specification<S> = Arc<dyn Fn(&[Operation<S>], &Log<S>) -> Result<(), String> + Send + Sync>;
 
 /// The rules of the user, by name.
+#[derive(Clone)]
 pub(super) struct Rules<S: Machine> {
     pub(super) invariants: Vec<(String, Invariant<S>)>,
     pub(super) specifications: Vec<Specification<S>>,
     /// The names of the rules that are turned off, of the user or of the simulator.
     pub(super) off: Vec<String>,
-}
-
-impl<S: Machine> Clone for Rules<S> {
-    fn clone(&self) -> Rules<S> {
-        let Rules { invariants, specifications, off } = self;
-        Rules { invariants: invariants.clone(), specifications: specifications.clone(), off: off.clone() }
-    }
 }
 
 impl<S: Machine> Rules<S> {

@@ -5,7 +5,7 @@ use std::fmt;
 use raft_sim_inspect::worlds::{self, Runner, World};
 pub use raft_sim_outside::Hardship;
 use raft_sim_outside::{Plan, report, run_recorded};
-use raft_sim_world::run::RunReport;
+use raft_sim_world::run::{RunReport, WorldReport};
 use raft_sim_world::subject::{Capabilities, Start};
 use raft_sim_world::swarm::Wishes;
 
@@ -114,9 +114,7 @@ impl<'s> Lasting<'s> {
     /// # Errors
     /// If the text is not a valid plan. The message says what is wrong, and where.
     pub fn replay(&self, plan: &str) -> Result<Option<LastingFailure>, String> {
-        self.driver
-            .replay(&*self.world(self.driver.wishes.clone()), "the plan".as_ref(), plan)
-            .map(failure_of)
+        self.driver.replay(&*self.world(self.driver.wishes.clone()), plan).map(failure_of)
     }
 
     fn world(&self, wishes: Wishes) -> Box<dyn World + '_> {
@@ -126,15 +124,8 @@ impl<'s> Lasting<'s> {
 
 fn failure_of(report: RunReport) -> Option<LastingFailure> {
     let (seed, node) = (report.seed, report.culprit().map(|it| it.node));
-    let (failure, world) = (report.failure?, report.trace.world);
-    Some(LastingFailure {
-        seed,
-        rule: failure.oracle,
-        what: failure.what,
-        node,
-        plan: world.plan,
-        story: world.story,
-    })
+    let (failure, WorldReport { plan, story, .. }) = (report.failure?, report.trace.world);
+    Some(LastingFailure { seed, rule: failure.oracle, what: failure.what, node, plan, story })
 }
 
 impl fmt::Display for LastingFailure {

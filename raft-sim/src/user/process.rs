@@ -4,7 +4,6 @@
 
 use std::cell::Cell;
 use std::env;
-use std::fmt::Write as _;
 use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -49,11 +48,7 @@ pub(super) fn is_check_named() -> bool {
 
 /// A hash of all that happened in a recorded run.
 pub(super) fn identity(recorded: &RunReport) -> u64 {
-    let mut text = String::new();
-    for record in &recorded.trace.records {
-        // Writing to a string never fails.
-        let _ = write!(text, "{record:?}");
-    }
+    let text: String = recorded.trace.records.iter().map(|record| format!("{record:?}")).collect();
     xxh3_64(text.as_bytes())
 }
 
