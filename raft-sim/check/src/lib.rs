@@ -116,9 +116,8 @@ fn decide_all<M: Model>(model: &M, parts: &mut [Part<'_, M>], budget: Budget) ->
     loop {
         let violated = parts.iter().any(|part| matches!(part.decision, Decision::Illegal { .. }));
         let mut progress = false;
-        for part in parts.iter_mut() {
-            let open = matches!(part.decision, Decision::Open);
-            if violated || !open || spent >= budget.configurations {
+        for part in parts.iter_mut().filter(|part| matches!(part.decision, Decision::Open)) {
+            if violated || spent >= budget.configurations {
                 continue;
             }
             spent += part.search(model, share.min(budget.configurations - spent));
@@ -143,8 +142,8 @@ fn verdict<M: Model>(
         match &part.decision {
             Decision::Legal(order) => {
                 part.certify(model, order);
-                let ids = order.iter().map(|index| part.id(*index)).collect();
-                orders.push((part.name.clone(), ids));
+                let ids = order.iter().map(|index| part.source_id(part.problem.ops[*index as usize].source));
+                orders.push((part.name.clone(), ids.collect()));
             }
             Decision::Illegal { hint, at_least } => {
                 return Verdict::Violation(Box::new(explain(model, history, part, hint, *at_least)));

@@ -38,11 +38,7 @@ impl<'a, M: Model> Part<'a, M> {
         }
     }
 
-    /// The operation of the history behind an operation of the problem.
-    pub(crate) fn id(&self, index: u32) -> OperationId {
-        self.source_id(self.problem.ops[index as usize].source)
-    }
-
+    /// The operation of the history behind the `source` of an operation of the problem.
     pub(crate) fn source_id(&self, source: u32) -> OperationId {
         OperationId(self.records[source as usize])
     }

@@ -133,17 +133,15 @@ impl Search {
         let plan = &mut self.plan;
         let here = &self.scratch;
         plan.epoch += 1;
-        plan.open.clear();
-        let first_return = plan.for_each_open(here, |plan, index| {
-            let op = plan.required[index as usize];
+        let (open, first_return) = plan.take_open(here, |_| true);
+        for index in &open {
+            let op = plan.required[*index as usize];
             plan.note_class(op.class, op.ret);
-            plan.open.push(index);
-        });
+        }
         let leaving_is_lost = here.state != DEAD
             && plan.is_register
             && plan.required_seer_remains(here, here.state, None)
             && !plan.writer_remains(here, here.state);
-        let open = std::mem::take(&mut plan.open);
         let mut unseen_taken = false;
         for index in &open {
             let op = plan.required[*index as usize];
@@ -193,9 +191,7 @@ impl Search {
         };
         let plain = access.is_some_and(|access| access.seen == Seen::Anything);
         if plain && plan.may_hide {
-            plan.open.clear();
-            plan.for_each_open(here, |plan, index| plan.open.push(index));
-            let open = std::mem::take(&mut plan.open);
+            let (open, _) = plan.take_open(here, |_| true);
             for index in &open {
                 if plan.hidden(here, plan.required[*index as usize].access) {
                     here.set(*index);
@@ -216,13 +212,7 @@ impl Search {
         let here = &mut self.scratch;
         loop {
             here.advance();
-            plan.open.clear();
-            let first_return = plan.for_each_open(here, |plan, index| {
-                if plan.required[index as usize].read_only {
-                    plan.open.push(index);
-                }
-            });
-            let open = std::mem::take(&mut plan.open);
+            let (open, first_return) = plan.take_open(here, |op| op.read_only);
             let mut taken = false;
             for index in &open {
                 let op = plan.required[*index as usize];

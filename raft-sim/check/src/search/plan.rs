@@ -55,9 +55,11 @@ impl Plan {
         }
     }
 
-    /// Visits the required operations that could be next, in the order of their calls. Returns the earliest return among all
-    /// operations that have not taken effect.
-    pub(super) fn for_each_open(&mut self, here: &Scratch, mut visit: impl FnMut(&mut Plan, u32)) -> u32 {
+    /// The required operations that could be next and are `wanted`, in the order of their calls, and the earliest return among all
+    /// operations that have not taken effect. The list is the work space `open`, which the caller puts back.
+    pub(super) fn take_open(&mut self, here: &Scratch, wanted: impl Fn(&Op) -> bool) -> (Vec<u32>, u32) {
+        let mut open = std::mem::take(&mut self.open);
+        open.clear();
         let mut first_return = NEVER;
         let end = here.base.saturating_add(here.width()).min(self.required.len() as u32);
         for index in here.base..end {
@@ -67,10 +69,12 @@ impl Plan {
             }
             if !here.has(index) {
                 first_return = first_return.min(op.ret);
-                visit(self, index);
+                if wanted(op) {
+                    open.push(index);
+                }
             }
         }
-        first_return
+        (open, first_return)
     }
 
     pub(super) fn note_class(&mut self, class: u32, ret: u32) {
