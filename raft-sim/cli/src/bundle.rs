@@ -38,7 +38,10 @@ pub(super) fn write(world: &dyn World, folder: &Path, what: &str, report: &RunRe
     if report.is_explored {
         files.push(("steps.json", &of_steps, read(Path::new(what))?));
     } else {
-        files.push(("setup.json", &of_setup, json(report)));
+        // The plan with all of its keys.
+        let is_of_replicas = report.trace.world.kind == WorldKind::Replica;
+        let plan = if is_of_replicas { report.plan().text() } else { report.plan_text() };
+        files.push(("setup.json", &of_setup, plan));
         let history = report.history.clone().unwrap_or_default();
         files.push(("history.jsonl", "the clients' operations, for `raft-sim check`", history));
         if let Some(small) = small(world, what, report)? {
@@ -59,11 +62,6 @@ pub(super) fn write(world: &dyn World, folder: &Path, what: &str, report: &RunRe
     let about = format!("{}\n{list}\n{}{}\n{story}", about(report), headline(report), counters(report));
     files.push(("README.txt", "", about));
     files.into_iter().try_for_each(|(name, _, text)| fs::write(folder.join(name), text)).map_err(broken)
-}
-
-/// The plan with all of its keys.
-fn json(report: &RunReport) -> String {
-    if report.trace.world.kind == WorldKind::Replica { report.plan().text() } else { report.plan_text() }
 }
 
 /// A smaller run with the same failure, if this one fails.

@@ -62,20 +62,17 @@ pub(crate) fn main(arguments: &CoverageArguments) -> Result<u8, String> {
         reach.print_sources(&sources, &arguments.patterns)?;
     }
     let Range { start, end } = arguments.seeds;
-    out!(
-        "\n{:<20} {:>8} {:>9} {:>7} {:>7}",
-        format!("seeds {start}..{end}"),
-        "regions",
-        "executed",
-        "never",
-        "rare"
-    );
+    let print_row = |[name, all, executed, missed, rare]: [&str; 5]| {
+        out!("{name:<20} {all:>8} {executed:>9} {missed:>7} {rare:>7}");
+    };
+    out!("");
+    print_row([&format!("seeds {start}..{end}"), "regions", "executed", "never", "rare"]);
     let mut is_enough = true;
     for folder in FOLDERS.map(Some).into_iter().chain([None]) {
         let sum = reach.sum(|file| folder_of(file).is_some_and(|own| folder.is_none_or(|it| it == own)));
         let (name, share) = (folder.map_or("all four".to_owned(), |it| format!("{it}/")), sum.per_mille());
         let [all, missed, rare] = [sum.all, sum.missed, sum.rare].map(group);
-        out!("{name:<20} {all:>8} {:>5}.{} % {missed:>7} {rare:>7}", share / 10, share % 10);
+        print_row([&name, &all, &format!("{}.{} %", share / 10, share % 10), &missed, &rare]);
         is_enough &= arguments.at_least.is_none_or(|percent| share >= 10 * percent);
     }
     out!("\nA region is rare if 1 to {} seeds execute it.", SEEDS_USUAL - 1);

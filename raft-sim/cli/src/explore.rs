@@ -86,24 +86,12 @@ pub(crate) fn main(arguments: &ExploreArguments) -> Result<u8, String> {
             out!("{name:<18} {}{about}", if *is_small { "" } else { "(large) " });
         }
         for world in Scripted::all() {
-            out!(
-                "{:<18} {}{}",
-                world.name(),
-                if world.must_break().is_some() { "(control) " } else { "" },
-                world.about()
-            );
+            let kind = if world.must_break().is_some() { "(control) " } else { "" };
+            out!("{:<18} {kind}{}", world.name(), world.about());
         }
         return Ok(EXIT_OK);
     }
-    out!(
-        "{:<18} {:>13} {:>6} {:>12} {:>8} {:>10}  result",
-        "world",
-        "states",
-        "depth",
-        "server steps",
-        "seconds",
-        "states/s"
-    );
+    print_cells(["world", "states", "depth", "server steps", "seconds", "states/s", "result"]);
     let mut exit = EXIT_OK;
     for world in arguments.worlds()? {
         let result = match world {
@@ -130,6 +118,10 @@ fn print_row(name: &str, progress: &Progress, took: Duration, result: &str) {
     let (tenths, rate) = (took.as_millis() / 100, states as u128 * 1_000 / took.as_millis().max(1));
     let [states, steps, rate] = [states as u64, steps as u64, rate as u64].map(group);
     let seconds = format!("{}.{}", tenths / 10, tenths % 10);
+    print_cells([name, &states, &depth.to_string(), &steps, &seconds, &rate, result]);
+}
+
+fn print_cells([name, states, depth, steps, seconds, rate, result]: [&str; 7]) {
     out!("{name:<18} {states:>13} {depth:>6} {steps:>12} {seconds:>8} {rate:>10}  {result}");
 }
 

@@ -177,7 +177,7 @@ pub fn why_plan(
         let spawn = |job: u64| {
             let ((ask, asked), (tell, told)) = (mpsc::channel::<(u64, Range<u64>)>(), mpsc::channel());
             scope.spawn(move || {
-                let mut moments = Moments::from(Moment::of_store(plan, failure.life));
+                let mut moments = Moments::new(Moment::of_store(plan, failure.life));
                 for (event, Range { start, end }) in asked {
                     let mut own = (start + job..end).step_by(jobs as usize);
                     let moment = moments.reach(event, failure);
@@ -219,13 +219,11 @@ pub fn memories_of_plan(plan: &Plan, events: Range<u64>) -> impl Iterator<Item =
 /// The moments of a run that are kept, by event.
 struct Moments<'s>(BTreeMap<u64, Moment<'s>>);
 
-impl<'s> From<Moment<'s>> for Moments<'s> {
-    fn from(first: Moment<'s>) -> Moments<'s> {
+impl<'s> Moments<'s> {
+    fn new(first: Moment<'s>) -> Moments<'s> {
         Moments(BTreeMap::from([(0, first)]))
     }
-}
 
-impl<'s> Moments<'s> {
     /// Keeps the moment of an event, or of a later one if one step had several events. None if the run has failed by then.
     fn reach(&mut self, event: u64, failure: &FailureReport) -> Option<&Moment<'s>> {
         let (_, before) = self.0.range(..=event).next_back().expect("the first moment is kept");
@@ -264,7 +262,7 @@ pub fn search<'s>(
 ) -> Result<Why, NoAnswer> {
     let shares = vec![Share { event: failure.event, tried: futures, failed: futures }];
     let why = Why { failure: failure.clone(), futures, shares, is_complete: false, is_surveyed: false };
-    let mut search = Search { moments: first.into(), failing, why };
+    let mut search = Search { moments: Moments::new(first), failing, why };
     search.why.is_complete = search.find_jump().is_some();
     if search.why.shares.len() == 1 && !search.why.is_complete {
         return Err(NoAnswer::NoTime);
