@@ -114,7 +114,7 @@ pub(crate) fn main(arguments: &BugsArguments) -> Result<u8, String> {
         bugs.retain(|bug| bug.world.is_some());
         if bugs.is_empty() {
             return Err(
-                "none of these bugs names a world; `bugs --explore` alone takes all that do".to_owned()
+                "none of these bugs names a model to check; run `bugs --explore` without names to take all bugs that do".to_owned()
             );
         }
     }

@@ -21,7 +21,7 @@ use super::{EXIT_OK, hint, out, parse_duration};
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ExploreArguments {
     /// The models to check, by name [default: all small models]
-    #[arg(value_name = "WORLD")]
+    #[arg(value_name = "MODEL")]
     worlds: Vec<String>,
     /// List the models without checking them
     #[arg(long)]
@@ -91,7 +91,7 @@ pub(crate) fn main(arguments: &ExploreArguments) -> Result<u8, String> {
         }
         return Ok(EXIT_OK);
     }
-    print_cells(["world", "states", "depth", "server steps", "seconds", "states/s", "result"]);
+    print_cells(["model", "states", "depth", "server steps", "seconds", "states/s", "result"]);
     let mut exit = EXIT_OK;
     for world in arguments.worlds()? {
         let result = match world {
@@ -110,7 +110,7 @@ pub(crate) fn main(arguments: &ExploreArguments) -> Result<u8, String> {
 const HOLDS: &str = "every state keeps the rules";
 
 fn stopped(progress: &Progress) -> String {
-    format!("stopped: all paths of fewer than {} steps keep the rules", progress.depth)
+    format!("stopped: no path of fewer than {} steps violates a rule", progress.depth)
 }
 
 fn print_row(name: &str, progress: &Progress, took: Duration, result: &str) {

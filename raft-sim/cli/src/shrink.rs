@@ -118,11 +118,11 @@ fn shrink_steps(
     let (left, why) = match &verdict {
         Verdict::Broken(broken, found) if broken.oracle == failure.oracle => (
             if found.steps.len() < path.steps.len() { found } else { path },
-            "no path in this world is shorter",
+            "this model has no shorter counterexample",
         ),
-        Verdict::Broken(..) => (path, "the shortest path in this world breaks another rule"),
-        Verdict::Holds => (path, "these steps leave the bounds of their world"),
-        Verdict::Stopped => (path, "the search of this world did not end"),
+        Verdict::Broken(..) => (path, "the shortest counterexample in this model violates a different rule"),
+        Verdict::Holds => (path, "these steps exceed the bounds of their model"),
+        Verdict::Stopped => (path, "the search for a shorter counterexample ran out of time or memory"),
     };
     output.write(&(serde_json::to_string_pretty(left).map_err(|error| error.to_string())? + "\n"))?;
     out!("before: {} events\nnow:    {} events; {why}", path.steps.len(), left.steps.len());

@@ -392,7 +392,7 @@ fn wrong_words_are_refused_with_what_to_do() {
             &["shrink", "7", "--out", "/dev/null", "--shortest", &good],
             &["can't be read as steps", "explore --out"],
         ),
-        (&["bugs", "G04", "--explore"], &["none of these bugs names a world"]),
+        (&["bugs", "G04", "--explore"], &["none of these bugs names a model"]),
         (&["mutants", "--shard", "25/25"], &["shards count from 0"]),
         (&["atack"], &["atack", "--help"]),
         (&["bugs", "NOPE"], &["no bug is called NOPE", "B01"]),
