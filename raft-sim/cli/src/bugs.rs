@@ -105,7 +105,7 @@ pub(crate) fn main(arguments: &BugsArguments) -> Result<u8, String> {
     if arguments.names.is_empty() {
         bugs.retain(|bug| needs_outside(bug) == arguments.outside);
     } else if let Some(bug) = bugs.iter().find(|bug| needs_outside(bug) && !arguments.outside) {
-        return Err(format!("{} needs faults that last; add --outside", bug.name));
+        return Err(format!("{} needs persistent faults; add --outside", bug.name));
     }
     check_distinct([arguments.table.as_deref(), arguments.witnesses.as_deref()])?;
     let witnesses = arguments.witnesses.as_deref().map(Witnesses::at).transpose()?;
@@ -207,7 +207,7 @@ fn hunt_all(
             && passes(known[0])?
             && passes(known[1])?
         {
-            print_row([&bug.name, &bug.title, &by, "-", "-", "caught again, by its witnesses"]);
+            print_row([&bug.name, &bug.title, &by, "-", "-", "caught again, by its stored seeds"]);
             return Ok(());
         }
         let mut catches = hunt(planted)?;

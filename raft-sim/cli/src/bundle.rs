@@ -45,7 +45,7 @@ pub(super) fn write(world: &dyn World, folder: &Path, what: &str, report: &RunRe
         let history = report.history.clone().unwrap_or_default();
         files.push(("history.jsonl", "the clients' operations, for `raft-sim check`", history));
         if let Some(small) = small(world, what, report)? {
-            let sentence = "what is left of it: a smaller run that fails in the same way";
+            let sentence = "the shrunk run: a smaller run that fails in the same way";
             files.push(("shrunk.json", sentence, small.report.plan_text()));
         }
     }
@@ -70,7 +70,7 @@ fn small(world: &dyn World, what: &str, report: &RunReport) -> Result<Option<Shr
         return Ok(None);
     }
     let began = WallClock::now();
-    with_spinner("makes the run small, for a minute at most", |_| {
+    with_spinner("shrinking the run, for at most a minute", |_| {
         setup::with(Path::new(what), |source| {
             world.shrink(source, &|| began.elapsed() >= SHRINK, &mut |_| {})
         })

@@ -35,7 +35,7 @@ impl Junit {
     /// Ends the file. A hunt that fails for its coverage gets a test case for that.
     pub(super) fn end(mut self, lacks_coverage: bool) -> io::Result<()> {
         if lacks_coverage {
-            let what = "the hunt's coverage is below its minimum; its output says where";
+            let what = "coverage is below its minimum; the output of `run` lists what was missed";
             self.add_case("coverage", Some(("coverage", what)))?;
         }
         if self.next.is_none() { self.file.write_all(END.as_bytes()) } else { Ok(()) }

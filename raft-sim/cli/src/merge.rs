@@ -56,7 +56,7 @@ pub(crate) fn main(world: WorldKind, arguments: &MergeArguments) -> Result<u8, S
     // As `sbatch --array` takes them: 0,3-5.
     let missing: Vec<String> = missing.iter().map(range).collect();
     Err(format!(
-        "this is not the whole hunt: of its {} shards, these are missing or were cut off: {}\n\
+        "this seed sweep is incomplete: of its {} shards, these are missing or were cut off: {}\n\
          run them again, as with: {} run --seeds {}..{} --shard {first}/{} --results shard-{first}.jsonl",
         shard.count,
         missing.join(","),
@@ -76,7 +76,7 @@ fn check_pair(one: &Found, other: &Found) -> Result<(), String> {
     let (one_name, other_name) = (one.path.display(), other.path.display());
     if hunt(one) != hunt(other) {
         return Err(format!(
-            "{one_name} has {}, but {other_name} has {}; merge the shards of one hunt, all run by the same file of the simulator",
+            "{one_name} has {}, but {other_name} has {}; merge only shards of one seed range that were run by the same simulator binary",
             hunt(one),
             hunt(other)
         ));

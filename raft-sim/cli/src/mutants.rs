@@ -72,9 +72,9 @@ impl Fate {
     fn words(self) -> (&'static str, &'static str) {
         match self {
             Fate::Rule => ("rule", "break a rule of the simulator"),
-            Fate::Panic => ("panic", "panic in the hunt"),
-            Fate::Hang => ("hang", "hang in the hunt, or take all memory"),
-            Fate::Test => ("test", "pass the hunt, and fail a test of the core"),
+            Fate::Panic => ("panic", "panic in the simulator"),
+            Fate::Hang => ("hang", "hang in the simulator, or run out of memory"),
+            Fate::Test => ("test", "pass the simulator, but fail a test of the core"),
             Fate::Missed => ("MISSED", "are not noticed"),
         }
     }

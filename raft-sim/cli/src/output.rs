@@ -30,7 +30,10 @@ impl Output {
     pub(crate) fn for_updates(path: &Path) -> Result<Output, String> {
         let output = Output::at(path)?;
         if output.is_stream() {
-            return Err(format!("{} is no file, and it is written again for each bug", path.display()));
+            return Err(format!(
+                "{} must be a regular file, because it is rewritten after each bug",
+                path.display()
+            ));
         }
         output.read().map(|_| output)
     }
@@ -68,7 +71,7 @@ impl Output {
 
     fn refused(&self, error: &std::io::Error) -> String {
         format!(
-            "can't write {}: {error}; name a file in a folder that exists and has room",
+            "can't write {}: {error}; name a file in a folder that exists and has free space",
             self.path.display()
         )
     }

@@ -201,7 +201,7 @@ impl Part {
         }
         if shown.is_empty() {
             let last = report.trace.records.last().map_or(0, |record| record.event);
-            out!("nothing in these {last} events is of that kind, node and time");
+            out!("none of the {last} events matches these filters");
         }
     }
 }

@@ -71,7 +71,7 @@ pub(crate) fn main(world: &dyn World, arguments: &WhyArguments) -> Result<u8, St
             return Ok(EXIT_USAGE);
         }
         Err(NoAnswer::NoTime) => {
-            let what = "the time was up before anything was found: give it more with `--for`, or make the run small with `shrink`";
+            let what = "the time was up before anything was found: raise `--for`, or `shrink` the run first";
             return Err(what.to_owned());
         }
     };
@@ -80,7 +80,7 @@ pub(crate) fn main(world: &dyn World, arguments: &WhyArguments) -> Result<u8, St
     if report.trace.walk.is_some() {
         let shrink = format!("{} shrink {}", hint::program(), quoted(&arguments.what));
         return Err(format!(
-            "a walk has no continuations to try; `{shrink}` leaves only the steps that its failure needs"
+            "this failure is in a random-interleaving test (a walk), which `why` cannot analyze; `{shrink}` leaves only the steps that its failure needs"
         ));
     }
     print_shares(&found);
@@ -110,7 +110,7 @@ pub(crate) fn main(world: &dyn World, arguments: &WhyArguments) -> Result<u8, St
 
 fn print_shares(found: &Why) {
     out!(
-        "Up to {} random continuations were tried from each of these events. The share that fails alike:\n",
+        "Up to {} random continuations were tried from each of these events. The share that fails in the same way:\n",
         found.futures
     );
     for same in

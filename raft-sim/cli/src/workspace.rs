@@ -96,7 +96,7 @@ impl Workspace {
         let patch =
             diffy::Patch::from_str(hunks).map_err(|error| format!("the patch can't be read: {error}"))?;
         diffy::apply(&self.read(file)?, &patch).map_err(|error| {
-            format!("{file} has changed and the patch no longer fits ({error}); make it anew")
+            format!("{file} has changed and the patch no longer applies ({error}); regenerate the patch")
         })
     }
 

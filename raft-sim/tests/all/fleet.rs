@@ -172,7 +172,7 @@ fn what_cant_be_merged_is_refused_with_its_place() {
         (first.clone(), "are both shard 0/3"),
         (second.replacen("\"end\":5", "\"end\":9", 1), "has seeds 1..9 in 3 shards"),
         (second.replacen("1/3", "1/4", 1), "has seeds 1..5 in 4 shards"),
-        (second.replacen("\"build\":\"", "\"build\":\"0", 1), "the same file of the simulator"),
+        (second.replacen("\"build\":\"", "\"build\":\"0", 1), "the same simulator binary"),
     ];
     for (text, words) in cases {
         folder.write("other.jsonl", &text);

@@ -101,7 +101,7 @@ fn next_steps(report: &RunReport, arguments: &ReplayArguments) -> Vec<String> {
     };
     let mut lines = vec![hint::next("see it", &see)];
     if report.failure.is_some() && !report.is_explored {
-        lines.push(hint::next("make it small", &format!("{program} shrink {what}")));
+        lines.push(hint::next("shrink it", &format!("{program} shrink {what}")));
     }
     if !details && (report.failure.is_some() || !report.is_explored) {
         let purpose = if report.failure.is_some() { "what led to it" } else { "all counters" };

@@ -91,7 +91,7 @@ impl Totals {
         let reached = self.targets().filter(|(_, share, _)| share.reached > 0).count();
         let due = self.targets().filter(|(_, share, per_mille)| share.floor(*per_mille) > 0).count();
         let verdict = match (&occasion.seeds, missed, due) {
-            (None, ..) => "only a whole hunt has a minimum".to_owned(),
+            (None, ..) => "minimums apply once all shards are merged".to_owned(),
             (Some(_), 0, 0) => "too few seeds for a minimum".to_owned(),
             (Some(_), 0, _) => format!("all {due} minimums for this many seeds are met"),
             (Some(_), ..) => format!("BELOW THE MINIMUM in {missed} (--details lists all)"),
