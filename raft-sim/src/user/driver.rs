@@ -83,7 +83,7 @@ impl Driver {
         }
         assert!(
             swept.has_requests || self.is_off("vacuity"),
-            "[gate] vacuity: no client has asked anything, so nothing was tested: run more seeds"
+            "[gate] vacuity: no client sent a command or a query, so nothing was tested: run more seeds"
         );
         // A short run will do. It comes last, when much has run before.
         let short = worlds(Wishes { events: Some(REPEATED_EVENTS), ..self.wishes.clone() });

@@ -73,7 +73,7 @@ impl<S: Machine> Log<S> {
             }
             if digest_of(&alone) != digest {
                 let what = format!(
-                    "the store of n{} says that it has the entries through {index}, and its state is not the one that they lead to. \
+                    "the store of n{} reports that it has applied the entries through {index}, but applying them gives a different state. \
                      A batch and its mark must be stored atomically, and so must an installed state",
                     node + 1
                 );

@@ -132,7 +132,7 @@ impl InGroups<'_> {
     /// # Panics
     /// If a run fails, with the same message as [`Check::run`].
     pub fn run(&self) {
-        self.driver.run(&|wishes| self.world(wishes), &|_, _| None, " in many groups");
+        self.driver.run(&|wishes| self.world(wishes), &|_, _| None, " in multi-Raft");
     }
 
     /// Returns the shrunk failure of the first seed that fails, or `None` if all seeds pass. Use it in a test that expects a failure.

@@ -99,7 +99,7 @@ impl<'s> Lasting<'s> {
         self.driver.run(
             &|wishes| self.world(wishes),
             &|_, _| None,
-            &format!(" under faults that last{without}"),
+            &format!(" under persistent faults{without}"),
         );
     }
 

@@ -7,10 +7,10 @@ use super::failed::{file_of, write_plan};
 use super::process::{identity, identity_in_new_process};
 
 /// The run depends on what ran before in the same process.
-const HISTORY: &str = "state leaks between runs: the same run is another one in a new process. A static or thread-local variable of your code \
+const HISTORY: &str = "state leaks between runs: the same seed gives a different run in a new process. A static or thread-local variable of your code \
      keeps its value from run to run. Replicas are processes of their own, so keep all state in the state machine";
 /// The run depends on something that is different each time.
-const CHANCE: &str = "the same run is another one in each new process: your code uses a clock, random numbers, an address, or the order of a \
+const CHANCE: &str = "the same seed gives a different run in each new process: your code uses a clock, random numbers, an address, or the order of a \
      HashMap. Clients must draw all numbers from `Draw`, and commands must carry what `apply` needs";
 
 /// Repeats a plan here and in new processes, and says what to do if the runs differ. `machine` is the hash of the empty state machine, and

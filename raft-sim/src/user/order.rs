@@ -123,7 +123,7 @@ fn places<S: Machine>(operations: &[Operation<S>], log: &[Step<S>]) -> Result<Ve
         let outcome = &operations[step.operation as usize].outcome;
         if std::mem::replace(slot, place) != 0 {
             return Err(format!(
-                "the command {command:?} of one client took effect twice, at last at index {index}"
+                "the command {command:?} of one client took effect twice, the second time at index {index}"
             ));
         }
         if matches!(outcome, Outcome::Failed) {

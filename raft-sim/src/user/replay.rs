@@ -188,7 +188,7 @@ fn undetermined<S: Machine>(prototype: &S, step: &Step<S>, differs: &str) -> Fai
     }
     let what = format!(
         "`apply` is not deterministic: after the same commands, {differs}. It may use nothing but the state, the index and the \
-         command: no clock, no random number, no order of a HashMap, no static. What differs from call to call belongs into the command"
+         command: no clock, no random number, no order of a HashMap, no static. Put any value that varies between calls into the command"
     );
     Failure::new(FailureKind::Nondeterminism, DETERMINISM, what)
 }
