@@ -7,17 +7,17 @@
 //! Marks come from messages, and from the status of the nodes before and after. They never fail a run: a wrong mark makes a
 //! number wrong, and no verdict.
 
-mod heard;
 mod overlaps;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raft_core::message::{Envelope, VoteDecision};
+use raft_core::message::{
+    Append, AppendRejection, Envelope, Message, Reception, RequestVote, SnapshotChunk, VoteDecision,
+};
 use raft_core::{Boot, Index, LogId, Member, Raft, RoleName, Standing, Status, Term};
 use raft_sim_oracles::sorted::Map;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use heard::Heard;
 use overlaps::Overlaps;
 pub(crate) use overlaps::Situation;
 
@@ -279,48 +279,70 @@ impl Watch {
     }
 
     /// A node handled a message. `before` is its status before the message, `raft` its state after the message.
-    pub(crate) fn took(&mut self, node: usize, heard: &Heard, before: &Standing, raft: &Raft) {
+    pub(crate) fn took(&mut self, node: usize, envelope: &Envelope, before: &Standing, raft: &Raft) {
+        if envelope.message.is_answer() {
+            self.marks.see(Mark::AnswerToEarlierBoot, envelope.to_boot != raft.boot());
+        }
+        let known = self.nodes[node].boots.insert(envelope.from, envelope.from_boot);
         let after = &raft.standing();
         self.marks.see(Mark::TermJumped, after.term.0 > before.term.0 + 1);
         if before.role == RoleName::Leader {
+            self.marks.see(Mark::PeerRestarted, known.is_some_and(|known| known < envelope.from_boot));
             let heard_higher = after.role != RoleName::Leader && after.term > before.term;
             self.marks.see(Mark::LeaderHeardOfHigherTerm, heard_higher);
         }
-        match heard {
-            Heard::Append { .. } => {
+        match &envelope.message {
+            Message::Append(append) => {
                 self.overlaps.cancel(Situation::Installation, node);
-                self.took_append(heard, before, after);
+                self.took_append(append, before, after);
             }
-            Heard::Heartbeat { commit, .. } => self.took_commit(*commit, before, after),
-            Heard::Rejection { refused, hint, last, .. } if before.role == RoleName::Leader => {
+            Message::Heartbeat(beat) | Message::Quiesce(beat) => self.took_commit(beat.commit, before, after),
+            Message::AppendRejection(rejection) if before.role == RoleName::Leader => {
+                let AppendRejection { refused, hint, last, .. } = rejection;
                 let skipped = refused.index.0.saturating_sub(hint.index.0) > 1 && hint.term < refused.term;
                 self.marks.see(Mark::RejectionSkipsTerm, skipped && refused.index <= *last);
                 self.marks.see(Mark::RejectionOfGap, refused.index > *last && hint.index == *last);
             }
-            Heard::RequestVote { .. } => self.took_vote_request(heard, before, after),
-            Heard::Vote { from, term, decision } => {
-                self.took_vote(node, *from, *term, before);
-                if *decision == VoteDecision::GrantedUnchecked && before.role == RoleName::Candidate {
+            Message::RequestVote(request) => self.took_vote_request(envelope.from, request, before, after),
+            Message::VoteAnswer(answer) if answer.decision.is_granted() => {
+                self.took_vote(node, envelope.from, answer.term, before);
+                if answer.decision == VoteDecision::GrantedUnchecked && before.role == RoleName::Candidate {
                     self.marks.see(Mark::AbstainerElected, after.role == RoleName::Leader);
                 }
             }
-            Heard::ReadIndex { term } if before.role == RoleName::Leader && *term == before.term => {
+            Message::ReadIndex(read) if before.role == RoleName::Leader && read.term == before.term => {
                 // Before a leader has committed an entry of its own term, the last committed entry is of an earlier term.
-                self.marks.see(
-                    Mark::ReadBeforeOwnCommit,
-                    before.commit < before.last.index && before.last.term == before.term,
-                );
+                let is_early = before.commit < before.last.index && before.last.term == before.term;
+                self.marks.see(Mark::ReadBeforeOwnCommit, is_early);
             }
-            Heard::Chunk { .. } => self.took_chunk(node, heard, before, after),
-            Heard::ChunkAnswer { restart } => self.marks.see(Mark::TransferAnew, *restart),
-            Heard::AbstentionAnswer => {
-                self.marks.see(Mark::AbstainerHadTarget, before.abstaining);
+            Message::SnapshotChunk(chunk) => self.took_chunk(node, chunk, before, after),
+            Message::SnapshotChunkAnswer(answer) => {
+                self.marks.see(Mark::TransferAnew, answer.reception == Reception::LacksBeginning)
             }
-            Heard::NotMember { .. } => {
+            Message::AbstentionAnswer(_) => self.marks.see(Mark::AbstainerHadTarget, before.abstaining),
+            Message::NotMember(_) => {
                 let gave_up = before.role == RoleName::PreCandidate && after.role == RoleName::Follower;
                 self.marks.see(Mark::ToldOfRemoval, gave_up);
             }
-            Heard::Rejection { .. } | Heard::ReadIndex { .. } | Heard::Other => {}
+            Message::PreVote(_)
+            | Message::PreVoteAnswer(_)
+            | Message::VoteAnswer(_)
+            | Message::AppendAcknowledgement(_)
+            | Message::AppendRejection(_)
+            | Message::HeartbeatAnswer(_)
+            | Message::StaleTerm(_)
+            | Message::ReadIndex(_)
+            | Message::ReadIndexAnswer(_)
+            | Message::Abstention(_)
+            | Message::Forward(_)
+            | Message::ForwardAnswer(_)
+            | Message::TimeoutNow(_)
+            | Message::Claim(_)
+            | Message::Recall(_)
+            | Message::RecallAnswer(_)
+            | Message::StateDigest(_)
+            | Message::SnapshotRequest(_)
+            | Message::Wake(_) => {}
         }
         if after.commit > before.commit {
             self.committed(before, after, raft);
@@ -337,19 +359,8 @@ impl Watch {
         }
     }
 
-    /// A node received a message: its sender, the sender's boot, and the boot that an answer is for.
-    pub(crate) fn took_envelope(&mut self, node: usize, envelope: &Envelope, own_boot: Boot, leads: bool) {
-        if envelope.message.is_answer() {
-            self.marks.see(Mark::AnswerToEarlierBoot, envelope.to_boot != own_boot);
-        }
-        let known = self.nodes[node].boots.insert(envelope.from, envelope.from_boot);
-        if leads {
-            self.marks.see(Mark::PeerRestarted, known.is_some_and(|known| known < envelope.from_boot));
-        }
-    }
-
-    fn took_append(&mut self, heard: &Heard, before: &Standing, after: &Standing) {
-        let Heard::Append { term, previous, first, last, commit } = heard else { return };
+    fn took_append(&mut self, append: &Append, before: &Standing, after: &Standing) {
+        let Append { term, previous, entries, commit, .. } = append;
         self.marks.see(Mark::AppendOfOldTerm, *term < before.term);
         if *term < before.term {
             return;
@@ -363,7 +374,7 @@ impl Watch {
         }
         self.marks
             .see(Mark::AppendAtBoundary, previous.index.0 > 0 && previous.index.next() == before.log_start);
-        let Some(first) = first else { return };
+        let (Some(first), Some(last)) = (entries.first(), entries.last()) else { return };
         let is_conflict = first.index <= before.last.index && after.last != before.last;
         self.marks.see(Mark::ConflictTruncated, is_conflict);
         // A replacement removes the terms above the common part, and adds at least one term.
@@ -379,8 +390,14 @@ impl Watch {
         }
     }
 
-    fn took_vote_request(&mut self, heard: &Heard, before: &Standing, after: &Standing) {
-        let Heard::RequestVote { from, term, last } = heard else { return };
+    fn took_vote_request(
+        &mut self,
+        from: Member,
+        request: &RequestVote,
+        before: &Standing,
+        after: &Standing,
+    ) {
+        let RequestVote { term, last, .. } = request;
         if before.abstaining {
             self.marks.see(Mark::AbstainerAskedForVote, *term >= before.term);
             return;
@@ -389,18 +406,14 @@ impl Watch {
         if after.term != *term {
             return;
         }
-        let is_given = after.vote == Some(*from);
-        self.marks.see(
-            Mark::VoteRefusedShortLog,
-            !is_given && last.term == before.last.term && last.index < before.last.index,
-        );
-        self.marks.see(
-            Mark::VoteRefusedOlderTerm,
-            !is_given && last.term < before.last.term && last.index > before.last.index,
-        );
+        let is_given = after.vote == Some(from);
+        let is_shorter = last.term == before.last.term && last.index < before.last.index;
+        self.marks.see(Mark::VoteRefusedShortLog, !is_given && is_shorter);
+        let is_longer_but_older = last.term < before.last.term && last.index > before.last.index;
+        self.marks.see(Mark::VoteRefusedOlderTerm, !is_given && is_longer_but_older);
         if before.term == *term {
-            self.marks.see(Mark::VoteRefusedGiven, before.vote.is_some_and(|vote| vote != *from));
-            self.marks.see(Mark::VoteGivenAgain, before.vote == Some(*from));
+            self.marks.see(Mark::VoteRefusedGiven, before.vote.is_some_and(|vote| vote != from));
+            self.marks.see(Mark::VoteGivenAgain, before.vote == Some(from));
         }
     }
 
@@ -411,24 +424,25 @@ impl Watch {
         self.marks.see(Mark::VoteAnswerLate, is_new && is_late);
     }
 
-    fn took_chunk(&mut self, node: usize, heard: &Heard, before: &Standing, after: &Standing) {
-        let Heard::Chunk { term, last, offset, end, length } = heard else { return };
-        if *term < before.term {
+    fn took_chunk(&mut self, node: usize, chunk: &SnapshotChunk, before: &Standing, after: &Standing) {
+        if chunk.term < before.term {
             return;
         }
+        let (last, length) = (chunk.snapshot.last, chunk.snapshot.length);
+        let (offset, end) = (chunk.offset, chunk.offset + chunk.bytes.len() as u64);
         self.marks.see(Mark::SnapshotUseless, last.index <= before.commit);
         let memory = &mut self.nodes[node];
         if let Some((which, seen, seen_end)) = memory.transfer
-            && which == *last
+            && which == last
         {
-            self.marks.see(Mark::ChunkOutOfOrder, *offset > seen_end);
-            self.marks.see(Mark::ChunkDoubled, *offset == seen && *end > *offset);
+            self.marks.see(Mark::ChunkOutOfOrder, offset > seen_end);
+            self.marks.see(Mark::ChunkDoubled, offset == seen && end > offset);
         } else {
-            self.marks.see(Mark::ChunkOutOfOrder, *offset > 0);
-            memory.is_long = *end > *offset && *length / (*end - *offset) >= 10 && *last != before.snapshot;
+            self.marks.see(Mark::ChunkOutOfOrder, offset > 0);
+            memory.is_long = end > offset && length / (end - offset) >= 10 && last != before.snapshot;
             self.transfers.begun += u64::from(memory.is_long);
         }
-        memory.transfer = Some((*last, *offset, *end));
+        memory.transfer = Some((last, offset, end));
         if last.index > before.commit {
             self.overlaps.begin(Situation::Installation, node);
         }

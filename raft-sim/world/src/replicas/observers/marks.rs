@@ -6,7 +6,7 @@ use raft_core::{ChangeOutcome, ReadBasis, RoleChange, RoleName, Standing};
 
 use super::Audit;
 use crate::cluster::node::Node;
-use crate::marks::{Heard, Mark, Situation};
+use crate::marks::{Mark, Situation};
 use crate::rules::fact::{Fact, Input, Order};
 use crate::schedule::nodes_of;
 
@@ -99,8 +99,7 @@ impl Audit<'_, '_> {
 
     fn mark_message(&mut self, node: usize, envelope: &Envelope, before: &Standing) {
         let Some(raft) = self.cluster.nodes[node].running().map(|it| it.replica.raft()) else { return };
-        self.watch.took_envelope(node, envelope, raft.boot(), before.role == RoleName::Leader);
-        self.watch.took(node, &Heard::of(envelope), before, raft);
+        self.watch.took(node, envelope, before, raft);
     }
 
     fn mark_query(&mut self, node: usize) {
