@@ -27,8 +27,7 @@ impl Plan {
     /// Adds the send buffer, and one of the combinations to some of the seeds.
     pub(crate) fn with_coincidence(mut self) -> Plan {
         let mut choices = Choices::seeded(self.seed);
-        let stream = choices.stream("plan", 4, 0);
-        let draw = &mut Draw::new(&mut choices, stream);
+        let draw = &mut choices.open("plan", 4);
         self.network.send_buffer_bytes = Some(SEND_BUFFER_BYTES);
         let all = [
             lose_rack,

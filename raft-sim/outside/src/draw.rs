@@ -59,8 +59,7 @@ impl Plan {
     #[must_use]
     pub fn of_seed(seed: u64) -> Plan {
         let (mut plan, mut choices) = (Plan::for_any_raft(seed), Choices::seeded(seed));
-        let stream = choices.stream("plan", 1, 0);
-        let draw = &mut Draw::new(&mut choices, stream);
+        let draw = &mut choices.open("plan", 1);
         (plan.signs, plan.has_readers) =
             (pick(draw, &[Signs::None, Signs::True, Signs::Forged]), draw.below(2) == 0);
         // Later, few clusters are still without a fault.
@@ -87,8 +86,7 @@ impl Plan {
     /// Adds clocks that drift, datagrams that arrive again and syncs that fail, each to some of the seeds.
     pub(crate) fn with_imperfections(mut self) -> Plan {
         let mut choices = Choices::seeded(self.seed);
-        let stream = choices.stream("plan", 2, 0);
-        let draw = &mut Draw::new(&mut choices, stream);
+        let draw = &mut choices.open("plan", 2);
         if draw.below(2) == 0 {
             let (most, machines) =
                 (draw.log_uniform(50, 20_000), usize::from(self.voters) + self.tasks.len());
@@ -109,8 +107,7 @@ impl Plan {
     /// The part of it that needs nothing of the whole node.
     pub(crate) fn for_any_raft(seed: u64) -> Plan {
         let mut choices = Choices::seeded(seed);
-        let stream = choices.stream("plan", 0, 0);
-        let draw = &mut Draw::new(&mut choices, stream);
+        let draw = &mut choices.open("plan", 0);
         let (voters, mut network) =
             (pick(draw, &[3, 3, 3, 3, 3, 3, 3, 3, 3, 5, 5, 5, 5, 4, 2, 1]), network(draw));
         let mut hardware = hardware(draw, &network);
@@ -221,8 +218,7 @@ pub(crate) fn make_idle(draw: &mut Draw<'_>, plan: &mut Plan) {
 /// One passing fault of each kind, one after the other.
 pub(crate) fn each_fault(seed: u64) -> Vec<Fault> {
     let mut choices = Choices::seeded(seed);
-    let stream = choices.stream("plan", 3, 0);
-    let draw = &mut Draw::new(&mut choices, stream);
+    let draw = &mut choices.open("plan", 3);
     let kinds = (0..).zip(troubles(draw).into_iter().chain([Trouble::SyncsFail]));
     let fault = |(place, what): (u64, _)| Fault {
         at_ms: QUIET_MS + 3_000 * place,

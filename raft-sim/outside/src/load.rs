@@ -167,8 +167,7 @@ impl World<'_> {
         let wish = Wish { key, is_write: kind >= requests.reads_percent, bytes: requests.bytes };
         // Each request has decisions of its own, so that it stays the same when shrinking leaves others out.
         let mut choices = Choices::seeded(self.plan.seed);
-        let stream = choices.stream("operation", arrival, 0);
-        let (id, draw) = (self.clients.next_id(), &mut Draw::new(&mut choices, stream).at(self.now));
+        let (id, draw) = (self.clients.next_id(), &mut choices.open("operation", arrival).at(self.now));
         let Some((is_write, bytes)) = self.clients.operations.ask(self.now, id, wish, draw) else { return };
         let shown_as = self.record_call(id, machine);
         let length = if is_write { bytes.len() as u64 } else { 0 };

@@ -169,6 +169,13 @@ impl Choices {
         Stream(stream)
     }
 
+    /// Opens a [`stream`](Choices::stream) for a series of draws.
+    #[doc(hidden)]
+    pub fn open(&mut self, name: &str, number: u64) -> Draw<'_> {
+        let stream = self.stream(name, number, 0);
+        Draw::new(self, stream)
+    }
+
     /// A decision among `count` answers: 0 up to below `count`, which must not be 0.
     pub fn below(&mut self, stream: Stream, count: u64) -> u64 {
         self.below_or(stream, count, 0)
@@ -360,6 +367,11 @@ impl<'a> Draw<'a> {
     /// Opens another stream: see [`Choices::stream`].
     pub(crate) fn stream(&mut self, name: &str, a: u64, b: u64) -> Stream {
         self.choices.stream(name, a, b)
+    }
+
+    /// Opens another stream, and draws from it for a while.
+    pub(crate) fn open(&mut self, name: &str, number: u64) -> Draw<'_> {
+        self.choices.open(name, number)
     }
 
     /// Decisions from another stream, for a while.

@@ -86,8 +86,7 @@ pub fn draw_as(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Plan {
 pub(crate) fn draw_spec(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Spec {
     let origin = environment::origin(choices);
     let many_voters = environment::many_voters(choices, origin, wishes);
-    let stream = choices.stream("swarm", 0, 0);
-    let mut d = Draw::new(choices, stream);
+    let mut d = choices.open("swarm", 0);
     let mode = match d.below(16) {
         1 => Mode::Control,
         2 | 3 => Mode::Everything,
@@ -152,8 +151,7 @@ pub(crate) fn draw_spec(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Sp
     draw_quiescence(&mut setup, choices);
     versions::draw(&mut setup, choices, wishes);
     if mode != Mode::Control {
-        let stream = choices.stream("lost", 0, 0);
-        let mut d = Draw::new(choices, stream);
+        let mut d = choices.open("lost", 0);
         (setup.loses_leader, setup.loses_quorum) = (d.below(2) == 1, d.below(8) == 7);
         setup.bad_link = wishes.is_users || d.below(2) == 1;
     }
@@ -166,8 +164,7 @@ pub(crate) fn draw_spec(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Sp
 /// In one run of four, idle clusters fall quiet. In half of these runs the clients pause so long that this happens often. The draws have a
 /// stream of their own.
 fn draw_quiescence(setup: &mut Spec, choices: &mut Choices) {
-    let stream = choices.stream("quiescence", 0, 0);
-    let mut d = Draw::new(choices, stream);
+    let mut d = choices.open("quiescence", 0);
     let (is_drawn, has_pauses, timeouts) = (d.below(4) == 3, d.below(2) == 1, d.between(1, 4));
     setup.settings.quiescence = is_drawn;
     if is_drawn && has_pauses {
@@ -179,8 +176,7 @@ fn draw_quiescence(setup: &mut Spec, choices: &mut Choices) {
 /// faults or one time in four, the nodes are told that the clocks agree, and the clocks of leaders that are cut off go slow: some reads are
 /// stale then. The draws have a stream of their own.
 fn draw_leases(setup: &mut Spec, choices: &mut Choices) {
-    let stream = choices.stream("leases", 0, 0);
-    let mut d = Draw::new(choices, stream);
+    let mut d = choices.open("leases", 0);
     let (is_drawn, is_beyond) = (one_in(&mut d, 3), one_in(&mut d, 4));
     if !is_drawn {
         return;
@@ -204,8 +200,7 @@ fn draw_leases(setup: &mut Spec, choices: &mut Choices) {
 /// In one run of four, some nodes have a priority. Nodes without one are followers of any leader. The draws have a stream of their
 /// own.
 fn draw_priorities(setup: &mut Spec, choices: &mut Choices) {
-    let stream = choices.stream("priorities", 0, 0);
-    let mut d = Draw::new(choices, stream);
+    let mut d = choices.open("priorities", 0);
     if one_in(&mut d, 4) && setup.mode != Mode::Control {
         setup.priorities = (0..setup.nodes()).map(|_| d.below(4) as u8).collect();
     }
@@ -216,8 +211,7 @@ const OUTAGE_TIMEOUTS_MAX: u64 = 300;
 
 /// One run in four ends its chaos with a long time in which no node reaches another one.
 fn draw_outage(setup: &mut Spec, choices: &mut Choices) {
-    let stream = choices.stream("outage", 0, 0);
-    let mut d = Draw::new(choices, stream);
+    let mut d = choices.open("outage", 0);
     let (is_drawn, timeouts) = (one_in(&mut d, 4), d.log_uniform(10, OUTAGE_TIMEOUTS_MAX));
     if is_drawn && setup.mode != Mode::Control {
         setup.outage = timeouts * setup.settings.election_timeout;
@@ -228,8 +222,7 @@ fn draw_outage(setup: &mut Spec, choices: &mut Choices) {
 /// node reaches another one for a while before the healing. All nodes then wait equally long for a leader, except for the
 /// timeouts that they draw themselves. A run without faults has no such outage. The draws have a stream of their own.
 fn draw_evenness(setup: &mut Spec, choices: &mut Choices) {
-    let stream = choices.stream("evenness", 0, 0);
-    let mut d = Draw::new(choices, stream);
+    let mut d = choices.open("evenness", 0);
     let (is_drawn, timeouts) = (one_in(&mut d, 2), d.between(4, 12));
     let network = &mut setup.network;
     let is_even = (&network.noise, network.bytes_per_second) == (&Noise::default(), 0)
@@ -325,8 +318,7 @@ fn draw_load(d: &mut Draw<'_>, timeout: u64) -> LoadSetup {
 /// In one run of four, snapshots are large and are sent in many small pieces. Crashes interrupt transfers. The draws have a
 /// stream of their own, so that they change no older draw.
 fn draw_transfers(setup: &mut Spec, choices: &mut Choices) {
-    let stream = choices.stream("transfers", 0, 0);
-    let mut d = Draw::new(choices, stream);
+    let mut d = choices.open("transfers", 0);
     setup.crash.transfer_ppm = intensity(&mut d, setup.mode, 100_000);
     let (padding, piece) = (d.between(512, 2_048), d.between(16, 64));
     if one_in(&mut d, 4) {
@@ -354,8 +346,7 @@ fn draw_transfers(setup: &mut Spec, choices: &mut Choices) {
 /// Disks that are always slow, and links with a limited rate. Each occurs in some runs, and is at most as slow as a cluster can
 /// work with. The draws have a stream of their own, and depend on the setup so far.
 fn draw_speed(setup: &mut Spec, choices: &mut Choices) {
-    let stream = choices.stream("speed", 0, 0);
-    let mut d = Draw::new(choices, stream);
+    let mut d = choices.open("speed", 0);
     let (settings, padding) = (&setup.settings, setup.load.padding);
     let timeout = settings.election_timeout;
     let second = |bytes: u64| (bytes.saturating_mul(1_000_000) / timeout).clamp(1_000, RATE_MAX);
@@ -416,8 +407,7 @@ fn draw_speed(setup: &mut Spec, choices: &mut Choices) {
 /// Another cluster on the same network, and clients that stay with one node. The draws have a stream of their own, so that they
 /// change no older draw.
 fn draw_neighbours(setup: &mut Spec, choices: &mut Choices) {
-    let stream = choices.stream("neighbours", 0, 0);
-    let mut d = Draw::new(choices, stream);
+    let mut d = choices.open("neighbours", 0);
     setup.network.foreign_ppm = intensity(&mut d, setup.mode, 50_000);
     setup.load.sticking_ppm = if d.below(2) == 0 { 0 } else { d.between(100_000, 600_000) as u32 };
 }
@@ -428,8 +418,7 @@ const YOUTH: u64 = 12;
 /// One run in twelve has many short lives. The first entries, the first snapshot and the first restart occur once a life, and so
 /// do the bugs that need them. Here all of them come early and often.
 fn draw_youth(setup: &mut Spec, choices: &mut Choices, wishes: &Wishes) {
-    let stream = choices.stream("youth", 0, 0);
-    let mut d = Draw::new(choices, stream);
+    let mut d = choices.open("youth", 0);
     if !one_in(&mut d, 12) {
         return;
     }
@@ -448,8 +437,7 @@ fn draw_youth(setup: &mut Spec, choices: &mut Choices, wishes: &Wishes) {
 
 /// In half of the runs, the links of the healed core are not clean. The draws have a stream of their own.
 fn draw_noise(setup: &mut Spec, choices: &mut Choices) {
-    let stream = choices.stream("noise", 0, 0);
-    let mut d = Draw::new(choices, stream);
+    let mut d = choices.open("noise", 0);
     let (mode, timeout) = (setup.mode, setup.settings.election_timeout);
     let is_noisy = d.below(2) == 1 && mode != Mode::Control;
     // In some of these runs, a message takes many datagrams, unless the sender makes it smaller.
@@ -465,8 +453,6 @@ fn draw_noise(setup: &mut Spec, choices: &mut Choices) {
         settings.datagram_bytes_max = datagram;
         settings.message_bytes_max += more;
         settings.joining_bytes_max += 8 * more;
-    }
-    if is_noisy && is_long {
         // There is data to send, and a node that lacks it.
         setup.load.padding = setup.load.padding.max(1_024);
         setup.laggard = setup.voters >= 3;

@@ -41,25 +41,21 @@ pub(super) fn origin(choices: &mut Choices) -> Origin {
 
 /// More voters than the others have, in few seeds: they take their time.
 pub(super) fn many_voters(choices: &mut Choices, origin: Origin, wishes: &Wishes) -> Option<u8> {
-    let stream = choices.stream("environment", 2, 0);
-    let d = &mut Draw::new(choices, stream);
+    let d = &mut choices.open("environment", 2);
     (origin == Origin::Defaults && !wishes.is_users && one_in(d, 32)).then(|| d.between(8, 11) as u8)
 }
 
 /// Comes after the other draws of a seed, and replaces the parts that were fitted to the settings.
 pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, origin: Origin, wishes: &Wishes) {
-    let stream = choices.stream("environment", 5, 0);
-    let d = &mut Draw::new(choices, stream);
+    let d = &mut choices.open("environment", 5);
     if one_in(d, 4) && !wishes.is_users {
         setup.loss_percent = d.log_uniform(1, LOSS_PERCENT_MAX.into()) as u8;
     }
     setup.shares_sessions = one_in(d, 3) && !wishes.is_users;
     setup.polls_late = !one_in(d, 4) && !wishes.is_users;
     setup.has_racing_snapshots = !wishes.is_users && one_in(d, 4);
-    let stream = choices.stream("links", 0, 0);
-    setup.linked = draw_hosts(setup, &mut Draw::new(choices, stream));
-    let stream = choices.stream("environment", 1, 0);
-    let d = &mut Draw::new(choices, stream);
+    setup.linked = draw_hosts(setup, &mut choices.open("links", 0));
+    let d = &mut choices.open("environment", 1);
     let options = (setup.settings.quiescence, setup.settings.lease_drift_ppm, setup.excuses_stale_reads);
     if origin == Origin::Defaults {
         (setup.settings, setup.excuses_stale_reads) = (Settings::default(), false);
@@ -76,11 +72,9 @@ pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, origin: Origin, wish
             (setup.settings.quiescence, setup.settings.lease_drift_ppm, setup.excuses_stale_reads) = options;
         }
     }
-    let stream = d.stream("environment", 4, 0);
-    draw_applier(setup, &mut d.of(stream), wishes);
+    draw_applier(setup, &mut d.open("environment", 4), wishes);
     if !wishes.is_users {
-        let stream = d.stream("time", 0, 0);
-        setup.wakes_after = draw_time(setup, &mut d.of(stream));
+        setup.wakes_after = draw_time(setup, &mut d.open("time", 0));
     }
     if setup.mode == Mode::Control {
         return;
@@ -119,21 +113,15 @@ pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, origin: Origin, wish
         rollbacks::draw_unknown_leader(setup, d);
     }
     if origin == Origin::Defaults && !wishes.is_users {
-        let stream = d.stream("environment", 6, 0);
-        draw_long_transfers(setup, &mut d.of(stream));
+        draw_long_transfers(setup, &mut d.open("environment", 6));
     }
-    let stream = d.stream("environment", 3, 0);
-    draw_machines(setup, &mut d.of(stream), origin, wishes);
+    draw_machines(setup, &mut d.open("environment", 3), origin, wishes);
     if !wishes.is_users {
-        let stream = d.stream("rollbacks", 0, 0);
-        rollbacks::draw(setup, &mut d.of(stream));
-        let stream = d.stream("releases", 0, 0);
-        draw_release(setup, &mut d.of(stream));
+        rollbacks::draw(setup, &mut d.open("rollbacks", 0));
+        draw_release(setup, &mut d.open("releases", 0));
     }
-    let stream = d.stream("scrubbing", 0, 0);
-    setup.scrub_pause = draw_scrubbing(setup, &mut d.of(stream));
-    let stream = d.stream("links", 1, 0);
-    draw_resets(setup, &mut d.of(stream));
+    setup.scrub_pause = draw_scrubbing(setup, &mut d.open("scrubbing", 0));
+    draw_resets(setup, &mut d.open("links", 1));
     setup.faults.retain(|fault| fault.at < setup.horizon);
     schedule::sort(&mut setup.faults);
     setup.further.sort_by_key(|fault| fault.at);

@@ -52,8 +52,7 @@ pub(super) const KINDS: [(Kind, u64, u64); 36] = [
 pub(super) fn draw(setup: &Spec, choices: &mut Choices) -> Vec<Fault> {
     let mut faults = setup.faults.clone();
     for (number, (kind, gap, duration)) in (0..).zip(KINDS) {
-        let stream = choices.stream("schedule", number, 0);
-        draw_kind(setup, &mut Draw::new(choices, stream), (kind, gap, duration), &mut faults);
+        draw_kind(setup, &mut choices.open("schedule", number), (kind, gap, duration), &mut faults);
     }
     schedule::sort(&mut faults);
     faults.truncate(FAULTS_MAX);

@@ -28,8 +28,7 @@ pub(super) const KINDS: [(Kind, u64, u64); 6] = [
 
 /// Adds the spares and the operations to a setup that has no other faults yet.
 pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, wishes: &Wishes) {
-    let stream = choices.stream("operator", 0, 0);
-    let mut d = Draw::new(choices, stream);
+    let mut d = choices.open("operator", 0);
     if !one_in(&mut d, wishes.odds(3)) || !matches!(setup.mode, Mode::Swarm | Mode::Everything) {
         return;
     }
@@ -42,8 +41,7 @@ pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, wishes: &Wishes) {
     }
     make_room(setup);
     for (number, (kind, gap, duration)) in (0..).zip(KINDS) {
-        let stream = choices.stream("operations", number, 0);
-        let mut d = Draw::new(choices, stream);
+        let mut d = choices.open("operations", number);
         // Without changes there is nothing to cancel, and a wiped node stays out for ever.
         if kind == Kind::Change || d.below(2) == 1 || setup.mode == Mode::Everything {
             draw_kind(setup, &mut d, (kind, gap, duration));

@@ -2,13 +2,12 @@
 
 use super::Wishes;
 use super::{Mode, Spec, one_in};
-use crate::choices::{Choices, Draw};
+use crate::choices::Choices;
 use crate::schedule::{self, Fault, FaultKind};
 
 /// Turns one run in five into such a run, and more of the simulator's own. The draws have a stream of their own.
 pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, wishes: &Wishes) {
-    let stream = choices.stream("versions", 0, 0);
-    let mut d = Draw::new(choices, stream);
+    let mut d = choices.open("versions", 0);
     if !one_in(&mut d, wishes.odds(5)) || !matches!(setup.mode, Mode::Swarm | Mode::Everything) {
         return;
     }
