@@ -24,7 +24,7 @@ mod text;
 mod versions;
 
 use crate::choices::{Choices, Draw};
-use crate::schedule::{self, Deception, Fault, FaultKind};
+use crate::schedule::{self, Deception, FaultKind};
 
 #[doc(hidden)]
 pub use crate::compat::plan::Deployment;
@@ -187,7 +187,7 @@ fn draw_leases(setup: &mut Spec, choices: &mut Choices) {
         let (timeout, mut at) = (setup.settings.election_timeout, d.exponential(setup.horizon / 16));
         while at < setup.horizon && setup.nodes() >= 3 {
             let what = FaultKind::StaleLeader(Deception::SlowClock(d.between(2, 8) as u32));
-            setup.faults.push(Fault { at, duration: timeout * d.between(2, 4), what });
+            setup.add_fault(at, timeout * d.between(2, 4), what);
             at += d.exponential(setup.horizon / 16);
         }
         schedule::sort(&mut setup.faults);

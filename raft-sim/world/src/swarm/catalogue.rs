@@ -106,6 +106,12 @@ impl Kind {
         }
     }
 
+    /// Draws how long it lasts. `most` is in hundredths of an election timeout, each of which has `hundredth` microseconds.
+    pub(super) fn draw_duration(self, d: &mut Draw<'_>, hundredth: u64, most: u64, mean: u64) -> u64 {
+        let least = 100 * self.timeouts_least();
+        if least > 0 { hundredth * d.between(least, most) } else { 1 + d.exponential(mean) }
+    }
+
     /// It has no effect in fewer election timeouts. Most of these need an election and a write, and the other nodes wait for up to two
     /// timeouts before they campaign. A copy of a disk must be old enough to lack something.
     pub(crate) fn timeouts_least(self) -> u64 {

@@ -17,7 +17,7 @@ pub(super) fn draw(setup: &mut Spec, d: &mut Draw<'_>) {
         // The operator asks such a leader for the members when the fault ends.
         if at_old_leader && setup.settings.lease_drift_ppm.is_none() {
             let what = FaultKind::StaleLeader(Deception::SlowClock(8));
-            setup.faults.push(Fault { at: at + 8 * timeout, duration: 6 * timeout, what });
+            setup.add_fault(at + 8 * timeout, 6 * timeout, what);
         }
     }
 }
@@ -39,24 +39,10 @@ fn to_damaged_voter(setup: &mut Spec, at: u64, d: &mut Draw<'_>) {
     let (timeout, node) = (setup.settings.election_timeout, 1u16 << d.below(setup.voters.into()));
     let cut = (0..setup.nodes()).map(|from| node & !(1 << from)).collect();
     let messages = 1 << kinds::APPEND | 1 << kinds::CHUNK;
-    setup.faults.extend([
-        Fault {
-            at,
-            duration: timeout / 8,
-            what: FaultKind::Rot(Target::Nodes(node), 2 | d.below(1 << 32) << 8),
-        },
-        Fault {
-            at,
-            duration: 6 * timeout,
-            what: FaultKind::Partition { shape: Shape::Kinds, cut, messages },
-        },
-        Fault {
-            at: at + 3 * timeout,
-            duration: timeout,
-            what: FaultKind::Change(Change::To { voters: node, learners: 0 }),
-        },
-        Fault { at: at + 5 * timeout, duration: 1, what: FaultKind::CancelChange },
-    ]);
+    setup.add_fault(at, timeout / 8, FaultKind::Rot(Target::Nodes(node), 2 | d.below(1 << 32) << 8));
+    setup.add_fault(at, 6 * timeout, FaultKind::Partition { shape: Shape::Kinds, cut, messages });
+    setup.add_fault(at + 3 * timeout, timeout, FaultKind::Change(Change::To { voters: node, learners: 0 }));
+    setup.add_fault(at + 5 * timeout, 1, FaultKind::CancelChange);
 }
 
 /// Some runs begin so: the state of the first node is wrong, and too few others run to outvote it. Then the operator makes those the only voters.

@@ -13,7 +13,7 @@ use raft_core::journal::JournalConfig;
 use super::further::{Further, FurtherFault};
 use super::{Mode, Settings, Spec, Wishes, changes, one_in, pairs, rollbacks};
 use crate::choices::{Choices, Draw};
-use crate::schedule::{self, Fault, FaultKind, Target};
+use crate::schedule::{self, Change, FaultKind, Target};
 
 /// The longest round trip, in microseconds: between continents.
 const ROUND_TRIP_MAX: u64 = 300_000;
@@ -341,11 +341,7 @@ fn draw_disasters(setup: &mut Spec, d: &mut Draw<'_>) {
         let end = setup.settings.election_timeout * d.between(20, 60);
         for node in 0..setup.nodes() {
             let at = d.between(end / 4, end - 1);
-            setup.faults.push(Fault {
-                at,
-                duration: end - at,
-                what: FaultKind::SetBack(Target::Nodes(1 << node)),
-            });
+            setup.add_fault(at, end - at, FaultKind::SetBack(Target::Nodes(1 << node)));
         }
         setup.is_reckless = true;
         setup.further.extend(one_in(d, 2).then_some(FurtherFault { at: end, what: Further::SkipRecall }));
@@ -385,17 +381,13 @@ pub(super) fn found_anew(setup: &mut Spec, d: &mut Draw<'_>) {
         let (node, lag) = (d.below(setup.voters.into()) as u8, timeout * d.below(8));
         let target = Target::Nodes(1 << node);
         at += lag + timeout * d.between(4, 24);
-        setup.faults.push(Fault { at: at - lag, duration: lag + 1, what: FaultKind::Pause(target) });
+        setup.add_fault(at - lag, lag + 1, FaultKind::Pause(target));
         setup.further.push(FurtherFault { at, what: Further::FoundAnew(node) });
         for _ in 0..d.below(4) {
             let what = FaultKind::Rot(target, d.below(1 << 62));
-            setup.faults.push(Fault { at: at + timeout * d.between(8, 40), duration: timeout, what });
+            setup.add_fault(at + timeout * d.between(8, 40), timeout, what);
         }
     }
     // The operator adds members, which a setup must know.
-    setup.faults.push(Fault {
-        at,
-        duration: timeout,
-        what: FaultKind::Change(crate::schedule::Change::AddVoter(0)),
-    });
+    setup.add_fault(at, timeout, FaultKind::Change(Change::AddVoter(0)));
 }

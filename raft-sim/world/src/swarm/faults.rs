@@ -79,21 +79,15 @@ fn draw_kind(
     if !on || !kind.is_possible(setup) {
         return;
     }
-    let before = faults.len();
     let mut at = d.exponential(gap_mean);
     // In half of the runs, the first leaders already have tails, so that even the very first entry conflicts.
     if kind == Kind::Tails && d.below(2) == 1 {
         at = 0;
     }
+    let before = faults.len();
     while at < setup.horizon && faults.len() - before < FAULTS_MAX {
-        let is_aimed = kind.timeouts_least() > 0;
-        let duration = if is_aimed {
-            hundredth * d.between(100 * kind.timeouts_least(), duration)
-        } else {
-            1 + d.exponential(duration_mean)
-        };
-        let what = catalogue::draw(setup, d, kind);
-        faults.push(Fault { at, duration, what });
+        let duration = kind.draw_duration(d, hundredth, duration, duration_mean);
+        faults.push(Fault { at, duration, what: catalogue::draw(setup, d, kind) });
         at += 1 + d.exponential(gap_mean);
     }
 }

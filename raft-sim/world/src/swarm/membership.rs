@@ -8,7 +8,6 @@ use super::catalogue::{self, Kind};
 use super::setup::{CONFIGURATION_BYTES, mild_ppm_max};
 use super::{Mode, Spec, one_in};
 use crate::choices::{Choices, Draw};
-use crate::schedule::Fault;
 
 /// The most nodes of a run with an operator, unless that leaves room for fewer than two spares.
 const NODES_MAX: u8 = 9;
@@ -69,14 +68,9 @@ fn draw_kind(setup: &mut Spec, d: &mut Draw<'_>, (kind, gap, duration): (Kind, u
     let before = setup.faults.len();
     let mut at = d.exponential(gap_mean);
     while at < setup.horizon && setup.faults.len() - before < OPERATIONS_MAX {
-        let is_aimed = kind.timeouts_least() > 0;
-        let duration = if is_aimed {
-            hundredth * d.between(100 * kind.timeouts_least(), duration)
-        } else {
-            1 + d.exponential(duration_mean)
-        };
+        let duration = kind.draw_duration(d, hundredth, duration, duration_mean);
         let what = catalogue::draw(setup, d, kind);
-        setup.faults.push(Fault { at, duration, what });
+        setup.add_fault(at, duration, what);
         at += 1 + d.exponential(gap_mean);
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{Spec, environment, one_in};
 use crate::choices::Draw;
-use crate::schedule::{Fault, FaultKind, Target};
+use crate::schedule::{FaultKind, Target};
 
 /// Clocks of members with leases are off by up to this many parts per million.
 const DRIFT_PPM: u64 = 100_000;
@@ -56,11 +56,7 @@ impl Feature {
             Feature::Levels => {
                 setup.faults.retain(|fault| !fault.what.is_of_version());
                 setup.old_version = true;
-                setup.faults.push(Fault {
-                    at: timeout * d.between(2, 20),
-                    duration: 100 * timeout,
-                    what: FaultKind::Upgrade,
-                });
+                setup.add_fault(timeout * d.between(2, 20), 100 * timeout, FaultKind::Upgrade);
             }
             Feature::Epochs => {
                 setup.loses_quorum = true;
@@ -90,6 +86,6 @@ fn repeat(
     for _ in 0..16 {
         at += d.exponential(timeouts * setup.settings.election_timeout);
         let (duration, what) = fault(d);
-        setup.faults.push(Fault { at, duration, what });
+        setup.add_fault(at, duration, what);
     }
 }

@@ -3,7 +3,7 @@
 use super::catalogue::split;
 use super::{Mode, Spec, one_in};
 use crate::choices::Draw;
-use crate::schedule::{Change, Fault, FaultKind, Shape, Target};
+use crate::schedule::{Change, FaultKind, Shape, Target};
 
 /// Only a bare majority has the newest entries, one of its members loses them, and the others of it are away for a while.
 /// A state on disk survives the rollback of its directory, which gives more cases.
@@ -24,14 +24,14 @@ pub(super) fn draw(setup: &mut Spec, d: &mut Draw<'_>) {
     let (end, away) = (copied + age - 1, timeout * d.between(2, 24));
     // The other faults begin when this one has had its effect.
     setup.faults.retain(|fault| fault.at > end + away + 4 * timeout);
-    let mut add = |at, duration, what| setup.faults.push(Fault { at, duration, what });
-    add(copied, age, FaultKind::SetBack(Target::Nodes(restored)));
-    add(copied, age, apart(behind));
+
+    setup.add_fault(copied, age, FaultKind::SetBack(Target::Nodes(restored)));
+    setup.add_fault(copied, age, apart(behind));
     match d.below(4) {
-        0 => add(end, away, FaultKind::Kill(Target::Nodes(informed))),
+        0 => setup.add_fault(end, away, FaultKind::Kill(Target::Nodes(informed))),
         // The restored machine is the first one after a power cut.
-        1 => add(end, away, FaultKind::PowerLoss(Target::Nodes(informed | behind))),
-        _ => add(end, away, apart(informed)),
+        1 => setup.add_fault(end, away, FaultKind::PowerLoss(Target::Nodes(informed | behind))),
+        _ => setup.add_fault(end, away, apart(informed)),
     }
 }
 

@@ -145,16 +145,19 @@ impl Spec {
         self.voters + self.spares
     }
 
+    /// Adds a fault. The schedule is sorted after the last one.
+    pub(super) fn add_fault(&mut self, at: u64, duration: u64, what: FaultKind) {
+        self.faults.push(Fault { at, duration, what });
+    }
+
     /// Replaces the first faults. Each new one has its beginning and its duration, in election timeouts.
     pub(super) fn open_with(&mut self, faults: [(u64, u64, FaultKind); 4]) {
         let timeout = self.settings.election_timeout;
         let end = 28 * timeout;
         self.faults.retain(|fault| fault.at > end);
-        self.faults.extend(faults.map(|(at, duration, what)| Fault {
-            at: at * timeout,
-            duration: duration * timeout,
-            what,
-        }));
+        for (at, duration, what) in faults {
+            self.add_fault(at * timeout, duration * timeout, what);
+        }
     }
 
     /// No entry of the log is longer than this.

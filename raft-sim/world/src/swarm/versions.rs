@@ -3,7 +3,7 @@
 use super::Wishes;
 use super::{Mode, Spec, one_in};
 use crate::choices::Choices;
-use crate::schedule::{self, Fault, FaultKind};
+use crate::schedule::{self, FaultKind};
 
 /// Turns one run in five into such a run, and more of the simulator's own. The draws have a stream of their own.
 pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, wishes: &Wishes) {
@@ -22,7 +22,7 @@ pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, wishes: &Wishes) {
             break;
         }
         let duration = timeout * d.between(20, 100);
-        setup.faults.push(Fault { at, duration, what: what.clone() });
+        setup.add_fault(at, duration, what.clone());
         at += duration + d.exponential(timeout * 10);
     }
     schedule::sort(&mut setup.faults);
