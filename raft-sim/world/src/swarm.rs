@@ -35,6 +35,7 @@ use plan::Plan;
 pub use scale::scale_of;
 pub use settings::Settings;
 use setup::RATE_MAX;
+pub(crate) use setup::is_zero;
 pub(crate) use spec::{STATE_BYTES_MAX, Spec, USUAL_PADDING};
 
 pub use setup::{CrashSetup, DiskSetup, LoadSetup, Mode, NetworkSetup, Noise, Setup};

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Plan;
 use crate::steps::Walk;
-use crate::swarm::{FurtherFault, Setup, Spec};
+use crate::swarm::{FurtherFault, Setup, Spec, is_zero};
 
 /// Declares the later half, and converts. A field of [`Spec`] that is in neither list does not compile. The retired keys are in files
 /// of release 0.1.2. They steered searches that the walks have replaced, and have no effect.
@@ -95,11 +95,6 @@ halves! {
         makes_trials: bool,
         recorded: u16,
     }
-}
-
-/// Without the field, an earlier release can read the plan.
-fn is_zero<T: Copy + Into<u64>>(number: &T) -> bool {
-    (*number).into() == 0
 }
 
 /// All additions are off.

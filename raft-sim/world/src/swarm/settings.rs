@@ -7,6 +7,7 @@ use raft_core::{Config, FeatureLevel, Span};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use super::is_zero;
 use crate::choices::Draw;
 
 /// The largest segment that is drawn.
@@ -56,14 +57,8 @@ pub struct Settings {
     pub recall_timeout: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease_drift_ppm: Option<u32>,
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(default, skip_serializing_if = "is_zero")]
     pub quiescence: bool,
-}
-
-/// Older setups, and their hashes, stay valid.
-#[allow(clippy::trivially_copy_pass_by_ref)] // serde passes a reference.
-pub(super) fn is_false(flag: &bool) -> bool {
-    !*flag
 }
 
 /// Those of a host that changes none, but for the size of a segment: the files of a simulated disk are in memory.

@@ -6,7 +6,7 @@ use raft_core::ConfigError;
 
 use super::Spec;
 use super::scale::SCALE_MAX;
-use super::settings::{Settings, is_false};
+use super::settings::Settings;
 use crate::choices::{Choices, Decisions, PPM};
 use crate::disk::SECTOR;
 use crate::schedule::{Fault, FaultKind};
@@ -39,7 +39,7 @@ pub struct Setup {
     /// The chaos ends at this time at the latest, in microseconds.
     pub horizon: u64,
     /// The run ends with the chaos: what the clients saw until then is judged, and progress is not. `shrink` sets this.
-    #[serde(skip_serializing_if = "is_false")]
+    #[serde(skip_serializing_if = "is_zero")]
     pub skips_healing: bool,
     /// After the chaos, no node reaches another one for this many microseconds. Then the nodes are healed.
     pub outage: u64,
@@ -48,19 +48,19 @@ pub struct Setup {
     /// Some of the healed nodes still have a full disk for a while, and some have a clock that was just corrected.
     pub leftovers: bool,
     /// At the end, one voter of the healed nodes does not hear its leader for a while.
-    #[serde(skip_serializing_if = "is_false")]
+    #[serde(skip_serializing_if = "is_zero")]
     pub bad_link: bool,
     /// At the end, the leader is lost for ever.
-    #[serde(skip_serializing_if = "is_false")]
+    #[serde(skip_serializing_if = "is_zero")]
     pub loses_leader: bool,
     /// At the end, all members but one are lost, and the cluster is founded anew. Then the others come back.
-    #[serde(skip_serializing_if = "is_false")]
+    #[serde(skip_serializing_if = "is_zero")]
     pub loses_quorum: bool,
     /// All nodes run an earlier version at first, and the cluster has its feature level.
-    #[serde(skip_serializing_if = "is_false")]
+    #[serde(skip_serializing_if = "is_zero")]
     pub old_version: bool,
     /// Clocks break the bound of the leases, and stale reads under a lease are counted instead of failing the run.
-    #[serde(skip_serializing_if = "is_false")]
+    #[serde(skip_serializing_if = "is_zero")]
     pub excuses_stale_reads: bool,
     /// The limits and times of every node.
     pub settings: Settings,
@@ -85,14 +85,13 @@ pub struct Setup {
     pub decisions: Option<Decisions>,
 }
 
-/// A setup without spares looks as it did before there were any, so old setups and their hashes stay valid.
-#[allow(clippy::trivially_copy_pass_by_ref)] // serde passes a reference.
-fn is_zero(spares: &u8) -> bool {
-    *spares == 0
+/// A field that is zero or false is not written. So earlier releases can read the file, and the hashes of old setups stay valid.
+pub(crate) fn is_zero<T: Copy + Into<u64>>(number: &T) -> bool {
+    (*number).into() == 0
 }
 
-/// The asymmetry of links without one.
-fn one() -> u64 {
+/// The default of a factor or a version that a file leaves out.
+pub(super) fn one() -> u64 {
     1
 }
 
@@ -143,27 +142,10 @@ impl Setup {
     /// # Errors
     /// The first number that is not allowed.
     pub fn validate(&self) -> Result<(), ConfigError> {
-        let Setup {
-            scale,
-            voters,
-            spares,
-            lives,
-            events,
-            horizon,
-            outage,
-            settings,
-            network,
-            disk,
-            crash,
-            load,
-            clock_ppm,
-            priorities,
-            faults,
-            ..
-        } = self;
+        let Setup { settings, network, disk, crash, load, clock_ppm, faults, .. } = self;
         let spans = [
-            (*horizon, "horizon"),
-            (*outage, "outage"),
+            (self.horizon, "horizon"),
+            (self.outage, "outage"),
             (network.latency, "network.latency"),
             (network.jitter, "network.jitter"),
             (network.spike, "network.spike"),
@@ -207,18 +189,18 @@ impl Setup {
             (load.sticking_ppm, "load.sticking_ppm"),
         ];
         let is_whole = |bytes: u64| bytes.is_multiple_of(SECTOR as u64) && (4_096..=1 << 30).contains(&bytes);
-        let weights = load.weights;
+        let (nodes, weights) = (self.voters.saturating_add(self.spares), load.weights);
         let is_rate = |rate: u64| rate == 0 || (1_000..=RATE_MAX).contains(&rate);
         // For snapshots, the highest number means never.
         let is_limit = |(name, value): (&String, &serde_json::Value)| {
             name.starts_with("snapshot_after_") || value.as_u64().is_none_or(|number| number <= RATE_MAX)
         };
         let rules = [
-            ((1..=SCALE_MAX).contains(scale), "scale", "must be from 1 to 1,024"),
-            ((1..=15).contains(voters), "voters", "must be from 1 to 15"),
-            (voters.saturating_add(*spares) <= 15, "spares", "must be at most 15, together with the voters"),
-            ((1..=1 << 32).contains(events), "events", "must be from 1 to 2^32"),
-            ((1..=100_000).contains(lives), "lives", "must be from 1 to 100,000"),
+            ((1..=SCALE_MAX).contains(&self.scale), "scale", "must be from 1 to 1,024"),
+            ((1..=15).contains(&self.voters), "voters", "must be from 1 to 15"),
+            (nodes <= 15, "spares", "must be at most 15, together with the voters"),
+            ((1..=1 << 32).contains(&self.events), "events", "must be from 1 to 2^32"),
+            ((1..=100_000).contains(&self.lives), "lives", "must be from 1 to 100,000"),
             ((1..=100).contains(&network.asymmetry), "network.asymmetry", "must be from 1 to 100"),
             (
                 is_rate(network.bytes_per_second),
@@ -233,12 +215,8 @@ impl Setup {
             (load.padding <= 1 << 20, "load.padding", "must be at most 2^20"),
             (weights.iter().all(|weight| *weight <= 1 << 20), "load.weights", "must be at most 2^20 each"),
             (weights.iter().any(|weight| *weight > 0), "load.weights", "must not all be zero"),
-            (
-                clock_ppm.len() == usize::from(voters.saturating_add(*spares)),
-                "clock_ppm",
-                "must have one number for each node",
-            ),
-            (priorities.len() <= 15, "priorities", "must be at most 15"),
+            (clock_ppm.len() == usize::from(nodes), "clock_ppm", "must have one number for each node"),
+            (self.priorities.len() <= 15, "priorities", "must be at most 15"),
             (
                 clock_ppm.iter().all(|ppm| ppm.unsigned_abs() < PPM as u32),
                 "clock_ppm",
@@ -253,18 +231,22 @@ impl Setup {
             (faults.len() <= 100_000, "faults", "must be at most 100,000"),
             (faults.iter().all(Fault::is_possible), "faults", "must have spans of at most 2^36 microseconds"),
         ];
-        let spans =
-            spans.map(|(span, setting)| (span <= SPAN_MAX, setting, "must be at most 2^36 microseconds"));
-        let shares =
-            shares.map(|(ppm, setting)| (u64::from(ppm) <= PPM, setting, "must be at most 1,000,000"));
-        for (holds, setting, rule) in rules.into_iter().chain(spans).chain(shares) {
-            if !holds {
-                return Err(ConfigError { setting, rule });
-            }
-        }
+        check_all(&rules)?;
+        check_all(
+            &spans.map(|(span, setting)| (span <= SPAN_MAX, setting, "must be at most 2^36 microseconds")),
+        )?;
+        check_all(
+            &shares.map(|(ppm, setting)| (u64::from(ppm) <= PPM, setting, "must be at most 1,000,000")),
+        )?;
         settings.replica().validate()?;
         settings.wire().validate()
     }
+}
+
+/// Each rule has whether it holds, the name of its setting, and its text. The error is the first rule that does not hold.
+pub(super) fn check_all(rules: &[(bool, &'static str, &'static str)]) -> Result<(), ConfigError> {
+    let broken = rules.iter().find(|(holds, ..)| !holds);
+    broken.map_or(Ok(()), |&(_, setting, rule)| Err(ConfigError { setting, rule }))
 }
 
 impl Fault {

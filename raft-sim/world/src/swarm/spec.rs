@@ -3,7 +3,7 @@
 use raft_core::ConfigError;
 use raft_core::wire::LOSS_PERCENT_MAX;
 
-use super::setup::{CONFIGURATION_BYTES, SPAN_MAX, mild_ppm_max};
+use super::setup::{CONFIGURATION_BYTES, SPAN_MAX, check_all, mild_ppm_max};
 use super::{CrashSetup, DiskSetup, Further, FurtherFault, LoadSetup, Mode, NetworkSetup, Settings};
 use crate::choices::{Decisions, PPM};
 use crate::schedule::{Fault, FaultKind};
@@ -271,7 +271,7 @@ impl Spec {
     pub(crate) fn validate_additions(&self) -> Result<(), ConfigError> {
         let last = self.further.iter().map(|fault| fault.at).max().unwrap_or(0);
         let (span, bytes) = ("must be at most 2^36 microseconds", "must be at most 2^28");
-        let rules = [
+        check_all(&[
             (self.longest_distance() <= SPAN_MAX, "deployment.distance", span),
             (self.steady <= SPAN_MAX, "deployment.steady", span),
             (self.steady_reads <= SPAN_MAX, "deployment.steady_reads", span),
@@ -294,9 +294,7 @@ impl Spec {
             (self.catch_up_bytes <= STATE_BYTES_MAX, "deployment.catch_up_bytes", bytes),
             (self.snapshot_bytes_max != Some(0), "deployment.snapshot_bytes_max", "must be above zero"),
             (self.address_bytes <= 4_096, "deployment.address_bytes", "must be at most 4,096"),
-        ];
-        let broken = rules.into_iter().find(|(holds, ..)| !holds);
-        broken.map_or(Ok(()), |(_, setting, rule)| Err(ConfigError { setting, rule }))
+        ])
     }
 
     /// Each `distance` that a run has.

@@ -6,6 +6,7 @@ use serde_json::json;
 use super::Plan;
 use crate::choices::Decisions;
 use crate::schedule::Fault;
+use crate::swarm::setup::one;
 use crate::swarm::{CrashSetup, Deployment, DiskSetup, LoadSetup, Mode, NetworkSetup, Settings, Setup};
 
 /// The version of a file with a deployment. A file without the key `version` has version 1.
@@ -94,10 +95,6 @@ pub(super) struct Read {
     faults: Vec<Fault>,
     #[serde(default)]
     decisions: Option<Decisions>,
-}
-
-fn one() -> u64 {
-    1
 }
 
 impl TryFrom<Read> for Plan {
