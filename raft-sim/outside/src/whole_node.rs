@@ -273,13 +273,7 @@ impl<'s> WholeNode<'s> {
                 io.reply(self.tickets.remove(&ticket).expect("each ticket ends once"), reply);
             }
             ReplicaAction::RoleChanged(change) => {
-                let role = match change.role {
-                    RoleName::Follower => Role::Follower,
-                    RoleName::PreCandidate => Role::PreCandidate,
-                    RoleName::Candidate => Role::Candidate,
-                    RoleName::Leader => Role::Leader,
-                };
-                io.report(Fact::Role { role, term: change.term.0 });
+                io.report(Fact::Role { role: Role::of(change.role), term: change.term.0 });
             }
             ReplicaAction::RestoreSnapshot(_) | ReplicaAction::ChangeEnded(..) => {
                 unreachable!("the applier restores, and the node ends the changes")

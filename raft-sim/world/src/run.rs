@@ -230,32 +230,17 @@ fn run_worlds<'s, H: Hosts<'s>>(
     if let Some(events) = options.events {
         plan.setup.events = events;
     }
-    let is_edited = plan != *drawn;
     let mut report = RunReport {
         seed: drawn.setup.seed,
-        configuration_hash: hash_of(&plan),
-        fingerprint: Fingerprint::default().0,
-        events: 0,
-        virtual_time: 0,
-        longest_still: 0,
-        converged_in: 0,
-        failure: None,
-        counts: Counts::default(),
-        measures: Measures::default(),
-        marks: Marks::default(),
-        trace: Trace::new(options.trace),
-        history: None,
-        decisions: None,
-        is_edited,
-        is_explored: false,
-        setup: plan.setup.clone(),
+        is_edited: plan != *drawn,
+        ..RunReport::before_run(&plan, Trace::new(options.trace))
     };
     for life in 0..report.setup.lives.max(1) {
         let Some(events_left) = options.events_max.unwrap_or(u64::MAX).checked_sub(report.events) else {
             break;
         };
         choices.begin_life(life);
-        let env = Env::new(plan.of_life(life).into(), choices, report.trace.anew());
+        let env = Env::new(plan.of_life(life).into(), choices, Trace::new(options.trace));
         choices = run_life(world(env), events_left, &mut report);
         if let Some(failure) = &mut report.failure {
             failure.life = life;
@@ -295,12 +280,31 @@ fn run_life<'s, H: Hosts<'s>>(mut world: World<'s, H>, events_max: u64, report: 
     env.choices
 }
 
-/// A plan without additions has the JSON of its setup, and so the hash that its setup always had.
-fn hash_of(plan: &Plan) -> u64 {
-    xxh3_64(&serde_json::to_vec(plan).unwrap_or_default())
-}
-
 impl RunReport {
+    /// The report of a plan in which nothing has happened yet.
+    fn before_run(plan: &Plan, trace: Trace) -> RunReport {
+        RunReport {
+            seed: plan.setup.seed,
+            setup: plan.setup.clone(),
+            is_edited: false,
+            is_explored: false,
+            // A plan without additions has the JSON of its setup, and so the hash that its setup always had.
+            configuration_hash: xxh3_64(&serde_json::to_vec(plan).unwrap_or_default()),
+            fingerprint: Fingerprint::default().0,
+            events: 0,
+            virtual_time: 0,
+            longest_still: 0,
+            converged_in: 0,
+            counts: Counts::default(),
+            measures: Measures::default(),
+            marks: Marks::default(),
+            failure: None,
+            trace,
+            history: None,
+            decisions: None,
+        }
+    }
+
     /// The report of steps that `explore` found. `nodes` has the numbers of voters and of further servers.
     #[doc(hidden)]
     pub fn of_steps(nodes: (u8, u8), trace: Trace, failure: Option<Failure>) -> RunReport {
@@ -309,25 +313,8 @@ impl RunReport {
         setup.faults.clear();
         let (event, time) = trace.records.last().map_or((0, 0), |last| (last.event, last.time));
         let failure = failure.map(|failure| FailureReport::of(failure, event, time));
-        RunReport {
-            seed: 0,
-            configuration_hash: hash_of(&setup.clone().into()),
-            fingerprint: Fingerprint::default().0,
-            events: event,
-            virtual_time: time,
-            longest_still: 0,
-            converged_in: 0,
-            failure,
-            counts: Counts::default(),
-            measures: Measures::default(),
-            marks: Marks::default(),
-            trace,
-            history: None,
-            decisions: None,
-            is_edited: false,
-            is_explored: true,
-            setup,
-        }
+        let report = RunReport::before_run(&setup.into(), trace);
+        RunReport { events: event, virtual_time: time, failure, is_explored: true, ..report }
     }
 
     /// The plan that the run started from: [`setup`](RunReport::setup), and the additions to it.
@@ -371,12 +358,8 @@ impl RunReport {
     /// Compares the run with a second one of the same seed. If they differ, this is the failure, whatever else was found.
     pub fn compare(&mut self, again: &RunReport) {
         let end = |report: &RunReport| {
-            (
-                report.fingerprint,
-                report.events,
-                report.counts.tallied(Tally::WalkInputs),
-                report.failure.clone(),
-            )
+            let walk_inputs = report.counts.tallied(Tally::WalkInputs);
+            (report.fingerprint, report.events, walk_inputs, report.failure.clone())
         };
         if end(self) == end(again) {
             return;
@@ -484,28 +467,19 @@ impl fmt::Display for Headline<'_> {
         let report = self.0;
         let (ok, failed, unknown) = report.operations();
         let setup = &report.setup;
+        let RunReport { seed, events, fingerprint, configuration_hash, .. } = report;
+        let hashes = format!("fingerprint {fingerprint:016x}, configuration {configuration_hash:016x}");
         if let Some(walk) = &report.trace.walk {
-            writeln!(
-                f,
-                "seed {}: a walk of {} steps among {} nodes, {} events",
-                report.seed,
-                walk.length(),
-                walk.nodes().0,
-                report.events
-            )?;
-            return writeln!(
-                f,
-                "fingerprint {:016x}, configuration {:016x}",
-                report.fingerprint, report.configuration_hash
-            );
+            let (steps, (nodes, _)) = (walk.length(), walk.nodes());
+            writeln!(f, "seed {seed}: a walk of {steps} steps among {nodes} nodes, {events} events")?;
+            return writeln!(f, "{hashes}");
         }
         if report.is_explored {
-            return writeln!(f, "{} servers, {} steps of a search", setup.nodes(), report.events);
+            return writeln!(f, "{} servers, {events} steps of a search", setup.nodes());
         }
         writeln!(
             f,
-            "seed {}: {}, {:?}, {} planned, election timeout {} ms",
-            report.seed,
+            "seed {seed}: {}, {:?}, {} planned, election timeout {} ms",
             counted(setup.voters.into(), "voter"),
             setup.mode,
             counted(setup.faults.len() as u64, "fault"),
@@ -514,19 +488,14 @@ impl fmt::Display for Headline<'_> {
         f.write_str(&report.deployment_line())?;
         writeln!(
             f,
-            "{} events, {}.{:06} s of virtual time, converged in {}.{:02} election timeouts",
-            report.events,
+            "{events} events, {}.{:06} s of virtual time, converged in {}.{:02} election timeouts",
             report.virtual_time / 1_000_000,
             report.virtual_time % 1_000_000,
             report.converged_in / 100,
             report.converged_in % 100
         )?;
         writeln!(f, "operations: {ok} answered, {failed} without effect, {unknown} unknown")?;
-        writeln!(
-            f,
-            "fingerprint {:016x}, configuration {:016x}",
-            report.fingerprint, report.configuration_hash
-        )
+        writeln!(f, "{hashes}")
     }
 }
 

@@ -93,11 +93,6 @@ impl Trace {
         self.is_on
     }
 
-    /// An empty trace for the next life.
-    pub(crate) fn anew(&self) -> Trace {
-        Trace::new(self.is_on)
-    }
-
     /// Adds a record; `asked` goes to [`bytes_asked`](Trace::bytes_asked).
     #[doc(hidden)]
     pub fn add(&mut self, record: Record, asked: usize) {

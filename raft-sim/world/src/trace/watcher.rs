@@ -1,6 +1,6 @@
 //! Sees what has changed in a node: its role, its vote, its log, and how far it is durable and committed.
 
-use raft_core::{Index, Raft, RoleName, Status, Term};
+use raft_core::{Index, Raft, Status, Term};
 
 use super::{Role, What};
 
@@ -25,7 +25,7 @@ impl Watcher {
         let status = raft.status();
         let mut changes = Vec::new();
         let leader = status.leader.map(|leader| leader.id.0 as u8);
-        let role = (role(status.role), status.term.0, leader);
+        let role = (Role::of(status.role), status.term.0, leader);
         if self.role.replace(role) != Some(role) {
             changes.push(What::Role { role: role.0, term: role.1, leader });
         }
@@ -95,14 +95,5 @@ impl Watcher {
     fn term_at(&self, index: u64) -> Option<u64> {
         let after = self.runs.partition_point(|(from, _)| *from <= index);
         after.checked_sub(1).filter(|_| index <= self.last).map(|run| self.runs[run].1)
-    }
-}
-
-fn role(name: RoleName) -> Role {
-    match name {
-        RoleName::Follower => Role::Follower,
-        RoleName::PreCandidate => Role::PreCandidate,
-        RoleName::Candidate => Role::Candidate,
-        RoleName::Leader => Role::Leader,
     }
 }

@@ -2,6 +2,7 @@
 
 use std::str::FromStr;
 
+use raft_core::RoleName;
 use raft_sim_oracles::failure::FailureKind;
 use serde::Serialize;
 
@@ -314,6 +315,19 @@ pub enum Role {
     Candidate,
     /// It leads.
     Leader,
+}
+
+impl Role {
+    /// The role that the core names so.
+    #[doc(hidden)]
+    pub fn of(name: RoleName) -> Role {
+        match name {
+            RoleName::Follower => Role::Follower,
+            RoleName::PreCandidate => Role::PreCandidate,
+            RoleName::Candidate => Role::Candidate,
+            RoleName::Leader => Role::Leader,
+        }
+    }
 }
 
 /// How a message arrived.

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::{Arrival, DiskAction, Facts, Loss, OperationEnd, Record, Role, Trace, What, plain};
+use super::{Arrival, DiskAction, Facts, Loss, OperationEnd, Record, Role, Trace, What, counted, plain};
 
 impl Trace {
     /// A record as a line: event, time in seconds, and a sentence.
@@ -87,7 +87,7 @@ impl Trace {
                 format!("{who} loses power; nothing unsynced was lost")
             }
             What::PowerLost { sectors, names } => {
-                let lost = [count(*sectors, "unsynced sector"), count(*names, "unsynced file name")];
+                let lost = [counted(*sectors, "unsynced sector"), counted(*names, "unsynced file name")];
                 let lost: Vec<&str> =
                     lost.iter().map(String::as_str).filter(|lost| !lost.starts_with("0 ")).collect();
                 format!("{who} loses power, and with it {}", lost.join(" and "))
@@ -95,7 +95,7 @@ impl Trace {
             What::Started { torn, damaged } => {
                 let mut text = format!("{who} starts and reads its disk");
                 if *torn > 0 {
-                    let _ = write!(text, "; it cuts off {}", count(*torn, "torn write"));
+                    let _ = write!(text, "; it cuts off {}", counted(*torn, "torn write"));
                 }
                 if let Some(place) = damaged {
                     let _ = write!(text, "; {place} is damaged");
@@ -218,10 +218,6 @@ impl Loss {
 
 fn entries(from: u64, through: u64) -> String {
     if from == through { format!("entry {from}") } else { format!("entries {from} to {through}") }
-}
-
-fn count(count: u64, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 fn of_key(key: &Option<String>) -> String {
