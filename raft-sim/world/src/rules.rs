@@ -2,8 +2,8 @@
 //!
 //! `raft/` has the rules of any subject, with facts of their own. This file has the list of those for our replicas.
 //!
-//! A rule is a struct with private state. Its method `see` gets each [`Fact`], a [`Scene`], [`Notes`] for the report, and the other
-//! rules that its line below names. The stages after the healing also ask for verdicts, which are functions of a scene.
+//! A rule is a function `see`, which is a method if the rule has state. It gets each [`Fact`] and a [`Scene`], and [`Notes`] if it adds to the
+//! report. The stages after the healing also ask for verdicts, which are functions of a scene.
 //!
 //! Architecture Invariant: a rule can change nothing but its own state and the notes.
 
@@ -23,53 +23,26 @@ use raft_sim_oracles::failure::Breach;
 use crate::cluster::Scene;
 use crate::marks::Watch;
 
-/// Makes [`Rules`] from a list. All calls up to each `see` are inlined where the host makes the fact, so a rule that ignores the
-/// fact costs nothing.
-macro_rules! rules {
-    ($($name:ident: $rule:ty $(=> $notes:ident)? $([$($other:ident),+])?,)+) => {
-        /// The rules of a run with our replicas.
-        #[derive(Clone, Debug, Default)]
-        pub(crate) struct Rules {
-            $(pub(crate) $name: $rule,)+
-            figures: Figures,
-        }
-
-        impl Rules {
-            #[inline(always)]
-            fn show(&mut self, fact: Fact<'_>, scene: Scene<'_>, watch: &mut Watch) -> Result<(), Breach> {
-                $(self.$name.see(fact, scene $(, &mut $notes::new(&mut self.figures, watch))? $($(, &self.$other)+)?)?;)+
-                Ok(())
-            }
-        }
-    };
-}
-
-// If one fact breaks several rules, the first one is reported. A rule with `=> Notes` also records measures. The
-// brackets list the rules whose state it reads.
-// The first two go on after a loss that nobody could notice, so no other rule may keep a fact from them.
-rules! {
-    promises: replica::promises::Promises,
+/// The rules of a run with our replicas.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Rules {
+    pub(crate) promises: replica::promises::Promises,
     set_back: replica::set_back::RollbackChecks,
     busy_loops: progress::busy_loop::BusyLoops,
-    stores: replica::stores::Stores,
     damage: replica::damage::Damage,
-    foundings: replica::epoch::Foundings,
-    headway: progress::headway::Headways => Notes,
-    answers: progress::answers::Answers => Notes,
-    leases: replica::leases::Leases,
-    elections: progress::elections::Elections => Notes,
-    waste: progress::waste::Waste => Notes,
-    divergence: replica::divergence::Divergence,
-    memory: progress::memory::MemoryUse => Notes,
-    handover: progress::handover::Handovers => Notes,
-    priority: progress::priority::Priorities,
-    quiescence: progress::quiescence::Quiescence,
-    invariants: replica::invariants::Invariants,
-    outcomes: replica::outcomes::Outcomes,
-    throughput: progress::throughput::Throughput => Notes,
+    headway: progress::headway::Headways,
+    answers: progress::answers::Answers,
+    elections: progress::elections::Elections,
+    waste: progress::waste::Waste,
+    pub(crate) divergence: replica::divergence::Divergence,
+    handover: progress::handover::Handovers,
+    pub(crate) priority: progress::priority::Priorities,
+    pub(crate) quiescence: progress::quiescence::Quiescence,
+    pub(crate) outcomes: replica::outcomes::Outcomes,
+    throughput: progress::throughput::Throughput,
     lost_states: replica::lost_state::LostStates,
-    stops: replica::stops::Stops [lost_states],
-    room: progress::room::Room => Notes,
+    room: progress::room::Room,
+    figures: Figures,
 }
 
 impl Rules {
@@ -82,6 +55,37 @@ impl Rules {
         watch: &mut Watch,
     ) -> Result<(), Breach> {
         self.show(fact, scene, watch).map_err(|breach| attribute(breach, fact))
+    }
+
+    /// All calls up to each `see` are inlined where the host makes the fact, so a rule that ignores the fact costs nothing.
+    ///
+    /// If one fact breaks several rules, the first one is reported. The first two go on after a loss that nobody could notice, so no
+    /// other rule may keep a fact from them.
+    #[inline(always)]
+    fn show(&mut self, fact: Fact<'_>, scene: Scene<'_>, watch: &mut Watch) -> Result<(), Breach> {
+        let notes = &mut Notes::new(&mut self.figures, watch);
+        self.promises.see(fact, scene)?;
+        self.set_back.see(fact, scene)?;
+        self.busy_loops.see(fact, scene)?;
+        replica::stores::see(fact, scene)?;
+        self.damage.see(fact, scene)?;
+        replica::epoch::see(fact)?;
+        self.headway.see(fact, scene, notes)?;
+        self.answers.see(fact, scene, notes);
+        replica::leases::see(fact, scene)?;
+        self.elections.see(fact, scene, notes)?;
+        self.waste.see(fact, scene, notes)?;
+        self.divergence.see(fact, scene)?;
+        progress::memory::see(fact, scene, notes)?;
+        self.handover.see(fact, scene, notes);
+        self.priority.see(fact, scene)?;
+        self.quiescence.see(fact, scene)?;
+        replica::invariants::see(fact, scene)?;
+        self.outcomes.see(fact, scene)?;
+        self.throughput.see(fact, scene, notes);
+        self.lost_states.see(fact, scene)?;
+        replica::stops::see(fact, scene, &self.lost_states)?;
+        self.room.see(fact, scene, notes)
     }
 
     /// The run is over.

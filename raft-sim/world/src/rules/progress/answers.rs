@@ -3,7 +3,6 @@
 //! No run fails by this figure. The fixed plans of `raft-sim speed` compare it with their recorded results.
 
 use raft_core::replica::Ticket;
-use raft_sim_oracles::failure::Breach;
 use raft_sim_oracles::sorted::Map;
 
 use crate::cluster::phase::{Leadership, Phase, Stage};
@@ -21,12 +20,7 @@ pub(crate) struct Answers {
 
 impl Answers {
     #[inline(always)]
-    pub(in crate::rules) fn see(
-        &mut self,
-        fact: Fact<'_>,
-        scene: Scene<'_>,
-        notes: &mut Notes<'_>,
-    ) -> Result<(), Breach> {
+    pub(in crate::rules) fn see(&mut self, fact: Fact<'_>, scene: Scene<'_>, notes: &mut Notes<'_>) {
         match fact {
             Fact::Started { node, .. } => self.open[node].clear(),
             Fact::Asked { node, ticket, .. } => {
@@ -41,7 +35,6 @@ impl Answers {
             }
             _ => {}
         }
-        Ok(())
     }
 }
 

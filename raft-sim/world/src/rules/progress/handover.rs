@@ -2,7 +2,6 @@
 //! `succession.rs` judge transfers.
 
 use raft_core::{Index, Instant, Term};
-use raft_sim_oracles::failure::Breach;
 
 use crate::cluster::view::View;
 use crate::cluster::{ByNode, Scene};
@@ -31,19 +30,13 @@ pub(crate) struct Handovers {
 
 impl Handovers {
     #[inline(always)]
-    pub(in crate::rules) fn see(
-        &mut self,
-        fact: Fact<'_>,
-        scene: Scene<'_>,
-        notes: &mut Notes<'_>,
-    ) -> Result<(), Breach> {
+    pub(in crate::rules) fn see(&mut self, fact: Fact<'_>, scene: Scene<'_>, notes: &mut Notes<'_>) {
         match fact {
             Fact::Started { node, .. } | Fact::ClockSetBack { node } => self.nodes[node] = None,
             Fact::HandsOver { node } => self.note_handover(scene, notes, node),
             Fact::Drained { node } => self.follow(scene, notes, node),
             _ => {}
         }
-        Ok(())
     }
 
     /// A leader accepted a transfer.

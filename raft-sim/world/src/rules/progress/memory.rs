@@ -83,22 +83,12 @@ fn parts(has: &Memory, allowed: &Memory) -> [(&'static str, u64, u64); 5] {
 }
 
 /// The memory of each node keeps its bounds.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct MemoryUse;
-
-impl MemoryUse {
-    #[inline(always)]
-    pub(in crate::rules) fn see(
-        &mut self,
-        fact: Fact<'_>,
-        scene: Scene<'_>,
-        notes: &mut Notes<'_>,
-    ) -> Result<(), Breach> {
-        match fact {
-            Fact::Drained { node } => check_memory(scene, notes, node),
-            Fact::Finished => check_responses(scene),
-            _ => Ok(()),
-        }
+#[inline(always)]
+pub(in crate::rules) fn see(fact: Fact<'_>, scene: Scene<'_>, notes: &mut Notes<'_>) -> Result<(), Breach> {
+    match fact {
+        Fact::Drained { node } => check_memory(scene, notes, node),
+        Fact::Finished => check_responses(scene),
+        _ => Ok(()),
     }
 }
 

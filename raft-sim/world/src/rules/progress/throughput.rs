@@ -5,7 +5,6 @@
 //! compare it with their recorded results.
 
 use raft_core::replica::Outcome;
-use raft_sim_oracles::failure::Breach;
 
 use crate::cluster::Scene;
 use crate::measures::Measure;
@@ -24,12 +23,7 @@ pub(crate) struct Throughput {
 
 impl Throughput {
     #[inline(always)]
-    pub(in crate::rules) fn see(
-        &mut self,
-        fact: Fact<'_>,
-        scene: Scene<'_>,
-        notes: &mut Notes<'_>,
-    ) -> Result<(), Breach> {
+    pub(in crate::rules) fn see(&mut self, fact: Fact<'_>, scene: Scene<'_>, notes: &mut Notes<'_>) {
         let (setup, now) = (&scene.env.setup, scene.env.now);
         match fact {
             Fact::Answers { outcome: Outcome::Lost | Outcome::Unknown | Outcome::Refused(_), .. } => {}
@@ -46,6 +40,5 @@ impl Throughput {
             }
             _ => {}
         }
-        Ok(())
     }
 }

@@ -7,22 +7,15 @@ use crate::rules::fact::Fact;
 use crate::schedule::nodes_of;
 
 /// The first entry of an epoch waits for an election, like any other.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Foundings;
-
-impl Foundings {
-    #[inline(always)]
-    pub(in crate::rules) fn see(&mut self, fact: Fact<'_>, _: Scene<'_>) -> Result<(), Breach> {
-        match fact {
-            Fact::Founds { node, restored } if restored.knowledge().commit >= restored.last().index => {
-                let what = format!(
-                    "n{} takes the first entry of its epoch as committed before an election",
-                    node + 1
-                );
-                Err(Breach::new(FailureKind::Invariant, "commit-quorum", what))
-            }
-            _ => Ok(()),
+#[inline(always)]
+pub(in crate::rules) fn see(fact: Fact<'_>) -> Result<(), Breach> {
+    match fact {
+        Fact::Founds { node, restored } if restored.knowledge().commit >= restored.last().index => {
+            let what =
+                format!("n{} takes the first entry of its epoch as committed before an election", node + 1);
+            Err(Breach::new(FailureKind::Invariant, "commit-quorum", what))
         }
+        _ => Ok(()),
     }
 }
 

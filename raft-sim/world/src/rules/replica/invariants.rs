@@ -10,19 +10,14 @@ const CORE_CHECK_STRIDE: u64 =
     if cfg!(any(debug_assertions, feature = "frequent-checks")) { 16 } else { 128 };
 
 /// Each core keeps its own invariants.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Invariants;
-
-impl Invariants {
-    #[inline(always)]
-    pub(in crate::rules) fn see(&mut self, fact: Fact<'_>, scene: Scene<'_>) -> Result<(), Breach> {
-        // The check is slow, because it reads the whole log.
-        match fact {
-            Fact::Rests { node, .. } if scene.env.events.is_multiple_of(CORE_CHECK_STRIDE) => {
-                check_core(scene, node)
-            }
-            _ => Ok(()),
+#[inline(always)]
+pub(in crate::rules) fn see(fact: Fact<'_>, scene: Scene<'_>) -> Result<(), Breach> {
+    // The check is slow, because it reads the whole log.
+    match fact {
+        Fact::Rests { node, .. } if scene.env.events.is_multiple_of(CORE_CHECK_STRIDE) => {
+            check_core(scene, node)
         }
+        _ => Ok(()),
     }
 }
 

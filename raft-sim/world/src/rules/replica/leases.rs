@@ -18,18 +18,13 @@ const SET_BACK_EVERY: u64 = 64;
 const CUT_EVERY: u64 = 16;
 
 /// No other leader could be elected while a lease lasts. The walks check the rest, with equal timeouts at all nodes.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Leases;
-
-impl Leases {
-    #[inline(always)]
-    pub(in crate::rules) fn see(&mut self, fact: Fact<'_>, scene: Scene<'_>) -> Result<(), Breach> {
-        let Fact::Rests { node, .. } = fact else { return Ok(()) };
-        if scene.env.setup.varied != 0 && scene.env.events.is_multiple_of(CUT_EVERY) {
-            check_cut(scene, node)?;
-        }
-        if scene.env.events.is_multiple_of(SET_BACK_EVERY) { check_set_back(scene, node) } else { Ok(()) }
+#[inline(always)]
+pub(in crate::rules) fn see(fact: Fact<'_>, scene: Scene<'_>) -> Result<(), Breach> {
+    let Fact::Rests { node, .. } = fact else { return Ok(()) };
+    if scene.env.setup.varied != 0 && scene.env.events.is_multiple_of(CUT_EVERY) {
+        check_cut(scene, node)?;
     }
+    if scene.env.events.is_multiple_of(SET_BACK_EVERY) { check_set_back(scene, node) } else { Ok(()) }
 }
 
 /// A clock that goes back hides how much time has passed. So a copy of a leader that sees this has no lease before it has heard others.

@@ -11,22 +11,12 @@ use crate::cluster::Scene;
 use crate::cluster::versions::EARLIER;
 use crate::rules::fact::{Fact, StopCause};
 
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Stops;
-
-impl Stops {
-    #[inline(always)]
-    pub(in crate::rules) fn see(
-        &mut self,
-        fact: Fact<'_>,
-        scene: Scene<'_>,
-        states: &LostStates,
-    ) -> Result<(), Breach> {
-        match fact {
-            Fact::StopExplained { node, by } => check_stop(scene, node, by, states.is_lost(node)),
-            Fact::DiskRefused { node, error, has_failed } => check_refusal(scene, node, error, has_failed),
-            _ => Ok(()),
-        }
+#[inline(always)]
+pub(in crate::rules) fn see(fact: Fact<'_>, scene: Scene<'_>, states: &LostStates) -> Result<(), Breach> {
+    match fact {
+        Fact::StopExplained { node, by } => check_stop(scene, node, by, states.is_lost(node)),
+        Fact::DiskRefused { node, error, has_failed } => check_refusal(scene, node, error, has_failed),
+        _ => Ok(()),
     }
 }
 

@@ -12,29 +12,24 @@ use crate::erased::AnyReplica;
 use crate::rules::fact::Fact;
 
 /// What stores open with.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Stores;
-
-impl Stores {
-    #[inline(always)]
-    pub(in crate::rules) fn see(&mut self, fact: Fact<'_>, scene: Scene<'_>) -> Result<(), Breach> {
-        match fact {
-            Fact::Opened { node, index, checkpoint: Some(checkpoint), .. } => {
-                check_durable(scene, node, index, checkpoint)?
-            }
-            Fact::Worked { node } | Fact::Exhausted { node } if scene.env.setup.is_on_disk => {
-                if let Some(running) = scene.cluster.nodes[node].running() {
-                    check_calls(
-                        node,
-                        &*running.replica,
-                        running.work.is_some() || matches!(fact, Fact::Worked { .. }),
-                    )?;
-                }
-            }
-            _ => {}
+#[inline(always)]
+pub(in crate::rules) fn see(fact: Fact<'_>, scene: Scene<'_>) -> Result<(), Breach> {
+    match fact {
+        Fact::Opened { node, index, checkpoint: Some(checkpoint), .. } => {
+            check_durable(scene, node, index, checkpoint)?
         }
-        Ok(())
+        Fact::Worked { node } | Fact::Exhausted { node } if scene.env.setup.is_on_disk => {
+            if let Some(running) = scene.cluster.nodes[node].running() {
+                check_calls(
+                    node,
+                    &*running.replica,
+                    running.work.is_some() || matches!(fact, Fact::Worked { .. }),
+                )?;
+            }
+        }
+        _ => {}
     }
+    Ok(())
 }
 
 /// Judges the calls of the simulator's store. `has_work`: the replica may not know of the last ones.
