@@ -11,10 +11,10 @@ pub(crate) mod versions;
 pub(crate) mod view;
 
 use changes::OpenChanges;
-use node::Node;
+use node::{Node, Running};
 use phase::{LostQuorum, Phase};
 use raft_core::message::Envelope;
-use raft_core::{ClusterId, Epoch, Instant, Member, MembershipRefused, Refused};
+use raft_core::{ClusterId, Epoch, Instant, Member, MembershipRefused, Raft, Refused};
 use raft_sim_oracles::oracle::Oracles;
 use roll::Roll;
 use versions::Versions;
@@ -58,7 +58,25 @@ pub(crate) struct Scene<'a> {
     pub(crate) cluster: &'a Cluster<'a>,
 }
 
-impl Scene<'_> {
+impl<'a> Scene<'a> {
+    /// The process of a node, if it runs.
+    #[inline]
+    pub(crate) fn running(&self, node: usize) -> Option<&'a Running<'a>> {
+        self.cluster.nodes[node].running()
+    }
+
+    /// The core of that process.
+    #[inline]
+    pub(crate) fn raft(&self, node: usize) -> Option<&'a Raft> {
+        self.running(node).map(|running| running.replica.raft())
+    }
+
+    /// The node whose present member this is.
+    #[inline]
+    pub(crate) fn node_of(&self, member: Member) -> Option<usize> {
+        self.cluster.members.iter().position(|present| *present == member)
+    }
+
     /// What the clock of a node shows now.
     pub(crate) fn reading(&self, node: usize) -> Instant {
         Instant(self.env.machines[node].clock.at(self.env.now))

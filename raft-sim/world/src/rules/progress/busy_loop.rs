@@ -35,7 +35,7 @@ impl BusyLoops {
                 return Ok(());
             }
             Fact::Rests { node, .. } if self.ticks[node] > 0 => {
-                let due = scene.cluster.nodes[node].running().and_then(|it| it.replica.next_tick());
+                let due = scene.running(node).and_then(|it| it.replica.next_tick());
                 self.ticks[node] *= u32::from(due.is_some_and(|due| due <= scene.reading(node)));
                 if self.ticks[node] <= OVERDUE_TICKS_MAX {
                     return Ok(());

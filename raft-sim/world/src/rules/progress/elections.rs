@@ -10,7 +10,7 @@
 //! leader. These figures are only measured here. A hunt bounds them over many runs, and so do the fixed plans of `raft-sim speed`.
 
 use raft_core::message::{Envelope, Message, MessageClass};
-use raft_core::{Instant, RoleChange, RoleName, Round, Term};
+use raft_core::{Instant, Raft, RoleChange, RoleName, Round, Term};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::phase::{Phase, Stage};
@@ -174,8 +174,8 @@ impl Elections {
         envelope: &Envelope,
         is_ok: bool,
     ) -> Result<(), Breach> {
-        let Some(running) = scene.cluster.nodes[to].running() else { return Ok(()) };
-        let (raft, own) = (running.replica.raft(), &mut self.nodes[to]);
+        let Some(raft) = scene.raft(to) else { return Ok(()) };
+        let own = &mut self.nodes[to];
         // A node that has just started does not follow yet.
         if is_ok && term_of_leader(envelope) == Some(raft.term()) && raft.leader().is_some() {
             *own = Candidate { heard_leader: Some(scene.reading(to)), ..Candidate::default() };
@@ -207,7 +207,7 @@ impl Elections {
         (from, node): (usize, usize),
         round: Round,
     ) -> Result<(), Breach> {
-        let Some(running) = scene.cluster.nodes[node].running() else { return Ok(()) };
+        let Some(running) = scene.running(node) else { return Ok(()) };
         let Spec { far, far_distance, .. } = scene.env.setup;
         let is_far = (far >> from ^ far >> node) & 1 == 1
             && 2 * far_distance > scene.cluster.nodes[node].election_timeout;
@@ -268,16 +268,13 @@ impl Elections {
 pub(crate) fn check_outsiders(scene: Scene<'_>, core: u16, members: u16) -> Result<(), Breach> {
     let span = OUTSIDER_TIMEOUTS * scene.longest_timeout() + scene.env.round_trip();
     let campaigns_on = |node: &usize| {
-        let since = scene.cluster.nodes[*node].running().and_then(|running| running.campaigns_since);
+        let since = scene.running(*node).and_then(|running| running.campaigns_since);
         since.is_some_and(|since| scene.env.now - since > span) && !scene.cluster.nodes[*node].damaged
     };
     // It asks the voters that it knows. If none of them is a member any more, nobody can tell it.
     let asks_a_member = |node: &usize| {
-        let known =
-            scene.cluster.nodes[*node].running().map(|running| running.replica.raft().configuration());
-        known.is_some_and(|known| {
-            nodes_of(members).any(|member| known.is_voter(scene.cluster.members[member]))
-        })
+        let known = scene.raft(*node).map(Raft::configuration);
+        known.is_some_and(|known| nodes_of(members).any(|it| known.is_voter(scene.cluster.members[it])))
     };
     // What lost members may do is in `rules/replica/epoch.rs`.
     let lost = scene.cluster.lost_quorum.map_or(0, |lost| lost.lost);

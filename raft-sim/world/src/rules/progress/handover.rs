@@ -54,8 +54,7 @@ impl Handovers {
         let reading = scene.reading(node);
         let (last, further) =
             (scene.end_of(node), FURTHER_HALVES * scene.cluster.nodes[node].election_timeout / 2);
-        let Some(running) = scene.cluster.nodes[node].running() else { return };
-        let raft = running.replica.raft();
+        let Some(raft) = scene.raft(node) else { return };
         let leads = raft.is_leader() && raft.term() == handover.term;
         let goes_on = reading >= handover.until && last > handover.last;
         if goes_on || reading.0 >= handover.until.0 + further || !leads {

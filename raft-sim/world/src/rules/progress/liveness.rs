@@ -30,7 +30,7 @@ pub(crate) fn converged(scene: Scene<'_>, core: u16) -> Option<Leadership> {
     }
     let mut common = None;
     for node in nodes_of(core) {
-        let (replica, view) = (&scene.cluster.nodes[node].running()?.replica, scene.view(node)?);
+        let (replica, view) = (&scene.running(node)?.replica, scene.view(node)?);
         let is_quiet = view.commit == view.last.index && view.applied == view.commit;
         let is_done = replica.pending().is_empty() && replica.is_disk_idle();
         if view.abstains || replica.is_damaged() || !is_quiet || !is_done {
@@ -46,7 +46,7 @@ pub(crate) fn converged(scene: Scene<'_>, core: u16) -> Option<Leadership> {
 /// Whether all nodes of the core have acknowledged the leader's whole log. If an acknowledgement was lost before the healing,
 /// the leader waits for `retransmit_after`, and a write that needs the acknowledgement waits as long.
 fn knows_its_followers(scene: Scene<'_>, leader: usize, core: u16) -> bool {
-    let Some(running) = scene.cluster.nodes[leader].running() else { return false };
+    let Some(running) = scene.running(leader) else { return false };
     let progress = running.replica.status().progress;
     let has_all = |node: usize| {
         progress

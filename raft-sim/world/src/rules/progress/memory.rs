@@ -96,7 +96,7 @@ pub(in crate::rules) fn see(fact: Fact<'_>, scene: Scene<'_>, notes: &mut Notes<
 fn check_responses(scene: Scene<'_>) -> Result<(), Breach> {
     let most = scene.env.setup.settings.session_bytes_max;
     for node in nodes_of(scene.reachable()) {
-        let Some(running) = scene.cluster.nodes[node].running().filter(|running| running.leads) else {
+        let Some(running) = scene.running(node).filter(|running| running.leads) else {
             continue;
         };
         let (raft, bytes) = (running.replica.raft(), running.replica.sessions().bytes());
@@ -114,7 +114,7 @@ fn check_responses(scene: Scene<'_>) -> Result<(), Breach> {
 
 /// A node has no action left: checks its memory.
 fn check_memory(scene: Scene<'_>, notes: &mut Notes<'_>, node: usize) -> Result<(), Breach> {
-    let Some(running) = scene.cluster.nodes[node].running() else { return Ok(()) };
+    let Some(running) = scene.running(node) else { return Ok(()) };
     let raft = running.replica.raft();
     let terms = raft.term().0 + 1
         - raft.id_at(running.replica.applied()).map_or(0, |applied| applied.term.min(raft.term()).0);

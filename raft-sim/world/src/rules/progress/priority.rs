@@ -38,14 +38,14 @@ impl Priorities {
             Fact::RoleAnnounced { node, change } if change.role == RoleName::Leader => {
                 self.doubted_from[node].take_if(|from| now < *from);
             }
-            Fact::RoleAnnounced { node, .. } if nodes[node].running().is_some_and(|it| it.leads) => {
+            Fact::RoleAnnounced { node, .. } if scene.running(node).is_some_and(|it| it.leads) => {
                 self.doubted_from[node] = Some(now)
             }
             Fact::HandsOver { .. } => (0..nodes.len()).for_each(|node| self.doubted_from[node] = Some(now)),
             Fact::Sent { node, envelope: Envelope { to, message: Message::TimeoutNow(_), .. } } => {
                 let fails_at = now + TRANSFER_TIMEOUTS * scene.longest_timeout();
                 self.doubted_from[to.id.0 as usize - 1].get_or_insert(fails_at);
-                let handover = nodes[node].running().and_then(|it| it.replica.raft().handover());
+                let handover = scene.raft(node).and_then(|raft| raft.handover());
                 if handover == Some((*to, LeaveReason::Priority)) {
                     check_preferred(scene, node, *to)?
                 }
@@ -72,7 +72,7 @@ fn claimants(scene: Scene<'_>, members: u16, leader: usize) -> impl Iterator<Ite
     nodes_of(members).filter(move |node| {
         scene.cluster.configuration_of(members).is_voter(scene.cluster.members[*node])
             && scene.priority(*node) > scene.priority(leader)
-            && scene.cluster.nodes[*node].running().is_some()
+            && scene.running(*node).is_some()
     })
 }
 
@@ -83,7 +83,7 @@ pub(crate) fn check_preferred(scene: Scene<'_>, leader: usize, to: Member) -> Re
     let is_apart = |node: &usize| {
         ((far >> *node) ^ (far >> leader)) & 1 == 1 && scene.priority(*node) > scene.priority(leader)
     };
-    match scene.cluster.members.iter().position(|member| *member == to).filter(is_apart) {
+    match scene.node_of(to).filter(is_apart) {
         Some(node) if far_distance > scene.longest_timeout() => {
             let what = format!("n{} hands over to n{}, {far_distance} us away", leader + 1, node + 1);
             Err(Breach::new(FailureKind::Liveness, "advice", what))

@@ -31,8 +31,7 @@ impl Quiescence {
         match fact {
             Fact::Woke { .. } => self.woken = scene.env.now,
             Fact::Defers { node } if !matches!(scene.env.present, Event::Request { .. }) => {
-                let is_awake =
-                    scene.cluster.nodes[node].running().is_some_and(|it| !it.replica.raft().is_quiet());
+                let is_awake = scene.raft(node).is_some_and(|raft| !raft.is_quiet());
                 self.roused |= u16::from(is_awake) << node;
             }
             Fact::Rests { node, .. } if self.roused >> node & 1 == 1 => self.roused ^= 1 << node,
@@ -47,22 +46,21 @@ impl Quiescence {
     /// # Errors
     /// It takes too long.
     pub(crate) fn is_falling_quiet(&self, scene: Scene<'_>, core: u16, since: u64) -> Result<bool, Breach> {
-        let is_awake =
-            |node: &usize| scene.cluster.nodes[*node].running().is_none_or(|running| !running.is_quiet);
+        let is_awake = |node: &usize| scene.running(*node).is_none_or(|running| !running.is_quiet);
         let has_priorities = scene.env.setup.priorities.iter().any(|priority| *priority > 0);
         let may_sleep =
             scene.env.setup.settings.quiescence && scene.may_sleep(scene.cluster.members_of(core));
         let within = QUIET_TIMEOUTS * scene.longest_timeout();
         // A state that wants to be woken soon is something to do, and it may ask again and again.
         let is_busy = |node: usize| {
-            let wakes_in = scene.cluster.nodes[node].running().and_then(|running| running.replica.wakes_in());
+            let wakes_in = scene.running(node).and_then(|running| running.replica.wakes_in());
             wakes_in.is_some_and(|span| span < within)
         };
         let must_sleep = may_sleep && !has_priorities && scene.is_whole(core) && !nodes_of(core).any(is_busy);
         let awake = nodes_of(scene.cluster.members_of(core)).find(is_awake).filter(|_| must_sleep);
         let is_restless = scene.env.now > since + WAKINGS_MAX * within;
         let has_outsider = nodes_of(scene.env.all() & !scene.cluster.members_of(core))
-            .any(|node| scene.cluster.nodes[node].running().is_some());
+            .any(|node| scene.running(node).is_some());
         match awake {
             // A removed node that hears nobody asks for votes for ever, and those that it asks must wake: their members may be old.
             Some(_) if is_restless && has_outsider => Ok(false),
@@ -79,9 +77,7 @@ impl Quiescence {
 /// A node has told nobody to wake. So it must not be a follower that a client has just woken: its timer would run, its leader would
 /// stay quiet, and it would campaign for nothing.
 fn check_silent_waking(scene: Scene<'_>, node: usize) -> Result<(), Breach> {
-    let Some(running) =
-        scene.cluster.nodes[node].running().filter(|running| running.is_quiet && !running.leads)
-    else {
+    let Some(running) = scene.running(node).filter(|running| running.is_quiet && !running.leads) else {
         return Ok(());
     };
     let is_woken = matches!(scene.env.present, Event::Request { .. }) && !running.replica.raft().is_quiet();

@@ -10,12 +10,11 @@
 //! | snapshots | always | none for a follower that has acknowledged, to this leader in this term, all entries of the snapshot, unless it asked for one |
 
 use raft_core::message::{Envelope, Message};
-use raft_core::{Boot, Index, Loaded, LogId, Term};
+use raft_core::{Boot, Index, Loaded, LogId, Raft, Term};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_oracles::sorted::Map;
 
 use crate::cluster::Scene;
-use crate::cluster::node::Running;
 use crate::counts::Tally;
 use crate::measures::Measure;
 use crate::rules::fact::Fact;
@@ -194,7 +193,7 @@ impl Waste {
 
     /// A node sends a message.
     fn check_sent(&mut self, scene: Scene<'_>, node: usize, envelope: &Envelope) -> Result<(), Breach> {
-        let Some(to) = scene.cluster.members.iter().position(|member| *member == envelope.to) else {
+        let Some(to) = scene.node_of(envelope.to) else {
             return Ok(());
         };
         self.sent(node, to, envelope).map_err(wasted)
@@ -203,19 +202,19 @@ impl Waste {
     /// A node handled a message.
     fn note_took(&mut self, scene: Scene<'_>, from: usize, to: usize, envelope: &Envelope) {
         // A leader refuses the requests of an incarnation that its configuration has replaced.
-        let replaces = |running: &Running<'_>| {
-            let present = running.replica.raft().configuration();
+        let replaces = |raft: &Raft| {
+            let present = raft.configuration();
             !present.names(envelope.from) && present.member(envelope.from.id).is_some()
         };
         let is_request = matches!(envelope.message, Message::SnapshotRequest(_));
-        if is_request && scene.cluster.nodes[to].running().is_some_and(replaces) {
+        if is_request && scene.raft(to).is_some_and(replaces) {
             return;
         }
         self.took(from, to, envelope);
         // What a removed server acknowledges is forgotten too, by the time it is added again.
-        let is_removed = |running: &Running<'_>| !running.replica.raft().configuration().names(envelope.from);
+        let is_removed = |raft: &Raft| !raft.configuration().names(envelope.from);
         if matches!(envelope.message, Message::AppendAcknowledgement(_))
-            && scene.cluster.nodes[to].running().is_some_and(is_removed)
+            && scene.raft(to).is_some_and(is_removed)
         {
             self.removed(to, from);
         }

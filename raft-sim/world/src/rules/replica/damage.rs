@@ -39,7 +39,7 @@ impl Damage {
             }
             // A later snapshot may have replaced its file.
             Fact::RestoreFailed { node, last }
-                if nodes[node].running().is_some_and(|it| it.replica.raft().snapshot_last() > last) =>
+                if scene.raft(node).is_some_and(|raft| raft.snapshot_last() > last) =>
             {
                 return Ok(());
             }
@@ -55,7 +55,7 @@ impl Damage {
             }
             Fact::Exhausted { node }
                 if self.reader == Some(node)
-                    && nodes[node].running().is_some_and(|it| it.replica.stopped().is_none()) =>
+                    && scene.running(node).is_some_and(|it| it.replica.stopped().is_none()) =>
             {
                 ("damage-read", node, "has read damaged data from its disk, and goes on".to_owned())
             }
@@ -90,7 +90,7 @@ impl Damage {
             }
             // It may stop again: other members may have heard of higher boots.
             Fact::Stopped { node, reason: StopReason::SetBack { witness } } if nodes[node].was_set_back => {
-                let bit = scene.cluster.members.iter().position(|it| it == witness).map_or(0, |it| 1 << it);
+                let bit = scene.node_of(*witness).map_or(0, |it| 1 << it);
                 let is_again = self.witnesses[node] & bit != 0;
                 self.witnesses[node] |= bit;
                 // There, old datagrams tell the witness of higher boots at any time.
@@ -119,6 +119,6 @@ fn may_contradict(scene: Scene<'_>, packet: u32) -> bool {
 
 /// A host without links can't read their packets.
 fn knows_its_kind(scene: Scene<'_>, node: usize, packet: u32) -> bool {
-    let has_links = scene.cluster.nodes[node].running().is_some_and(|running| running.linked.is_some());
+    let has_links = scene.running(node).is_some_and(|running| running.linked.is_some());
     has_links || !scene.env.network.packet(packet).bytes.starts_with(&PACKET)
 }

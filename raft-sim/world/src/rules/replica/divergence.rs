@@ -94,7 +94,7 @@ impl Divergence {
 
     /// A node with a wrong state tells its digest.
     fn note_own_digest(&mut self, scene: Scene<'_>, node: usize, digest: StateDigest) {
-        let Some(running) = scene.cluster.nodes[node].running().filter(|_| scene.differs(node)) else {
+        let Some(running) = scene.running(node).filter(|_| scene.differs(node)) else {
             return;
         };
         let (copies, at) = running.copied;
@@ -127,7 +127,7 @@ impl Divergence {
         (from, in_boot): (Member, Boot),
         digest: StateDigest,
     ) {
-        let Some(running) = scene.cluster.nodes[node].running().filter(|_| scene.differs(node)) else {
+        let Some(running) = scene.running(node).filter(|_| scene.differs(node)) else {
             return;
         };
         // A node need not remember what strangers say. One that joins knows no member yet.
@@ -145,7 +145,7 @@ impl Divergence {
 
     /// A node that goes on has no majority against it.
     fn check_outvoted(&self, scene: Scene<'_>, node: usize) -> Result<(), Breach> {
-        let Some(running) = scene.cluster.nodes[node].running().filter(|_| scene.differs(node)) else {
+        let Some(running) = scene.running(node).filter(|_| scene.differs(node)) else {
             return Ok(());
         };
         let (configuration, Comparisons { own, others }) =
@@ -180,7 +180,7 @@ impl Divergence {
             let is_witness = |node: usize| {
                 node != odd
                     && !scene.differs(node)
-                    && scene.cluster.nodes[node].running().is_some_and(|running| running.copied.0 == 0)
+                    && scene.running(node).is_some_and(|running| running.copied.0 == 0)
             };
             is_quorum(configuration, |member| {
                 nodes_of(members).any(|node| is_witness(node) && scene.cluster.members[node] == member)
@@ -204,7 +204,7 @@ impl Divergence {
 
 /// A node tells the digest of its state at this index.
 fn check_witness(scene: Scene<'_>, node: usize, index: Index) -> Result<(), Breach> {
-    let Some(running) = scene.cluster.nodes[node].running() else { return Ok(()) };
+    let Some(running) = scene.running(node) else { return Ok(()) };
     let (copies, at) = running.copied;
     if copies == 0
         || index <= at
@@ -218,7 +218,7 @@ fn check_witness(scene: Scene<'_>, node: usize, index: Index) -> Result<(), Brea
 
 /// The number of the last digest that a node took, counted from the beginning of the log.
 fn digests_taken(scene: Scene<'_>, node: usize) -> u64 {
-    let applied = scene.cluster.nodes[node].running().map_or(0, |running| running.replica.applied().0);
+    let applied = scene.running(node).map_or(0, |running| running.replica.applied().0);
     applied.checked_div(scene.env.setup.settings.digest_every).unwrap_or(0)
 }
 

@@ -22,7 +22,7 @@ pub(in crate::rules) fn see(fact: Fact<'_>, scene: Scene<'_>) -> Result<(), Brea
 }
 
 fn check_core(scene: Scene<'_>, node: usize) -> Result<(), Breach> {
-    let Some(running) = scene.cluster.nodes[node].running() else { return Ok(()) };
+    let Some(running) = scene.running(node) else { return Ok(()) };
     let broken = |what| Breach::new(FailureKind::Invariant, "core", format!("n{}: {what}", node + 1));
     let of_links = || running.linked.as_ref().map_or(Ok(()), |linked| linked.links.check_invariants());
     running.replica.check_invariants().and_then(|()| of_links()).map_err(broken)

@@ -31,7 +31,7 @@ pub(in crate::rules) fn see(fact: Fact<'_>, scene: Scene<'_>) -> Result<(), Brea
 #[cold]
 fn check_set_back(scene: Scene<'_>, node: usize) -> Result<(), Breach> {
     let (now, me) = (scene.reading(node), scene.cluster.members[node]);
-    let raft = scene.cluster.nodes[node].running().map(|running| running.replica.raft());
+    let raft = scene.raft(node);
     let needs_others = |raft: &&Raft| !is_quorum(raft.configuration(), |member| member == me);
     let Some(mut raft) = raft.filter(|raft| raft.has_lease(now) && now.0 > 0).filter(needs_others).cloned()
     else {
@@ -52,9 +52,8 @@ fn check_set_back(scene: Scene<'_>, node: usize) -> Result<(), Breach> {
 /// A majority must refuse to vote until just before a lease ends, whatever their settings are and whatever their hosts tell them.
 #[cold]
 fn check_cut(scene: Scene<'_>, leader: usize) -> Result<(), Breach> {
-    let raft_of = |node: usize| scene.cluster.nodes[node].running().map(|running| running.replica.raft());
     let (now, setup) = (scene.reading(leader), &scene.env.setup);
-    let Some(raft) = raft_of(leader).filter(|raft| raft.has_lease(now) && setup.keeps_leases()) else {
+    let Some(raft) = scene.raft(leader).filter(|raft| raft.has_lease(now) && setup.keeps_leases()) else {
         return Ok(());
     };
     let step = scene.longest_timeout() / 16;
@@ -62,10 +61,10 @@ fn check_cut(scene: Scene<'_>, leader: usize) -> Result<(), Breach> {
     let lasts =
         steps * step * (1_000_000 - u64::from(setup.settings.lease_drift_ppm.unwrap_or(0))) / 1_000_000;
     let deserts = |voter: Member| {
-        let node = scene.cluster.members.iter().position(|member| *member == voter);
+        let node = scene.node_of(voter);
         // A disk that was rolled back may have lost any promise.
         let node = node.filter(|node| *node != leader && !scene.cluster.nodes[*node].repeats_boots);
-        node.and_then(|node| Some((raft_of(node)?, scene.reading(node))))
+        node.and_then(|node| Some((scene.raft(node)?, scene.reading(node))))
             .is_some_and(|(follower, now)| would_vote(follower, raft, now, Instant(now.0 + lasts)))
     };
     if is_quorum(raft.configuration(), |voter| !deserts(voter)) {

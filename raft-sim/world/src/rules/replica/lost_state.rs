@@ -26,9 +26,7 @@ impl LostStates {
             Fact::SnapshotBegun { node, .. } => self.check(node, "begins a snapshot")?,
             // The leader's snapshot may have come first, and end at the same entry.
             Fact::SnapshotReplaced { node, before }
-                if scene.cluster.nodes[node]
-                    .running()
-                    .is_some_and(|it| it.replica.raft().snapshot_last() != before) =>
+                if scene.raft(node).is_some_and(|raft| raft.snapshot_last() != before) =>
             {
                 self.check(node, "goes on with a snapshot of its own")?
             }

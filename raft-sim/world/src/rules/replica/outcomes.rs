@@ -35,8 +35,7 @@ impl Outcomes {
     #[inline(always)]
     pub(in crate::rules) fn see(&mut self, fact: Fact<'_>, scene: Scene<'_>) -> Result<(), Breach> {
         let Fact::Answers { node, asker, outcome } = fact else { return Ok(()) };
-        let epoch =
-            scene.cluster.nodes[node].running().map(|running| running.replica.raft().identity().epoch);
+        let epoch = scene.raft(node).map(|raft| raft.identity().epoch);
         let does = match (outcome, self.open.remove(&asker).flatten()) {
             (Outcome::Opened(session), _) if self.sessions.insert(*session, epoch).is_some() => {
                 format!("opens session {}, which another client has", session.0)

@@ -117,6 +117,6 @@ impl Promises {
 
     /// Whether the time is over in which a node waits for answers at least.
     pub(crate) fn has_waited(&self, scene: Scene<'_>, node: usize) -> bool {
-        scene.cluster.nodes[node].running().is_none() || self.recalls[node].is_over(scene.reading(node))
+        scene.running(node).is_none() || self.recalls[node].is_over(scene.reading(node))
     }
 }

@@ -95,13 +95,11 @@ impl RollbackChecks {
             } => {
                 self.untold[node].take_if(|untold| untold == to);
                 // The sign of that start may have been a message that ended in an error.
-                let place = scene.cluster.members.iter().position(|member| member == to);
+                let place = scene.node_of(*to);
                 place.and_then(|place| self.promised[node][place].take_if(|boot| *boot < *to_boot));
             }
             Fact::Rests { node, .. } => {
-                let runs = |_: &Member| {
-                    scene.cluster.nodes[node].running().is_some_and(|it| it.replica.stopped().is_none())
-                };
+                let runs = |_: &Member| scene.running(node).is_some_and(|it| it.replica.stopped().is_none());
                 if let Some(member) = self.untold[node].take().filter(runs) {
                     let what = format!(
                         "n{} hears a new start of {member}, and does not tell it what it had promised",
@@ -116,7 +114,7 @@ impl RollbackChecks {
     }
 
     fn note_boot(&mut self, scene: Scene<'_>, (from, node): (usize, usize), envelope: &Envelope) {
-        let Some(running) = scene.cluster.nodes[node].running() else { return };
+        let Some(running) = scene.running(node) else { return };
         // A node drops what was meant for an earlier start of it, except for a digest, which stays true.
         let is_old = ![Boot(0), running.replica.raft().boot()].contains(&envelope.to_boot);
         if (is_old && !matches!(envelope.message, Message::StateDigest(_))) || scene.cluster.epochs.len() > 1
@@ -144,7 +142,7 @@ impl RollbackChecks {
     }
 
     fn note_question(&mut self, scene: Scene<'_>, node: usize, envelope: &Envelope) {
-        let Some(to) = scene.cluster.members.iter().position(|member| *member == envelope.to) else { return };
+        let Some(to) = scene.node_of(envelope.to) else { return };
         let question = &mut self.questions[node][to];
         *question = match question {
             Question::Unasked | Question::Open(_) => Question::Open(scene.env.now),

@@ -33,7 +33,7 @@ fn check_stop(scene: Scene<'_>, node: usize, by: StopCause, is_lost: bool) -> Re
         StopCause::NoState => is_lost || one.has_lost_store || one.has_lost_log || one.repeats_boots,
         StopCause::EpochOver(epoch) => cluster.lost_quorum.as_ref().is_some_and(|lost| lost.epoch == epoch),
         StopCause::OldVersion => is_old,
-        StopCause::Undecodable => is_old && one.running().is_some_and(|it| gets_whole_log(it.replica.raft())),
+        StopCause::Undecodable => is_old && scene.raft(node).is_some_and(gets_whole_log),
     };
     if is_true {
         return Ok(());

@@ -19,7 +19,7 @@ pub(in crate::rules) fn see(fact: Fact<'_>, scene: Scene<'_>) -> Result<(), Brea
             check_durable(scene, node, index, checkpoint)?
         }
         Fact::Worked { node } | Fact::Exhausted { node } if scene.env.setup.is_on_disk => {
-            if let Some(running) = scene.cluster.nodes[node].running() {
+            if let Some(running) = scene.running(node) {
                 check_calls(
                     node,
                     &*running.replica,
