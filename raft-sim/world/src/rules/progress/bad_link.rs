@@ -38,12 +38,8 @@ pub(crate) fn check_bad_link(scene: Scene<'_>, members: u16, bad: BadLink) -> Re
     if nodes_of(members).any(|node| scene.is_under_repair(node)) {
         return Ok(Verdict::Excused);
     }
-    let what = format!(
-        "n{} led in {}, and only n{} did not hear it for a while: {}",
-        leadership.leader + 1,
-        leadership.term,
-        voter + 1,
-        scene.state_of(members)
-    );
+    let (leader, term, state) = (leadership.leader + 1, leadership.term, scene.state_of(members));
+    let what =
+        format!("n{leader} led in {term}, and only n{} did not hear it for a while: {state}", voter + 1);
     Err(Breach::new(FailureKind::Liveness, "partial-partition", what).at(leadership.leader))
 }

@@ -81,9 +81,7 @@ impl Elections {
     fn in_vain(&self) -> u64 {
         (self.term.0 - self.healed_in.0).saturating_sub(1)
     }
-}
 
-impl Elections {
     #[inline(always)]
     pub(in crate::rules) fn see(
         &mut self,
@@ -142,12 +140,11 @@ impl Elections {
         let is_clean = network.noise == Noise::default()
             && 16 * (disk.sync_steady + disk.sync_latency) < scene.env.round_trip();
         if self.unled - 1 > SPLITS_MAX && is_long && is_clean && scene.env.setup.varied == 0 {
-            return Err(needless(format!(
-                "n{} begins {}, and {} votes before it were split",
-                node + 1,
-                change.term,
-                SPLITS_MAX + 1
-            )));
+            let split = SPLITS_MAX + 1;
+            return Err(needless(
+                node,
+                &format!("begins {}, and {split} votes before it were split", change.term),
+            ));
         }
         Ok(())
     }
@@ -158,10 +155,8 @@ impl Elections {
             && !scene.env.is_closing()
             && !std::mem::replace(&mut self.has_measured_first, true)
         {
-            notes.measure(
-                Measure::FirstLeader,
-                scene.env.now * 100 / scene.env.setup.settings.election_timeout,
-            );
+            let timeout = scene.env.setup.settings.election_timeout;
+            notes.measure(Measure::FirstLeader, scene.env.now * 100 / timeout);
             notes.measure(Measure::VainElections, self.in_vain() * 100);
         }
     }
@@ -240,8 +235,9 @@ impl Elections {
         let reading = scene.reading(node);
         let Candidate { heard_leader: heard, is_told, .. } = self.nodes[node];
         if let Some(ago) = heard.map(|at| reading.since(at).0).filter(|ago| *ago < timeout) {
-            let what = format!("n{} campaigns, and heard its leader {ago} us ago", node + 1);
-            return Err(needless(format!("{what}; an election timeout is {timeout} us")));
+            let does =
+                format!("campaigns, and heard its leader {ago} us ago; an election timeout is {timeout} us");
+            return Err(needless(node, &does));
         }
         if is_told && !scene.is_named(node) {
             let what = format!("n{} campaigns, and was told that it is no member", node + 1);
@@ -253,11 +249,10 @@ impl Elections {
 
     /// Notes when the whole core first followed one leader after the healing.
     fn note_leader(&mut self, scene: Scene<'_>, notes: &mut Notes<'_>, core: u16, healed: u64) {
-        let measure = Measure::LeaderAfterHealing;
         if !self.has_measured_healing && scene.leadership(core).is_some() {
             self.has_measured_healing = true;
             let timeout = scene.env.setup.settings.election_timeout;
-            notes.measure(measure, (scene.env.now - healed) * 100 / timeout);
+            notes.measure(Measure::LeaderAfterHealing, (scene.env.now - healed) * 100 / timeout);
             notes.measure(Measure::VainElections, self.in_vain() * 100);
         }
     }
@@ -302,8 +297,8 @@ fn is_led(scene: Scene<'_>, node: usize) -> bool {
     core >> node & 1 == 1 && known.iter().any(leads)
 }
 
-fn needless(what: String) -> Breach {
-    Breach::new(FailureKind::Liveness, "needless-election", what)
+fn needless(node: usize, does: &str) -> Breach {
+    Breach::new(FailureKind::Liveness, "needless-election", format!("n{} {does}", node + 1))
 }
 
 #[cfg(test)]

@@ -46,39 +46,28 @@ impl Headway {
 
     /// The node reports how much of a snapshot it has.
     fn note_sent(&mut self, now: u64, envelope: &Envelope) {
-        if let Message::SnapshotChunkAnswer(answer) = &envelope.message {
-            self.grow(now, |headway| {
-                let receives = (answer.snapshot, answer.received);
-                if answer.reception == Reception::NoRoom {
-                    headway.receives = receives; // The disk was full, and the transfer begins anew.
-                }
-                if std::mem::replace(&mut headway.receives_in, answer.term) < answer.term
-                    && answer.snapshot < headway.receives.0
-                {
-                    headway.receives = receives; // A new leader may have an older snapshot.
-                }
-                let before = headway.receives;
-                headway.receives = receives.max(before);
-                before < receives
-            });
+        let Message::SnapshotChunkAnswer(answer) = &envelope.message else { return };
+        let receives = (answer.snapshot, answer.received);
+        if answer.reception == Reception::NoRoom {
+            self.receives = receives; // The disk was full, and the transfer begins anew.
+        }
+        if self.receives_in < answer.term && answer.snapshot < self.receives.0 {
+            self.receives = receives; // A new leader may have an older snapshot.
+        }
+        self.receives_in = answer.term;
+        if self.receives < receives {
+            (self.receives, self.since) = (receives, now);
         }
     }
 
     fn note(&mut self, now: u64, view: View, durable: Index) {
-        self.grow(now, |headway| {
-            // A log that was truncated grows from there.
-            let is_longer = std::mem::replace(&mut headway.durable, durable) < durable;
-            let before = (headway.commit, headway.applied);
-            headway.commit = headway.commit.max(view.commit);
-            headway.applied = headway.applied.max(view.applied);
-            is_longer || before != (headway.commit, headway.applied)
-        });
-    }
-
-    fn grow(&mut self, now: u64, grown: impl FnOnce(&mut Headway) -> bool) {
-        if grown(self) {
+        if self.durable < durable || self.commit < view.commit || self.applied < view.applied {
             self.since = now;
         }
+        // A log that was truncated grows from there.
+        self.durable = durable;
+        self.commit = self.commit.max(view.commit);
+        self.applied = self.applied.max(view.applied);
     }
 }
 
@@ -160,14 +149,11 @@ impl Headways {
             if is_level {
                 headway.restart(now);
             }
-            notes.stood_still((now - headway.since) * 100 / bound);
-            if now - headway.since > bound {
-                let what = format!(
-                    "n{} is well and has stood still for {} us: {}",
-                    node + 1,
-                    now - headway.since,
-                    scene.state_of(nodes)
-                );
+            let still = now - headway.since;
+            notes.stood_still(still * 100 / bound);
+            if still > bound {
+                let state = scene.state_of(nodes);
+                let what = format!("n{} is well and has stood still for {still} us: {state}", node + 1);
                 return Err(Breach::new(FailureKind::Liveness, "standstill", what).at(node));
             }
         }

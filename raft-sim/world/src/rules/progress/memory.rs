@@ -102,11 +102,7 @@ fn check_responses(scene: Scene<'_>) -> Result<(), Breach> {
         let (raft, bytes) = (running.replica.raft(), running.replica.sessions().bytes());
         let is_at_rest = raft.id_at(running.replica.applied().next()).is_none();
         if bytes > most && is_at_rest && raft.feature_level() > EARLIER {
-            let what = format!(
-                "n{} keeps {bytes} bytes of responses for sessions at the end; {most} will do",
-                node + 1
-            );
-            return Err(Breach::new(FailureKind::Liveness, "memory", what).at(node));
+            return Err(too_much(node, ("responses for sessions at the end", bytes, most)).at(node));
         }
     }
     Ok(())
@@ -126,24 +122,24 @@ fn check_memory(scene: Scene<'_>, notes: &mut Notes<'_>, node: usize) -> Result<
     // Until it applies its first entry after a snapshot, a node keeps what recovery left.
     let applied = running.replica.applied();
     let is_cached = raft.id_at(applied.next()).is_none() && applied > raft.snapshot_last().index;
+    let responses = if scene.cluster.versions.is_raised { 0 } else { sessions.bytes() };
     let exact = [
         ("applied entries", if is_cached { has.log } else { 0 }, settings.cache_bytes_max),
-        (
-            "responses for sessions",
-            if scene.cluster.versions.is_raised { 0 } else { sessions.bytes() },
-            settings.session_bytes_max,
-        ),
+        ("responses for sessions", responses, settings.session_bytes_max),
     ];
-    let what = match excess(&has, &allowed).or(exact.into_iter().find(|(_, bytes, most)| bytes > most)) {
-        Some((part, bytes, most)) => {
-            format!("n{} keeps {bytes} bytes of {part}; {most} will do", node + 1)
-        }
+    match excess(&has, &allowed).or(exact.into_iter().find(|(_, bytes, most)| bytes > most)) {
+        Some(part) => Err(too_much(node, part)),
         None if open > open_max => {
-            format!("n{} has {open} open requests, and {open_max} tickets", node + 1)
+            let what = format!("n{} has {open} open requests, and {open_max} tickets", node + 1);
+            Err(Breach::new(FailureKind::Liveness, "memory", what))
         }
-        None => return Ok(()),
-    };
-    Err(Breach::new(FailureKind::Liveness, "memory", what))
+        None => Ok(()),
+    }
+}
+
+fn too_much(node: usize, (part, bytes, most): (&str, u64, u64)) -> Breach {
+    let what = format!("n{} keeps {bytes} bytes of {part}; {most} will do", node + 1);
+    Breach::new(FailureKind::Liveness, "memory", what)
 }
 
 #[cfg(test)]

@@ -64,10 +64,7 @@ impl Room {
         if self.credit[node] >= 0 {
             return Ok(());
         }
-        Err(broken(format!(
-            "n{} makes segments of more than twice the bytes that it writes into them",
-            node + 1
-        )))
+        Err(broken(node, "makes segments of more than twice the bytes that it writes into them"))
     }
 }
 
@@ -82,10 +79,7 @@ fn check_told(scene: Scene<'_>, node: usize) -> Result<(), Breach> {
     if told.snapshot == snapshot && room.is_some_and(|room| room.iter().take(SECTOR).all(|byte| *byte == 0)) {
         return Ok(());
     }
-    Err(broken(format!(
-        "n{} reports {told:?}, and has less room or a snapshot of {snapshot} bytes",
-        node + 1
-    )))
+    Err(broken(node, &format!("reports {told:?}, and has less room or a snapshot of {snapshot} bytes")))
 }
 
 /// An operation fails, since the disk is too small by so many bytes.
@@ -111,12 +105,12 @@ fn check_full_start(
     if unfinished < shortfall {
         return Ok(());
     }
-    Err(broken(format!(
-        "n{} lacks {shortfall} bytes to start, and keeps {unfinished} in unfinished files",
-        node + 1
-    )))
+    Err(broken(
+        node,
+        &format!("lacks {shortfall} bytes to start, and keeps {unfinished} in unfinished files"),
+    ))
 }
 
-fn broken(what: String) -> Breach {
-    Breach::new(FailureKind::Liveness, "disk-use", what)
+fn broken(node: usize, does: &str) -> Breach {
+    Breach::new(FailureKind::Liveness, "disk-use", format!("n{} {does}", node + 1))
 }

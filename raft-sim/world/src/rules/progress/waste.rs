@@ -73,27 +73,18 @@ impl Waste {
         (link.term == term).then_some(link)
     }
 
-    /// A client sent a request to a node.
-    fn note_request(&mut self) {
-        self.requests += 1;
-    }
-
     /// A node sends a message.
     fn sent(&mut self, from: usize, to: usize, envelope: &Envelope) -> Result<(), String> {
         if let Message::SnapshotChunk(chunk) = &envelope.message {
             let Some(link) = self.link(from, to, chunk.term) else { return Ok(()) };
-            let is_asked = link.asked > Index(0) && chunk.snapshot.last.index >= link.asked;
-            if link.matched >= chunk.snapshot.last.index && !is_asked {
-                return Err(format!(
-                    "n{} sends n{} a snapshot of {}, and was told that it holds all through {}",
-                    from + 1,
-                    to + 1,
-                    chunk.snapshot.last,
-                    link.matched
-                ));
+            let (last, matched) = (chunk.snapshot.last, link.matched);
+            let is_asked = link.asked > Index(0) && last.index >= link.asked;
+            if matched >= last.index && !is_asked {
+                let sends = format!("n{} sends n{} a snapshot of {last}", from + 1, to + 1);
+                return Err(format!("{sends}, and was told that it holds all through {matched}"));
             }
-            if link.snapshot != chunk.snapshot.last {
-                link.snapshot = chunk.snapshot.last;
+            if link.snapshot != last {
+                link.snapshot = last;
                 self.transfers += 1;
             }
             return Ok(());
@@ -175,9 +166,13 @@ impl Waste {
         notes: &mut Notes<'_>,
     ) -> Result<(), Breach> {
         match fact {
-            Fact::Sent { node, envelope } => self.check_sent(scene, node, envelope)?,
+            Fact::Sent { node, envelope } => {
+                if let Some(to) = scene.node_of(envelope.to) {
+                    self.sent(node, to, envelope).map_err(wasted)?;
+                }
+            }
             Fact::Arrives { from, node, envelope } => self.note_took(scene, from, node, envelope),
-            Fact::Asked { .. } => self.note_request(),
+            Fact::Asked { .. } => self.requests += 1,
             Fact::Removed { node, member } => self.removed(node, member),
             Fact::Replaced { node } => self.replaced(node),
             Fact::Loaded { node, loaded, .. } if is_empty(loaded) => {
@@ -189,14 +184,6 @@ impl Waste {
             _ => {}
         }
         Ok(())
-    }
-
-    /// A node sends a message.
-    fn check_sent(&mut self, scene: Scene<'_>, node: usize, envelope: &Envelope) -> Result<(), Breach> {
-        let Some(to) = scene.node_of(envelope.to) else {
-            return Ok(());
-        };
-        self.sent(node, to, envelope).map_err(wasted)
     }
 
     /// A node handled a message.
@@ -290,7 +277,7 @@ fn is_empty(loaded: &Loaded) -> bool {
     }
 }
 
-pub(crate) fn wasted(what: String) -> Breach {
+fn wasted(what: String) -> Breach {
     Breach::new(FailureKind::Liveness, "waste", what)
 }
 

@@ -18,19 +18,15 @@ impl Rule for Applied {
             return broken("apply-order", node, &format!("applies entry {index} after entry {before}"));
         }
         if let Some((skipped, (_, other))) = self.0.range(before + 1..index).next() {
-            return contradicts(
-                "apply-order",
-                (node, *other),
-                &format!("leaves entry {skipped} out, which n{} applied", other + 1),
-            );
+            let does = format!("leaves entry {skipped} out, which n{} applied", other + 1);
+            return contradicts("apply-order", (node, *other), &does);
         }
         match *self.0.entry(index).or_insert((digest, node)) {
             (first, _) if first == digest => Ok(()),
-            (_, other) => contradicts(
-                "state-machine-safety",
-                (node, other),
-                &format!("applies another entry at {index} than n{} did", other + 1),
-            ),
+            (_, other) => {
+                let does = format!("applies another entry at {index} than n{} did", other + 1);
+                contradicts("state-machine-safety", (node, other), &does)
+            }
         }
     }
 }

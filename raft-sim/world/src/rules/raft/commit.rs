@@ -28,11 +28,10 @@ impl Rule for Committed {
                 }
                 Ok(())
             }
-            Fact::Appended { index, .. } if index <= own.commit && own.log.contains_key(&index) => broken(
-                "committed-never-lost",
-                node,
-                &format!("replaces entry {index}, which it has committed"),
-            ),
+            Fact::Appended { index, .. } if index <= own.commit && own.log.contains_key(&index) => {
+                let does = format!("replaces entry {index}, which it has committed");
+                broken("committed-never-lost", node, &does)
+            }
             Fact::Restored { index, term }
                 if self.0.get(&index).is_some_and(|(entry, _)| entry.term != term) =>
             {

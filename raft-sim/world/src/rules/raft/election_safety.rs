@@ -15,11 +15,10 @@ impl Rule for Leaders {
         let Fact::Role { role: Role::Leader, term } = *fact else { return Ok(()) };
         match *self.0.entry(term).or_insert(node) {
             first if first == node => Ok(()),
-            first => contradicts(
-                "election-safety",
-                (node, first),
-                &format!("leads in term {term}, as n{} did", first + 1),
-            ),
+            first => {
+                let does = format!("leads in term {term}, as n{} did", first + 1);
+                contradicts("election-safety", (node, first), &does)
+            }
         }
     }
 }

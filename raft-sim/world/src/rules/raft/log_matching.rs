@@ -36,11 +36,8 @@ impl Rule for Entries {
         let follows_another = known.previous.zip(own.previous).is_some_and(|(one, other)| one != other);
         if known.entry != own.entry || follows_another {
             let other = (known.nodes & !own.nodes).trailing_zeros() as usize;
-            return contradicts(
-                "log-matching",
-                (node, other),
-                &format!("and n{} differ through entry {index} of term {term}", other + 1),
-            );
+            let does = format!("and n{} differ through entry {index} of term {term}", other + 1);
+            return contradicts("log-matching", (node, other), &does);
         }
         (known.previous, known.nodes) = (known.previous.or(own.previous), known.nodes | own.nodes);
         Ok(())

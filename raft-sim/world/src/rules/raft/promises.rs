@@ -40,11 +40,8 @@ impl Rule for Promises {
             Fact::Voted { term, candidate } => {
                 let first = *own.votes.entry(term).or_insert(candidate);
                 if first != candidate && self.leaders.get(&term) != Some(&candidate) {
-                    return broken(
-                        "vote-once",
-                        node,
-                        &format!("votes for n{first} and n{candidate} in term {term}"),
-                    );
+                    let does = format!("votes for n{first} and n{candidate} in term {term}");
+                    return broken("vote-once", node, &does);
                 }
             }
             Fact::Recovered { term, vote, last } => {

@@ -69,11 +69,10 @@ impl Divergence {
                     return Err(Breach::new(FailureKind::Liveness, "liveness", what));
                 }
                 if !scene.differs(node) {
-                    let what = format!(
-                        "n{} has the right state, and stops because others have a wrong one",
-                        node + 1
-                    );
-                    return Err(Breach::new(FailureKind::Invariant, "divergence", what));
+                    return Err(diverged(
+                        node,
+                        "has the right state, and stops because others have a wrong one",
+                    ));
                 }
             }
             Fact::Healed => self.note_digests(scene),
@@ -157,9 +156,10 @@ impl Divergence {
                 *theirs != ours && is_quorum(configuration, |member| of(member, *index) == Some(theirs))
             };
             if let Some(theirs) = theirs.find(outvotes) {
-                let what =
-                    format!("n{} has {ours}, knows that a majority has {theirs}, and goes on", node + 1);
-                return Err(Breach::new(FailureKind::Invariant, "divergence", what));
+                return Err(diverged(
+                    node,
+                    &format!("has {ours}, knows that a majority has {theirs}, and goes on"),
+                ));
             }
         }
         Ok(())
@@ -194,10 +194,7 @@ impl Divergence {
         };
         match nodes_of(members).find(is_late) {
             None => Ok(()),
-            Some(node) => {
-                let what = format!("n{} has another state than the others, and goes on", node + 1);
-                Err(Breach::new(FailureKind::Invariant, "divergence", what).at(node))
-            }
+            Some(node) => Err(diverged(node, "has another state than the others, and goes on").at(node)),
         }
     }
 }
@@ -212,8 +209,7 @@ fn check_witness(scene: Scene<'_>, node: usize, index: Index) -> Result<(), Brea
     {
         return Ok(());
     }
-    let what = format!("n{} has copied a state at {at}, and speaks for it at {index} already", node + 1);
-    Err(Breach::new(FailureKind::Invariant, "divergence", what))
+    Err(diverged(node, &format!("has copied a state at {at}, and speaks for it at {index} already")))
 }
 
 /// The number of the last digest that a node took, counted from the beginning of the log.
@@ -227,4 +223,8 @@ fn insert(digests: &mut Map<Index, StateDigest>, digest: StateDigest) {
     if digests.len() > COMPARED {
         digests.pop_first();
     }
+}
+
+fn diverged(node: usize, does: &str) -> Breach {
+    Breach::new(FailureKind::Invariant, "divergence", format!("n{} {does}", node + 1))
 }

@@ -73,10 +73,6 @@ impl Recall {
         self.until = Instant(0);
     }
 
-    fn is_over(&self, now: Instant) -> bool {
-        now >= self.until
-    }
-
     /// The node sends a message.
     fn check_sent(&mut self, node: usize, now: Instant, message: &Message) -> Result<(), Breach> {
         self.has_asked |= matches!(message, Message::Recall(_));
@@ -117,6 +113,6 @@ impl Promises {
 
     /// Whether the time is over in which a node waits for answers at least.
     pub(crate) fn has_waited(&self, scene: Scene<'_>, node: usize) -> bool {
-        scene.running(node).is_none() || self.recalls[node].is_over(scene.reading(node))
+        scene.running(node).is_none() || scene.reading(node) >= self.recalls[node].until
     }
 }

@@ -20,11 +20,8 @@ pub(in crate::rules) fn see(fact: Fact<'_>, scene: Scene<'_>) -> Result<(), Brea
         }
         Fact::Worked { node } | Fact::Exhausted { node } if scene.env.setup.is_on_disk => {
             if let Some(running) = scene.running(node) {
-                check_calls(
-                    node,
-                    &*running.replica,
-                    running.work.is_some() || matches!(fact, Fact::Worked { .. }),
-                )?;
+                let has_work = running.work.is_some() || matches!(fact, Fact::Worked { .. });
+                check_calls(node, &*running.replica, has_work)?;
             }
         }
         _ => {}
@@ -33,7 +30,7 @@ pub(in crate::rules) fn see(fact: Fact<'_>, scene: Scene<'_>) -> Result<(), Brea
 }
 
 /// Judges the calls of the simulator's store. `has_work`: the replica may not know of the last ones.
-pub(super) fn check_calls(node: usize, replica: &dyn AnyReplica, has_work: bool) -> Result<(), Breach> {
+fn check_calls(node: usize, replica: &dyn AnyReplica, has_work: bool) -> Result<(), Breach> {
     let Some(model) = &replica.observations().model else { return Ok(()) };
     let (marked, applied) = (model.stored.index(), replica.state_index());
     let does = match model.misuse {
