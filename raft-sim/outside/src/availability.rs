@@ -171,26 +171,17 @@ impl World<'_> {
     /// The majorities that have been healthy and connected since ten seconds before this time.
     fn serving(&self, from: u64) -> Vec<u16> {
         let Some(since) = from.checked_sub(CALM) else { return Vec::new() };
-        let healthy = |set| {
-            machines_of(set)
-                .filter(|at| self.health.is_healthy_since(*at, since))
-                .fold(0, |set, at| set | 1 << at)
-        };
-        let (voters, change) = (self.operator.voters, self.operator.change);
-        let after = change.map_or(voters, |change| change.voters_after(voters));
+
+        let (voters, after, change) = (self.operator.voters, self.operator.wanted(), self.operator.change);
         // A change that would end the service must wait. Nobody can know that of a fault or a load to come, nor of a link between two others.
         let is_known = |(_, began): &&(u16, u64)| {
             self.health.struck < *began && self.health.are_linked_since(after, self.now)
         };
-        let earlier = self
-            .availability
-            .before_changes
-            .iter()
-            .rev()
-            .take_while(is_known)
-            .map(|(before, _)| [*before; 2])
-            .chain(self.availability.hopeless.map(|(before, _)| [before; 2]));
-        let of = |sets: [u16; 2]| self.health.majorities(healthy(sets[0]), &sets, since);
+        let Availability { before_changes, hopeless, .. } = &self.availability;
+        let known = before_changes.iter().rev().take_while(is_known).map(|(before, _)| [*before; 2]);
+        let earlier = known.chain(hopeless.map(|(before, _)| [before; 2]));
+        let of =
+            |sets: [u16; 2]| self.health.majorities(self.health.healthy_among(sets[0], since), &sets, since);
         let joint = of([voters, after]);
         if joint.is_empty() {
             return earlier.map(of).find(|majorities| !majorities.is_empty()).unwrap_or_default();
@@ -237,18 +228,11 @@ impl World<'_> {
         // A single try can't outlive the failure of another machine, or a change of the leader.
         let is_calm = self.health.changed.max(self.operator.acted) + CALM <= at
             && self.health.is_flawless(self.operator.voters);
-        if is_calm
-            && self.operator.change.is_none()
-            && !is_done
-            && (*reply != Reply::Refused || self.now > at + BOUND)
-        {
-            let what = || {
-                format!(
-                    "n{} has neither done nor refused at once a single try of {}",
-                    machine + 1,
-                    seconds(at)
-                )
-            };
+        let is_refused_in_time = *reply == Reply::Refused && self.now <= at + BOUND;
+        if is_calm && self.operator.change.is_none() && !is_done && !is_refused_in_time {
+            let node = machine + 1;
+            let what =
+                || format!("n{node} has neither done nor refused at once a single try of {}", seconds(at));
             self.blame(machine, &self.serving(at), what);
         }
     }
@@ -299,15 +283,10 @@ impl World<'_> {
                 (false, _) => "requests not judged: no healthy majority has their machine",
             });
             if is_light && !is_served && !is_once {
-                let kind = KINDS[kind as usize];
-                self.blame(machine, &serving, || {
-                    format!(
-                        "n{} has not done a {kind} of {} within {}",
-                        machine + 1,
-                        seconds(at),
-                        seconds(BOUND)
-                    )
-                });
+                let (node, kind) = (machine + 1, KINDS[kind as usize]);
+                let what =
+                    || format!("n{node} has not done a {kind} of {} within {}", seconds(at), seconds(BOUND));
+                self.blame(machine, &serving, what);
             }
         }
         // Under any load, all kinds go on.
@@ -334,8 +313,7 @@ impl World<'_> {
             self.health.is_sound_since(*at, self.now) && self.machines()[*at].slowed_until <= self.now
         };
         let (voters, newcomer) = (self.operator.voters, change.newcomer.filter(is_sound));
-        let healthy = machines_of(voters).filter(|at| self.health.is_healthy_since(*at, since));
-        let among = healthy.chain(newcomer).fold(0, |set, at| set | 1 << at);
+        let among = self.health.healthy_among(voters, since) | newcomer.map_or(0, |at| 1 << at);
         let needed = change.newcomer.map_or(0, |at| 1 << at) | 1 << self.operator.caller;
         let sets = self.health.majorities(among, &[voters, change.voters_after(voters)], self.now);
         let is_possible = sets
@@ -353,23 +331,17 @@ impl World<'_> {
         let since = since.max(self.health.changed);
         let needs = 2 * BOUND + change.newcomer.map_or(0, |at| self.health.allowance(at, self.plan));
         if self.now > since + needs {
-            self.break_rule(
-                &able,
-                Some(self.operator.caller),
-                &format!(
-                    "the operator's call is possible since {}, and has not ended within {}",
-                    seconds(since),
-                    seconds(needs)
-                ),
-            );
+            let (since, needs) = (seconds(since), seconds(needs));
+            let what =
+                format!("the operator's call is possible since {since}, and has not ended within {needs}");
+            self.break_rule(&able, Some(self.operator.caller), &what);
         }
     }
 
     /// A cluster that took writes without a pause until a change takes them after it too, whether or not a majority was healthy, and whoever has left.
     fn judge_service(&mut self) {
         let ((done, since), changes) = (self.availability.last_write, &self.availability.before_changes);
-        let (voters, change) = (self.operator.voters, self.operator.change);
-        let after = change.map_or(voters, |change| change.voters_after(voters));
+        let after = self.operator.wanted();
         // Members can find out which links between them are cut.
         let is_known = |before: u16| after & !before == 0 && self.has_only_cuts();
         let is_cause = |(before, began): &(u16, u64)| {
@@ -396,11 +368,8 @@ impl World<'_> {
             self.count("calls judged");
         }
         if was_possible && *reply == Reply::Refused && self.health.struck + CALM <= began {
-            self.break_rule(
-                &able,
-                Some(self.operator.caller),
-                "the operator's call is possible, and is refused",
-            );
+            let what = "the operator's call is possible, and is refused";
+            self.break_rule(&able, Some(self.operator.caller), what);
         }
         if *reply != Reply::Unknown {
             self.availability.possible_since = None;
@@ -431,11 +400,8 @@ impl World<'_> {
         let first = &mut self.availability.calm_term;
         *first = is_calm.then(|| first.unwrap_or(self.last_term));
         if let Some(first) = first.filter(|first| self.last_term > first + TERMS_MAX) {
-            self.break_rule(
-                &serving,
-                None,
-                &format!("the term has grown from {first} to {} while nothing changed", self.last_term),
-            );
+            let what = format!("the term has grown from {first} to {} while nothing changed", self.last_term);
+            self.break_rule(&serving, None, &what);
         }
     }
 }

@@ -18,10 +18,7 @@ impl World<'_> {
             return false;
         };
         let Some(mut request) = open.request.clone() else { return false };
-        let sound: Vec<usize> = machines_of(self.operator.voters)
-            .filter(|at| self.health.is_sound_since(*at, self.now))
-            .collect();
-        let any = (!sound.is_empty()).then(|| self.cluster.env().choices.pick(self.chance, &sound));
+        let any = self.pick_sound_voter();
         let Some(machine) = self.cluster.leader().or(any) else { return false };
         // No two requests of a run have one id.
         let next = self.clients.next_id();

@@ -50,16 +50,12 @@ impl Plan {
         }
         self
     }
-
-    fn add_lasting(&mut self, at_ms: u64, target: Target, what: Trouble) {
-        self.faults.push(Fault { at_ms, for_ms: None, target, what });
-    }
 }
 
 /// Three of seven voters lose power, while clients read much.
 fn lose_rack(draw: &mut Draw<'_>, plan: &mut Plan) {
     (plan.voters, plan.seconds, plan.load.steady.per_second) = (7, 60, draw.between(100, 300));
-    (0..3).for_each(|place| plan.add_lasting(QUIET_MS, Target::Follower(place), Trouble::PowerLoss));
+    (0..3).for_each(|place| plan.add_fault(QUIET_MS, None, Target::Follower(place), Trouble::PowerLoss));
 }
 
 /// One voter is at another site. Each leader in turn is killed while a long command is on its way, so the logs of its followers differ.
@@ -68,15 +64,10 @@ fn kill_beside_far_voter(draw: &mut Draw<'_>, plan: &mut Plan) {
     (plan.has_default_settings, plan.has_mixed_settings) = (true, false);
     for at_ms in (QUIET_MS..60_000).step_by(8_000) {
         let requests = Requests { per_second: 1, reads_percent: 0, bytes: draw.log_uniform(10_000, 100_000) };
-        plan.load.surges.push(Surge {
-            at_ms,
-            for_ms: 1,
-            requests,
-            target: Some(Target::Leader),
-            is_once: true,
-        });
+        let target = Some(Target::Leader);
+        plan.load.surges.push(Surge { at_ms, for_ms: 1, requests, target, is_once: true });
         let at_ms = at_ms + draw.between(2, 10);
-        plan.faults.push(Fault { at_ms, for_ms: Some(1_000), target: Target::Leader, what: Trouble::Kill });
+        plan.add_fault(at_ms, Some(1_000), Target::Leader, Trouble::Kill);
     }
 }
 
@@ -85,24 +76,24 @@ fn repair_over_flapping_link(draw: &mut Draw<'_>, plan: &mut Plan) {
     plan.network.bytes_per_second = draw.between(1_250_000, 2_500_000);
     plan.hardware.state_bytes = plan.network.bytes_per_second * draw.between(4, 8);
     let flap = Trouble::Flap(Links::All, draw.between(3_000, 5_000), draw.between(200, 700));
-    plan.add_lasting(QUIET_MS, Target::Follower(0), flap);
-    plan.add_lasting(QUIET_MS, Target::Follower(0), Trouble::StateDamaged);
+    plan.add_fault(QUIET_MS, None, Target::Follower(0), flap);
+    plan.add_fault(QUIET_MS, None, Target::Follower(0), Trouble::StateDamaged);
 }
 
 /// A follower needs a new snapshot while the leader offers an older one to a new member that has no space for it.
 fn repair_beside_full_disk(draw: &mut Draw<'_>, plan: &mut Plan) {
     (plan.load.past, plan.hardware.state_bytes) = (1_200, draw.between(2_000_000, 8_000_000));
     plan.tasks.push(Task { at_ms: QUIET_MS, what: Work::AddAndPromote });
-    plan.add_lasting(QUIET_MS + 1, Target::Newest, Trouble::DiskFull(1_000_000));
-    plan.add_lasting(QUIET_MS + draw.between(1_000, 10_000), Target::Follower(0), Trouble::StateDamaged);
+    plan.add_fault(QUIET_MS + 1, None, Target::Newest, Trouble::DiskFull(1_000_000));
+    plan.add_fault(QUIET_MS + draw.between(1_000, 10_000), None, Target::Follower(0), Trouble::StateDamaged);
 }
 
 /// The leader's disk runs low, and its first and last followers would be bad successors. Rankings tend to break ties towards these two.
 fn spoil_successors(draw: &mut Draw<'_>, plan: &mut Plan) {
     (plan.voters, plan.seconds) = (7, 50);
     let what = if draw.below(3) == 0 { Trouble::StoreHung } else { Trouble::Cut(Links::Followers) };
-    [0, 5].into_iter().for_each(|place| plan.add_lasting(QUIET_MS, Target::Follower(place), what));
-    plan.add_lasting(QUIET_MS + draw.below(10_000), Target::Leader, Trouble::DiskFull(100_000_000));
+    [0, 5].into_iter().for_each(|place| plan.add_fault(QUIET_MS, None, Target::Follower(place), what));
+    plan.add_fault(QUIET_MS + draw.below(10_000), None, Target::Leader, Trouble::DiskFull(100_000_000));
 }
 
 /// The leaders of a nearly idle cluster are killed in turn, each with commands that its slow line has not carried yet.
@@ -116,7 +107,7 @@ fn kill_idle_leaders(draw: &mut Draw<'_>, plan: &mut Plan) {
 /// The operator removes one of two healthy voters, although the third one can't serve.
 fn remove_beside_unfit_voter(draw: &mut Draw<'_>, plan: &mut Plan) {
     plan.voters = 3;
-    plan.add_lasting(QUIET_MS, Target::Follower(0), Trouble::DiskFull(100_000_000));
+    plan.add_fault(QUIET_MS, None, Target::Follower(0), Trouble::DiskFull(100_000_000));
     plan.tasks
         .push(Task { at_ms: 2 * QUIET_MS + draw.below(5_000), what: Work::Remove(Target::Follower(1)) });
 }
@@ -128,7 +119,7 @@ fn miss_many_writes(draw: &mut Draw<'_>, plan: &mut Plan) {
     plan.hardware.install_bytes_per_second = 20_000_000;
     plan.load.steady = Requests { per_second: 150, reads_percent: 10, bytes: 100_000 };
     let for_ms = Some(draw.between(15_000, 25_000));
-    plan.faults.push(Fault { at_ms: QUIET_MS, for_ms, target: Target::Follower(0), what: Trouble::Kill });
+    plan.add_fault(QUIET_MS, for_ms, Target::Follower(0), Trouble::Kill);
 }
 
 /// Long commands overload a slow line whose queue holds seconds.
@@ -142,7 +133,12 @@ fn overload_deep_queue(draw: &mut Draw<'_>, plan: &mut Plan) {
 fn confine_leader(draw: &mut Draw<'_>, plan: &mut Plan) {
     let (low, at_ms) = (Trouble::DiskFull(100_000_000), QUIET_MS + draw.between(3_000, 10_000));
     (plan.voters, plan.seconds) = (5, 50);
-    plan.faults.push(Fault { at_ms: QUIET_MS, for_ms: Some(1_000), target: Target::Leader, what: low });
-    plan.add_lasting(at_ms, Target::Follower(1), if draw.below(2) == 0 { low } else { Trouble::DiskHung });
-    (2..4).for_each(|place| plan.add_lasting(at_ms, Target::Leader, Trouble::Cut(Links::With(place))));
+    plan.add_fault(QUIET_MS, Some(1_000), Target::Leader, low);
+    plan.add_fault(
+        at_ms,
+        None,
+        Target::Follower(1),
+        if draw.below(2) == 0 { low } else { Trouble::DiskHung },
+    );
+    (2..4).for_each(|place| plan.add_fault(at_ms, None, Target::Leader, Trouble::Cut(Links::With(place))));
 }

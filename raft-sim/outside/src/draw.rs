@@ -65,11 +65,11 @@ impl Plan {
         // Later, few clusters are still without a fault.
         if draw.below(3) == 0 {
             let (at_ms, what) = (draw.between(1_500, 2_500), pick(draw, &[Trouble::Kill, Trouble::Stop]));
-            plan.faults.push(Fault { at_ms, for_ms: Some(500), target: Target::Leader, what });
+            plan.add_fault(at_ms, Some(500), Target::Leader, what);
         }
         if draw.below(4) == 0 {
             let (at_ms, for_ms) = (QUIET_MS + draw.below(BUSY_MS), Some(draw.log_uniform(100, 5_000)));
-            plan.faults.push(Fault { at_ms, for_ms, target: target(draw), what: Trouble::Stop });
+            plan.add_fault(at_ms, for_ms, target(draw), Trouble::Stop);
         }
         if !plan.has_default_settings && draw.below(2) == 0 {
             mix_settings(draw, &mut plan);
@@ -99,9 +99,14 @@ impl Plan {
         if draw.below(4) == 0 {
             let (at_ms, ms) = (QUIET_MS + draw.below(BUSY_MS), Some(draw.log_uniform(100, 10_000)));
             let (for_ms, target) = (pick(draw, &[ms, ms, None]), target(draw));
-            self.faults.push(Fault { at_ms, for_ms, target, what: Trouble::SyncsFail });
+            self.add_fault(at_ms, for_ms, target, Trouble::SyncsFail);
         }
         self
+    }
+
+    /// Adds a fault. Without `for_ms`, it lasts for ever.
+    pub(crate) fn add_fault(&mut self, at_ms: u64, for_ms: Option<u64>, target: Target, what: Trouble) {
+        self.faults.push(Fault { at_ms, for_ms, target, what });
     }
 
     /// The part of it that needs nothing of the whole node.
@@ -187,9 +192,9 @@ fn strike_twice(draw: &mut Draw<'_>, plan: &mut Plan) {
     let first = pick(draw, &[any, any, Trouble::Cut(Links::Followers), Trouble::StoreHung]);
     let second = pick(draw, &[other, other, Trouble::DiskFull(100 * MB), Trouble::StoreHung]);
     plan.faults.retain(|fault| fault.for_ms.is_some());
-    plan.faults.push(Fault { at_ms, for_ms: None, target: follower, what: first });
+    plan.add_fault(at_ms, None, follower, first);
     let at_ms = at_ms + draw.log_uniform(1, 10_000);
-    plan.faults.push(Fault { at_ms, for_ms: None, target: Target::Leader, what: second });
+    plan.add_fault(at_ms, None, Target::Leader, second);
 }
 
 /// Requests are seconds apart, so no later one helps a request that is stuck. Some come just before each fault of the leader: long
@@ -198,12 +203,7 @@ pub(crate) fn make_idle(draw: &mut Draw<'_>, plan: &mut Plan) {
     (plan.load.idle_ms, plan.has_readers) = (Some(draw.log_uniform(2_000, 30_000)), false);
     let (at_ms, what) =
         (QUIET_MS + draw.below(BUSY_MS), pick(draw, &[Trouble::Kill, Trouble::Cut(Links::All)]));
-    plan.faults.push(Fault {
-        at_ms,
-        for_ms: Some(draw.log_uniform(500, 10_000)),
-        target: Target::Leader,
-        what,
-    });
+    plan.add_fault(at_ms, Some(draw.log_uniform(500, 10_000)), Target::Leader, what);
     let (long, lead_ms) =
         ((plan.network.bytes_per_second / 50).min(900_000), 4 + plan.network.latency_us / 1_000);
     plan.load.surges.clear();

@@ -75,10 +75,8 @@ impl World<'_> {
             let from = |from: usize| {
                 machines_of(pairs[from] & all).map(move |to| format!(" n{}>n{}", from + 1, to + 1))
             };
-            self.announce(
-                "fault",
-                format!("its links:{}", machines_of(all).flat_map(from).collect::<String>()),
-            );
+            let links: String = machines_of(all).flat_map(from).collect();
+            self.announce("fault", format!("its links:{links}"));
         }
     }
 
@@ -116,10 +114,8 @@ impl World<'_> {
             self.env().network.mend(number as u32);
         }
         if let Trouble::Flap(_, up, down) = what {
-            self.plan_event(
-                self.now + 1_000 * if is_down { down } else { up },
-                Event::Flaps(number, !is_down),
-            );
+            let lasts_ms = if is_down { down } else { up };
+            self.plan_event(self.now + 1_000 * lasts_ms, Event::Flaps(number, !is_down));
         }
     }
 

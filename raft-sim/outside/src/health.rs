@@ -57,6 +57,11 @@ impl Health {
         self.is_sound_since(machine, since) && self.machines[machine].ready_at <= since
     }
 
+    /// Those of these machines that have been healthy since then.
+    pub(crate) fn healthy_among(&self, set: u16, since: u64) -> u16 {
+        machines_of(set).filter(|at| self.is_healthy_since(*at, since)).fold(0, |set, at| set | 1 << at)
+    }
+
     /// Whether no fault is on these machines, nor between them.
     pub(crate) fn is_flawless(&self, set: u16) -> bool {
         machines_of(set).all(|at| self.is_sound_since(at, u64::MAX)) && self.are_linked_since(set, u64::MAX)

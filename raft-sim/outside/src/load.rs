@@ -185,12 +185,9 @@ impl World<'_> {
         self.clients
             .open
             .insert(id, Open { first: id, since: self.now, machine, is_write, shown_as, request: again });
-        let cost = cost(self.plan, length);
-        self.availability.note_request(
-            id,
-            Asked { at: self.now, machine, kind: Kind::of_load(is_write), is_once: is_once && is_write },
-            cost,
-        );
+        let asked =
+            Asked { at: self.now, machine, kind: Kind::of_load(is_write), is_once: is_once && is_write };
+        self.availability.note_request(id, asked, cost(self.plan, length));
         self.request(machine, request);
     }
 

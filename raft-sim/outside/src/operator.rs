@@ -12,6 +12,7 @@ use crate::{SECOND, machines_of, names};
 /// How long a voter is back before the next one is stopped, beside the time for what it lacks.
 const SETTLING: u64 = 12 * SECOND;
 
+#[derive(Default)]
 pub(crate) struct Operator {
     /// The voters after the last call that is done.
     pub(crate) voters: u16,
@@ -28,7 +29,7 @@ pub(crate) struct Operator {
 }
 
 /// A change of the voters that has not ended.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub(crate) struct Change {
     pub(crate) leaving: Option<usize>,
     pub(crate) newcomer: Option<usize>,
@@ -59,16 +60,12 @@ struct Restarts {
 
 impl Operator {
     pub(crate) fn new(voters: u16) -> Operator {
-        Operator {
-            voters,
-            caller: 0,
-            change: None,
-            acted: 0,
-            next_task: 0,
-            restarts: None,
-            missing: 0,
-            left: Vec::new(),
-        }
+        Operator { voters, ..Operator::default() }
+    }
+
+    /// The voters that the open change asks for; without one, the present voters.
+    pub(crate) fn wanted(&self) -> u16 {
+        self.change.map_or(self.voters, |change| change.voters_after(self.voters))
     }
 }
 
@@ -77,17 +74,16 @@ impl World<'_> {
         if let Some(change) = self.operator.change.take_if(|change| change.until <= self.now) {
             self.give_up(change);
         } else if let Some(change) = self.operator.change {
-            self.call_again(change);
+            if change.call.is_none() {
+                self.call_again(change);
+            }
             if self.plan.is_bare {
                 self.urge_change();
             }
         } else if let Some(restarts) = self.operator.restarts {
             self.restart_next(restarts);
-        } else if let Some(task) = self
-            .plan
-            .tasks
-            .get(self.operator.next_task)
-            .filter(|task| task.at_ms * 1_000 <= self.now.min(self.plan.seconds * SECOND))
+        } else if let Some(task) = self.plan.tasks.get(self.operator.next_task)
+            && task.at_ms * 1_000 <= self.now.min(self.plan.seconds * SECOND)
         {
             self.operator.next_task += 1;
             self.operator.acted = self.now;
@@ -98,9 +94,8 @@ impl World<'_> {
     fn begin_task(&mut self, work: Work) {
         let voters = self.operator.voters;
         let voter = |target| {
-            Some(self.find(target))
-                .filter(|at| voters >> at & 1 == 1)
-                .unwrap_or(voters.trailing_zeros() as usize)
+            let at = self.find(target);
+            if voters >> at & 1 == 1 { at } else { voters.trailing_zeros() as usize }
         };
         let free = (1..).find(|name| {
             machines_of(voters | self.operator.missing).all(|at| self.machines()[at].name != *name)
@@ -126,25 +121,16 @@ impl World<'_> {
             at
         });
         let learner = (matches!(work, Work::AddAndPromote) && !self.plan.is_bare).then_some(false);
-        let mut change = Change {
-            leaving,
-            newcomer,
-            began: self.now,
-            call: None,
-            is_uncertain: false,
-            until: u64::MAX,
-            learner,
-        };
+        let mut change =
+            Change { leaving, newcomer, began: self.now, until: u64::MAX, learner, ..Change::default() };
         if let (Work::AddInVain(ms) | Work::ReplaceInVain(_, ms), Some(missing)) = (work, newcomer) {
             (self.machine(missing).is_off, change.until) = (true, self.now + ms * 1_000);
             self.operator.missing |= 1 << missing;
         }
-        self.announce(
-            "operator",
-            format!("the operator wants the voters {}", names(change.voters_after(voters))),
-        );
+        let after = change.voters_after(voters);
+        self.announce("operator", format!("the operator wants the voters {}", names(after)));
         self.operator.change = Some(change);
-        self.availability.note_change(self.now, &self.health, [voters, change.voters_after(voters)]);
+        self.availability.note_change(self.now, &self.health, [voters, after]);
     }
 
     fn give_up(&mut self, change: Change) {
@@ -161,26 +147,22 @@ impl World<'_> {
         let Some(leader) = self.cluster.leader() else { return };
         let to = to.or(self.plan.is_bare.then(|| self.find(Target::Follower(0))));
         self.count("handovers asked for");
-        self.announce(
-            "operator",
-            format!(
-                "the operator asks n{} to hand over to {}",
-                leader + 1,
-                to.map_or("any voter".to_owned(), |to| names(1 << to))
-            ),
-        );
+        let successor = to.map_or("any voter".to_owned(), |to| names(1 << to));
+        self.announce("operator", format!("the operator asks n{} to hand over to {successor}", leader + 1));
         self.request(leader, to.map_or(Request::HandOver, |to| Request::Transfer { to: to as u64 + 1 }));
     }
 
-    /// Calls at a voter whose machine is sound, unless a call is open.
+    /// Picks one of the voters whose machines are sound, if there are any.
+    pub(crate) fn pick_sound_voter(&mut self) -> Option<usize> {
+        let is_sound = |at: &usize| self.health.is_sound_since(*at, self.now);
+        let sound: Vec<usize> = machines_of(self.operator.voters).filter(is_sound).collect();
+        (!sound.is_empty()).then(|| self.cluster.env().choices.pick(self.chance, &sound))
+    }
+
+    /// Calls at a voter whose machine is sound. No call is open.
     fn call_again(&mut self, change: Change) {
-        let sound: Vec<usize> = machines_of(self.operator.voters)
-            .filter(|at| self.health.is_sound_since(*at, self.now))
-            .collect();
-        if change.call.is_some() || sound.is_empty() {
-            return;
-        }
-        let (id, caller) = (self.clients.next_id(), self.cluster.env().choices.pick(self.chance, &sound));
+        let Some(caller) = self.pick_sound_voter() else { return };
+        let id = self.clients.next_id();
         (self.operator.caller, self.operator.change) =
             (caller, Some(Change { call: Some((id, self.now)), ..change }));
         self.announce("operator", format!("the operator calls n{}", caller + 1));

@@ -357,25 +357,18 @@ impl Plan {
     pub(crate) fn in_real_bytes(&self) -> Plan {
         let mut real = self.clone();
         let Plan { network, hardware, load, faults, .. } = &mut real;
-        let Hardware { disk_bytes_per_second, install_bytes_per_second, state_bytes, .. } = hardware;
-        let of_disks = faults.iter_mut().filter_map(|fault| {
+        let shrink = |bytes: &mut u64| *bytes = bytes.div_ceil(self.byte_weight);
+        shrink(&mut network.bytes_per_second);
+        shrink(&mut hardware.disk_bytes_per_second);
+        shrink(&mut hardware.install_bytes_per_second);
+        shrink(&mut hardware.state_bytes);
+        shrink(&mut load.steady.bytes);
+        load.surges.iter_mut().for_each(|surge| shrink(&mut surge.requests.bytes));
+        for fault in faults {
             if let Trouble::DiskFull(bytes) | Trouble::DiskNarrow(bytes) = &mut fault.what {
-                Some(bytes)
-            } else {
-                None
+                shrink(bytes);
             }
-        });
-        [
-            &mut network.bytes_per_second,
-            disk_bytes_per_second,
-            install_bytes_per_second,
-            state_bytes,
-            &mut load.steady.bytes,
-        ]
-        .into_iter()
-        .chain(load.surges.iter_mut().map(|surge| &mut surge.requests.bytes))
-        .chain(of_disks)
-        .for_each(|bytes| *bytes = bytes.div_ceil(self.byte_weight));
+        }
         real
     }
 
@@ -411,10 +404,8 @@ impl Plan {
         ];
         for requests in load.surges.iter().map(|surge| &surge.requests).chain([&load.steady]) {
             ranges.push(("per_second", requests.per_second, 1, 1_000_000));
-            ranges.extend([
-                ("reads_percent", requests.reads_percent, 0, 100),
-                ("bytes", requests.bytes, 0, 1_000_000),
-            ]);
+            ranges.push(("reads_percent", requests.reads_percent, 0, 100));
+            ranges.push(("bytes", requests.bytes, 0, 1_000_000));
         }
         let mut times: Vec<u64> = load.surges.iter().flat_map(|surge| [surge.at_ms, surge.for_ms]).collect();
         for Fault { at_ms, for_ms, what, .. } in &self.faults {
@@ -441,14 +432,10 @@ impl Plan {
             }
         }
         for Task { at_ms, what } in &self.tasks {
-            times.extend([
-                *at_ms,
-                if let Work::RestartAll(ms) | Work::AddInVain(ms) | Work::ReplaceInVain(_, ms) = what {
-                    *ms
-                } else {
-                    0
-                },
-            ]);
+            times.push(*at_ms);
+            if let Work::RestartAll(ms) | Work::AddInVain(ms) | Work::ReplaceInVain(_, ms) = what {
+                times.push(*ms);
+            }
         }
         ranges.extend(times.into_iter().map(|ms| ("a time in milliseconds", ms, 0, DAY_MS)));
         match ranges.into_iter().find(|(_, value, low, high)| !(low..=high).contains(&value)) {

@@ -24,6 +24,9 @@ use crate::world::World;
 /// none if it was removed.
 pub(crate) type Page<'a> = Result<(Vec<(u64, &'a [u8])>, u64), Option<u64>>;
 
+/// The bounds of reads. Without an age, a read must see the last write that was acknowledged.
+const AGES: [Option<u64>; 4] = [None, Some(SECOND / 20), Some(SECOND / 2), Some(3 * SECOND)];
+
 pub(crate) struct Readers {
     chance: Stream,
     /// The key of each open write.
@@ -56,15 +59,8 @@ fn written(response: &[u8]) -> Option<(u64, i64)> {
 impl Readers {
     pub(crate) fn new(choices: &mut Choices) -> Readers {
         let (writes, acknowledged, applied, open, excuses) = Default::default();
-        Readers {
-            chance: choices.stream("readers", 0, 0),
-            writes,
-            acknowledged,
-            applied,
-            open,
-            excuses,
-            position: 1,
-        }
+        let chance = choices.stream("readers", 0, 0);
+        Readers { chance, writes, acknowledged, applied, open, excuses, position: 1 }
     }
 
     pub(crate) fn note_write(&mut self, id: u64, key: u64) {
@@ -97,34 +93,25 @@ impl World<'_> {
     pub(crate) fn read(&mut self) {
         let Some(&(.., newest)) = self.readers.acknowledged.last() else { return };
         let (chance, machines) = (self.readers.chance, self.machines().len() as u64);
-        let at = self.cluster.env().choices.below(chance, machines) as usize;
+        let at = self.env().choices.below(chance, machines) as usize;
         if !self.machines()[at].is_running {
             return;
         }
-        let age = self
-            .cluster
-            .env()
-            .choices
-            .pick(chance, &[None, Some(SECOND / 20), Some(SECOND / 2), Some(3 * SECOND)]);
+        let age = self.env().choices.pick(chance, &AGES);
         if let Some(&(_, key, index)) = self.readers.older_than(self.now, age.unwrap_or(0)).last() {
             let id = self.begin_reading(at, if age.is_some() { Kind::Within } else { Kind::After }, index);
             let bytes = encode(&Query::Get { key: Key(key as u32) });
             // The node measures the age with its own clock.
             let clock = self.env().machines[at].clock;
-            self.request(
-                at,
-                match age {
-                    Some(age) => Request::ReadWithin { id, bytes, age: clock.span(age) },
-                    None => Request::ReadAfter { id, bytes, index },
-                },
-            );
+            let request = match age {
+                Some(age) => Request::ReadWithin { id, bytes, age: clock.span(age) },
+                None => Request::ReadAfter { id, bytes, index },
+            };
+            self.request(at, request);
         }
-        let goes_back = self.cluster.env().choices.below(chance, 4) == 0;
-        let from = if goes_back {
-            1 + self.cluster.env().choices.below(chance, newest)
-        } else {
-            self.readers.position
-        };
+        let goes_back = self.env().choices.below(chance, 4) == 0;
+        let from =
+            if goes_back { 1 + self.env().choices.below(chance, newest) } else { self.readers.position };
         let id = self.begin_reading(at, Kind::Page, from);
         self.request(at, Request::Feed { id, from });
     }
@@ -176,28 +163,20 @@ impl World<'_> {
         let seen =
             (machine.generation, machine.disk.names().filter(|name| name.starts_with("snapshot-")).collect());
         if excuse.seen != seen {
-            *excuse = Excuse {
-                seen,
-                through: self.readers.applied.last_key_value().map_or(0, |(index, _)| *index),
-            };
+            let through = self.readers.applied.last_key_value().map_or(0, |(index, _)| *index);
+            *excuse = Excuse { seen, through };
         }
         let (has_all, kept) = (excuse.seen == Default::default(), from.max(excuse.through + 1));
         let next = match postcard::from_bytes::<Page<'_>>(bytes).map_err(|_| "replies with no page")? {
             Ok((commands, next)) => {
                 self.count("pages of a feed: judged");
                 let value = |command| {
-                    if let Ok(Command::Put { value, .. }) = postcard::from_bytes(command) {
-                        Some(value)
-                    } else {
-                        None
-                    }
+                    let Ok(Command::Put { value, .. }) = postcard::from_bytes(command) else { return None };
+                    Some(value)
                 };
                 let mut fed = commands.iter().map(|(index, command)| (*index, value(command)));
-                let mut applied = self
-                    .readers
-                    .applied
-                    .range(from..next.max(from))
-                    .map(|(index, value)| (*index, Some(*value)));
+                let between = self.readers.applied.range(from..next.max(from));
+                let mut applied = between.map(|(index, value)| (*index, Some(*value)));
                 let mut pairs = (0..=commands.len()).map(|_| (fed.next(), applied.next()));
                 if let Some((fed, applied)) = pairs.find(|(fed, applied)| fed != applied) {
                     return Err(format!("feeds the index and value {fed:?}, where {applied:?} was applied"));

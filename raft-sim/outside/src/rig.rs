@@ -148,13 +148,8 @@ impl driven::Rig for Rig {
         let receiver = self.machines.get_mut(to)?;
         receiver.unread = if receiver.condition.paused_until.is_some() { receiver.unread + 1 } else { 0 };
         let is_full = receiver.unread > SOCKET_DATAGRAMS_MAX;
-        if !self.lines.pass_socket(
-            &self.plan,
-            env.now,
-            (from, to),
-            bytes as u64,
-            receiver.condition.is_powerless,
-        ) {
+        let is_powerless = receiver.condition.is_powerless;
+        if !self.lines.pass_socket(&self.plan, env.now, (from, to), bytes as u64, is_powerless) {
             self.count("datagrams that met a full send buffer");
             return None;
         }
@@ -175,11 +170,8 @@ impl driven::Rig for Rig {
         let (half, factor) = (hardware.sync_us / 2, machine.condition.disk_factor.unwrap_or(1));
         let sync =
             if op.is_some_and(is_sync) { half + env.choices.exponential(self.chance, half) } else { 0 };
-        machine.takes(
-            env.now,
-            (OVERHEAD + moving + sync).saturating_mul(factor),
-            factor > 1 || rate < usual_rate,
-        )
+        let is_slowed = factor > 1 || rate < usual_rate;
+        machine.takes(env.now, (OVERHEAD + moving + sync).saturating_mul(factor), is_slowed)
     }
 
     fn draws_settings(&self) -> bool {

@@ -98,11 +98,8 @@ impl World<'_> {
             let machine = &self.machines()[at];
             if let Some(since) = machine.stopping_since.filter(|since| since + SECOND <= self.now) {
                 if self.plan.faults.iter().all(|fault| fault.what != Trouble::Pause) {
-                    self.break_succession(format!(
-                        "n{} was asked to end at {}, and still runs",
-                        at + 1,
-                        seconds(since)
-                    ));
+                    let what = format!("n{} was asked to end at {}, and still runs", at + 1, seconds(since));
+                    self.break_succession(what);
                 }
                 self.kill(at);
             }
@@ -118,12 +115,8 @@ impl World<'_> {
         self.vacant_since.take_if(|since| self.health.changed.max(self.operator.acted) > *since);
         let longest = VACANCY_MAX + FAR_ROUND_TRIPS * 2 * self.plan.network.far_us;
         if let Some(since) = self.vacant_since.filter(|since| since + longest < self.now) {
-            let what = format!(
-                "the leader has ended at {}, and {} ms later nobody leads",
-                seconds(since),
-                longest / 1_000
-            );
-            self.break_succession(what);
+            let (ended, ms) = (seconds(since), longest / 1_000);
+            self.break_succession(format!("the leader has ended at {ended}, and {ms} ms later nobody leads"));
         }
     }
 

@@ -29,7 +29,6 @@ use raft_sim_world::trace::{Facts, Role, What};
 
 use self::jobs::Jobs;
 pub use self::service::{Detach, Detached, News, Service};
-use self::settings::Settings;
 use self::state::OfKeys;
 use crate::machines_of;
 use crate::rig::{Rig, machine};
@@ -126,7 +125,7 @@ impl<'s> WholeNode<'s> {
             io.perform(&[DiskOp::Create { file: READY.into(), bytes: 0 }])?;
         }
         io.perform(&[DiskOp::SyncDirectory])?;
-        let Settings { replica: settings, journal, limits } = Settings::of(io);
+        let (settings, journal, limits) = settings::of(io);
         let (segment_bytes, reserve_bytes) = (journal.segment_bytes, limits.reserve_bytes);
         let recovery =
             Recovery::start(journal, &Measured { free: free_bytes(io), disk: io.disk() }, OnDamage::Abstain)?;

@@ -10,51 +10,44 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::rig;
 use crate::rig::{Rig, machine};
 
-pub(super) struct Settings {
-    pub(super) replica: ReplicaConfig,
-    pub(super) journal: JournalConfig,
-    pub(super) limits: Limits,
-}
-
-impl Settings {
-    pub(super) fn of(io: &mut Io<'_>) -> Settings {
-        // As while leases are turned on, one member after the other.
-        let is_left_out = io.setting("leases only at n1", &[false, false, false, true]) && io.id() > 1;
-        let drift_ppm = rig(io).plan.drift_ppm().max(1_000);
-        let raft = raft_core::Config {
-            command_bytes_max: COMMAND_BYTES_MAX,
-            priority: io.priority(),
-            quiescence: io.setting("quiescence", &[false, true]),
-            lease_drift_ppm: io.setting("lease_drift_ppm", &[None, Some(drift_ppm)]).filter(|_| !is_left_out),
-            ..raft_core::Config::default()
-        };
-        let mut replica = ReplicaConfig { raft, ..ReplicaConfig::default() };
-        if rig(io).plan.has_mixed_settings {
-            mix(io, &mut replica, drift_ppm);
-        }
-        let mut journal = JournalConfig { segment_bytes: SEGMENT_BYTES, ..JournalConfig::default() };
-        let (mut limits, raft, weight) = (Limits::default(), &mut replica.raft, rig(io).plan.byte_weight);
-        [
-            &mut raft.append_bytes_max,
-            &mut raft.window_bytes_max,
-            &mut raft.uncommitted_bytes_max,
-            &mut raft.command_bytes_max,
-            &mut raft.unsynced_bytes_max,
-            &mut raft.apply_bytes_max,
-            &mut raft.reorder_bytes_max,
-            &mut raft.cache_bytes_max,
-            &mut raft.chunk_bytes_max,
-            &mut raft.snapshot_bytes_max,
-            &mut raft.pinned_bytes_max,
-            &mut replica.snapshot_after_bytes,
-            &mut journal.batch_bytes_max,
-            &mut journal.segment_bytes,
-            &mut limits.reserve_bytes,
-        ]
-        .into_iter()
-        .for_each(|bytes| *bytes /= weight);
-        Settings { replica, journal, limits }
+/// The settings of a process that starts.
+pub(super) fn of(io: &mut Io<'_>) -> (ReplicaConfig, JournalConfig, Limits) {
+    // As while leases are turned on, one member after the other.
+    let is_left_out = io.setting("leases only at n1", &[false, false, false, true]) && io.id() > 1;
+    let drift_ppm = rig(io).plan.drift_ppm().max(1_000);
+    let raft = raft_core::Config {
+        command_bytes_max: COMMAND_BYTES_MAX,
+        priority: io.priority(),
+        quiescence: io.setting("quiescence", &[false, true]),
+        lease_drift_ppm: io.setting("lease_drift_ppm", &[None, Some(drift_ppm)]).filter(|_| !is_left_out),
+        ..raft_core::Config::default()
+    };
+    let mut replica = ReplicaConfig { raft, ..ReplicaConfig::default() };
+    if rig(io).plan.has_mixed_settings {
+        mix(io, &mut replica, drift_ppm);
     }
+    let mut journal = JournalConfig { segment_bytes: SEGMENT_BYTES, ..JournalConfig::default() };
+    let (mut limits, raft, weight) = (Limits::default(), &mut replica.raft, rig(io).plan.byte_weight);
+    [
+        &mut raft.append_bytes_max,
+        &mut raft.window_bytes_max,
+        &mut raft.uncommitted_bytes_max,
+        &mut raft.command_bytes_max,
+        &mut raft.unsynced_bytes_max,
+        &mut raft.apply_bytes_max,
+        &mut raft.reorder_bytes_max,
+        &mut raft.cache_bytes_max,
+        &mut raft.chunk_bytes_max,
+        &mut raft.snapshot_bytes_max,
+        &mut raft.pinned_bytes_max,
+        &mut replica.snapshot_after_bytes,
+        &mut journal.batch_bytes_max,
+        &mut journal.segment_bytes,
+        &mut limits.reserve_bytes,
+    ]
+    .into_iter()
+    .for_each(|bytes| *bytes /= weight);
+    (replica, journal, limits)
 }
 
 /// Gives a machine settings of its own, and new ones whenever the operator restarts it. `docs/how-to/upgrades.md` allows each such
