@@ -171,7 +171,6 @@ impl World<'_> {
     /// The majorities that have been healthy and connected since ten seconds before this time.
     fn serving(&self, from: u64) -> Vec<u16> {
         let Some(since) = from.checked_sub(CALM) else { return Vec::new() };
-
         let (voters, after, change) = (self.operator.voters, self.operator.wanted(), self.operator.change);
         // A change that would end the service must wait. Nobody can know that of a fault or a load to come, nor of a link between two others.
         let is_known = |(_, began): &&(u16, u64)| {

@@ -134,11 +134,7 @@ fn confine_leader(draw: &mut Draw<'_>, plan: &mut Plan) {
     let (low, at_ms) = (Trouble::DiskFull(100_000_000), QUIET_MS + draw.between(3_000, 10_000));
     (plan.voters, plan.seconds) = (5, 50);
     plan.add_fault(QUIET_MS, Some(1_000), Target::Leader, low);
-    plan.add_fault(
-        at_ms,
-        None,
-        Target::Follower(1),
-        if draw.below(2) == 0 { low } else { Trouble::DiskHung },
-    );
+    let what = if draw.below(2) == 0 { low } else { Trouble::DiskHung };
+    plan.add_fault(at_ms, None, Target::Follower(1), what);
     (2..4).for_each(|place| plan.add_fault(at_ms, None, Target::Leader, Trouble::Cut(Links::With(place))));
 }

@@ -141,10 +141,8 @@ impl Elections {
             && 16 * (disk.sync_steady + disk.sync_latency) < scene.env.round_trip();
         if self.unled - 1 > SPLITS_MAX && is_long && is_clean && scene.env.setup.varied == 0 {
             let split = SPLITS_MAX + 1;
-            return Err(needless(
-                node,
-                &format!("begins {}, and {split} votes before it were split", change.term),
-            ));
+            let does = format!("begins {}, and {split} votes before it were split", change.term);
+            return Err(needless(node, &does));
         }
         Ok(())
     }

@@ -105,10 +105,8 @@ fn check_full_start(
     if unfinished < shortfall {
         return Ok(());
     }
-    Err(broken(
-        node,
-        &format!("lacks {shortfall} bytes to start, and keeps {unfinished} in unfinished files"),
-    ))
+    let does = format!("lacks {shortfall} bytes to start, and keeps {unfinished} in unfinished files");
+    Err(broken(node, &does))
 }
 
 fn broken(node: usize, does: &str) -> Breach {

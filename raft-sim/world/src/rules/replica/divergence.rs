@@ -69,10 +69,8 @@ impl Divergence {
                     return Err(Breach::new(FailureKind::Liveness, "liveness", what));
                 }
                 if !scene.differs(node) {
-                    return Err(diverged(
-                        node,
-                        "has the right state, and stops because others have a wrong one",
-                    ));
+                    let does = "has the right state, and stops because others have a wrong one";
+                    return Err(diverged(node, does));
                 }
             }
             Fact::Healed => self.note_digests(scene),
@@ -156,10 +154,8 @@ impl Divergence {
                 *theirs != ours && is_quorum(configuration, |member| of(member, *index) == Some(theirs))
             };
             if let Some(theirs) = theirs.find(outvotes) {
-                return Err(diverged(
-                    node,
-                    &format!("has {ours}, knows that a majority has {theirs}, and goes on"),
-                ));
+                let does = format!("has {ours}, knows that a majority has {theirs}, and goes on");
+                return Err(diverged(node, &does));
             }
         }
         Ok(())
