@@ -230,8 +230,12 @@ impl World<'_> {
         let is_refused_in_time = *reply == Reply::Refused && self.now <= at + BOUND;
         if is_calm && self.operator.change.is_none() && !is_done && !is_refused_in_time {
             let node = machine + 1;
-            let what =
-                || format!("n{node} has neither done nor refused at once a single try of {}", seconds(at));
+            let what = || {
+                format!(
+                    "n{node} has neither completed nor promptly refused a one-shot command sent at {}",
+                    seconds(at)
+                )
+            };
             self.blame(machine, &self.serving(at), what);
         }
     }
@@ -283,8 +287,13 @@ impl World<'_> {
             });
             if is_light && !is_served && !is_once {
                 let (node, kind) = (machine + 1, KINDS[kind as usize]);
-                let what =
-                    || format!("n{node} has not done a {kind} of {} within {}", seconds(at), seconds(BOUND));
+                let what = || {
+                    format!(
+                        "n{node} has not completed a {kind} sent at {} within {}",
+                        seconds(at),
+                        seconds(BOUND)
+                    )
+                };
                 self.blame(machine, &serving, what);
             }
         }

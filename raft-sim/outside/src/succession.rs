@@ -87,7 +87,7 @@ impl World<'_> {
             && self.now > FOUNDED
         {
             self.break_succession(
-                "the leader is deposed, and nothing has happened but forged signs".to_owned(),
+                "the leader was deposed by forged signs (\"port unreachable\") alone".to_owned(),
             );
         }
     }

@@ -72,12 +72,12 @@ fn each_clause_of_the_rule_fires() {
         plan
     };
     let cases: [(&str, Plan, Flaw); 9] = [
-        ("n2 has not done a write", plain(), refuses_at_one_member),
+        ("n2 has not completed a write", plain(), refuses_at_one_member),
         ("no read was done", surging(false), |io, request| match request {
             Request::Query { id, .. } => reply(io, id, Reply::Refused),
             other => Some(other),
         }),
-        ("neither done nor refused", surging(true), |io, request| match request {
+        ("nor promptly refused", surging(true), |io, request| match request {
             Request::Once { id, .. } => reply(io, id, Reply::Unknown),
             other => Some(other),
         }),
@@ -213,11 +213,11 @@ fn readers_must_be_served_and_make_up_for_no_other_client() {
         assert_eq!(failure(&run_node(plan)), "");
     }
     let cases: [(&str, &Plan, Flaw); 7] = [
-        ("n2 has not done a read within an age", &light, |io, request| match request {
+        ("n2 has not completed a read within an age", &light, |io, request| match request {
             Request::ReadWithin { id, .. } if io.id() == 2 => reply(io, id, Reply::Refused),
             other => Some(other),
         }),
-        ("n2 has not done a step of a feed", &light, |io, request| match request {
+        ("n2 has not completed a step of a feed", &light, |io, request| match request {
             Request::Feed { id, from } if io.id() == 2 => page(io, id, Ok(from)),
             other => Some(other),
         }),

@@ -161,8 +161,8 @@ impl Facts {
             "Heartbeat" => format!("a heartbeat (term {term}, commit {})", self.commit.unwrap_or(0)),
             "HeartbeatAnswer" => format!("an answer to a heartbeat (term {term})"),
             "StaleTerm" => format!("the news that the term is {term}"),
-            "ReadIndex" => format!("the question from which entry on it may read (term {term})"),
-            "ReadIndexAnswer" => format!("the leave to read from entry {index} on (term {term})"),
+            "ReadIndex" => format!("a request for a read index (term {term})"),
+            "ReadIndexAnswer" => format!("the read index {index} (term {term})"),
             "Abstention" => {
                 format!("the question how long the log is, since its own is damaged (term {term})")
             }
@@ -172,12 +172,12 @@ impl Facts {
             "ForwardAnswer" => format!("a refused command of a client (term {term})"),
             "SnapshotChunk" => format!("{count} bytes of a snapshot through entry {index} (term {term})"),
             "SnapshotChunkAnswer" if is_yes => format!("an acknowledgement of {count} bytes of a snapshot"),
-            "SnapshotChunkAnswer" => "the news that a snapshot must begin anew".to_owned(),
+            "SnapshotChunkAnswer" => "a request to restart a snapshot transfer".to_owned(),
             "TimeoutNow" => format!("the request to take over the leadership (term {term})"),
             "NotMember" => format!("the news that it is no member any more, by entry {index}"),
             "Claim" => format!("a claim to the leadership (term {term})"),
-            "Recall" => format!("the question what is known of it (term {term})"),
-            "RecallAnswer" => format!("what it knows of it (term {term})"),
+            "Recall" => format!("a rollback check (term {term})"),
+            "RecallAnswer" => format!("an answer to a rollback check (term {term})"),
             "StateDigest" => format!("the digest of its state at entry {index}"),
             "SnapshotRequest" => format!("a request for a snapshot through entry {index} or later"),
             "Quiesce" => format!("a last heartbeat before silence (term {term})"),

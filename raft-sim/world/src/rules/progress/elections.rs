@@ -218,7 +218,7 @@ impl Elections {
             && running.replica.advice().is_none()
         {
             let what = format!(
-                "n{} answers n{} too late for an election, and that names no setting",
+                "n{} answers n{} too late for an election, and the candidate gives no advice about it",
                 from + 1,
                 node + 1
             );
@@ -273,7 +273,11 @@ pub(crate) fn check_outsiders(scene: Scene<'_>, core: u16, members: u16) -> Resu
     let lost = scene.cluster.lost_quorum.map_or(0, |lost| lost.lost);
     match nodes_of(core & !members & !lost).find(|node| campaigns_on(node) && asks_a_member(node)) {
         Some(node) => {
-            let what = format!("n{} campaigns on, and is no member: {}", node + 1, scene.state_of(core));
+            let what = format!(
+                "n{} keeps campaigning, although it is not a member: {}",
+                node + 1,
+                scene.state_of(core)
+            );
             Err(Breach::new(FailureKind::Liveness, "outsider", what).at(node))
         }
         None => Ok(()),

@@ -153,7 +153,8 @@ impl Headways {
             notes.stood_still(still * 100 / bound);
             if still > bound {
                 let state = scene.state_of(nodes);
-                let what = format!("n{} is well and has stood still for {still} us: {state}", node + 1);
+                let what =
+                    format!("n{} is healthy, but has made no progress for {still} us: {state}", node + 1);
                 return Err(Breach::new(FailureKind::Liveness, "standstill", what).at(node));
             }
         }

@@ -138,7 +138,7 @@ fn check_memory(scene: Scene<'_>, notes: &mut Notes<'_>, node: usize) -> Result<
 }
 
 fn too_much(node: usize, (part, bytes, most): (&str, u64, u64)) -> Breach {
-    let what = format!("n{} keeps {bytes} bytes of {part}; {most} will do", node + 1);
+    let what = format!("n{} keeps {bytes} bytes of {part}; the limit is {most}", node + 1);
     Breach::new(FailureKind::Liveness, "memory", what)
 }
 

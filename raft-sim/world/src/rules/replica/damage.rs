@@ -35,7 +35,7 @@ impl Damage {
                 if (*error != WireError::Inconsistent || !may_contradict(scene, packet))
                     && knows_its_kind(scene, node, packet) =>
             {
-                ("intact-datagram", node, format!("refuses a datagram that is whole: {error}"))
+                ("intact-datagram", node, format!("rejects an intact datagram: {error}"))
             }
             // A later snapshot may have replaced its file.
             Fact::RestoreFailed { node, last }
@@ -75,7 +75,7 @@ impl Damage {
             Fact::Recovers { node, restored, .. }
                 if restored.hard_state().abstaining && !nodes[node].damaged =>
             {
-                ("abstaining", node, "abstains, and its disk is whole".to_owned())
+                ("abstaining", node, "abstains, although its disk is intact".to_owned())
             }
             // It might have voted.
             Fact::ReadRuin { node, files, starts: true } => (
@@ -86,7 +86,7 @@ impl Damage {
             Fact::FoundDamage { node, damaged, has_failed: false }
                 if !nodes[node].rotten.contains(&damaged.name()) =>
             {
-                ("scrub", node, format!("reports damage in a file that is whole: {damaged}"))
+                ("scrub", node, format!("reports damage in an intact file: {damaged}"))
             }
             // It may stop again: other members may have heard of higher boots.
             Fact::Stopped { node, reason: StopReason::SetBack { witness } } if nodes[node].was_set_back => {

@@ -205,7 +205,7 @@ fn check_witness(scene: Scene<'_>, node: usize, index: Index) -> Result<(), Brea
     {
         return Ok(());
     }
-    Err(diverged(node, &format!("has copied a state at {at}, and speaks for it at {index} already")))
+    Err(diverged(node, &format!("has copied a state at {at}, and already sends its digest for {index}")))
 }
 
 /// The number of the last digest that a node took, counted from the beginning of the log.

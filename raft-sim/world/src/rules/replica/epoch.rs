@@ -21,7 +21,7 @@ pub(in crate::rules) fn see(fact: Fact<'_>) -> Result<(), Breach> {
 
 /// No cluster can be founded on a whole disk.
 pub(crate) fn not_founded(node: usize) -> Breach {
-    let what = format!("no cluster can be founded on the disk of n{}, which is a member", node + 1);
+    let what = format!("a forced bootstrap fails on the disk of n{}, which is a member", node + 1);
     Breach::new(FailureKind::Invariant, "epoch", what).at(node)
 }
 

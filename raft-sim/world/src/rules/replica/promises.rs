@@ -80,8 +80,11 @@ impl Recall {
         if !is_promise || !self.has_asked || now >= self.until {
             return Ok(());
         }
-        let what =
-            format!("n{} sends {} before anybody has told what is known of it", node + 1, message.name());
+        let what = format!(
+            "n{} sends {} before any member has answered its rollback check",
+            node + 1,
+            message.name()
+        );
         Err(Breach::new(FailureKind::Invariant, "recall-first", what))
     }
 }

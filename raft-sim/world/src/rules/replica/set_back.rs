@@ -102,7 +102,7 @@ impl RollbackChecks {
                 let runs = |_: &Member| scene.running(node).is_some_and(|it| it.replica.stopped().is_none());
                 if let Some(member) = self.untold[node].take().filter(runs) {
                     let what = format!(
-                        "n{} hears a new start of {member}, and does not tell it what it had promised",
+                        "n{} sees that {member} has restarted, and does not remind it of the entries that it had acknowledged",
                         node + 1
                     );
                     return Err(Breach::new(FailureKind::Invariant, "set-back", what));
@@ -154,7 +154,7 @@ impl RollbackChecks {
         let is_due = |other: &usize| self.questions[node][*other] == Question::Due;
         let Some(other) = (0..scene.cluster.nodes.len()).find(is_due) else { return Ok(()) };
         let what = format!(
-            "n{} votes, and has not asked n{} what is known of it, although that one is up and has never answered",
+            "n{} votes without repeating its rollback check at n{}, which is running and has never answered it",
             node + 1,
             other + 1
         );
@@ -168,7 +168,7 @@ impl RollbackChecks {
             return Ok(());
         }
         let what =
-            format!("the disk of n{} was rolled back, and it goes on without having asked anybody", node + 1);
+            format!("the disk of n{} was rolled back, and the node runs without a rollback check", node + 1);
         Err(Breach::new(FailureKind::Invariant, "set-back", what))
     }
 }

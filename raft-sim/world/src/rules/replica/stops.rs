@@ -42,7 +42,7 @@ fn check_stop(scene: Scene<'_>, node: usize, by: StopCause, is_lost: bool) -> Re
         Some(reason) => {
             Breach::new(FailureKind::Invariant, "stopped", format!("n{} stopped: {reason}", node + 1))
         }
-        None => errors::refused(node, &"it takes its version for too old"),
+        None => errors::refused(node, &"it considers its own version too old"),
     })
 }
 
