@@ -273,11 +273,8 @@ pub(crate) fn check_outsiders(scene: Scene<'_>, core: u16, members: u16) -> Resu
     let lost = scene.cluster.lost_quorum.map_or(0, |lost| lost.lost);
     match nodes_of(core & !members & !lost).find(|node| campaigns_on(node) && asks_a_member(node)) {
         Some(node) => {
-            let what = format!(
-                "n{} keeps campaigning, although it is not a member: {}",
-                node + 1,
-                scene.state_of(core)
-            );
+            let state = scene.state_of(core);
+            let what = format!("n{} keeps campaigning, although it is not a member: {state}", node + 1);
             Err(Breach::new(FailureKind::Liveness, "outsider", what).at(node))
         }
         None => Ok(()),

@@ -58,11 +58,8 @@ fn knows_its_followers(scene: Scene<'_>, leader: usize, core: u16) -> bool {
 
 /// The leader has not stayed.
 pub(crate) fn not_stayed(scene: Scene<'_>, core: u16, Leadership { leader, term }: Leadership) -> Breach {
-    let what = format!(
-        "n{} led in {term} and lost the leadership of an idle cluster: {}",
-        leader + 1,
-        scene.state_of(core)
-    );
+    let state = scene.state_of(core);
+    let what = format!("n{} led in {term} and lost the leadership of an idle cluster: {state}", leader + 1);
     // One failure of this rule is unexplained, and no plan reproduces it: with seed 55510052 at commit 452924a9, one of two distant voters
     // started a new term in an idle cluster.
     Breach::new(FailureKind::Liveness, "idle", what).at(leader)

@@ -79,12 +79,10 @@ fn check_told(scene: Scene<'_>, node: usize) -> Result<(), Breach> {
     if told.snapshot == snapshot && room.is_some_and(|room| room.iter().take(SECTOR).all(|byte| *byte == 0)) {
         return Ok(());
     }
-    Err(broken(
-        node,
-        &format!(
-            "reports {told:?}, but has less free space in its segment, or a snapshot of {snapshot} bytes"
-        ),
-    ))
+    let does = format!(
+        "reports {told:?}, but has less free space in its segment, or a snapshot of {snapshot} bytes"
+    );
+    Err(broken(node, &does))
 }
 
 /// An operation fails, since the disk is too small by so many bytes.

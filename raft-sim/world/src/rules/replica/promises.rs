@@ -80,11 +80,8 @@ impl Recall {
         if !is_promise || !self.has_asked || now >= self.until {
             return Ok(());
         }
-        let what = format!(
-            "n{} sends {} before any member has answered its rollback check",
-            node + 1,
-            message.name()
-        );
+        let name = message.name();
+        let what = format!("n{} sends {name} before any member has answered its rollback check", node + 1);
         Err(Breach::new(FailureKind::Invariant, "recall-first", what))
     }
 }
