@@ -98,7 +98,7 @@ impl Cluster<'_> {
         let mut copy = disk.clone();
         segments().take(older).for_each(|name| _ = copy.lose(name));
         if self.after_power_loss(copy).is_ok() {
-            return broken("disk-use", node, format_args!("keeps {older} segments that no start needs"));
+            return broken("disk-use", node, &format!("keeps {older} segments that no start needs"));
         }
         Ok(())
     }
@@ -148,7 +148,7 @@ impl Cluster<'_> {
         if kept(disk.read(file)) == kept(disk.durable(file)) {
             return Ok(());
         }
-        broken("snapshot", node, format_args!("would keep a part of a snapshot whose sync has failed"))
+        broken("snapshot", node, "would keep a part of a snapshot whose sync has failed")
     }
 
     /// The replica has no action left.
@@ -164,22 +164,15 @@ impl Cluster<'_> {
         let (Ok(found), Some(process)) = (found, &self.nodes[node].process) else { return Ok(()) };
         self.rules.check_at_rest(node, &found, process.replica.raft())?;
         if found.entries().iter().map(Entry::size).sum::<u64>() > self.settings.journal.recovered_bytes_max {
-            return broken(
-                "memory",
-                node,
-                format_args!("would start with more entries than `recovered_bytes_max`"),
-            );
+            return broken("memory", node, "would start with more entries than `recovered_bytes_max`");
         }
         // Dice of its own, so that an audit does not change the walk.
         if audit != Audit::Whole
             && let Some(sectors) = zero_end(&mut disk, &mut Dice(!self.dice.0))
             && self.after_power_loss(disk).is_ok_and(|left| left.last() != found.last())
         {
-            return broken(
-                "damaged-start",
-                node,
-                format_args!("does not notice that its sealed log lacks its last {sectors} sectors"),
-            );
+            let what = format!("does not notice that its sealed log lacks its last {sectors} sectors");
+            return broken("damaged-start", node, &what);
         }
         Ok(())
     }

@@ -84,7 +84,7 @@ impl Cluster<'_> {
             }
         }
         self.rules.check_survivable()?;
-        broken("liveness", entry, format_args!("and its cluster have nothing to do, and do not come to rest"))
+        broken("liveness", entry, "and its cluster have nothing to do, and do not come to rest")
     }
 
     /// After a snapshot, a disk has no more log than `trailing_entries` need.
@@ -111,13 +111,9 @@ impl Cluster<'_> {
         }
         let files = self.nodes[node].disk.names().filter(|it| it.starts_with(SEGMENTS)).count();
         let bytes = self.replica(node).map_or(0, |it| cached(it.raft()));
-        broken(
-            "disk-use",
-            node,
-            format_args!(
-                "keeps more log than its settings say: {bytes} bytes in memory, and {files} segments"
-            ),
-        )
+        let what =
+            format!("keeps more log than its settings say: {bytes} bytes in memory, and {files} segments");
+        broken("disk-use", node, &what)
     }
 
     /// The operator repeats an order until it has had its effect.
@@ -131,11 +127,7 @@ impl Cluster<'_> {
             self.wait(1)?;
         }
         self.rules.check_survivable()?;
-        broken(
-            "liveness",
-            self.leader().unwrap_or_default(),
-            format_args!("{lack}, in a cluster without faults"),
-        )
+        broken("liveness", self.leader().unwrap_or_default(), &format!("{lack}, in a cluster without faults"))
     }
 
     /// The others must serve without it.
@@ -153,7 +145,7 @@ impl Cluster<'_> {
             let Some((node, lack)) = self.unsettled() else { break };
             if beats == BEATS_MAX {
                 self.rules.check_survivable()?;
-                return broken("liveness", node, format_args!("{lack}, long after the faults have ended"));
+                return broken("liveness", node, &format!("{lack}, long after the faults have ended"));
             }
             // Only a request shows a quiet cluster that it has no leader.
             if self.settings.replica.raft.quiescence && self.leader().is_none() && beats % 8 == 7 {
@@ -182,7 +174,7 @@ impl Cluster<'_> {
             self.wait(1)?;
         }
         self.rules.check_survivable()?;
-        broken("liveness", node, format_args!("serves no request in a cluster without faults"))
+        broken("liveness", node, "serves no request in a cluster without faults")
     }
 
     /// The first node from this one on that is a member, and knows the others.

@@ -28,7 +28,7 @@ const FORGIVEN: u64 = 2 * ELECTION_TIMEOUT / HEARTBEAT;
 const SCRUB_RATE: u64 = 1 << 16;
 
 fn demand(holds: bool, rule: &str, node: usize, lack: &str) -> Verdict {
-    if holds { Ok(()) } else { broken(rule, node, format_args!("{lack}, in a cluster at rest")) }
+    if holds { Ok(()) } else { broken(rule, node, &format!("{lack}, in a cluster at rest")) }
 }
 
 impl Cluster<'_> {

@@ -130,11 +130,8 @@ impl Spare<'_> {
 
     fn check(&self, mistake: Option<String>) -> Verdict {
         let Some(mistake) = mistake else { return Ok(()) };
-        broken(
-            "damaged-start",
-            self.node,
-            format_args!("{mistake}, on a copy of its disk after {}", self.steps.join(", ")),
-        )
+        let what = format!("{mistake}, on a copy of its disk after {}", self.steps.join(", "));
+        broken("damaged-start", self.node, &what)
     }
 
     fn compare(&mut self, before: &Restored, after: &Start, harm: Harm) -> Verdict {

@@ -52,7 +52,7 @@ impl Cluster<'_> {
         {
             return Ok(());
         }
-        broken("damaged-start", node, format_args!("does not refuse to start with {with}"))
+        broken("damaged-start", node, &format!("does not refuse to start with {with}"))
     }
 
     /// A forced bootstrap of a copy. If the program can't read it, a whole member must still start, with all that it had.
@@ -74,16 +74,11 @@ impl Cluster<'_> {
             (Err(_), Err(_)) => before.hard_state().abstaining,
         };
         if is_right {
-            Ok(())
-        } else {
-            broken(
-                "restore",
-                node,
-                format_args!(
-                    "is harmed by the forced bootstrap of an earlier program, which ends in {result:?}"
-                ),
-            )
+            return Ok(());
         }
+        let what =
+            format!("is harmed by the forced bootstrap of an earlier program, which ends in {result:?}");
+        broken("restore", node, &what)
     }
 
     /// It may replay a log of old commands, unless a read fails.
@@ -105,6 +100,6 @@ impl Cluster<'_> {
             }
             Err(error) => !error.to_string().is_empty(),
         };
-        if is_right { Ok(()) } else { broken("stored-log", node, format_args!("replays what it can't read")) }
+        if is_right { Ok(()) } else { broken("stored-log", node, "replays what it can't read") }
     }
 }

@@ -154,11 +154,7 @@ impl Cluster<'_> {
         for handled in 0..inputs {
             let Some((node, input)) = self.inputs.next(&mut self.dice) else { break };
             if handled >= self.at_once_max() {
-                return broken(
-                    "busy-loop",
-                    node,
-                    format_args!("gets inputs without end, while no time passes"),
-                );
+                return broken("busy-loop", node, "gets inputs without end, while no time passes");
             }
             self.log.inputs += 1;
             self.watch(node, input)?;
@@ -196,7 +192,7 @@ impl Cluster<'_> {
                     Err(violation) => self.rules.violated(node, &violation)?,
                 }
                 if matched.is_some_and(|before| before < matched_sum(replica.raft())) {
-                    return broken("void-message", node, format_args!("counts an answer of an earlier term"));
+                    return broken("void-message", node, "counts an answer of an earlier term");
                 }
             }
             Input::Datagram(from, bytes) => return self.receive(node, from, &bytes),
@@ -269,7 +265,7 @@ impl Cluster<'_> {
                     replica.repair(&damaged);
                 }
                 if process.scrubber.next_tick().is_none() {
-                    return broken("scrub", node, format_args!("plans no further job for its scrubber"));
+                    return broken("scrub", node, "plans no further job for its scrubber");
                 }
             }
         }
@@ -334,7 +330,7 @@ impl Cluster<'_> {
             }
             return self.audit(node);
         }
-        broken("busy-loop", node, format_args!("has actions without end"))
+        broken("busy-loop", node, "has actions without end")
     }
 
     fn act(&mut self, node: usize, action: ActionOf<Erased>) -> Verdict {
@@ -348,11 +344,8 @@ impl Cluster<'_> {
                 if process.level < level_of(&envelope.message)
                     || logged.any(|it| it.1.feature_level > process.config.feature_level)
                 {
-                    return broken(
-                        "feature-level",
-                        node,
-                        format_args!("sends {} at a level that a version lacks", envelope.message.name()),
-                    );
+                    let what = format!("sends {} at a level that a version lacks", envelope.message.name());
+                    return broken("feature-level", node, &what);
                 }
                 let is_promise = self.rules.sent(node, &envelope, process.replica.raft())?;
                 let ends_repair = self.rules.ends_repair(node, &envelope);
@@ -417,11 +410,8 @@ impl Cluster<'_> {
         let (before, from) = (unsynced(&mut process.applier), process.applier.applied());
         let worked = process.applier.run(work, &mut read, &mut || self.dice.one_in(6));
         if before >= self.settings.replica.snapshot_after_bytes && unsynced(&mut process.applier) > before {
-            return broken(
-                "snapshot-due",
-                node,
-                format_args!("applies more, while its store has not synced {before} bytes"),
-            );
+            let what = format!("applies more, while its store has not synced {before} bytes");
+            return broken("snapshot-due", node, &what);
         }
         let is_whole = Store::of(&mut process.applier).is_none_or(|store| !store.is_failing());
         let index = is_whole.then(|| process.applier.applied());

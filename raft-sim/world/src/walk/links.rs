@@ -26,11 +26,7 @@ impl Cluster<'_> {
         };
         links.handle_feature_level(level);
         if let Err(error) = links.send(now, &envelope) {
-            return broken(
-                "message-size",
-                node,
-                format_args!("can't send {}: {error}", envelope.message.name()),
-            );
+            return broken("message-size", node, &format!("can't send {}: {error}", envelope.message.name()));
         }
         self.transmit(node);
         Ok(())

@@ -201,7 +201,7 @@ impl Pair<'_> {
         let is_in_order =
             |lane| self.arrived.iter().filter(|it| *it % LANES == lane).is_sorted_by(|one, next| one < next);
         if may_link && !(0..LANES).all(is_in_order) {
-            return broken("link", 1 - node, format_args!("gets a message of a lane twice, or too early"));
+            return broken("link", 1 - node, "gets a message of a lane twice, or too early");
         }
         self.log.counts.tally(Tally::WalkLinkCalms);
         Ok(())
@@ -214,7 +214,7 @@ impl Pair<'_> {
             }
             self.beat(HEARTBEAT + self.path.latency)?;
         }
-        broken("liveness", node, format_args!("{lack}, on a path without faults"))
+        broken("liveness", node, &format!("{lack}, on a path without faults"))
     }
 
     fn queue_bytes(&self) -> u64 {
@@ -247,11 +247,11 @@ impl Pair<'_> {
                 return self.hosts.iter().enumerate().try_for_each(|(node, host)| {
                     let checked =
                         host.links.as_ref().map_or(host.decoder.check_invariants(), Links::check_invariants);
-                    checked.or_else(|what| broken("core", node, format_args!("breaks an invariant: {what}")))
+                    checked.or_else(|what| broken("core", node, &format!("breaks an invariant: {what}")))
                 });
             }
         }
-        broken("busy-loop", 0, format_args!("and its peer have datagrams or timers without end"))
+        broken("busy-loop", 0, "and its peer have datagrams or timers without end")
     }
 
     fn send(&mut self, node: usize, kind: usize, bytes: u64) -> Verdict {
@@ -274,19 +274,14 @@ impl Pair<'_> {
         self.log
             .note(node, &|| format!("sends message {number}: {} of {bytes} bytes", envelope.message.name()));
         self.sent.push(envelope);
-        result.or_else(|error| {
-            broken("message-size", node, format_args!("can't send {bytes} bytes: {error}"))
-        })?;
+        result
+            .or_else(|error| broken("message-size", node, &format!("can't send {bytes} bytes: {error}")))?;
         datagrams.into_iter().try_for_each(|datagram| self.transmit(node, datagram))
     }
 
     fn transmit(&mut self, node: usize, datagram: Vec<u8>) -> Verdict {
         if datagram.len() > self.hosts[node].config.datagram_bytes_max {
-            return broken(
-                "message-size",
-                node,
-                format_args!("sends a datagram of {} bytes", datagram.len()),
-            );
+            return broken("message-size", node, &format!("sends a datagram of {} bytes", datagram.len()));
         }
         let (path, d) = (self.path, &mut self.dice);
         if d.below(64) < path.kept {
@@ -312,7 +307,7 @@ impl Pair<'_> {
             // An offer of a link.
             Err(WireError::Malformed) if host.links.is_none() => {}
             Err(error) => {
-                return broken("intact-datagram", node, format_args!("refuses a datagram: {error}"));
+                return broken("intact-datagram", node, &format!("refuses a datagram: {error}"));
             }
         }
         self.poll(node)
@@ -325,7 +320,7 @@ impl Pair<'_> {
         if self.sent.get(number) == Some(envelope) {
             Ok(())
         } else {
-            broken("link", node, format_args!("gets a message that nobody has sent"))
+            broken("link", node, "gets a message that nobody has sent")
         }
     }
 
@@ -345,7 +340,7 @@ impl Pair<'_> {
                 return Ok(());
             }
         }
-        broken("busy-loop", node, format_args!("has datagrams without end"))
+        broken("busy-loop", node, "has datagrams without end")
     }
 }
 

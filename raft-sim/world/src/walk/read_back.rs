@@ -32,11 +32,8 @@ pub(super) fn check_work(
     if is_true {
         return Ok(());
     }
-    broken(
-        "stored-log",
-        node,
-        format_args!("reports other entries than it has applied, from index {from} to {to}"),
-    )
+    let what = format!("reports other entries than it has applied, from index {from} to {to}");
+    broken("stored-log", node, &what)
 }
 
 impl Cluster<'_> {
@@ -45,7 +42,7 @@ impl Cluster<'_> {
         let Node { process: Some(process), disk, .. } = &self.nodes[node] else { return Ok(()) };
         let (replica, through) = (&process.replica, process.replica.applied());
         if process.applier.session_count() > self.settings.replica.sessions_max {
-            return broken("session-table", node, format_args!("has more sessions than its limit"));
+            return broken("session-table", node, "has more sessions than its limit");
         }
         let (start, covered) = (replica.raft().standing().log_start, replica.raft().snapshot_last().index);
         let from = start.max(Index(through.0.saturating_sub(ENTRIES)));
@@ -59,7 +56,7 @@ impl Cluster<'_> {
             && replay_directory(disk, Plain(self.settings.ledger.clone()), &self.settings.replica)
                 .is_ok_and(|replayed| replayed.state.0.balance() != due)
         {
-            return broken("stored-log", node, format_args!("has a directory that replays to another state"));
+            return broken("stored-log", node, "has a directory that replays to another state");
         }
         let read = replica
             .read_back(from, through, u64::MAX)
@@ -69,11 +66,7 @@ impl Cluster<'_> {
             && entries.iter().filter(|it| it.index > covered).map(Entry::size).sum::<u64>()
                 > replica.raft().applied_since_snapshot()
         {
-            return broken(
-                "snapshot-due",
-                node,
-                format_args!("counts too few bytes since its last snapshot"),
-            );
+            return broken("snapshot-due", node, "counts too few bytes since its last snapshot");
         }
         if let Loaded::Entries(entries) = read.loaded()
             && entries.iter().map(|entry| entry.index.0).eq(from.0..=through.0)
@@ -81,11 +74,7 @@ impl Cluster<'_> {
         {
             return Ok(());
         }
-        broken(
-            "stored-log",
-            node,
-            format_args!("reads other entries from {from} on than clients have asked for"),
-        )
+        broken("stored-log", node, &format!("reads other entries from {from} on than clients have asked for"))
     }
 
     fn was_asked(&self, entry: &Entry) -> bool {

@@ -53,7 +53,7 @@ impl Cluster<'_> {
             let mut played = match replay::<Plain<Ledger>>(file, None) {
                 Ok(played) => played,
                 Err(error) => {
-                    return broken("recording", node, format_args!("can't read its recording: {error}"));
+                    return broken("recording", node, &format!("can't read its recording: {error}"));
                 }
             };
             before.iter().for_each(|before| played.check_follows(before));
@@ -61,26 +61,18 @@ impl Cluster<'_> {
                 Some(failure) if process.was_damaged && failure.kind == FailureKind::Nondeterminism => break,
                 None if played.ending == Some(Ending::Whole) => before = Some(played),
                 Some(_) | None => {
-                    return broken("recording", node, format_args!("can't replay its recording: {played}"));
+                    return broken("recording", node, &format!("can't replay its recording: {played}"));
                 }
             }
             let is_spoiled = self.dice.one_in(4) && !process.was_damaged;
             self.log.counts.tally_many(Tally::RecordingsSpoiled, is_spoiled.into());
             if is_spoiled && !notices_damage(file, &mut self.dice) {
-                return broken(
-                    "recording",
-                    node,
-                    format_args!("does not notice that its recording is damaged"),
-                );
+                return broken("recording", node, "does not notice that its recording is damaged");
             }
             if self.dice.one_in(4) {
                 let error = replay::<Plain<Ledger>>(&of_other_version(file, &mut self.dice), None).err();
                 if error.is_none_or(|error| error.to_string().is_empty()) {
-                    return broken(
-                        "recording",
-                        node,
-                        format_args!("does not refuse a recording of another version"),
-                    );
+                    return broken("recording", node, "does not refuse a recording of another version");
                 }
             }
         }

@@ -83,7 +83,7 @@ impl Cluster<'_> {
             way = WayBack::State { bytes: &state.0, last: LogId { term, index: Index(1 << 40) } };
         }
         if let Err(error) = self.insist_on(node, &mut survivor, way)? {
-            return broken("restore", node, format_args!("can't restore its backup: {error}"));
+            return broken("restore", node, &format!("can't restore its backup: {error}"));
         }
         self.log.counts.tally(Tally::BackupsRestored);
         self.begin_cluster(node, survivor, Some((ledger.balance(), ledger.time)), lost_time, AHEAD_LEAST)
@@ -142,26 +142,19 @@ impl Cluster<'_> {
             Ok(()) => {}
             Err(BootstrapError::Member(_)) if !is_member => return Ok(()),
             Err(BootstrapError::Misfit(Misfit::Behind { .. })) if may_misfit => return Ok(()),
-            Err(error) => return broken("restore", node, format_args!("can't force a bootstrap: {error}")),
+            Err(error) => return broken("restore", node, &format!("can't force a bootstrap: {error}")),
         }
         let (last, has_warned) = survivor.kept.unwrap_or_default();
         if !has_warned && after.as_ref().is_none_or(|it| it.hard_state().abstaining) {
-            return broken(
-                "restore",
-                node,
-                format_args!("does not warn that its damaged disk may lack writes"),
-            );
+            return broken("restore", node, "does not warn that its damaged disk may lack writes");
         }
         // A snapshot of a later term may have arrived, and replaces a longer log.
         let is_committed = self.rules.is_committed(last);
         let logged = logged.filter(|(term, _)| !is_committed || last.term <= *term).map(|(_, end)| end);
         let intact = covered.map(|snapshot| snapshot.last.index).max(logged).unwrap_or_default().max(stored);
         if last.index < intact {
-            return broken(
-                "restore",
-                node,
-                format_args!("keeps its log through {last}, although index {intact} is intact"),
-            );
+            let what = format!("keeps its log through {last}, although index {intact} is intact");
+            return broken("restore", node, &what);
         }
         self.log.counts.tally(Tally::CopiesRestored);
         self.log.counts.tally_many(
@@ -190,7 +183,7 @@ impl Cluster<'_> {
         });
         if later.index < direct.index && self.rules.is_committed(direct) {
             let what = format!("keeps its log through {later} after a start, and through {direct} without");
-            return broken("restore", node, format_args!("{what}"));
+            return broken("restore", node, &what);
         }
         Ok(())
     }
@@ -226,7 +219,7 @@ impl Cluster<'_> {
         if is_refused && !self.read(&survivor.disk).is_ok_and(|it| !could_start || is_done(&it)) {
             return Ok(());
         }
-        broken("restore", node, format_args!("does not refuse to begin a cluster with {with}"))
+        broken("restore", node, &format!("does not refuse to begin a cluster with {with}"))
     }
 
     /// Repeats an attempt until no crash ends it. No process may start from a disk on which it is half done.
@@ -248,7 +241,7 @@ impl Cluster<'_> {
             match self.read(&survivor.disk) {
                 Ok(found) if is_done(&found) => return Ok(Ok(())),
                 Ok(_) if is_new || stored(survivor) != before => {
-                    broken("restore", node, format_args!("could start from a restore that is half done"))?
+                    broken("restore", node, "could start from a restore that is half done")?
                 }
                 Ok(_) | Err(_) => {}
             }
@@ -275,7 +268,7 @@ impl Cluster<'_> {
             .or_else(|| Some(in_memory()?.state.0));
         let found = self.read(&disk).ok().filter(|found| found.base().index >= ahead);
         let Some((found, ledger)) = found.zip(ledger) else {
-            return broken("restore", node, format_args!("has no new log after index {ahead}"));
+            return broken("restore", node, &format!("has no new log after index {ahead}"));
         };
         // An attempt that is repeated may add the lost time again.
         let is_due = |(balance, time): (Balance, Option<Time>)| {
@@ -284,11 +277,7 @@ impl Cluster<'_> {
             balance == ledger.balance() && times.contains(&ledger.time)
         };
         if !due.is_none_or(is_due) {
-            return broken(
-                "restore",
-                node,
-                format_args!("begins a cluster with another state or time than it had"),
-            );
+            return broken("restore", node, "begins a cluster with another state or time than it had");
         }
         self.log.note(node, &|| format!("begins a new cluster after {}", found.base()));
         self.log.now = self.log.now.max(ledger.time.unwrap_or_default().as_micros());
@@ -312,7 +301,7 @@ impl Cluster<'_> {
         (self.nodes[node].disk, self.nodes[node].store) = (disk, store);
         self.come_to_rest(node)?;
         if self.nodes[node].process.as_ref().is_some_and(|it| it.applier.session_count() > 0) {
-            return broken("restore", node, format_args!("keeps sessions of the lost cluster"));
+            return broken("restore", node, "keeps sessions of the lost cluster");
         }
         if self.dice.one_in(2) { self.join_all() } else { Ok(()) }
     }

@@ -9,8 +9,6 @@ mod requests;
 mod status;
 mod times;
 
-use std::fmt::Arguments;
-
 use raft_core::message::{Envelope, Message, MessageClass, RequestVote};
 use raft_core::replica::Replica;
 use raft_core::replica::erased::Erased;
@@ -47,12 +45,9 @@ pub(super) type Verdict = Result<(), End>;
 
 /// `what` goes on after the name of the node.
 #[cold]
-pub(super) fn broken(rule: &str, node: usize, what: Arguments<'_>) -> Verdict {
-    let kind = if ["liveness", "busy-loop"].contains(&rule) {
-        FailureKind::Liveness
-    } else {
-        FailureKind::Invariant
-    };
+pub(super) fn broken(rule: &str, node: usize, what: &str) -> Verdict {
+    let is_liveness = ["liveness", "busy-loop"].contains(&rule);
+    let kind = if is_liveness { FailureKind::Liveness } else { FailureKind::Invariant };
     Err(End::Broken(Box::new(Breach::new(kind, rule, format!("n{} {what}", node + 1)).at(node))))
 }
 
@@ -253,7 +248,7 @@ impl Rules {
             let known = self.commits.range(..=raft.term()).map(|(_, id)| *id).max().unwrap_or_default();
             let due = known.min(*committed_at_start);
             if !holds(raft, due) {
-                return broken("abstaining", node, format_args!("ends its abstention without {due}"));
+                return broken("abstaining", node, &format!("ends its abstention without {due}"));
             }
         }
         let before = std::mem::replace(&mut self.records[node].process.last, last);
@@ -263,15 +258,11 @@ impl Rules {
         let quiet = &mut self.records[node].process.quiet;
         *quiet *= u8::from(before == last);
         if raft.is_quiet() && raft.is_leader() && others(raft.configuration(), node) & !*quiet != 0 {
-            return broken("quiet", node, format_args!("falls quiet before all its followers have agreed"));
+            return broken("quiet", node, "falls quiet before all its followers have agreed");
         }
         let known = std::mem::replace(&mut self.records[node].process.commit, commit);
         if commit < known {
-            return broken(
-                "monotonic",
-                node,
-                format_args!("lowers its commit index from {known} to {commit}"),
-            );
+            return broken("monotonic", node, &format!("lowers its commit index from {known} to {commit}"));
         }
         for id in (self.base.0.max(known.0 + 1)..=commit.0).filter_map(|index| raft.id_at(Index(index))) {
             if id.index == self.committed().next() && self.leaders.contains(&(raft.term(), node)) {
@@ -282,18 +273,12 @@ impl Rules {
                 if self.members().feature_level >= FeatureLevel::DURABLE_COMMITS
                     && raft.standing().durable < id.index
                 {
-                    return broken(
-                        "commit-quorum",
-                        node,
-                        format_args!("commits {id} before its own disk has it"),
-                    );
+                    let what = format!("commits {id} before its own disk has it");
+                    return broken("commit-quorum", node, &what);
                 }
             } else if !self.is_committed(id) {
-                return broken(
-                    "committed-never-lost",
-                    node,
-                    format_args!("takes {id} for committed, which it is not"),
-                );
+                let what = format!("takes {id} for committed, which it is not");
+                return broken("committed-never-lost", node, &what);
             }
         }
         Ok(())
@@ -314,11 +299,9 @@ impl Rules {
         }
         match self.leaders.iter().rfind(|(led, _)| *led == term) {
             Some((_, leader)) if *leader == node => Ok(()),
-            Some(_) => {
-                broken("election-safety", node, format_args!("is the second leader of term {}", term.0))
-            }
+            Some(_) => broken("election-safety", node, &format!("is the second leader of term {}", term.0)),
             None if self.commits.range(term..).next().is_none() && !holds(raft, last) => {
-                broken("leader-completeness", node, format_args!("leads without the committed entry {last}"))
+                broken("leader-completeness", node, &format!("leads without the committed entry {last}"))
             }
             None => {
                 self.leaders.push((term, node));
@@ -348,10 +331,10 @@ impl Rules {
         self.check_overdue(node, replica, reading, now)?;
         let process = &mut self.records[node].process;
         if process.unanswered.take().is_some_and(|asked| asked > process.answered) {
-            return broken("late-answer", node, format_args!("does not answer a heartbeat at once"));
+            return broken("late-answer", node, "does not answer a heartbeat at once");
         }
         if process.must_ask & !process.has_asked != 0 {
-            return broken("set-back", node, format_args!("leaves a member out of its rollback check"));
+            return broken("set-back", node, "leaves a member out of its rollback check");
         }
         Ok(())
     }
@@ -375,7 +358,7 @@ impl Rules {
         let is_told =
             |it: &RoleChange| (it.role, it.term, it.leader) == (standing.role, standing.term, raft.leader());
         if self.records[node].process.announced.as_ref().is_some_and(|it| !is_told(it)) {
-            return broken("core", node, format_args!("has not announced its role, term or leader"));
+            return broken("core", node, "has not announced its role, term or leader");
         }
         let due = self
             .configurations
@@ -383,15 +366,12 @@ impl Rules {
             .rfind(|(id, _)| id.index <= standing.commit)
             .filter(|(id, _)| id.index > Index(0));
         if due.is_some_and(|(_, due)| raft.configuration_at(standing.commit) != Some(due)) {
-            return broken(
-                "configuration",
-                node,
-                format_args!("has other members at index {} than the log", standing.commit),
-            );
+            let what = format!("has other members at index {} than the log", standing.commit);
+            return broken("configuration", node, &what);
         }
         replica
             .check_invariants()
-            .or_else(|what| broken("core", node, format_args!("breaks an invariant: {what}")))
+            .or_else(|what| broken("core", node, &format!("breaks an invariant: {what}")))
     }
 
     /// A backup and a stale read may be old, and are of a state that the cluster had.
@@ -400,7 +380,7 @@ impl Rules {
         {
             return Ok(());
         }
-        broken("restore", node, format_args!("takes a backup of {last}, and has another state"))
+        broken("restore", node, &format!("takes a backup of {last}, and has another state"))
     }
 
     pub(super) fn announced(&mut self, node: usize, change: &RoleChange) {
@@ -412,13 +392,13 @@ impl Rules {
         let is_among_members = self.members().names(envelope.from) && self.members().names(envelope.to);
         let Record { sent, process, .. } = &mut self.records[node];
         if process.has_failed {
-            broken("fail-stop", node, format_args!("sends {} after a failure", envelope.message.name()))?;
+            broken("fail-stop", node, &format!("sends {} after a failure", envelope.message.name()))?;
         }
         if vote_in(envelope).zip(sent.vote).is_some_and(|(new, old)| new.0 == old.0 && new.1 != old.1) {
-            broken("vote-once", node, format_args!("votes twice in term {}", envelope.message.term().0))?;
+            broken("vote-once", node, &format!("votes twice in term {}", envelope.message.term().0))?;
         }
         if process.lacks_target && matches!(envelope.message, Message::AppendAcknowledgement(_)) {
-            broken("abstaining", node, format_args!("acknowledges entries before it knows what repairs it"))?;
+            broken("abstaining", node, "acknowledges entries before it knows what repairs it")?;
         }
         process.answered = process.answered.max(
             envelope
@@ -517,11 +497,7 @@ impl Rules {
                     && vote != Some((it.term, from))
                     && raft.standing().vote == Some(from) =>
             {
-                return broken(
-                    "lease",
-                    node,
-                    format_args!("votes within an election timeout of a heartbeat"),
-                );
+                return broken("lease", node, "votes within an election timeout of a heartbeat");
             }
             _ => {}
         }
@@ -556,7 +532,7 @@ impl Rules {
         if is_old && !violation.to_string().is_empty() {
             Ok(())
         } else {
-            broken("violation", node, format_args!("reports: {violation}"))
+            broken("violation", node, &format!("reports: {violation}"))
         }
     }
 }

@@ -46,7 +46,7 @@ impl Cluster<'_> {
                 self.log.counts.tally(Tally::WalkEarlyTicks);
                 process.replica.tick(early);
                 if process.replica.poll_action().is_some() {
-                    return broken("early-tick", node, format_args!("acts at a tick before it is due"));
+                    return broken("early-tick", node, "acts at a tick before it is due");
                 }
             }
             if has_gone_back || process.replica.next_tick().is_some_and(|due| due <= now) {

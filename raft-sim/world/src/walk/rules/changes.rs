@@ -33,14 +33,10 @@ impl Rules {
     ) -> Verdict {
         let is_old =
             |it: &Member| place_of(*it) != node && self.records[node].process.levels[place_of(*it)].1 < to;
-        match present.members().find(is_old).filter(|_| to > present.feature_level) {
-            Some(old) => broken(
-                "feature-level",
-                node,
-                format_args!("raises the level, and {old} has not said that it knows it"),
-            ),
-            None => Ok(()),
-        }
+        let old = present.members().find(is_old).filter(|_| to > present.feature_level);
+        let Some(old) = old else { return Ok(()) };
+        let what = format!("raises the level, and {old} has not said that it knows it");
+        broken("feature-level", node, &what)
     }
 
     pub(in crate::walk) fn change_began(
@@ -74,7 +70,7 @@ impl Rules {
         let node = place_of(me);
         let changes = &mut self.records[node].process.changes;
         let Some(place) = changes.iter().position(|open| open.id == id) else {
-            return broken("change-ended", node, format_args!("ends a change that is not under way"));
+            return broken("change-ended", node, "ends a change that is not under way");
         };
         let Change { goal, term, before, is_cancelled, has_heard, .. } = changes.remove(place);
         let is_reached = self.configurations[before - 1..].iter().any(|(_, it)| {
@@ -99,7 +95,7 @@ impl Rules {
         if is_true {
             Ok(())
         } else {
-            broken("change-ended", node, format_args!("wrongly says of a change: {outcome}"))
+            broken("change-ended", node, &format!("wrongly says of a change: {outcome}"))
         }
     }
 
@@ -129,7 +125,7 @@ impl Rules {
         if elects_with(&Configuration::of_voters(&appended.voters), vote) {
             return Ok(());
         }
-        let what = format_args!("changes the voters, and those that answer it could not elect a leader");
+        let what = "changes the voters, and those that answer it could not elect a leader";
         broken("membership-change", node, what)
     }
 }

@@ -17,19 +17,12 @@ impl Rules {
             Ok(found) => found,
             Err(_) if *has_unread_rot => return Ok(()),
             Err(error) => {
-                return broken(
-                    "recovery-refused",
-                    node,
-                    format_args!("would not start after a power loss: {error}"),
-                );
+                let what = format!("would not start after a power loss: {error}");
+                return broken("recovery-refused", node, &what);
             }
         };
         if ends_repair && found.hard_state().abstaining {
-            return broken(
-                "abstaining",
-                node,
-                format_args!("says that it is repaired, and its disk does not"),
-            );
+            return broken("abstaining", node, "says that it is repaired, and its disk does not");
         }
         if !losses.is_empty() {
             return Ok(());
@@ -38,18 +31,11 @@ impl Rules {
         if stored.term < sent.term
             || sent.vote.is_some_and(|(term, vote)| term == stored.term && stored.vote != Some(vote))
         {
-            return broken(
-                "vote-durable",
-                node,
-                format_args!("promises a term or a vote that its disk lacks"),
-            );
+            return broken("vote-durable", node, "promises a term or a vote that its disk lacks");
         }
         if sent.entry.term == stored.term && found.last() < sent.entry {
-            return broken(
-                "ack-durable",
-                node,
-                format_args!("acknowledges {}, which its disk lacks", sent.entry),
-            );
+            let what = format!("acknowledges {}, which its disk lacks", sent.entry);
+            return broken("ack-durable", node, &what);
         }
         Ok(())
     }
@@ -70,7 +56,7 @@ impl Rules {
         if index < self.base || start.is_none_or(|start| self.is_committed(LogId { index, ..*start })) {
             return Ok(());
         }
-        broken("commit-quorum", node, format_args!("takes a replaced {index} for committed, if it {harm}"))
+        broken("commit-quorum", node, &format!("takes a replaced {index} for committed, if it {harm}"))
     }
 
     /// A disk without work has what its process has.
@@ -94,7 +80,7 @@ impl Rules {
         ];
         match parts.iter().find(|(is_same, _)| !is_same && !self.records[node].has_unread_rot) {
             Some((_, other)) => {
-                broken("stored-log", node, format_args!("has written all, and would start with {other}"))
+                broken("stored-log", node, &format!("has written all, and would start with {other}"))
             }
             None => self.check_knowledge(node, found),
         }
@@ -112,11 +98,7 @@ impl Rules {
         if kept >= due || is_overtaken || self.records[node].has_unread_rot {
             return Ok(());
         }
-        broken(
-            "waste",
-            node,
-            format_args!("has stored {due} bytes of a snapshot, and would go on after {kept}"),
-        )
+        broken("waste", node, &format!("has stored {due} bytes of a snapshot, and would go on after {kept}"))
     }
 
     /// A whole disk never knows less of the commit index, or of the promises of a member, than it once knew.
@@ -140,11 +122,8 @@ impl Rules {
                 })
         };
         if has.commit < had.commit || had.heard.iter().any(is_older) {
-            return broken(
-                "set-back",
-                node,
-                format_args!("would start without a commit index or a promise that its disk has had"),
-            );
+            let what = "would start without a commit index or a promise that its disk has had";
+            return broken("set-back", node, what);
         }
         Ok(())
     }

@@ -15,11 +15,8 @@ pub(in crate::walk) fn check_cut(node: usize, before: &Standing, raft: &Raft, co
     if snapshot == before.snapshot || raft.is_leader() || log_start > needless {
         return Ok(());
     }
-    broken(
-        "disk-use",
-        node,
-        format_args!("keeps its log from {log_start} on, and needs nothing through {needless}"),
-    )
+    let what = format!("keeps its log from {log_start} on, and needs nothing through {needless}");
+    broken("disk-use", node, &what)
 }
 
 impl Cluster<'_> {
@@ -42,10 +39,7 @@ impl Cluster<'_> {
         if !has_members || process.has_put_off || replica.is_damaged() || self.inputs.has_job(node) {
             return Ok(());
         }
-        broken(
-            "snapshot-due",
-            node,
-            format_args!("takes no snapshot, with {bytes} bytes applied since the last one"),
-        )
+        let what = format!("takes no snapshot, with {bytes} bytes applied since the last one");
+        broken("snapshot-due", node, &what)
     }
 }

@@ -24,14 +24,10 @@ impl Rules {
         record.has_unread_rot = false;
         let abstains = replica.raft().standing().abstaining;
         if record.losses.is_empty() && (abstains || replica.misfit().is_some()) {
-            return broken("damaged-start", node, format_args!("takes a whole disk or store for damaged"));
+            return broken("damaged-start", node, "takes a whole disk or store for damaged");
         }
         if stored > replica.raft().standing().last.index && !abstains {
-            return broken(
-                "set-back",
-                node,
-                format_args!("does not abstain, although its store is ahead of its log"),
-            );
+            return broken("set-back", node, "does not abstain, although its store is ahead of its log");
         }
         record.process.must_ask = super::others(replica.raft().configuration(), node);
         record.process.lacks_target = abstains;
@@ -46,13 +42,13 @@ impl Rules {
     pub(in crate::walk) fn check_promises(&self, node: usize, raft: &Raft) -> Verdict {
         let Promises { term, entry, .. } = self.records[node].sent;
         if raft.term() < term {
-            return broken("monotonic", node, format_args!("has forgotten term {}", term.0));
+            return broken("monotonic", node, &format!("has forgotten term {}", term.0));
         }
         if (raft.term() == entry.term || self.is_committed(entry))
             && !holds(raft, entry)
             && !raft.standing().abstaining
         {
-            return broken("ack-durable", node, format_args!("has lost {entry}, which it has acknowledged"));
+            return broken("ack-durable", node, &format!("has lost {entry}, which it has acknowledged"));
         }
         Ok(())
     }
@@ -76,7 +72,7 @@ impl Rules {
         if is_alone && was_alone && !self.records[node].losses.is_empty() && !error.to_string().is_empty() {
             return Err(End::QuorumLost);
         }
-        broken("recovery-refused", node, format_args!("does not start: {error}"))
+        broken("recovery-refused", node, &format!("does not start: {error}"))
     }
 
     pub(in crate::walk) fn stopped(
@@ -101,10 +97,10 @@ impl Rules {
             _ => false,
         };
         if !has_cause || reason.to_string().is_empty() {
-            return broken("stopped", node, format_args!("stops without a cause: {reason}"));
+            return broken("stopped", node, &format!("stops without a cause: {reason}"));
         }
         if self.requests.has_open(node) || !record.process.changes.is_empty() {
-            return broken("fail-stop", node, format_args!("stops, and leaves a request or a change open"));
+            return broken("fail-stop", node, "stops, and leaves a request or a change open");
         }
         Ok(())
     }
@@ -113,7 +109,7 @@ impl Rules {
         if self.records[node].losses.contains(&Loss::Rot) {
             Ok(())
         } else {
-            broken("scrub", node, format_args!("reports of a whole disk: {damaged}"))
+            broken("scrub", node, &format!("reports of a whole disk: {damaged}"))
         }
     }
 
@@ -121,7 +117,7 @@ impl Rules {
         if self.records[node].has_unread_rot && matches!(op, DiskOp::Remove { .. }) {
             return Ok(());
         }
-        broken("disk-operation", node, format_args!("can't {}: {error:?}", describe(op)))
+        broken("disk-operation", node, &format!("can't {}: {error:?}", describe(op)))
     }
 
     pub(in crate::walk) fn failed(&mut self, node: usize) {

@@ -145,7 +145,7 @@ impl Requests {
         now: u64,
     ) -> Verdict {
         let Some(place) = self.open[node].iter().position(|(open, ..)| *open == ticket) else {
-            return broken("outcome", node, format_args!("ends request {}, which is not open", ticket.0));
+            return broken("outcome", node, &format!("ends request {}, which is not open", ticket.0));
         };
         let (_, asked, end) = self.open[node].swap_remove(place);
         self.served += u64::from(matches!(outcome, Outcome::Done(_) | Outcome::Answer(..)));
@@ -188,7 +188,7 @@ impl Requests {
         if is_right {
             Ok(())
         } else {
-            broken(rule, node, format_args!("wrongly ends {asked:?} with {outcome:?}"))
+            broken(rule, node, &format!("wrongly ends {asked:?} with {outcome:?}"))
         }
     }
 
@@ -212,31 +212,21 @@ impl Requests {
                     } else {
                         "it was applied before"
                     };
-                    return broken(
-                        "outcome",
-                        node,
-                        format_args!("applies attempt {attempt}, although {why}"),
-                    );
+                    return broken("outcome", node, &format!("applies attempt {attempt}, although {why}"));
                 }
             } else if self.history.get(balance.commands) != Some(&balance) {
-                return broken(
-                    "state-machine-safety",
-                    node,
-                    format_args!("has another command {} than the others", balance.commands),
-                );
+                let what = format!("has another command {} than the others", balance.commands);
+                return broken("state-machine-safety", node, &what);
             }
         }
         if ledger.time > Some(Time::from_micros(now)) {
-            return broken("replicated-time", node, format_args!("has a state that is ahead of all clocks"));
+            return broken("replicated-time", node, "has a state that is ahead of all clocks");
         }
         let Some(index) = index.filter(|_| !ledger.is_damaged) else { return Ok(()) };
         let state = (ledger.balance(), ledger.time);
         if *self.states.entry(index).or_insert(state) != state {
-            return broken(
-                "state-digest",
-                node,
-                format_args!("has another state at index {index} than the others"),
-            );
+            let what = format!("has another state at index {index} than the others");
+            return broken("state-digest", node, &what);
         }
         Ok(())
     }

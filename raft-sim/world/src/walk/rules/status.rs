@@ -31,15 +31,11 @@ pub(super) fn check(node: usize, replica: &Replica<Erased>, now: Instant) -> Ver
         WaitsFor::Snapshot => replica.is_damaged(),
     };
     if !is_true {
-        return broken(
-            "diagnosis",
-            node,
-            format_args!("wrongly says that it waits for {}", status.waits_for),
-        );
+        return broken("diagnosis", node, &format!("wrongly says that it waits for {}", status.waits_for));
     }
     let said = replica.raft().diagnose(now);
     if (said.leads.is_ok(), said.commits.is_ok()) != (leads, is_committed) {
-        return broken("diagnosis", node, format_args!("is wrong about whether it leads or commits"));
+        return broken("diagnosis", node, "is wrong about whether it leads or commits");
     }
     Ok(())
 }

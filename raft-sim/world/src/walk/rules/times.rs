@@ -28,7 +28,7 @@ impl Rules {
             && !process.has_bad_clock
             && (before, raft.standing().role) == (RoleName::Follower, RoleName::PreCandidate)
         {
-            return broken("stalled-disk", node, format_args!("campaigns, while its disk stands still"));
+            return broken("stalled-disk", node, "campaigns, while its disk stands still");
         }
         Ok(())
     }
@@ -74,7 +74,7 @@ impl Rules {
         } else {
             return Ok(());
         };
-        broken("lease", node, format_args!("has a lease, although {although}"))
+        broken("lease", node, &format!("has a lease, although {although}"))
     }
 
     /// A candidate seldom comes just after a node has forgotten its leader. So a copy of that node is asked for its vote.
@@ -90,11 +90,7 @@ impl Rules {
             Envelope { cluster, epoch, from, from_boot, to, to_boot: Boot(0), message },
         );
         if (copy.term(), copy.standing().vote) == (term, Some(from)) {
-            return broken(
-                "lease",
-                node,
-                format_args!("would vote within an election timeout of a heartbeat"),
-            );
+            return broken("lease", node, "would vote within an election timeout of a heartbeat");
         }
         Ok(())
     }
@@ -139,7 +135,7 @@ impl Rules {
         // A command that is committed waits for its response, however long the state machine takes.
         let has_applied_all = replica.applied() >= raft.standing().commit;
         if let Some(late) = self.requests.overdue(node, ticked, has_applied_all) {
-            return broken("deadline", node, format_args!("keeps request {} open after its time", late.0));
+            return broken("deadline", node, &format!("keeps request {} open after its time", late.0));
         }
         if !raft.is_leader() {
             return Ok(());
@@ -147,21 +143,17 @@ impl Rules {
         if process.leaves_by.is_some_and(|(term, end)| term == raft.term() && end < ticked)
             || process.removed_since.is_some_and(|since| since + ELECTION_TIMEOUT < ticked)
         {
-            let what =
-                format_args!("leads an election timeout after its removal, or after it agreed to step down");
+            let what = "leads an election timeout after its removal, or after it agreed to step down";
             return broken("step-down", node, what);
         }
         if process.stalls_since.is_some_and(|since| since + 4 * ELECTION_TIMEOUT < ticked) {
-            return broken(
-                "stalled-disk",
-                node,
-                format_args!("leads, while its disk has stood still for four election timeouts"),
-            );
+            let what = "leads, while its disk has stood still for four election timeouts";
+            return broken("stalled-disk", node, what);
         }
         // A new leader also waits for as long as its votes took.
         let is_heard = |member| ticked.saturating_sub(process.heard[place_of(member)]) < 2 * ELECTION_TIMEOUT;
         if !is_quorum(raft.configuration(), is_heard) {
-            return broken("outstayed", node, format_args!("leads long after it has last heard a majority"));
+            return broken("outstayed", node, "leads long after it has last heard a majority");
         }
         Ok(())
     }
