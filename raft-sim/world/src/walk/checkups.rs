@@ -74,18 +74,21 @@ impl Cluster<'_> {
         self.flow(u64::MAX)
     }
 
+    /// Tells a node that its disk is low on space.
+    fn report_low_disk(&mut self, node: usize) -> Verdict {
+        self.at(node).handle_disk_low(true);
+        self.rules.requests.told_low(node, true);
+        self.carry_out(node)
+    }
+
     fn check_requests(&mut self, leader: usize, node: usize) -> Verdict {
         // Otherwise a follower learns of a commit by the next heartbeat.
         let node = if self.settings.replica.raft.commit_notices { node } else { leader };
         for what in [Move::Query, Move::Open, Move::Commands, Move::Close, Move::Query] {
             self.ask(what, node)?;
             self.flow(u64::MAX)?;
-            demand(
-                !self.rules.requests.has_open(node),
-                "slow-answer",
-                node,
-                "needs a timer to end a request",
-            )?;
+            let has_ended = !self.rules.requests.has_open(node);
+            demand(has_ended, "slow-answer", node, "needs a timer to end a request")?;
         }
         Ok(())
     }
@@ -99,18 +102,10 @@ impl Cluster<'_> {
         let has_tried_handover = self.rules.has_asked_successor(leader);
         let raft = self.at(leader).raft();
         // That one is about its last snapshot, however old.
-        demand(
-            matches!(raft.advice(), None | Some(Advice::FollowerOvertaken { .. })),
-            "advice",
-            leader,
-            "advises other settings",
-        )?;
-        demand(
-            raft.has_lease(now) == has_leases || raft.is_quiet() || has_tried_handover,
-            "lease",
-            leader,
-            "does not have a lease as its settings say",
-        )
+        let is_content = matches!(raft.advice(), None | Some(Advice::FollowerOvertaken { .. }));
+        demand(is_content, "advice", leader, "advises other settings")?;
+        let is_lease_right = raft.has_lease(now) == has_leases || raft.is_quiet() || has_tried_handover;
+        demand(is_lease_right, "lease", leader, "does not have a lease as its settings say")
     }
 
     /// A follower with an open request hears from a leader that has another entry than its last committed one. It must stop for good.
@@ -148,12 +143,8 @@ impl Cluster<'_> {
         let [has, led] = [node, leader].map(|it| self.at(it).raft().standing());
         // The pieces of a snapshot still arrive in any order, and only a timer repairs that.
         let needs_snapshot = has.last.index.next() < led.log_start;
-        demand(
-            has.last == led.last || needs_snapshot,
-            "slow-start",
-            node,
-            "waits for a retransmission after its restart",
-        )
+        let is_in_time = has.last == led.last || needs_snapshot;
+        demand(is_in_time, "slow-start", node, "waits for a retransmission after its restart")
     }
 
     /// The leader's disk is rolled back by a few commands. Only its followers can tell it how far it had committed.
@@ -217,14 +208,10 @@ impl Cluster<'_> {
     fn check_long_snapshot(&mut self, leader: usize) -> Verdict {
         self.configure(leader, |it| it.snapshot_bytes_max = 1);
         self.grow_and_snapshot(leader)?;
-        // A store writes a copy only for a follower.
         let is_said = matches!(self.at(leader).advice(), Some(Advice::StateTooLong { .. }));
-        demand(
-            is_said || self.settings.store.is_some(),
-            "advice",
-            leader,
-            "does not say that its snapshot is too long",
-        )
+        // A store writes a copy only for a follower.
+        let has_store = self.settings.store.is_some();
+        demand(is_said || has_store, "advice", leader, "does not say that its snapshot is too long")
     }
 
     /// No new snapshot replaces one that a live follower is receiving, before `pinned_bytes_max` were applied after it.
@@ -254,42 +241,28 @@ impl Cluster<'_> {
         self.nodes.iter_mut().flat_map(|it| &mut it.process).for_each(|it| it.recordings = None);
         _ = self.wait(2);
         self.inputs.take(&mut |_, _| true);
-        let has_restored = self.nodes[node]
-            .process
-            .as_ref()
-            .is_some_and(|it| [it.applier.applied(), it.replica.raft().snapshot_last().index] == [next; 2]);
-        demand(
-            !(is_a_lie && has_restored),
-            "restore",
-            node,
-            "restores sessions that are newer than their snapshot",
-        )
+        let Some(process) = self.nodes[node].process.as_ref().filter(|_| is_a_lie) else { return Ok(()) };
+        let has_restored =
+            [process.applier.applied(), process.replica.raft().snapshot_last().index] == [next; 2];
+        demand(!has_restored, "restore", node, "restores sessions that are newer than their snapshot")
     }
 
     /// A leader with nothing left but the reserve of its disk takes no forwarded command. Only a store has commands that free room.
     fn check_reserve(&mut self, leader: usize, node: usize) -> Verdict {
         let (commands, elections) = (self.rules.requests.commands(), self.rules.elections());
-        self.at(leader).handle_disk_low(true);
-        self.rules.requests.told_low(leader, true);
-        self.carry_out(leader)?;
+        self.report_low_disk(leader)?;
         self.ask(Move::Commands, node)?;
         self.flow(u64::MAX)?;
         let may_take = self.settings.store.is_some() || self.rules.elections() > elections;
-        demand(
-            self.rules.requests.commands() == commands || may_take,
-            "disk-reserve",
-            leader,
-            "takes a command without room",
-        )
+        let has_refused = self.rules.requests.commands() == commands;
+        demand(has_refused || may_take, "disk-reserve", leader, "takes a command without room")
     }
 
     /// A voter takes over in the next term, unless its disk is low.
     fn check_handover(&mut self, leader: usize, node: usize) -> Verdict {
         let is_low = self.rules.members().feature_level == FeatureLevel::LATEST && self.dice.one_in(3);
         if is_low {
-            self.at(node).handle_disk_low(true);
-            self.rules.requests.told_low(node, true);
-            self.carry_out(node)?;
+            self.report_low_disk(node)?;
             self.wait(2)?;
         }
         let (now, id, term) =
@@ -299,12 +272,8 @@ impl Cluster<'_> {
         let result = self.at(leader).transfer_leadership(now, Some(id));
         self.carry_out(leader)?;
         if is_low {
-            return demand(
-                result == Err(Refused::NoSuccessor),
-                "transfer",
-                leader,
-                "hands over to a voter whose disk is low",
-            );
+            let has_refused = result == Err(Refused::NoSuccessor);
+            return demand(has_refused, "transfer", leader, "hands over to a voter whose disk is low");
         }
         let has_taken_over = self.leader() == Some(node) && self.at(node).raft().term() == term.next();
         demand(result.is_ok(), "transfer", leader, "refuses to hand over")?;
@@ -326,12 +295,8 @@ impl Cluster<'_> {
         };
         self.rules.change_began(leader, id, Goal::Members(target), term, self.log.now);
         self.carry_out(leader)?;
-        demand(
-            !self.rules.members().names(member),
-            "membership-change",
-            leader,
-            "needs a timer to remove a follower",
-        )?;
+        let is_removed = !self.rules.members().names(member);
+        demand(is_removed, "membership-change", leader, "needs a timer to remove a follower")?;
         self.wait(2)?;
         let raft = self.at(node).raft();
         let is_told = raft.configuration_at(raft.standing().commit).is_some_and(|it| !it.names(member));
@@ -356,12 +321,8 @@ impl Cluster<'_> {
             reports += u64::from(scrubber.finish(now, scrubbed, replica).is_some());
         }
         demand(scrubber.rounds() == 1, "scrub", node, "does not end a round of its scrubber")?;
-        demand(
-            (u64::from(is_refused)..=u64::from(is_rotten)).contains(&reports),
-            "scrub",
-            node,
-            "does not report each damaged file once",
-        )?;
+        let due = u64::from(is_refused)..=u64::from(is_rotten);
+        demand(due.contains(&reports), "scrub", node, "does not report each damaged file once")?;
         let is_paced = bytes > 0
             && (bytes..=2 * bytes).contains(&(now.0 * SCRUB_RATE / 1_000_000))
             && (is_rotten || bytes <= disk.used());
