@@ -202,11 +202,10 @@ impl Cluster<'_> {
                 (raft.is_leader() && (node != leader || !members.is_voter(*member)), "still leads"),
                 (!replica.is_disk_idle() || memory.unsynced > 0, "has not written all"),
             ];
+            let follows = (standing.term, raft.leader()) == (led.term, Some(led.member));
+            let is_snapshot_due = raft.applied_since_snapshot() >= self.settings.replica.snapshot_after_bytes;
             let of_members = [
-                (
-                    (standing.term, raft.leader()) != (led.term, Some(led.member)),
-                    "does not follow the leader",
-                ),
+                (!follows, "does not follow the leader"),
                 (standing.last != led.last, "has another log than the leader"),
                 (standing.abstaining, "abstains"),
                 (replica.is_damaged() || ledger.is_damaged, "has a damaged state"),
@@ -216,10 +215,7 @@ impl Cluster<'_> {
                 (memory.early + memory.incoming + memory.read_back > 0, "keeps entries or pieces for nobody"),
                 (raft.is_snapshot_pinned(), "keeps its snapshot for nobody"),
                 (disk.names().filter(|it| it.starts_with(SNAPSHOTS)).count() > 1, "keeps two snapshots"),
-                (
-                    raft.applied_since_snapshot() >= self.settings.replica.snapshot_after_bytes,
-                    "takes no snapshot",
-                ),
+                (is_snapshot_due, "takes no snapshot"),
             ];
             let mut lacks = of_all.iter().chain(if members.names(*member) { &of_members[..] } else { &[] });
             if let Some((_, lack)) = lacks.find(|(is_lacking, _)| *is_lacking) {

@@ -4,19 +4,17 @@
 //! A checkup is left out with priorities or real links, and while a node has lost data. It takes a refusal for the end of a request.
 
 use raft_core::journal::Directory;
-use raft_core::message::{Append, Envelope, Message};
+use raft_core::message::{Append, Message};
 use raft_core::replica::erased::Erased;
 use raft_core::replica::recording::Recorder;
 use raft_core::replica::{ReplicaAction, Scrubber};
-use raft_core::{
-    Advice, Boot, Config, FeatureLevel, Identity, Index, Instant, LogId, Refused, Round, Span, Target,
-};
+use raft_core::{Advice, Config, FeatureLevel, Index, Instant, LogId, Refused, Round, Span, Target};
 use raft_sim_oracles::oracle::is_quorum;
 
 use super::damage::rot;
 use super::host::Cluster;
 use super::inputs::Chunks;
-use super::rules::{Goal, Verdict, broken};
+use super::rules::{Goal, Verdict, broken, forged};
 use super::settings::{ELECTION_TIMEOUT, HEARTBEAT, MACHINES_MAX};
 use crate::counts::Tally;
 use crate::steps::Move;
@@ -115,14 +113,12 @@ impl Cluster<'_> {
         self.ask(Move::Query, node)?;
         let is_open = self.rules.requests.has_open(node);
         let replica = self.at(node);
-        let Identity { cluster, epoch, member: to } = replica.raft().identity();
         let (term, index) = (replica.raft().term().next(), replica.raft().standing().commit);
         let previous = LogId { term, index };
         let append =
             Append { term, round: Round(1), previous, entries: Vec::new().into(), commit: previous.index };
-        let message = Message::Append(append);
-        _ = replica
-            .handle_message(now, Envelope { cluster, epoch, from, from_boot, to, to_boot: Boot(0), message });
+        let envelope = forged(replica.raft(), from, from_boot, Message::Append(append));
+        _ = replica.handle_message(now, envelope);
         demand(replica.stopped().is_some(), "fail-stop", node, "goes on beside another history")?;
         let mut actions = std::iter::from_fn(|| replica.poll_action());
         let has_replied = actions.any(|action| matches!(action, ReplicaAction::Reply(..)));

@@ -91,10 +91,8 @@ impl Cluster<'_> {
         let Node { process: Some(process), disk, copy, .. } = &mut self.nodes[node] else { return };
         // The answers to a rollback check come in time only if no link needs a timer to notice the restart.
         if self.rules.is_whole() && !self.settings.has_wires && (copy.is_none() || self.dice.one_in(2)) {
-            *copy = Some(Box::new((
-                disk.clone(),
-                Store::of(&mut process.applier).map(|it| it.after_crash(false)),
-            )));
+            let store = Store::of(&mut process.applier).map(|it| it.after_crash(false));
+            *copy = Some(Box::new((disk.clone(), store)));
             self.rules.copied(node, process.replica.raft());
         }
     }

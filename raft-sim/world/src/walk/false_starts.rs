@@ -88,11 +88,8 @@ impl Cluster<'_> {
         let config = ReplicaConfig::default();
         let is_right = match replay_directory(&directory, Plain(Earlier(0)), &config) {
             Ok(replayed) => {
-                let today = replay_directory(
-                    &Unreadable::after(&self.nodes[node].disk, u64::MAX),
-                    Plain(self.settings.ledger.clone()),
-                    &config,
-                );
+                let readable = Unreadable::after(&self.nodes[node].disk, u64::MAX);
+                let today = replay_directory(&readable, Plain(self.settings.ledger.clone()), &config);
                 !directory.has_failed()
                     && replayed.snapshot.is_none()
                     && replayed.commands == replayed.state.0.0

@@ -88,13 +88,17 @@ impl Node {
     /// A member that joins has an empty founding configuration.
     pub(super) fn new(member: Member, founding: &Configuration, settings: &Settings) -> Node {
         let mut disk = VirtualDisk::default();
-        for op in
-            journal::initialise(Identity { cluster: ClusterId(1), epoch: settings.epoch, member }, founding)
-        {
+        let identity = Identity { cluster: ClusterId(1), epoch: settings.epoch, member };
+        for op in journal::initialise(identity, founding) {
             perform(&mut disk, &op).expect("a fresh disk takes what initialising asks for");
         }
         Node { member, disk, store: settings.store.clone(), copy: None, clock: 1 << 48, process: None }
     }
+}
+
+/// The member that first runs on a machine.
+pub(super) fn member(node: usize) -> Member {
+    Member { id: NodeId(node as u64 + 1), incarnation: Incarnation(1) }
 }
 
 pub(super) fn place_of(member: Member) -> usize {
@@ -110,7 +114,6 @@ impl Cluster<'_> {
     pub(super) fn new(mut dice: Dice, log: &mut Log) -> Cluster<'_> {
         let settings = Settings::draw(&mut dice);
         let mut inputs = Inputs::new(&settings.replica.raft);
-        let member = |node| Member { id: NodeId(node as u64 + 1), incarnation: Incarnation(1) };
         let founders = settings.voters + settings.learners;
         let mut founding = Configuration::of_voters((0..settings.voters).map(member));
         founding.learners = (settings.voters..founders).map(member).collect();
@@ -278,12 +281,8 @@ impl Cluster<'_> {
         self.log.look(node, process.replica.raft());
         self.rules.moved(node, process.replica.raft())?;
         let earlier = if process.awaits_poll { process.level } else { FeatureLevel(0) };
-        process.level = process
-            .replica
-            .raft()
-            .configurations()
-            .iter()
-            .fold(earlier, |most, it| most.max(it.1.feature_level));
+        let levels = process.replica.raft().configurations().iter().map(|it| it.1.feature_level);
+        process.level = levels.fold(earlier, FeatureLevel::max);
         self.oracles.compare(node, process.replica.raft())?;
         let is_late = std::mem::replace(&mut process.awaits_poll, true)
             || self.inputs.pass(node, Input::Poll, &mut self.dice).is_none();
@@ -306,13 +305,8 @@ impl Cluster<'_> {
             self.oracles.compare(node, process.replica.raft())?;
             if let Some(reason) = process.replica.stopped().cloned() {
                 let is_failing = Store::of(&mut process.applier).is_some_and(|store| store.is_failing());
-                let verdict = self.rules.stopped(
-                    node,
-                    &reason,
-                    &process.replica,
-                    is_failing,
-                    process.config.feature_level,
-                );
+                let version = process.config.feature_level;
+                let verdict = self.rules.stopped(node, &reason, &process.replica, is_failing, version);
                 self.log.note(node, &|| format!("stops: {reason}"));
                 return verdict.and_then(|()| self.crash(node));
             }
@@ -415,15 +409,11 @@ impl Cluster<'_> {
         }
         let is_whole = Store::of(&mut process.applier).is_none_or(|store| !store.is_failing());
         let index = is_whole.then(|| process.applier.applied());
+        let ledger = Ledger::of(&mut process.applier);
         if let Some(to) = index {
-            super::read_back::check_work(
-                node,
-                &worked,
-                [from, to],
-                Ledger::of(&mut process.applier).applied.len(),
-            )?;
+            super::read_back::check_work(node, &worked, [from, to], ledger.applied.len())?;
         }
-        self.rules.requests.worked(node, index, Ledger::of(&mut process.applier), self.log.now)?;
+        self.rules.requests.worked(node, index, ledger, self.log.now)?;
         self.report(node, Input::Worked(Box::new(worked)))
     }
 
@@ -480,17 +470,10 @@ impl Cluster<'_> {
             Ok((replica, applier)) => (Recorder::new(replica), applier),
             Err(error) => return self.rules.refused(node, &error),
         };
-        let Standing { term, last, .. } = replica.raft().standing();
-        self.log.record(Some(node), &|| What::Recovered {
-            boot: replica.raft().boot().0,
-            term: term.0,
-            last: last.index.0,
-        });
-        self.rules.started(
-            node,
-            &replica,
-            self.nodes[node].store.as_ref().map(|it| it.stored.index()).unwrap_or_default(),
-        )?;
+        let (boot, Standing { term, last, .. }) = (replica.raft().boot().0, replica.raft().standing());
+        self.log.record(Some(node), &|| What::Recovered { boot, term: term.0, last: last.index.0 });
+        let stored = self.nodes[node].store.as_ref().map(|it| it.stored.index()).unwrap_or_default();
+        self.rules.started(node, &replica, stored)?;
         let recordings = (self.settings.recorded == node && self.dice.0.is_multiple_of(2))
             .then(|| super::recordings::begin(&mut replica, &applier))
             .flatten();
@@ -498,21 +481,17 @@ impl Cluster<'_> {
         for peer in self.nodes.iter().filter(|peer| feigns_links && place_of(peer.member) != node) {
             replica.handle_link(now, peer.member, Some(1 << 20));
         }
-        let (scrubber, (awaits_tick, awaits_poll, has_restored, has_put_off)) =
-            (Scrubber::new(Instant(0)), Default::default());
+        let links = self.settings.has_wires.then(|| Links::new(WireConfig::default(), replica.raft()));
         let process = Process {
-            links: self
-                .settings
-                .has_wires
-                .then(|| Box::new(Links::new(WireConfig::default(), replica.raft()))),
+            links: links.map(Box::new),
             replica,
             applier,
-            scrubber,
+            scrubber: Scrubber::new(Instant(0)),
             config: limits,
-            awaits_tick,
-            awaits_poll,
-            has_restored,
-            has_put_off,
+            awaits_tick: false,
+            awaits_poll: false,
+            has_restored: false,
+            has_put_off: false,
             most_sessions: 0,
             level: FeatureLevel(0),
             audit: Audit::Nothing,
@@ -546,10 +525,9 @@ impl Cluster<'_> {
         self.rules.crashed(node)?;
         self.oracles.tell(|oracles| oracles.crashed(node));
         // It may have been the only one that has heard a promise.
-        self.nodes
-            .iter_mut()
-            .filter(|other| place_of(other.member) != node)
-            .for_each(|other| other.copy = None);
+        for other in self.nodes.iter_mut().filter(|other| place_of(other.member) != node) {
+            other.copy = None;
+        }
         self.log.record(Some(node), &|| {
             loss.map_or(What::Killed, |Loss { sectors, names }| What::PowerLost { sectors, names })
         });

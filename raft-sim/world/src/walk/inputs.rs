@@ -49,32 +49,33 @@ pub(super) enum Input {
 impl Input {
     /// Whether it is no part of steady replication, or of each start.
     pub(super) fn is_rare(&self) -> bool {
-        use Message::{
-            Append, AppendAcknowledgement, Heartbeat, HeartbeatAnswer, PreVote, Recall, StateDigest,
-        };
-        if let Input::Message(Envelope { message, .. }) = self {
-            return !matches!(
+        match self {
+            Input::Message(Envelope { message, .. }) => !matches!(
                 message,
-                Append(_)
-                    | AppendAcknowledgement(_)
-                    | Heartbeat(_)
-                    | HeartbeatAnswer(_)
-                    | PreVote(_)
-                    | Recall(_)
-                    | StateDigest(_)
-            );
+                Message::Append(_)
+                    | Message::AppendAcknowledgement(_)
+                    | Message::Heartbeat(_)
+                    | Message::HeartbeatAnswer(_)
+                    | Message::PreVote(_)
+                    | Message::Recall(_)
+                    | Message::StateDigest(_)
+            ),
+            Input::Work(work) => work.is_restore(),
+            Input::Tick
+            | Input::Datagram(..)
+            | Input::Poll
+            | Input::Batch(_)
+            | Input::BatchDone
+            | Input::Worked(_) => false,
+            Input::Start
+            | Input::Receive(_)
+            | Input::Received(_)
+            | Input::Write(..)
+            | Input::Written(_)
+            | Input::Load(_)
+            | Input::Loaded(_)
+            | Input::Scrubbed(_) => true,
         }
-        matches!(self, Input::Work(work) if work.is_restore())
-            || !matches!(
-                self,
-                Input::Tick
-                    | Input::Datagram(..)
-                    | Input::Poll
-                    | Input::Batch(_)
-                    | Input::BatchDone
-                    | Input::Work(_)
-                    | Input::Worked(_)
-            )
     }
 
     pub(super) fn kind(&self) -> usize {
@@ -102,11 +103,8 @@ impl Input {
 
     pub(super) fn words(&self) -> String {
         let list = |ops: &[DiskOp]| {
-            ops.iter()
-                .map(crate::disk_ops::describe)
-                .collect::<Vec<_>>()
-                .join(", ")
-                .replace("-0000000000000000", "-")
+            let described: Vec<String> = ops.iter().map(crate::disk_ops::describe).collect();
+            described.join(", ").replace("-0000000000000000", "-")
         };
         match self {
             Input::Message(envelope) => format!("gets {}", envelope.message.name()),
@@ -303,10 +301,8 @@ impl Inputs {
                 self.due.push_back((node, input));
             }
             let place = if self.is_shuffled { d.place(self.due.len()) } else { 0 };
-            let is_append = matches!(
-                self.due.get(place)?.1,
-                Input::Message(Envelope { message: Message::Append(_), .. })
-            );
+            let (_, drawn) = self.due.get(place)?;
+            let is_append = matches!(drawn, Input::Message(Envelope { message: Message::Append(_), .. }));
             let (node, input) =
                 self.due.remove(if is_append && self.keeps_append_order { 0 } else { place })?;
             if self.pauses[node] <= self.turn {

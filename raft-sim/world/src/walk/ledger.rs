@@ -114,7 +114,7 @@ impl PlainMachine for Ledger {
 }
 
 /// A ledger on disk.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Store {
     pub(super) ledger: Ledger,
     pub(super) stored: Stored,
@@ -130,16 +130,8 @@ pub(super) struct Store {
 
 impl Store {
     pub(super) fn new(ledger: Ledger, estimate: Option<u64>) -> Store {
-        let (stored, synced) = (Stored::default(), (ledger.clone(), Stored::default()));
-        Store {
-            ledger,
-            stored,
-            synced,
-            estimate,
-            unsynced_bytes: 0,
-            calls_left: u64::MAX.into(),
-            mirror: None,
-        }
+        let synced = (ledger.clone(), Stored::default());
+        Store { ledger, synced, estimate, calls_left: u64::MAX.into(), ..Store::default() }
     }
 
     pub(super) fn of(applier: &mut AnyApplier) -> Option<&mut Store> {

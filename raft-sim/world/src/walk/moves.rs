@@ -202,15 +202,9 @@ impl Cluster<'_> {
                 if what == Move::Join {
                     target = Target::of_voters(members);
                 }
-                let id = replica.change_membership(now, target.clone());
-                result = id.map(|id| {
-                    self.rules.change_began(
-                        node,
-                        id,
-                        Goal::Members(target),
-                        replica.raft().term(),
-                        self.log.now,
-                    )
+                result = replica.change_membership(now, target.clone()).map(|id| {
+                    let term = replica.raft().term();
+                    self.rules.change_began(node, id, Goal::Members(target), term, self.log.now)
                 });
             }
             Move::Level if !self.settings.varies_sessions => {

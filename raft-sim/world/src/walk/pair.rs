@@ -11,16 +11,19 @@ use raft_core::message::{Append, Envelope, Forward, Heartbeat, Message, ReadInde
 use raft_core::snapshot::SnapshotMeta;
 use raft_core::wire::{DATAGRAM_BYTES_MIN, Decoder, Encoder, Links, WireConfig, WireError};
 use raft_core::{
-    Boot, ClusterId, Config, Configuration, Entry, Epoch, FeatureLevel, Identity, Incarnation, Index,
-    Instant, LogId, Member, NodeId, Payload, Raft, Round, Term,
+    Boot, ClusterId, Config, Configuration, Entry, Epoch, FeatureLevel, Identity, Index, Instant, LogId,
+    Payload, Raft, Round, Term,
 };
 
+use super::host::member;
 use super::log::Log;
 use super::rules::{Verdict, broken};
 use super::settings::{HEARTBEAT, filler};
 use crate::counts::Tally;
 use crate::dice::Dice;
 use crate::steps::{Move, Step};
+
+const CLUSTER: ClusterId = ClusterId(1);
 
 /// The kinds of message: those of the three lanes, one that is repaired, and one that is not.
 const LANES: usize = 3;
@@ -71,14 +74,10 @@ struct Host {
     has_link: bool,
 }
 
-fn member(node: usize) -> Member {
-    Member { id: NodeId(node as u64 + 1), incarnation: Incarnation(1) }
-}
-
 impl Host {
     fn start(node: usize, mut files: Files, d: &mut Dice) -> Host {
         if files.is_empty() {
-            let identity = Identity { cluster: ClusterId(1), epoch: Epoch(0), member: member(node) };
+            let identity = Identity { cluster: CLUSTER, epoch: Epoch(0), member: member(node) };
             journal::perform(&mut files, &journal::initialise(identity, &Configuration::default()));
         }
         let journal = JournalConfig { segment_bytes: 2_048, ..JournalConfig::default() };
@@ -116,13 +115,8 @@ impl Pair<'_> {
         match step.what {
             Move::Weather => {
                 let (latency, lost, kept) = (64 * d.octaves(15), d.octaves(5) - 1, d.octaves(4));
-                self.path = Path {
-                    latency,
-                    jitter: latency * d.pick(&[0, 1, 8, 32]) / 8,
-                    lost,
-                    kept,
-                    is_cut: [false; 2],
-                };
+                let jitter = latency * d.pick(&[0, 1, 8, 32]) / 8;
+                self.path = Path { latency, jitter, lost, kept, is_cut: [false; 2] };
             }
             Move::Calm => return self.calm(node),
             Move::Beat => self.beat(HEARTBEAT >> d.below(4))?,
@@ -218,12 +212,8 @@ impl Pair<'_> {
     }
 
     fn queue_bytes(&self) -> u64 {
-        self.hosts
-            .iter()
-            .flat_map(|host| &host.links)
-            .flat_map(Links::figures)
-            .map(|(_, it)| it.queue_bytes)
-            .sum()
+        let links = self.hosts.iter().flat_map(|host| &host.links);
+        links.flat_map(Links::figures).map(|(_, it)| it.queue_bytes).sum()
     }
 
     fn beat(&mut self, span: u64) -> Verdict {
@@ -257,15 +247,8 @@ impl Pair<'_> {
     fn send(&mut self, node: usize, kind: usize, bytes: u64) -> Verdict {
         let (number, host) = (self.sent.len() as u64, &mut self.hosts[node]);
         let (from, to, message) = (member(node), member(1 - node), message(kind, number, bytes));
-        let envelope = Envelope {
-            cluster: ClusterId(1),
-            epoch: Epoch(0),
-            from,
-            from_boot: host.boot,
-            to,
-            to_boot: Boot(number),
-            message,
-        };
+        let (from_boot, to_boot) = (host.boot, Boot(number));
+        let envelope = Envelope { cluster: CLUSTER, epoch: Epoch(0), from, from_boot, to, to_boot, message };
         let mut datagrams = Vec::new();
         let result = match &mut host.links {
             Some(links) => links.send(Instant(self.log.now), &envelope),
@@ -355,19 +338,10 @@ fn message(kind: usize, number: u64, bytes: u64) -> Message {
             Message::Append(Append { term, round, previous, entries, commit })
         }
         1 => {
-            let snapshot = SnapshotMeta {
-                last: previous,
-                configuration: Configuration::default(),
-                length: 1 << 40,
-                digest: 0,
-            };
-            Message::SnapshotChunk(SnapshotChunk {
-                term,
-                round,
-                snapshot: Box::new(snapshot),
-                offset: number << 16,
-                bytes,
-            })
+            let configuration = Configuration::default();
+            let snapshot =
+                Box::new(SnapshotMeta { last: previous, configuration, length: 1 << 40, digest: 0 });
+            Message::SnapshotChunk(SnapshotChunk { term, round, snapshot, offset: number << 16, bytes })
         }
         2 => Message::Forward(Forward { term, request: number, command: bytes }),
         URGENT => Message::Heartbeat(Heartbeat { term, round, commit }),

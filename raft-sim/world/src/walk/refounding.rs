@@ -11,7 +11,7 @@ use std::time::Duration;
 use raft_core::journal::{OnDamage, Recovery, Unfinished};
 use raft_core::replica::store::Misfit;
 use raft_core::replica::{BootstrapError, Plain, StateMachine, Time, replay_directory};
-use raft_core::{Configuration, Incarnation, Index, LogId, Member, RestoreError, Restored};
+use raft_core::{Configuration, Index, LogId, RestoreError, Restored};
 
 use self::mishaps::{decay, lose_header, lose_power, spoiled};
 use self::ways::{Survivor, WayBack};
@@ -34,6 +34,9 @@ const NO_FUSES: [u64; 2] = [u64::MAX; 2];
 const TIME_OF_DAY: Duration = Duration::from_micros(1_800_000_000_654_321);
 /// Each new log begins here or later, and no old one reaches this far.
 const AHEAD_LEAST: Index = Index(1 << 32);
+
+/// A forced bootstrap that draws nothing.
+const FROM_DISK: WayBack<'_> = WayBack::Disk { ahead: AHEAD_LEAST, lost_time: Duration::ZERO, random: 0 };
 
 impl Cluster<'_> {
     /// A walk loses its cluster once at most.
@@ -128,12 +131,8 @@ impl Cluster<'_> {
         // The operator follows the advice in the error.
         if let Err(BootstrapError::Index { most, .. }) = result {
             if is_plain {
-                self.mislead(
-                    node,
-                    &mut survivor.clone(),
-                    WayBack::Log { ahead, random },
-                    "too high an index",
-                )?;
+                let way = WayBack::Log { ahead, random };
+                self.mislead(node, &mut survivor.clone(), way, "too high an index")?;
             }
             ahead = most;
             result = self.insist_on(node, &mut survivor, WayBack::Disk { ahead, lost_time, random })?;
@@ -157,10 +156,8 @@ impl Cluster<'_> {
             return broken("restore", node, &what);
         }
         self.log.counts.tally(Tally::CopiesRestored);
-        self.log.counts.tally_many(
-            Tally::CopiesSalvaged,
-            (last.index > after.map_or(Index(0), |it| it.last().index)).into(),
-        );
+        let is_salvaged = last.index > after.map_or(Index(0), |it| it.last().index);
+        self.log.counts.tally_many(Tally::CopiesSalvaged, is_salvaged.into());
         let due = self.rules.requests.state_at(last.index).filter(|_| is_committed);
         self.begin_cluster(node, survivor, due, lost_time, ahead)
     }
@@ -177,9 +174,8 @@ impl Cluster<'_> {
         }
         let mut started = survivor.clone();
         start.ops().iter().for_each(|op| _ = perform(&mut started.disk, op));
-        let way = WayBack::Disk { ahead: AHEAD_LEAST, lost_time: Duration::ZERO, random: 0 };
         let [direct, later] = [survivor.clone(), started].map(|mut copy| {
-            copy.attempt(way, &self.settings, NO_FUSES).ok().and(copy.kept).unwrap_or_default().0
+            copy.attempt(FROM_DISK, &self.settings, NO_FUSES).ok().and(copy.kept).unwrap_or_default().0
         });
         if later.index < direct.index && self.rules.is_committed(direct) {
             let what = format!("keeps its log through {later} after a start, and through {direct} without");
@@ -206,8 +202,7 @@ impl Cluster<'_> {
             }
             _ => return Ok(()),
         };
-        let way = WayBack::Disk { ahead: AHEAD_LEAST, lost_time: Duration::ZERO, random: 0 };
-        self.mislead(node, &mut Survivor { store, ..survivor.clone() }, way, what)
+        self.mislead(node, &mut Survivor { store, ..survivor.clone() }, FROM_DISK, what)
     }
 
     /// The attempt must be refused with a reason, and must not leave a directory that looks like a new cluster.
@@ -290,11 +285,8 @@ impl Cluster<'_> {
         self.rules = Rules::new((found.base(), found.configuration().clone()), &ledger, &self.settings);
         self.rules.level = level;
         for (place, one) in self.nodes.iter_mut().enumerate() {
-            let member = Member {
-                incarnation: Incarnation(one.member.incarnation.0 + u64::from(place != node)),
-                ..one.member
-            };
-            *one = Node::new(member, &Configuration::default(), &self.settings);
+            one.member.incarnation.0 += u64::from(place != node);
+            *one = Node::new(one.member, &Configuration::default(), &self.settings);
             self.inputs.add(place, Input::Start, &mut self.dice);
             self.log.trace.forget(place);
         }

@@ -13,8 +13,8 @@ use raft_core::message::{Envelope, Message, MessageClass, RequestVote};
 use raft_core::replica::Replica;
 use raft_core::replica::erased::Erased;
 use raft_core::{
-    Boot, Configuration, FeatureLevel, Index, Instant, Knowledge, LogId, Member, MemberSet, Raft, RoleChange,
-    Round, Standing, Term, Violation,
+    Boot, Configuration, FeatureLevel, Identity, Index, Instant, Knowledge, LogId, Member, MemberSet, Raft,
+    RoleChange, Round, Standing, Term, Violation,
 };
 use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_oracles::sorted::Map;
@@ -163,6 +163,7 @@ struct OfProcess {
     quiet: u8,
 }
 
+#[derive(Default)]
 pub(super) struct Rules {
     pub(super) requests: Requests,
     records: [Record; MACHINES_MAX],
@@ -190,24 +191,15 @@ pub(super) struct Rules {
 impl Rules {
     /// The cluster begins after an entry, with this configuration and this state.
     pub(super) fn new(founding: (LogId, Configuration), state: &Ledger, settings: &Settings) -> Rules {
-        let (records, commits, leaders, proposed, polls) = Default::default();
         let (base, level) = (founding.0, founding.1.feature_level);
-        let (requests, configurations) =
-            (Requests::new(&settings.replica, base.index, state), vec![founding]);
         Rules {
-            requests,
-            records,
+            requests: Requests::new(&settings.replica, base.index, state),
             committed: vec![base.term],
             base: base.index,
-            commits,
-            leaders,
-            configurations,
-            proposed,
-            polls,
+            configurations: vec![founding],
             level,
-            chatter: 0,
-            recalls: 0,
             has_leases: settings.replica.raft.lease_drift_ppm.is_some(),
+            ..Rules::default()
         }
     }
 
@@ -233,25 +225,22 @@ impl Rules {
         if raft.is_leader() {
             self.leads(node, raft)?;
         }
+        let process = &mut self.records[node].process;
         if raft.is_quiet() {
-            self.records[node].process.heard.fill(u64::MAX);
+            process.heard.fill(u64::MAX);
         }
         // Before a late poll, a tick may have ended its time as a follower.
-        self.records[node]
-            .process
-            .unanswered
-            .take_if(|(term, _)| *term != raft.term() || raft.leader().is_none());
+        process.unanswered.take_if(|(term, _)| *term != raft.term() || raft.leader().is_none());
         let Standing { commit, last, abstaining, .. } = raft.standing();
-        let OfProcess { abstains_in, committed_at_start, .. } = &mut self.records[node].process;
-        if abstains_in.take_if(|_| !abstaining).is_some() {
+        if process.abstains_in.take_if(|_| !abstaining).is_some() {
             // A deposed leader may repair it. The node has never been in a later term, so no commit of such a term has counted on it.
             let known = self.commits.range(..=raft.term()).map(|(_, id)| *id).max().unwrap_or_default();
-            let due = known.min(*committed_at_start);
+            let due = known.min(process.committed_at_start);
             if !holds(raft, due) {
                 return broken("abstaining", node, &format!("ends its abstention without {due}"));
             }
         }
-        let before = std::mem::replace(&mut self.records[node].process.last, last);
+        let before = std::mem::replace(&mut process.last, last);
         if before != last && raft.id_at(before.index) != Some(before) && !self.is_committed(before) {
             self.records[node].process.drills = DRILLS;
         }
@@ -360,11 +349,8 @@ impl Rules {
         if self.records[node].process.announced.as_ref().is_some_and(|it| !is_told(it)) {
             return broken("core", node, "has not announced its role, term or leader");
         }
-        let due = self
-            .configurations
-            .iter()
-            .rfind(|(id, _)| id.index <= standing.commit)
-            .filter(|(id, _)| id.index > Index(0));
+        let due = self.configurations.iter().rfind(|(id, _)| id.index <= standing.commit);
+        let due = due.filter(|(id, _)| id.index > Index(0));
         if due.is_some_and(|(_, due)| raft.configuration_at(standing.commit) != Some(due)) {
             let what = format!("has other members at index {} than the log", standing.commit);
             return broken("configuration", node, &what);
@@ -389,38 +375,32 @@ impl Rules {
 
     /// Returns whether the message makes a new promise.
     pub(super) fn sent(&mut self, node: usize, envelope: &Envelope, raft: &Raft) -> Result<bool, End> {
+        let message = &envelope.message;
         let is_among_members = self.members().names(envelope.from) && self.members().names(envelope.to);
         let Record { sent, process, .. } = &mut self.records[node];
         if process.has_failed {
-            broken("fail-stop", node, &format!("sends {} after a failure", envelope.message.name()))?;
+            broken("fail-stop", node, &format!("sends {} after a failure", message.name()))?;
         }
         if vote_in(envelope).zip(sent.vote).is_some_and(|(new, old)| new.0 == old.0 && new.1 != old.1) {
-            broken("vote-once", node, &format!("votes twice in term {}", envelope.message.term().0))?;
+            broken("vote-once", node, &format!("votes twice in term {}", message.term().0))?;
         }
-        if process.lacks_target && matches!(envelope.message, Message::AppendAcknowledgement(_)) {
+        if process.lacks_target && matches!(message, Message::AppendAcknowledgement(_)) {
             broken("abstaining", node, "acknowledges entries before it knows what repairs it")?;
         }
-        process.answered = process.answered.max(
-            envelope
-                .message
-                .confirmed_round()
-                .map(|round| (envelope.message.term(), round))
-                .unwrap_or_default(),
-        );
-        process.has_lost_time &= !matches!(envelope.message, Message::Heartbeat(_) | Message::Quiesce(_));
-        if let Message::TimeoutNow(it) = &envelope.message {
+        if let Some(round) = message.confirmed_round() {
+            process.answered = process.answered.max((message.term(), round));
+        }
+        let is_heartbeat = matches!(message, Message::Heartbeat(_) | Message::Quiesce(_));
+        process.has_lost_time &= !is_heartbeat;
+        if let Message::TimeoutNow(it) = message {
             process.asked_successor_in = Some(it.term);
         }
-        if let Message::Recall(_) = envelope.message {
+        if let Message::Recall(_) = message {
             self.recalls += 1;
             process.has_asked |= 1 << place_of(envelope.to);
         }
-        self.chatter += u64::from(
-            !matches!(
-                envelope.message,
-                Message::Heartbeat(_) | Message::HeartbeatAnswer(_) | Message::Quiesce(_)
-            ) && is_among_members,
-        );
+        let is_routine = is_heartbeat || matches!(message, Message::HeartbeatAnswer(_));
+        self.chatter += u64::from(!is_routine && is_among_members);
         let before = *sent;
         sent.note(envelope, raft);
         Ok(*sent != before)
@@ -535,6 +515,12 @@ impl Rules {
             broken("violation", node, &format!("reports: {violation}"))
         }
     }
+}
+
+/// A message to this core that its sender has never sent.
+pub(super) fn forged(receiver: &Raft, from: Member, from_boot: Boot, message: Message) -> Envelope {
+    let Identity { cluster, epoch, member: to } = receiver.identity();
+    Envelope { cluster, epoch, from, from_boot, to, to_boot: Boot(0), message }
 }
 
 /// The members other than this node, as bits.

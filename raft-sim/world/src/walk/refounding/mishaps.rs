@@ -47,11 +47,8 @@ pub(super) fn decay(disk: &mut VirtualDisk, d: &mut Dice) -> Vec<String> {
             files = vec![files.swap_remove(d.place(files.len()))];
         }
         for file in files {
-            let written = disk
-                .read(&file)
-                .unwrap_or_default()
-                .chunks(SECTOR)
-                .take_while(|sector| *sector != [0; SECTOR]);
+            let sectors = disk.read(&file).unwrap_or_default().chunks(SECTOR);
+            let written = sectors.take_while(|sector| *sector != [0; SECTOR]);
             let sector = d.below(written.count() as u64 + 1);
             if prefix == "hard-state-" || d.below(8) == 0 {
                 disk.lose(&file);

@@ -54,13 +54,8 @@ impl Survivor {
         let disk = (&settings.journal, &mut self.disk);
         // A bare state becomes a snapshot, which the first process installs in its store.
         let Some(store) = self.store.as_mut().filter(|_| !matches!(way, WayBack::State { .. })) else {
-            return go(
-                way,
-                disk,
-                (Plain(settings.ledger.clone()), &settings.replica),
-                &mut operate,
-                &mut self.kept,
-            );
+            let state = Plain(settings.ledger.clone());
+            return go(way, disk, (state, &settings.replica), &mut operate, &mut self.kept);
         };
         let (mut lent, synced) = (store.clone(), Arc::default());
         (lent.calls_left, lent.mirror) = (calls.into(), Some(Arc::clone(&synced)));

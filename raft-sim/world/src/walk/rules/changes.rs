@@ -83,10 +83,8 @@ impl Rules {
             is_goal && (has_heard || is_quorum(it, |voter| voter == me))
         });
         // A leader that was replaced may not know the configurations of its successor.
-        let is_undone = self
-            .configurations
-            .last()
-            .is_some_and(|(last, it)| last.term > term || *it == self.configurations[before - 1].1);
+        let (last, members) = &self.configurations[self.configurations.len() - 1];
+        let is_undone = last.term > term || *members == self.configurations[before - 1].1;
         let is_true = match outcome {
             ChangeOutcome::Done => is_reached && !is_cancelled,
             ChangeOutcome::Cancelled | ChangeOutcome::TimedOut => is_undone || !changes.is_empty(),

@@ -62,20 +62,15 @@ impl Rules {
     /// A disk without work has what its process has.
     pub(in crate::walk) fn check_at_rest(&mut self, node: usize, found: &Restored, raft: &Raft) -> Verdict {
         let (stored, has) = (found.hard_state(), raft.standing());
+        let has_hard_state =
+            (stored.term, stored.vote, stored.abstaining) == (has.term, has.vote, has.abstaining);
+        let has_end = found.last() == has.last
+            && found.entries().iter().rev().zip(raft.entries(has.last.index)).all(|(a, b)| a == b);
+        let covered = found.snapshot().map(|it| it.last).unwrap_or_default();
         let parts = [
-            (
-                (stored.term, stored.vote, stored.abstaining) == (has.term, has.vote, has.abstaining),
-                "another hard state",
-            ),
-            (
-                found.last() == has.last
-                    && found.entries().iter().rev().zip(raft.entries(has.last.index)).all(|(a, b)| a == b),
-                "another end of the log",
-            ),
-            (
-                found.snapshot().map(|it| it.last).unwrap_or_default() == raft.snapshot_last(),
-                "another snapshot",
-            ),
+            (has_hard_state, "another hard state"),
+            (has_end, "another end of the log"),
+            (covered == raft.snapshot_last(), "another snapshot"),
             (found.configuration() == raft.configuration(), "other members"),
         ];
         match parts.iter().find(|(is_same, _)| !is_same && !self.records[node].has_unread_rot) {

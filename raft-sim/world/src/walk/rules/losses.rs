@@ -137,11 +137,10 @@ impl Rules {
     }
 
     pub(in crate::walk) fn copied(&mut self, node: usize, raft: &Raft) {
-        let knows_all = !raft.is_leader()
-            && raft
-                .configurations()
-                .iter()
-                .all(|(at, it)| *at <= raft.standing().durable && it.voters == self.members().voters);
+        let is_settled = |(at, it): &(Index, Configuration)| {
+            *at <= raft.standing().durable && it.voters == self.members().voters
+        };
+        let knows_all = !raft.is_leader() && raft.configurations().iter().all(is_settled);
         self.records[node].copied_at = knows_all.then_some(self.configurations.len());
         self.records[node].heard = Promises::default();
     }

@@ -7,10 +7,10 @@
 use raft_core::message::{Envelope, Message, RequestVote};
 use raft_core::replica::Replica;
 use raft_core::replica::erased::Erased;
-use raft_core::{Boot, Configuration, Identity, Instant, Member, Raft, RoleName, Term};
+use raft_core::{Configuration, Instant, Member, Raft, RoleName, Term};
 use raft_sim_oracles::oracle::is_quorum;
 
-use super::{ELECTION_TIMEOUT, Rules, Verdict, broken, needs, place_of};
+use super::{ELECTION_TIMEOUT, Rules, Verdict, broken, forged, needs, place_of};
 
 impl Rules {
     /// A core has had a tick, before which it had this role. A node whose disk stands still leaves the campaigns to the others.
@@ -39,13 +39,8 @@ impl Rules {
         *leaves_by = leaves_by.filter(|(first, _)| *first == term).or(Some((term, now + ELECTION_TIMEOUT)));
     }
 
-    pub(super) fn note_heard(
-        &mut self,
-        node: usize,
-        Envelope { from, message, .. }: &Envelope,
-        raft: &Raft,
-        now: u64,
-    ) {
+    pub(super) fn note_heard(&mut self, node: usize, envelope: &Envelope, raft: &Raft, now: u64) {
+        let Envelope { from, message, .. } = envelope;
         if message.term() == raft.term() {
             self.records[node].process.heard[place_of(*from)] = now;
             if raft.leader() == Some(*from) {
@@ -82,13 +77,10 @@ impl Rules {
         let patience =
             self.records[node].patience.filter(|(.., until)| now < *until && raft.leader().is_none());
         let Some((from, from_boot, _)) = patience else { return Ok(()) };
-        let (Identity { cluster, epoch, member: to }, term) = (raft.identity(), raft.term().next());
+        let term = raft.term().next();
         let message = Message::RequestVote(RequestVote { term, last: raft.standing().last, transfer: false });
         let mut copy = raft.clone();
-        _ = copy.handle_message(
-            reading,
-            Envelope { cluster, epoch, from, from_boot, to, to_boot: Boot(0), message },
-        );
+        _ = copy.handle_message(reading, forged(raft, from, from_boot, message));
         if (copy.term(), copy.standing().vote) == (term, Some(from)) {
             return broken("lease", node, "would vote within an election timeout of a heartbeat");
         }
@@ -118,11 +110,8 @@ impl Rules {
             process.heard.fill(now);
         }
         for (peer, heard) in process.heard.iter_mut().enumerate() {
-            if peer == node || awaited >> peer & 1 == 0 {
-                *heard = u64::MAX;
-            } else {
-                *heard = now.min(*heard);
-            }
+            let is_awaited = peer != node && awaited >> peer & 1 == 1;
+            *heard = if is_awaited { now.min(*heard) } else { u64::MAX };
         }
         let writes =
             raft.standing().durable < raft.standing().last.index && !needs(raft.configuration(), node);
