@@ -202,6 +202,14 @@ enum Act<M> {
 }
 
 impl<M> Act<M> {
+    /// Whether the server starts anew.
+    fn is_start(&self) -> bool {
+        match self {
+            Act::Event(event) => event.is_start(),
+            Act::Cue(cue) => cue.is_start(),
+        }
+    }
+
     /// The same with another name of its message.
     fn map<N>(self, name: impl FnOnce(M) -> N) -> Act<N> {
         match self {
@@ -246,10 +254,8 @@ pub fn explore(
     goes_on: &mut dyn FnMut(&Progress) -> bool,
 ) -> Result<(Verdict, Progress), String> {
     bounds.validate()?;
-    let mut search = match Search::new(*bounds) {
-        Ok(search) => search,
-        Err(broken) => return Err(format!("the servers can't start: {}", broken.what)),
-    };
+    let mut search =
+        Search::new(*bounds).map_err(|broken| format!("the servers can't start: {}", broken.what))?;
     let verdict = match search.run(goes_on) {
         Ok(true) => Verdict::Holds,
         Ok(false) => Verdict::Stopped,

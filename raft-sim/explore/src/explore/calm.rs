@@ -20,8 +20,9 @@ const ELECTIONS_MAX: u32 = 8;
 const MESSAGES_MAX: usize = 1_000;
 
 /// The servers of a run.
-pub(super) struct Calm<'a> {
-    script: &'a Script,
+#[derive(Default)]
+pub(super) struct Calm {
+    script: Arc<Script>,
     bounds: Bounds,
     pub(super) servers: Vec<Server>,
     pub(super) ledger: Ledger,
@@ -34,31 +35,16 @@ pub(super) struct Calm<'a> {
     commands: Vec<(Epoch, LogId)>,
 }
 
-impl<'a> Calm<'a> {
-    pub(super) fn new(script: &'a Script, bounds: Bounds, servers: Vec<Server>, ledger: Ledger) -> Calm<'a> {
-        Calm {
-            script,
-            bounds,
-            servers,
-            ledger,
-            reached: BTreeSet::new(),
-            network: VecDeque::new(),
-            away: Vec::new(),
-            is_cut: false,
-            elections: 0,
-            commands: Vec::new(),
-        }
+impl Calm {
+    pub(super) fn new(script: Arc<Script>, bounds: Bounds, servers: Vec<Server>, ledger: Ledger) -> Calm {
+        Calm { script, bounds, servers, ledger, ..Calm::default() }
     }
 
     /// Founds the cluster, elects n1, and plays the opening.
-    pub(super) fn open(
-        script: &'a Script,
-        bounds: Bounds,
-        hosting: &Arc<Hosting>,
-    ) -> Result<Calm<'a>, Broken> {
+    pub(super) fn open(script: Arc<Script>, bounds: Bounds, hosting: &Arc<Hosting>) -> Result<Calm, Broken> {
         let founding = Configuration { feature_level: script.level, ..bounds.founding() };
-        let servers = bounds.servers().map(|number| Server::found(number, &founding, hosting));
-        let mut calm = Calm::new(script, bounds, servers.collect::<Result<_, _>>()?, Ledger::default());
+        let servers = Server::found_all(&bounds, &founding, hosting)?;
+        let mut calm = Calm::new(script.clone(), bounds, servers, Ledger::default());
         let starts = bounds.servers().map(|number| Opening::Do(number + 1, Cue::Tick));
         for step in starts.chain([Opening::Do(1, Cue::Timer)]).chain(script.opening.iter().copied()) {
             match step {
@@ -94,11 +80,8 @@ impl<'a> Calm<'a> {
             }
             self.pass()?;
         }
-        let epochs: BTreeSet<Epoch> = self
-            .up()
-            .filter(|number| self.has_command(*number))
-            .map(|number| self.servers[number].epoch())
-            .collect();
+        let committing = self.up().filter(|number| self.has_command(*number));
+        let epochs: BTreeSet<Epoch> = committing.map(|number| self.servers[number].epoch()).collect();
         if epochs.len() > 1 {
             return Err(Broken::new("epoch", "two clusters go on, and both commit".to_owned()));
         }
@@ -106,10 +89,8 @@ impl<'a> Calm<'a> {
             format!("n{} waits for {}", number + 1, self.servers[number].raft().status().waits_for)
         });
         let waits = waits.collect::<Vec<_>>().join(", ");
-        Err(Broken::new(
-            "liveness",
-            format!("the cluster has not recovered after {TIMEOUTS_MAX} election timeouts: {waits}"),
-        ))
+        let what = format!("the cluster has not recovered after {TIMEOUTS_MAX} election timeouts: {waits}");
+        Err(Broken::new("liveness", what))
     }
 
     fn up(&self) -> impl Iterator<Item = usize> {

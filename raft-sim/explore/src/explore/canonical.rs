@@ -3,8 +3,6 @@
 //! What never decides anything is left out: see [`Matters`]. Times are relative to the server's clock, in heartbeat intervals. Numbers of
 //! writes are relative to the last durable write. Lists of members have no order, so that servers can change places: see `symmetry.rs`.
 
-use std::fmt;
-
 use serde::ser::{self, Serialize, Serializer};
 
 use super::symmetry::Permutation;
@@ -65,7 +63,7 @@ const LATER: u8 = 128;
 const AHEAD_MAX: u64 = 16;
 
 /// The bytes of the values that were added.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Canonical {
     bytes: Vec<u8>,
     matters: Matters,
@@ -92,17 +90,7 @@ impl Canonical {
         matters: Matters,
     ) -> Canonical {
         let bytes = Vec::with_capacity(1 << 11);
-        Canonical {
-            bytes,
-            matters,
-            now,
-            span,
-            spans,
-            durable: 0,
-            permutation,
-            members: Vec::new(),
-            is_nothing: false,
-        }
+        Canonical { bytes, matters, now, span, spans, permutation, ..Canonical::default() }
     }
 
     pub(super) fn add(&mut self, value: &impl Serialize) {
@@ -141,22 +129,7 @@ impl Canonical {
 }
 
 /// Plain data has no errors.
-#[derive(Debug)]
-pub(super) struct Impossible(String);
-
-impl fmt::Display for Impossible {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for Impossible {}
-
-impl ser::Error for Impossible {
-    fn custom<T: fmt::Display>(what: T) -> Impossible {
-        Impossible(what.to_string())
-    }
-}
+type Impossible = serde::de::value::Error;
 
 /// The fields of a struct.
 pub(super) struct Fields<'a> {
@@ -398,15 +371,11 @@ impl<'a> Serializer for &'a mut Canonical {
         Ok(Items { to: self, at, count: 0, starts: Vec::new() })
     }
 
-    fn serialize_tuple(self, _length: usize) -> Result<&'a mut Canonical, Impossible> {
+    fn serialize_tuple(self, _length: usize) -> Result<Self, Impossible> {
         Ok(self)
     }
 
-    fn serialize_tuple_struct(
-        self,
-        _: &'static str,
-        _length: usize,
-    ) -> Result<&'a mut Canonical, Impossible> {
+    fn serialize_tuple_struct(self, _: &'static str, _length: usize) -> Result<Self, Impossible> {
         Ok(self)
     }
 
@@ -416,7 +385,7 @@ impl<'a> Serializer for &'a mut Canonical {
         variant: u32,
         _: &'static str,
         _length: usize,
-    ) -> Result<&'a mut Canonical, Impossible> {
+    ) -> Result<Self, Impossible> {
         self.number(variant.into());
         Ok(self)
     }

@@ -54,11 +54,8 @@ impl Ledger {
             Fact::Committed(through, term) => self.note_committed(log, through, term),
             Fact::Applied(index, digest) => self.note_applied(index, digest),
             Fact::Restored(ref commands) => holds(self.applied.starts_with(commands), "snapshot", || {
-                format!(
-                    "n{} restored a state to which the first {} entries do not lead",
-                    server + 1,
-                    commands.len()
-                )
+                let (server, entries) = (server + 1, commands.len());
+                format!("n{server} restored a state to which the first {entries} entries do not lead")
             }),
             Fact::Proposed(index) => {
                 self.too_late = self.too_late.or(self.has_met.then_some(index));
@@ -83,12 +80,11 @@ impl Ledger {
                 let place = self.reads.iter().position(|open| (open.0, open.1) == (server, read));
                 let Some(place) = place else { return Ok(()) };
                 let (.., committed) = self.reads.remove(place);
-                let what = || {
+                holds(index.0 >= committed, "stale-read", || {
                     format!(
                         "a read is answered from entry {index}, and entry {committed} was committed before"
                     )
-                };
-                holds(index.0 >= committed, "stale-read", what)
+                })
             }
         }
     }
@@ -101,22 +97,22 @@ impl Ledger {
     /// Election Safety, and Leader Completeness.
     fn elected(&mut self, server: usize, log: &[Term], term: Term) -> Result<(), Broken> {
         let other = self.leaders.iter().find(|(known, leader)| *known == term && *leader != server);
-        let what = |other: usize| format!("n{} and n{} both lead in {term}", other + 1, server + 1);
-        holds(other.is_none(), "election-safety", || what(other.map_or(0, |other| other.1)))?;
+        if let Some((_, other)) = other {
+            let what = format!("n{} and n{} both lead in {term}", other + 1, server + 1);
+            return Err(Broken::new("election-safety", what));
+        }
         self.leaders.push((term, server));
         self.leaders.sort_unstable();
         self.leaders.dedup();
         let mut committed = self.committed.iter().zip(1..);
         let missing =
             committed.find(|((entry, within), index)| *within < term && log.get(index - 1) != Some(entry));
-        holds(missing.is_none(), "leader-completeness", || {
-            let ((entry, within), index) =
-                missing.map_or(((Term(0), Term(0)), 0), |(terms, index)| (*terms, index));
-            format!(
-                "n{} leads in {term} without entry {index} of {entry}, which was committed in {within}",
-                server + 1
-            )
-        })
+        let Some(((entry, within), index)) = missing else { return Ok(()) };
+        let server = server + 1;
+        let what = format!(
+            "n{server} leads in {term} without entry {index} of {entry}, which was committed in {within}"
+        );
+        Err(Broken::new("leader-completeness", what))
     }
 
     fn note_committed(&mut self, log: &[Term], through: Index, within: Term) -> Result<(), Broken> {
@@ -142,11 +138,10 @@ impl Ledger {
         let voters = logs.clone().count();
         let mut committed = self.committed.iter().enumerate();
         let rare = committed.find(|(place, (term, _))| copies(*place, *term) * 2 <= voters);
-        holds(rare.is_none(), "commit-quorum", || {
-            let (place, term) = rare.map_or((0, Term(0)), |(place, (term, _))| (place, *term));
-            let copies = copies(place, term);
-            format!("entry {} of {term} is committed, and {copies} of {voters} voters have it", place + 1)
-        })
+        let Some((place, (term, _))) = rare else { return Ok(()) };
+        let (index, copies) = (place + 1, copies(place, *term));
+        let what = format!("entry {index} of {term} is committed, and {copies} of {voters} voters have it");
+        Err(Broken::new("commit-quorum", what))
     }
 
     /// State Machine Safety.

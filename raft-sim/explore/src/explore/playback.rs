@@ -134,6 +134,7 @@ struct Sent {
 }
 
 /// The servers, while steps are taken.
+#[derive(Default)]
 struct Stage {
     bounds: Bounds,
     servers: Vec<Server>,
@@ -145,16 +146,8 @@ struct Stage {
 
 impl Stage {
     fn new(bounds: Bounds, is_recorded: bool) -> Result<Stage, Broken> {
-        let (founding, hosting) = (bounds.founding(), Hosting::new(&bounds, None));
-        let servers = bounds.servers().map(|number| Server::found(number, &founding, &hosting));
-        Ok(Stage {
-            servers: servers.collect::<Result<_, _>>()?,
-            bounds,
-            ledger: Ledger::default(),
-            sent: Vec::new(),
-            steps: 0,
-            trace: Trace::new(is_recorded),
-        })
+        let servers = Server::found_all(&bounds, &bounds.founding(), &Hosting::new(&bounds, None))?;
+        Ok(Stage { bounds, servers, trace: Trace::new(is_recorded), ..Stage::default() })
     }
 
     /// The number of a message that was sent.
@@ -292,10 +285,8 @@ impl Stage {
         for envelope in &effects.sent {
             let Some(to) = self.bounds.number_of(envelope.to) else { continue };
             let message = self.sent.len() as u32;
-            self.record(
-                number,
-                What::Sent { message, to: to as u8 + 1, facts: Facts::of(&envelope.message) },
-            );
+            let facts = Facts::of(&envelope.message);
+            self.record(number, What::Sent { message, to: to as u8 + 1, facts });
             self.sent.push(Sent { from: number, to, bytes: wire::to_bytes(envelope), is_received: false });
         }
     }

@@ -23,9 +23,9 @@ use raft_core::message::{Envelope, Message};
 use raft_core::{Term, wire};
 
 use super::ledger::{Ledger, check_logs};
-use super::script::{Script, Situation};
+use super::script::Situation;
 use super::server::{Fact, Hosting, Server};
-use super::symmetry::{IDENTITY, Names, Permutation, permutations};
+use super::symmetry::{IDENTITY, Permutation, permutations};
 use super::{Act, Bounds, Broken, Event, SERVERS_MAX};
 
 type Hasher = foldhash::fast::FixedState;
@@ -98,10 +98,10 @@ struct Origin {
 }
 
 /// A search under way.
+#[derive(Default)]
 pub(super) struct Search {
     bounds: Bounds,
     hosting: Arc<Hosting>,
-    script: Option<Arc<Script>>,
     /// The situations that some step has reached.
     pub(super) reached: BTreeSet<Situation>,
     /// The servers, and the number of committed entries, from which a calm run has succeeded.
@@ -125,7 +125,8 @@ pub(super) struct Search {
     same: Vec<Vec<[NamedInbox; SERVERS_MAX]>>,
     /// The ways in which the servers may change places.
     permutations: Vec<Permutation>,
-    names: Names,
+    /// The digests of servers and messages, which do not depend on the places of servers. A name is a number in this set.
+    names: Set<u128>,
     /// By inbox and way to change places.
     named_inboxes: Map<(Inbox, usize), NamedInbox>,
     /// By ledger and way to change places.
@@ -173,46 +174,15 @@ const REPORT_SCRIPT_EVERY: usize = 256;
 
 impl Search {
     pub(super) fn new(bounds: Bounds) -> Result<Search, Broken> {
-        let (founding, hosting) = (bounds.founding(), Hosting::new(&bounds, None));
-        let servers = bounds.servers().map(|number| Server::found(number, &founding, &hosting));
-        let servers = servers.collect::<Result<_, _>>()?;
-        Ok(Search::beginning(bounds, hosting, None, servers, Ledger::default()))
+        let hosting = Hosting::new(&bounds, None);
+        let servers = Server::found_all(&bounds, &bounds.founding(), &hosting)?;
+        Ok(Search::beginning(bounds, hosting, servers, Ledger::default()))
     }
 
-    fn beginning(
-        bounds: Bounds,
-        hosting: Arc<Hosting>,
-        script: Option<&Script>,
-        servers: Vec<Server>,
-        ledger: Ledger,
-    ) -> Search {
-        let mut search = Search {
-            bounds,
-            hosting,
-            script: script.cloned().map(Arc::new),
-            reached: BTreeSet::new(),
-            calmed: Set::default(),
-            servers: Map::default(),
-            messages: Map::default(),
-            inboxes: Set::default(),
-            unions: Map::default(),
-            ledgers: Set::default(),
-            steps: Vec::new(),
-            performed: Map::default(),
-            options: Map::default(),
-            states: Vec::new(),
-            shapes: Set::default(),
-            same: Vec::new(),
-            // A script gives each server a part of its own.
-            permutations: if script.is_some() { vec![IDENTITY] } else { permutations(&bounds) },
-            names: Names::default(),
-            named_inboxes: Map::default(),
-            permuted_ledgers: Map::default(),
-            origins: Vec::new(),
-            expanded: 0,
-            depth: 0,
-            next_depth: 1,
-        };
+    fn beginning(bounds: Bounds, hosting: Arc<Hosting>, servers: Vec<Server>, ledger: Ledger) -> Search {
+        // A script gives each server a part of its own.
+        let permutations = if hosting.script.is_some() { vec![IDENTITY] } else { permutations(&bounds) };
+        let mut search = Search { bounds, hosting, permutations, next_depth: 1, ..Search::default() };
         search.inboxes.insert(Vec::new());
         search.ledgers.insert(ledger);
         let mut state = State { places: [Place::default(); SERVERS_MAX], ledger: 0 };
@@ -225,7 +195,7 @@ impl Search {
 
     /// Expands all states. Returns false if `goes_on` has stopped that.
     pub(super) fn run(&mut self, goes_on: &mut dyn FnMut(&Progress) -> bool) -> Result<bool, Found> {
-        let every = if self.script.is_some() { REPORT_SCRIPT_EVERY } else { REPORT_EVERY };
+        let every = if self.hosting.script.is_some() { REPORT_SCRIPT_EVERY } else { REPORT_EVERY };
         while self.advance()? {
             if self.expanded.is_multiple_of(every) && !goes_on(&self.progress()) {
                 return Ok(false);
@@ -354,7 +324,8 @@ impl Search {
         let number = entry.index();
         entry.or_insert_with(|| {
             let digests = self.permutations.iter().map(|permutation| server.digest_at(*permutation));
-            Known { log: server.log(), names: digests.map(|it| self.names.number(it)).collect(), server }
+            let names = digests.map(|digest| self.names.insert_full(digest).0 as u32).collect();
+            Known { log: server.log(), names, server }
         });
         number as u32
     }
@@ -364,14 +335,14 @@ impl Search {
     }
 
     fn post(&mut self, envelope: &Envelope, sent: &mut [Inbox; SERVERS_MAX]) {
-        let is_cut = self.script.as_ref().is_some_and(|script| script.cuts(envelope));
+        let is_cut = self.hosting.script.as_ref().is_some_and(|script| script.cuts(envelope));
         if let Some(to) = self.bounds.number_of(envelope.to).filter(|_| !is_cut) {
             let entry = self.messages.entry(wire::to_bytes(envelope));
             let message = entry.index() as u32;
             entry.or_insert_with(|| {
                 let digests =
                     self.permutations.iter().map(|places| self.hosting.message_digest_at(envelope, *places));
-                digests.map(|digest| self.names.number(digest)).collect()
+                digests.map(|digest| self.names.insert_full(digest).0 as u32).collect()
             });
             let alone = self.inboxes.insert_full(vec![message]).0 as Inbox;
             sent[to] = self.union(sent[to], alone);
@@ -506,10 +477,7 @@ impl Search {
                 self.bounds.servers().filter(|other| *other != number && epoch_of(*other) == epoch);
             others.try_for_each(|other| check_logs(log, log_of(other)))?;
         }
-        let (budget, is_start) = match event {
-            Act::Event(event) => (event.budget(), event.is_start()),
-            Act::Cue(cue) => (None, cue.is_start()),
-        };
+        let budget = if let Act::Event(event) = event { event.budget() } else { None };
         let mut ledger = Cow::Borrowed(&self.ledgers[next.ledger as usize]);
         if let Some(budget) = budget {
             ledger.to_mut().spent[budget] += 1;
@@ -517,11 +485,11 @@ impl Search {
         if let Some(part) = part {
             ledger.to_mut().cued[part] += 1;
         }
-        if is_start {
+        if event.is_start() {
             ledger.to_mut().restarted(number);
         }
         facts.iter().try_for_each(|fact| ledger.to_mut().note_in(epoch, number, log, fact))?;
-        if (is_log_new || !facts.is_empty()) && self.bounds.keeps_copies() && self.script.is_none() {
+        if (is_log_new || !facts.is_empty()) && self.bounds.keeps_copies() && self.hosting.script.is_none() {
             ledger.check_copies(self.bounds.servers().map(log_of))?;
         }
         match ledger {

@@ -34,17 +34,17 @@ const JOURNAL: JournalConfig =
     JournalConfig { segment_bytes: 4_096, batch_bytes_max: 1 << 16, recovered_bytes_max: 1 << 20 };
 
 /// What is the same for all servers of a world.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Hosting {
     config: Arc<Config>,
     matters: Matters,
     slow_disks: bool,
     /// None in a world without a script, where no server may stop.
-    script: Option<Script>,
+    pub(super) script: Option<Arc<Script>>,
 }
 
 impl Hosting {
-    pub(super) fn new(bounds: &Bounds, script: Option<&Script>) -> Arc<Hosting> {
+    pub(super) fn new(bounds: &Bounds, script: Option<Arc<Script>>) -> Arc<Hosting> {
         let mut config = Config {
             election_timeout: Span(HEARTBEAT.0 * INTERVALS),
             heartbeat_interval: HEARTBEAT,
@@ -59,7 +59,7 @@ impl Hosting {
             ..Config::default()
         };
         let mut matters = Matters { promises: bounds.damages > 0, links: bounds.changes > 0, rest: false };
-        if let Some(script) = script {
+        if let Some(script) = &script {
             config = Config {
                 retransmit_after: HEARTBEAT,
                 retransmit_min: HEARTBEAT,
@@ -71,13 +71,16 @@ impl Hosting {
             };
             matters = Matters { promises: true, links: true, rest: true };
         }
-        let (config, script) = (Arc::new(config), script.cloned());
-        Arc::new(Hosting { config, matters, slow_disks: bounds.slow_disks, script })
+        Arc::new(Hosting { config: Arc::new(config), matters, slow_disks: bounds.slow_disks, script })
+    }
+
+    fn canonical(&self, now: u64, permutation: Permutation) -> Canonical {
+        Canonical::new(now, HEARTBEAT.0, INTERVALS, permutation, self.matters)
     }
 
     /// A hash of a message whose members have changed places.
     pub(super) fn message_digest_at(&self, envelope: &Envelope, permutation: Permutation) -> u128 {
-        let mut bytes = Canonical::new(0, HEARTBEAT.0, INTERVALS, permutation, self.matters);
+        let mut bytes = self.canonical(0, permutation);
         bytes.add(envelope);
         xxh3_128(bytes.bytes())
     }
@@ -150,13 +153,18 @@ pub(super) fn member(number: usize) -> Member {
 }
 
 impl Server {
-    /// A server an election timeout after its first start: it may vote, and its own timer has not ended yet. One that `founding` does not
-    /// name waits to be added.
-    pub(super) fn found(
-        number: usize,
+    /// The servers of a world, by number.
+    pub(super) fn found_all(
+        bounds: &Bounds,
         founding: &Configuration,
         hosting: &Arc<Hosting>,
-    ) -> Result<Server, Broken> {
+    ) -> Result<Vec<Server>, Broken> {
+        bounds.servers().map(|number| Server::found(number, founding, hosting)).collect()
+    }
+
+    /// A server an election timeout after its first start: it may vote, and its own timer has not ended yet. One that `founding` does not
+    /// name waits to be added.
+    fn found(number: usize, founding: &Configuration, hosting: &Arc<Hosting>) -> Result<Server, Broken> {
         let identity = Identity { cluster: ClusterId(1), epoch: Epoch(0), member: member(number) };
         let mut files = Files::new();
         let is_founder = founding.is_voter(identity.member);
@@ -194,11 +202,8 @@ impl Server {
 
     /// Starts anew with these files.
     fn restart(&self, files: Files) -> Result<Server, Broken> {
-        Ok(Server {
-            copy: self.copy.clone(),
-            is_set_back: self.is_set_back,
-            ..Server::start(files, &self.hosting, 1)?
-        })
+        let started = Server::start(files, &self.hosting, 1)?;
+        Ok(Server { copy: self.copy.clone(), is_set_back: self.is_set_back, ..started })
     }
 
     /// Starts anew after a rest, with a damaged disk. What the server has promised is still there, or it abstains.
@@ -281,95 +286,99 @@ impl Server {
         if self.is_down {
             return Ok(None);
         }
-        let stepped = catch_unwind(AssertUnwindSafe(|| match act {
-            Act::Event(event) => self.try_step(event, bounds),
-            Act::Cue(cue) => self.try_cue(cue),
-        }));
+        let stepped = catch_unwind(AssertUnwindSafe(|| self.try_step(act, bounds)));
         stepped.unwrap_or_else(|panic| Err(Broken::new("panic", panic_message(panic.as_ref()))))
     }
 
-    fn try_step(&self, event: Event<&[u8]>, bounds: &Bounds) -> Result<Option<(Server, Effects)>, Broken> {
+    fn try_step(&self, act: Act<&[u8]>, bounds: &Bounds) -> Result<Option<(Server, Effects)>, Broken> {
         let (mut next, mut effects) = (self.clone(), Effects::default());
+        let is_possible = match act {
+            Act::Event(event) => next.take_event(event, bounds, &mut effects)?,
+            Act::Cue(cue) => next.take_cue(cue, &mut effects)?,
+        };
+        if !is_possible {
+            return Ok(None);
+        }
+        next.run(&mut effects)?;
+        let (before, after) = (self.raft.term(), next.raft.term());
+        if after < before && !act.is_start() {
+            return Err(Broken::new("monotonic", format!("the term went back from {before} to {after}")));
+        }
+        next.note_progress(self, &mut effects);
+        next.note_situations(self, &mut effects);
+        Ok(Some((next, effects)))
+    }
+
+    /// Returns whether the event is possible now.
+    fn take_event(
+        &mut self,
+        event: Event<&[u8]>,
+        bounds: &Bounds,
+        effects: &mut Effects,
+    ) -> Result<bool, Broken> {
         let now = self.now;
         match event {
             Event::Receive(bytes) => {
                 let envelope =
                     wire::from_bytes(bytes).map_err(|error| Broken::new("violation", error.to_string()))?;
-                self.note_arrival(&envelope, &mut effects);
-                if let Err(violation) = next.raft.handle_message(now, envelope)
+                self.note_arrival(&envelope, effects);
+                if let Err(violation) = self.raft.handle_message(now, envelope)
                     && violation.severity() == Severity::SafetyBroken
                 {
                     return Err(Broken::new("violation", violation.to_string()));
                 }
             }
-            Event::Timer => {
-                let Some(due) = self.raft.next_tick() else { return Ok(None) };
-                next.now = due.max(now);
-                next.raft.tick(next.now);
-            }
+            Event::Timer => return Ok(self.end_timer()),
             Event::Silence => {
-                next.now = now.plus(self.hosting.config.election_timeout);
-                if self.raft.next_tick().is_some_and(|due| due <= next.now) {
-                    return Ok(None);
+                self.now = now.plus(self.hosting.config.election_timeout);
+                if self.raft.next_tick().is_some_and(|due| due <= self.now) {
+                    return Ok(false);
                 }
-                next.raft.tick(next.now);
+                self.raft.tick(self.now);
             }
-            Event::Propose => {
-                // A term has one leader, and the same command at another place is another entry.
-                let command = self.raft.term().0.to_le_bytes();
-                if next.raft.propose(now, Bytes::copy_from_slice(&command)).is_err() {
-                    return Ok(None);
-                }
-            }
-            Event::Read => match next.raft.read(now) {
-                Ok(read) => effects.facts.push(Fact::Asked(read)),
-                Err(_) => return Ok(None),
-            },
-            Event::Change => {
-                if next.raft.change_membership(now, bounds.target()).is_err() {
-                    return Ok(None);
-                }
-            }
-            Event::Synced => {
-                if !self.is_writing() {
-                    return Ok(None);
-                }
-                next.finish_batch();
-            }
+            Event::Propose => return Ok(self.propose().is_some()),
+            Event::Read => return Ok(self.read(effects)),
+            Event::Change => return Ok(self.raft.change_membership(now, bounds.target()).is_ok()),
+            Event::Synced if self.is_writing() => self.finish_batch(),
+            Event::Synced => return Ok(false),
             Event::Restart(kept) => {
                 // A file of steps may name any number.
-                let Some(written) = self.disk.under_way.get(..usize::from(kept)) else { return Ok(None) };
+                let Some(written) = self.disk.under_way.get(..usize::from(kept)) else { return Ok(false) };
                 let mut files = self.disk.files.clone();
                 perform(&mut files, written);
-                next = self.restart(files)?;
+                *self = self.restart(files)?;
             }
             Event::Damage(sector) => {
-                let Some(files) = self.damaged(sector, |byte| !byte) else { return Ok(None) };
-                next = self.start_damaged(files)?;
+                let Some(files) = self.damaged(sector, |byte| !byte) else { return Ok(false) };
+                *self = self.start_damaged(files)?;
             }
             Event::Blank(sector) => {
-                let Some(files) = self.damaged(sector, |_| 0) else { return Ok(None) };
-                next = self.start_damaged(files)?;
+                let Some(files) = self.damaged(sector, |_| 0) else { return Ok(false) };
+                *self = self.start_damaged(files)?;
             }
         }
-        self.finish(next, effects, event.is_start()).map(Some)
+        Ok(true)
     }
 
-    /// The rest of a step from this state, after the core has taken the event.
-    fn finish(
-        &self,
-        mut next: Server,
-        mut effects: Effects,
-        is_start: bool,
-    ) -> Result<(Server, Effects), Broken> {
-        next.run(&mut effects)?;
-        let (before, after) = (self.raft.term(), next.raft.term());
-        if after < before && !is_start {
-            return Err(Broken::new("monotonic", format!("the term went back from {before} to {after}")));
-        }
-        next.note_progress(self, &mut effects);
-        next.note_situations(self, &mut effects);
-        Ok((next, effects))
+    /// Returns whether there is a timer.
+    fn end_timer(&mut self) -> bool {
+        let Some(due) = self.raft.next_tick() else { return false };
+        self.now = due.max(self.now);
+        self.raft.tick(self.now);
+        true
+    }
+
+    fn propose(&mut self) -> Option<LogId> {
+        // A term has one leader, and the same command at another place is another entry.
+        let command = Bytes::copy_from_slice(&self.raft.term().0.to_le_bytes());
+        self.raft.propose(self.now, command).ok()
+    }
+
+    /// Returns whether the core takes the read.
+    fn read(&mut self, effects: &mut Effects) -> bool {
+        let Ok(read) = self.raft.read(self.now) else { return false };
+        effects.facts.push(Fact::Asked(read));
+        true
     }
 
     /// Performs all actions that the core asks for.
@@ -456,13 +465,7 @@ impl Server {
 
     /// The [`digest`](Server::digest) that this server would have if all servers had changed places.
     pub(super) fn digest_at(&self, permutation: Permutation) -> u128 {
-        let mut bytes = Canonical::new(
-            self.now.0 - self.slept,
-            HEARTBEAT.0,
-            INTERVALS,
-            permutation,
-            self.hosting.matters,
-        );
+        let mut bytes = self.hosting.canonical(self.now.0 - self.slept, permutation);
         if self.is_down {
             return xxh3_128(&self.raft.identity().member.id.0.to_le_bytes());
         }

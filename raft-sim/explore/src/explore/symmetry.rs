@@ -3,8 +3,6 @@
 //!
 //! That is sound if the core treats all servers alike, whatever their numbers are. A test in `search.rs` shows it, step by step.
 
-use indexmap::IndexSet;
-
 use super::ledger::Ledger;
 use super::{Bounds, SERVERS_MAX};
 
@@ -12,15 +10,7 @@ use super::{Bounds, SERVERS_MAX};
 pub(super) type Permutation = [u8; SERVERS_MAX];
 
 /// Nobody changes places.
-pub(super) const IDENTITY: Permutation = {
-    let mut identity = [0; SERVERS_MAX];
-    let mut number = 0;
-    while number < SERVERS_MAX {
-        identity[number] = number as u8;
-        number += 1;
-    }
-    identity
-};
+pub(super) const IDENTITY: Permutation = [0, 1, 2, 3, 4];
 
 /// All ways to change places, [`IDENTITY`] first. Who votes from the beginning stays a founder, and who votes in the end stays in the target.
 pub(super) fn permutations(bounds: &Bounds) -> Vec<Permutation> {
@@ -37,17 +27,6 @@ pub(super) fn permutations(bounds: &Bounds) -> Vec<Permutation> {
         }
     }
     all
-}
-
-/// What the search knows under names that do not depend on the places of servers.
-#[derive(Debug, Default)]
-pub(super) struct Names(IndexSet<u128, foldhash::fast::FixedState>);
-
-impl Names {
-    /// The number of a digest.
-    pub(super) fn number(&mut self, digest: u128) -> u32 {
-        self.0.insert_full(digest).0 as u32
-    }
 }
 
 impl Ledger {

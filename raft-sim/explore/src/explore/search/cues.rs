@@ -1,5 +1,7 @@
 //! The steps that a script adds to a search.
 
+use std::sync::Arc;
+
 use super::{Found, Search, State};
 use crate::explore::calm::Calm;
 use crate::explore::script::{Cue, Line, Script, Situation};
@@ -11,15 +13,16 @@ impl Search {
     pub(in crate::explore) fn of_script(script: &Script) -> Result<Search, Broken> {
         // Only cues let time pass, so the script bounds the terms and the rounds.
         let bounds = Bounds { voters: script.voters, terms: u8::MAX, rounds: u8::MAX, ..Bounds::default() };
-        let hosting = Hosting::new(&bounds, Some(script));
+        let script = Arc::new(script.clone());
+        let hosting = Hosting::new(&bounds, Some(script.clone()));
         let Calm { servers, ledger, .. } = Calm::open(script, bounds, &hosting)?;
-        Ok(Search::beginning(bounds, hosting, Some(script), servers, ledger))
+        Ok(Search::beginning(bounds, hosting, servers, ledger))
     }
 
     /// Takes the next cue of each part, and checks that the cluster can recover from this state. Returns whether time has passed on some
     /// clocks and not yet on the next one: then nothing else may happen.
     pub(super) fn follow_script(&mut self, state: &State) -> Result<bool, Found> {
-        let Some(script) = self.script.clone() else { return Ok(false) };
+        let Some(script) = self.hosting.script.clone() else { return Ok(false) };
         let cued = self.ledgers[state.ledger as usize].cued.map(usize::from);
         let is_midway = |part: &usize| {
             matches!(script.parts[*part].get(cued[*part].saturating_sub(1)..=cued[*part]),
@@ -56,13 +59,13 @@ impl Search {
         }
     }
 
-    fn check_recovery(&mut self, state: &State, script: &Script) -> Result<(), Broken> {
+    fn check_recovery(&mut self, state: &State, script: &Arc<Script>) -> Result<(), Broken> {
         let ledger = &self.ledgers[state.ledger as usize];
         if !self.calmed.insert((state.places.map(|place| place.server), ledger.committed())) {
             return Ok(());
         }
         let servers = self.bounds.servers().map(|number| self.server(state, number).clone()).collect();
-        let mut calm = Calm::new(script, self.bounds, servers, ledger.clone());
+        let mut calm = Calm::new(script.clone(), self.bounds, servers, ledger.clone());
         calm.recover().map_err(|Broken { oracle, what }| {
             Broken::new(oracle, format!("in the calm run from here, {what}"))
         })?;

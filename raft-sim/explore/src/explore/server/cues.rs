@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use raft_core::journal::{Files, OnDamage, Recovery, SECTOR_BYTES, found_anew, perform};
 use raft_core::message::{Envelope, Message, VoteDecision};
 use raft_core::{Epoch, Span, StopCause, Target, WaitsFor};
@@ -22,41 +21,23 @@ impl Server {
         self.is_down
     }
 
-    pub(super) fn try_cue(&self, cue: Cue) -> Result<Option<(Server, Effects)>, Broken> {
-        let (mut next, mut effects) = (self.clone(), Effects::default());
-        if !next.take_cue(cue, &mut effects)? {
-            return Ok(None);
-        }
-        self.finish(next, effects, cue.is_start()).map(Some)
-    }
-
     /// Returns whether the cue is possible now.
-    fn take_cue(&mut self, cue: Cue, effects: &mut Effects) -> Result<bool, Broken> {
+    pub(super) fn take_cue(&mut self, cue: Cue, effects: &mut Effects) -> Result<bool, Broken> {
         let now = self.now;
         match cue {
             Cue::Timer | Cue::Silence if self.is_recalling() => return Ok(false),
             Cue::Impatience if !self.is_recalling() => return Ok(false),
-            Cue::Timer => {
-                let Some(due) = self.raft.next_tick() else { return Ok(false) };
-                self.now = due.max(now);
-                self.raft.tick(self.now);
-            }
+            Cue::Timer => return Ok(self.end_timer()),
             Cue::Tick => self.raft.tick(now),
             Cue::Wait => self.wait(1),
             Cue::Silence => self.wait(INTERVALS),
             Cue::Impatience => self.wait(2 * INTERVALS),
             Cue::Propose => {
-                let command = Bytes::copy_from_slice(&self.raft.term().0.to_le_bytes());
-                let Ok(entry) = self.raft.propose(now, command) else { return Ok(false) };
+                let Some(entry) = self.propose() else { return Ok(false) };
                 effects.facts.push(Fact::Proposed(entry.index));
             }
-            Cue::Read => {
-                // A follower asks its leader, and each copy of that question would begin another round.
-                let Some(Ok(read)) = self.raft.is_leader().then(|| self.raft.read(now)) else {
-                    return Ok(false);
-                };
-                effects.facts.push(Fact::Asked(read));
-            }
+            // A follower asks its leader, and each copy of that question would begin another round.
+            Cue::Read => return Ok(self.raft.is_leader() && self.read(effects)),
             Cue::Wake => self.raft.wake(now),
             Cue::Change(one, other) | Cue::Force(one, other) => {
                 let voters = Target::of_voters([member(one - 1), member(other - 1)]);
@@ -168,15 +149,13 @@ impl Server {
         let commits = leads && has(|fact| matches!(fact, Fact::Committed(..)));
         let is_restored = has(|fact| matches!(fact, Fact::Restored(_)));
         let hands_over = effects.sent.iter().any(|sent| matches!(sent.message, Message::TimeoutNow(_)));
+        let has_unchecked_vote = effects.reached.contains(&Situation::UncheckedVote);
         let situations = [
             (Situation::Elected, is_elected),
             (Situation::Commits, commits && self.epoch() == Epoch(0)),
             (Situation::NewEpochCommits, commits && self.epoch() > Epoch(0)),
             (Situation::Repaired, earlier.status().abstaining && !raft.status().abstaining),
-            (
-                Situation::ElectedByUncheckedVote,
-                is_elected && effects.reached.contains(&Situation::UncheckedVote),
-            ),
+            (Situation::ElectedByUncheckedVote, is_elected && has_unchecked_vote),
             (Situation::LeaderFallsQuiet, leads && raft.is_quiet() && !earlier.is_quiet()),
             (Situation::LeaderWakes, leads && !raft.is_quiet() && earlier.is_quiet()),
             (Situation::DamagedLeads, leads && self.lacks_state),
