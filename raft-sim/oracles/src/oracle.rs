@@ -7,7 +7,7 @@
 //!
 //! `paper.rs` is the exception: it compares the state that the core shows with a model of the paper.
 //!
-//! This file takes the messages and the applied commands; `syncs.rs` takes the syncs of disks.
+//! This file takes the messages, and `syncs.rs` takes the syncs of disks. A call that concerns one property is in that property's file.
 //!
 //! The oracles are sound: they never fail a correct execution. Where a correct execution is surprising, the file explains it. The
 //! oracles are incremental: a call costs as much as the message or the newly synced bytes.
@@ -50,9 +50,8 @@ mod vote_up_to_date;
 mod words;
 
 use raft_core::message::{Append, Envelope, Heartbeat, Message};
-use raft_core::replica::Ticket;
 use raft_core::snapshot::SnapshotMeta;
-use raft_core::{Configuration, Epoch, Index, LogId, Member, ReadBasis, Term};
+use raft_core::{Configuration, Epoch, Index, Member, Term};
 
 use self::ghost::Ghost;
 use self::member_model::MemberModel;
@@ -61,7 +60,6 @@ use self::paper::Paper;
 pub use self::quorum::{elects_with, is_quorum, quorum_value};
 use self::sessions::Sessions;
 use self::set_back::Heard;
-use self::snapshot::Digests;
 
 pub use self::alone::Alone;
 pub use self::medium::Medium;
@@ -95,7 +93,7 @@ fn check_durable(model: &mut MemberModel, envelope: &Envelope) -> Result<(), Fai
     match &envelope.message {
         Message::RequestVote(request) => vote_durable::check_request(model, request)?,
         Message::VoteAnswer(answer) if answer.decision.is_granted() => {
-            vote_durable::check_vote(model, envelope.to, answer)?;
+            vote_durable::check_vote(model, answer.term, envelope.to)?;
         }
         Message::VoteAnswer(_)
         | Message::PreVoteAnswer(_)
@@ -261,6 +259,11 @@ impl Oracles {
         append.entries.iter().try_for_each(|entry| configuration::seen(ghost, model, entry))
     }
 
+    /// A member applies or covers everything through `index`, outside of any message.
+    fn takes_as_committed(&mut self, place: usize, index: Index) -> Result<(), Failure> {
+        commit_quorum::committed(&mut self.ghost, &self.models, &self.models[place], Term::MAX, index)
+    }
+
     fn check_leader(&mut self, place: usize, term: Term, commit: Index) -> Result<(), Failure> {
         self.spoke_as_leader(place, term)?;
         let (ghost, model) = (&mut self.ghost, &self.models[place]);
@@ -297,98 +300,15 @@ impl Oracles {
         }
     }
 
-    /// A state machine applied a command. `digest` is a hash of the command.
-    ///
-    /// # Errors
-    /// The command is not committed, not durable, out of order, or different from the command that another member applied.
-    pub fn applied(&mut self, node: usize, index: Index, digest: u64) -> Result<(), Failure> {
-        let place = self.places[node];
-        commit_quorum::committed(&mut self.ghost, &self.models, &self.models[place], Term::MAX, index)?;
-        apply::applied(&mut self.ghost, &mut self.models[place], index, digest)
-    }
-
     /// Whether two members have skipped different commands of the same log. [`applied`](Oracles::applied) has failed then.
     #[doc(hidden)]
     pub fn skips_differ(&self) -> bool {
         self.ghost.skips_differ
     }
 
-    /// A client's read reaches a node, before the node can answer.
-    pub fn read_asked(&mut self, node: usize, ticket: Ticket) {
-        reads::note_question(&self.ghost, &mut self.models[self.places[node]], ticket);
-    }
-
-    /// Whether a node would answer a client's read from a state that is older than the read.
-    #[must_use]
-    pub fn is_stale(&self, node: usize, ticket: Ticket) -> bool {
-        let model = &self.models[self.places[node]];
-        model.reads.open.get(&ticket).is_some_and(|read| reads::missing(&self.ghost, model, read).is_some())
-    }
-
-    /// A node answers a client's read.
-    ///
-    /// # Errors
-    /// The answer may be older than the read.
-    pub fn read_answered(&mut self, node: usize, ticket: Ticket, basis: ReadBasis) -> Result<(), Failure> {
-        reads::check_answer(&self.ghost, &mut self.models[self.places[node]], ticket, basis)
-    }
-
-    /// A request of a client ended without an answer to a read.
-    pub fn read_ended(&mut self, node: usize, ticket: Ticket) {
-        reads::ended(&mut self.models[self.places[node]], ticket);
-    }
-
     /// The newest term in which an entry was committed.
     #[must_use]
     pub fn committing_term(&self) -> Term {
         self.ghost.advances.last().map_or(Term(0), |(_, term)| *term)
-    }
-
-    /// The digest of a state machine that has applied everything through `applied`.
-    ///
-    /// # Errors
-    /// Another digest was seen at this index.
-    pub fn state(&mut self, node: usize, applied: Index, digest: u64) -> Result<(), Failure> {
-        apply::state(&mut self.ghost, &self.models[self.places[node]], applied, digest)
-    }
-
-    /// A replica froze its state for a snapshot through `last`. `digests` are the digests of the state and of the sessions.
-    ///
-    /// # Errors
-    /// This part of the log leads to another state.
-    pub fn froze(&mut self, node: usize, last: LogId, digests: (Option<u64>, u64)) -> Result<(), Failure> {
-        self.froze_as(node, last, Some(digests))
-    }
-
-    /// The same; without digests if a fault has made the state wrong.
-    #[doc(hidden)]
-    pub fn froze_as(&mut self, node: usize, last: LogId, digests: Option<Digests>) -> Result<(), Failure> {
-        let place = self.places[node];
-        commit_quorum::committed(&mut self.ghost, &self.models, &self.models[place], Term::MAX, last.index)?;
-        snapshot::froze(&mut self.ghost, &self.models[place], last, digests)
-    }
-
-    /// A snapshot through `applied` became a replica's state.
-    ///
-    /// # Errors
-    /// This part of the log leads to another state, or the snapshot takes the replica back.
-    pub fn restored(
-        &mut self,
-        node: usize,
-        applied: Index,
-        digests: (Option<u64>, u64),
-    ) -> Result<(), Failure> {
-        self.restored_as(node, applied, Some(digests))
-    }
-
-    /// The same; without digests if a fault has made the state wrong.
-    #[doc(hidden)]
-    pub fn restored_as(
-        &mut self,
-        node: usize,
-        applied: Index,
-        digests: Option<Digests>,
-    ) -> Result<(), Failure> {
-        snapshot::restored(&mut self.ghost, &mut self.models[self.places[node]], applied, digests)
     }
 }

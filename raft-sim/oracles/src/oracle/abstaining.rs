@@ -52,18 +52,11 @@ pub(crate) fn replaced(
         return Ok(());
     }
     let held = |log: &Log| log.first_lost_in(&ghost.committed).map_or(log.end(), Index::previous);
-    let lost = model
-        .remembered
-        .iter()
-        .map(held)
-        .max()
-        .unwrap_or_default()
-        .min(ghost.committed_before(new.term.next()));
+    let had = model.remembered.iter().map(held).max().unwrap_or_default();
+    let lost = had.min(ghost.committed_before(new.term.next()));
     holds(held(&model.image.log) >= lost, NAME, || {
-        format!(
-            "{} ends its abstention, and lacks committed entries through {lost} that it had",
-            model.member
-        )
+        let member = model.member;
+        format!("{member} ends its abstention, and lacks committed entries through {lost} that it had")
     })?;
     let target = ghost.repairs.get(&(model.member, model.boot));
     holds(target.is_some_and(|target| *target <= model.longest), NAME, || {

@@ -40,10 +40,8 @@ pub(crate) fn check_acknowledgement(
         return Ok(());
     }
     if told == Told::Never {
-        return fail(
-            NAME,
-            format!("{member} acknowledges {matched} in {term}; its leader sent nothing so far"),
-        );
+        let what = format!("{member} acknowledges {matched} in {term}; its leader sent nothing so far");
+        return fail(NAME, what);
     }
     check_medium(model, answer, told)
 }

@@ -139,9 +139,7 @@ impl Alone {
     }
 
     fn keep(&mut self, record: HardRecord) {
-        if let Some(vote) = record.state.vote {
-            self.model.image.votes.insert(record.state.term, vote);
-        }
+        self.model.image.note_vote(&record.state);
         self.model.image.hard = Some(record);
     }
 

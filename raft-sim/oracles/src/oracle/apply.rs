@@ -6,52 +6,52 @@
 
 use raft_core::Index;
 
-use super::ghost::Ghost;
-use super::member_model::MemberModel;
-use super::{Failure, fail, holds};
+use super::{Failure, Oracles, fail, holds};
 
-/// A state machine applied a command; the caller has checked that it is committed.
-pub(crate) fn applied(
-    ghost: &mut Ghost,
-    model: &mut MemberModel,
-    index: Index,
-    digest: u64,
-) -> Result<(), Failure> {
-    const NAME: &str = "apply-order";
-    let member = model.member;
-    let last = model.applied.checked_sub(1).and_then(|place| ghost.applied.get(place)).copied();
-    let last = last.map_or(Index(0), |(index, _)| index);
-    holds(index > last, NAME, || format!("{member} applies {index} after {last}"))?;
-    holds(ghost.committed.get(index).is_some(), NAME, || format!("{member} applies {index}, not committed"))?;
-    holds(model.image.log.get(index) == ghost.committed.get(index), NAME, || {
-        format!("{member} applies {index} before the committed entry is durable there")
-    })?;
-    match ghost.applied.get(model.applied) {
-        None => ghost.applied.push((index, digest)),
-        Some((due, _)) if *due != index => {
-            let what = format!("{member} applies {index} after {last}; others applied {due} there");
-            ghost.skips_differ = true;
-            return fail(NAME, what);
+impl Oracles {
+    /// A state machine applied a command. `digest` is a hash of the command.
+    ///
+    /// # Errors
+    /// The command is not committed, not durable, out of order, or different from the command that another member applied.
+    pub fn applied(&mut self, node: usize, index: Index, digest: u64) -> Result<(), Failure> {
+        const NAME: &str = "apply-order";
+        self.takes_as_committed(self.places[node], index)?;
+        let (ghost, model) = (&mut self.ghost, &mut self.models[self.places[node]]);
+        let (member, last) = (model.member, ghost.last_applied(model));
+        holds(index > last, NAME, || format!("{member} applies {index} after {last}"))?;
+        holds(ghost.committed.get(index).is_some(), NAME, || {
+            format!("{member} applies {index}, not committed")
+        })?;
+        holds(model.image.log.get(index) == ghost.committed.get(index), NAME, || {
+            format!("{member} applies {index} before the committed entry is durable there")
+        })?;
+        match ghost.applied.get(model.applied) {
+            None => ghost.applied.push((index, digest)),
+            Some((due, _)) if *due != index => {
+                let what = format!("{member} applies {index} after {last}; others applied {due} there");
+                ghost.skips_differ = true;
+                return fail(NAME, what);
+            }
+            Some((_, due)) if *due != digest => {
+                let what = format!("{member} applies {digest:016x} at {index}; another applied {due:016x}");
+                return fail("state-machine-safety", what);
+            }
+            Some(_) => {}
         }
-        Some((_, due)) if *due != digest => {
-            let what = format!("{member} applies {digest:016x} at {index}; another applied {due:016x}");
-            return fail("state-machine-safety", what);
-        }
-        Some(_) => {}
+        model.applied += 1;
+        Ok(())
     }
-    model.applied += 1;
-    Ok(())
-}
 
-/// A state machine's digest. Equal logs give equal states.
-pub(crate) fn state(
-    ghost: &mut Ghost,
-    model: &MemberModel,
-    applied: Index,
-    digest: u64,
-) -> Result<(), Failure> {
-    let known = *ghost.states.entry(applied).or_insert(digest);
-    holds(known == digest, "state-digest", || {
-        format!("{} has state {digest:016x} at {applied}; another had {known:016x}", model.member)
-    })
+    /// The digest of a state machine that has applied everything through `applied`.
+    ///
+    /// # Errors
+    /// Another digest was seen at this index.
+    pub fn state(&mut self, node: usize, applied: Index, digest: u64) -> Result<(), Failure> {
+        // Equal logs give equal states.
+        let known = *self.ghost.states.entry(applied).or_insert(digest);
+        holds(known == digest, "state-digest", || {
+            let member = self.models[self.places[node]].member;
+            format!("{member} has state {digest:016x} at {applied}; another had {known:016x}")
+        })
+    }
 }

@@ -26,13 +26,11 @@ pub(crate) fn committed(
     let member = speaker.member;
     let Some((of, by)) = counted(ghost, speaker, term, commit) else {
         let known = ghost.committed.end();
-        return fail(
-            NAME,
-            format!(
-                "{member} in {term} takes {commit} as committed (known: {known}) without a quorum that acknowledged \
-                 an entry of its own term there or above"
-            ),
+        let what = format!(
+            "{member} in {term} takes {commit} as committed (known: {known}) without a quorum that acknowledged \
+             an entry of its own term there or above"
         );
+        return fail(NAME, what);
     };
     let from = ghost.committed.end().next();
     // A log that was lost may have had other entries there, and together with those that are about to be replaced they may look like a
@@ -41,10 +39,8 @@ pub(crate) fn committed(
     let remembered = models.iter().flat_map(|model| &model.remembered);
     let mut candidates = present.chain(remembered).filter_map(|log| log.slice(from, commit));
     let Some(entries) = candidates.find(|entries| is_held(&by, models, from, entries)) else {
-        return fail(
-            NAME,
-            format!("{member} in {term} takes {commit} as committed; no quorum of medium has it"),
-        );
+        let what = format!("{member} in {term} takes {commit} as committed; no quorum of medium has it");
+        return fail(NAME, what);
     };
     for held in entries {
         ghost.committed.push(*held);

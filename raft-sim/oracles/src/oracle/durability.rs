@@ -39,13 +39,11 @@ pub(crate) fn changed(ghost: &Ghost, model: &MemberModel, before: &Log) -> Resul
     let bound = lost <= acknowledged.index;
     if bound && ack_durable::conflicts(ghost, acknowledged.term, lost, of).is_none() {
         let (term, through) = (acknowledged.term, acknowledged.index);
-        return fail(
-            NAME,
-            format!(
-                "{member} no longer has {lost} of {of}; it acknowledged {through} in {term}, and no later leader \
-                 sent another entry there"
-            ),
+        let what = format!(
+            "{member} no longer has {lost} of {of}; it acknowledged {through} in {term}, and no later leader \
+             sent another entry there"
         );
+        return fail(NAME, what);
     }
     Ok(acknowledged.index.min(lost.previous()))
 }

@@ -68,13 +68,12 @@ pub(crate) fn check_leader(ghost: &mut Ghost, model: &MemberModel, term: Term) -
         [Vote::Checked, Vote::Unchecked].into_iter().find(is_heard)
     });
     if !elected {
-        let (heard, all) = (words::voters(&model.votes_heard, term), words::members(&configuration));
-        return fail(
-            NAME,
-            format!(
-                "{member} leads in {term} without a majority: beside itself, {heard} voted for it, of {all}"
-            ),
+        let voters = model.votes_heard.iter().filter(|(of, ..)| *of == term).map(|(_, voter, _)| voter);
+        let (heard, all) = (words::list(voters), words::members(&configuration));
+        let what = format!(
+            "{member} leads in {term} without a majority: beside itself, {heard} voted for it, of {all}"
         );
+        return fail(NAME, what);
     }
     (of_term.leader, of_term.elected_by) = (Some(member), elected_by);
     Ok(true)

@@ -1,12 +1,12 @@
 //! A cluster that is founded anew goes on from the log of one member. What that log lacks was never committed, as far as all later rules
 //! are concerned, and the terms after its own are used again.
 
-use raft_core::{Index, LogId, Payload, Restored, Term};
+use raft_core::{Index, LogId, Payload, Restored};
 
+use super::Oracles;
 use super::in_force::Appended;
 use super::medium::{LogReader, Medium};
 use super::member_model::MemberModel;
-use super::{Oracles, commit_quorum};
 
 impl Oracles {
     /// The operator has founded the cluster anew, and a start would find `restored`. All other members are gone for ever. Returns whether the
@@ -60,10 +60,8 @@ impl Oracles {
 
     /// An only voter commits without a message, and its state machine may not have shown that before its epoch ends.
     pub(super) fn take_silent_commits(&mut self, node: usize) {
-        let (ghost, founder) = (&mut self.ghost, &self.models[self.places[node]]);
-        let mut unseen = (ghost.committed.end().0 + 1..=founder.image.log.end().0).rev();
-        let _ = unseen.any(|index| {
-            commit_quorum::committed(ghost, &self.models, founder, Term::MAX, Index(index)).is_ok()
-        });
+        let place = self.places[node];
+        let mut unseen = (self.committed().0 + 1..=self.models[place].image.log.end().0).rev();
+        let _ = unseen.any(|index| self.takes_as_committed(place, Index(index)).is_ok());
     }
 }

@@ -40,7 +40,7 @@ pub(crate) struct TermGhost {
 }
 
 /// The common history.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Ghost {
     /// Every configuration that was ever sent or durable. The founding configuration is at index 0.
     pub(crate) configurations: Map<LogId, Appended>,
@@ -77,17 +77,7 @@ impl Ghost {
         Ghost {
             committed_by: founding.configuration.clone(),
             configurations: Map::from_iter([(LogId::default(), founding)]),
-            founded_anew: None,
-            entries: Map::new(),
-            terms: Map::new(),
-            committed: Log::default(),
-            advances: Vec::new(),
-            questions: BTreeMap::new(),
-            repairs: Map::new(),
-            applied: Vec::new(),
-            skips_differ: false,
-            states: Map::new(),
-            frozen: Map::new(),
+            ..Ghost::default()
         }
     }
 
@@ -116,6 +106,17 @@ impl Ghost {
     pub(crate) fn first_of(&self, term: Term) -> Option<Index> {
         let (id, _) = self.entries.range(LogId { term, index: Index(0) }..).next()?;
         (id.term == term).then_some(id.index)
+    }
+
+    /// The index of the last command that a member has applied in this boot; zero if there is none.
+    pub(crate) fn last_applied(&self, model: &MemberModel) -> Index {
+        let last = model.applied.checked_sub(1).and_then(|place| self.applied.get(place));
+        last.map_or(Index(0), |(index, _)| *index)
+    }
+
+    /// How many commands the state machines have applied through an index.
+    pub(crate) fn commands_through(&self, through: Index) -> usize {
+        self.applied.partition_point(|(index, _)| *index <= through)
     }
 
     /// The term whose quorum committed an entry.

@@ -172,6 +172,11 @@ impl Image {
         self.hard.map_or(Term(0), |hard| hard.state.term).max(self.log.last().term)
     }
 
+    /// A hard state is durable, and with it its vote.
+    pub(crate) fn note_vote(&mut self, state: &HardState) {
+        self.votes.extend(state.vote.map(|vote| (state.term, vote)));
+    }
+
     /// Whether the node abstains.
     pub(crate) fn abstaining(&self) -> bool {
         self.hard.is_some_and(|hard| hard.state.abstaining)

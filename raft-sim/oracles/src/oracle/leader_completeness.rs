@@ -22,10 +22,8 @@ pub(crate) fn elected(ghost: &Ghost, model: &MemberModel, term: Term) -> Result<
     let (Some(own), Some(committed)) =
         (log.slice(Index(1), through), ghost.committed.slice(Index(1), through))
     else {
-        return fail(
-            NAME,
-            format!("{member} leads in {term} with a log to {}; {through} is committed", log.last()),
-        );
+        let last = log.last();
+        return fail(NAME, format!("{member} leads in {term} with a log to {last}; {through} is committed"));
     };
     let same = own.iter().zip(committed).take_while(|(own, committed)| own == committed).count();
     holds(same == own.len(), NAME, || {

@@ -43,16 +43,9 @@ pub(crate) fn seen(
     super::holds(previous.index.next() == id.index && previous.term <= id.term, NAME, || {
         format!("{member} has {id} after {previous}")
     })?;
-    match ghost.entries.get(&id) {
-        None => {
-            ghost.entries.insert(id, known);
-            Ok(())
-        }
-        Some(earlier) => super::holds(*earlier == known, NAME, || {
-            format!(
-                "{member} has at {id}, after an entry of {}, other content than was seen before",
-                previous.term
-            )
-        }),
-    }
+    let earlier = *ghost.entries.entry(id).or_insert(known);
+    super::holds(earlier == known, NAME, || {
+        let term = previous.term;
+        format!("{member} has at {id}, after an entry of {term}, other content than was seen before")
+    })
 }

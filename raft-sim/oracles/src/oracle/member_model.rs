@@ -73,17 +73,15 @@ impl MemberModel {
     /// Whether it holds these entries from `from` on, or held them until a damage that is not repaired.
     pub(crate) fn has_held(&self, from: Index, entries: &[Held]) -> bool {
         let through = Index((from.0 + entries.len() as u64).saturating_sub(1));
-        std::iter::once(&self.image.log)
-            .chain(&self.remembered)
-            .any(|log| log.slice(from, through).is_some_and(|slice| slice == entries))
+        self.logs().any(|log| log.slice(from, through) == Some(entries))
     }
 
     /// The last index with an entry of this term that it holds, or held until a damage.
     pub(crate) fn last_of(&self, term: Term) -> Index {
-        std::iter::once(&self.image.log)
-            .chain(&self.remembered)
-            .map(|log| log.last_of(term))
-            .max()
-            .unwrap_or_default()
+        self.logs().map(|log| log.last_of(term)).max().unwrap_or_default()
+    }
+
+    fn logs(&self) -> impl Iterator<Item = &Log> {
+        std::iter::once(&self.image.log).chain(&self.remembered)
     }
 }

@@ -21,7 +21,6 @@ mod server;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use raft_core::message::{Envelope, Message as CoreMessage};
@@ -33,7 +32,6 @@ use self::log::{Content, Entry, Log, Members, Name, Place};
 use self::message::{Message, Received, State};
 use self::server::{Role, Server};
 use super::{Failure, Oracles};
-use crate::sorted::Map;
 
 /// A node, as the paper sees it.
 #[derive(Clone, Debug, Default)]
@@ -122,9 +120,7 @@ fn started(raft: &Raft, status: &Standing, state: &State) -> Server {
         voted_for: state.voted_for,
         log,
         commit_index: state.commit,
-        agreed: 0,
-        votes: BTreeSet::new(),
-        match_index: Map::new(),
+        ..Server::default()
     }
 }
 

@@ -25,10 +25,7 @@ pub(crate) fn check_answer(
     let question = (envelope.to, envelope.to_boot, answer.round);
     let due = ghost.questions.get(&question).copied().unwrap_or(Index(0));
     holds(answer.index >= due, "read-index", || {
-        let from = envelope.from;
-        format!(
-            "{from} in {} answers a read with {}; {due} was committed when asked",
-            answer.term, answer.index
-        )
+        let (from, ReadIndexAnswer { term, index, .. }) = (envelope.from, answer);
+        format!("{from} in {term} answers a read with {index}; {due} was committed when asked")
     })
 }

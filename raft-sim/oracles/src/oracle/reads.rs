@@ -16,7 +16,7 @@
 
 use std::sync::Arc;
 
-use raft_core::message::{Envelope, Message, ReadIndex, ReadIndexAnswer};
+use raft_core::message::{Envelope, Message, ReadIndexAnswer};
 use raft_core::replica::Ticket;
 use raft_core::{ReadBasis, Term};
 
@@ -24,7 +24,7 @@ use super::ghost::Ghost;
 use super::member_model::MemberModel;
 use super::quorum::{is_quorum, quorum_value};
 use super::read_state::Read;
-use super::{Failure, fail, holds};
+use super::{Failure, Oracles, fail, holds};
 
 /// A message leaves.
 pub(crate) fn check_sent(ghost: &Ghost, model: &mut MemberModel, envelope: &Envelope) -> Result<(), Failure> {
@@ -49,7 +49,9 @@ pub(crate) fn note_received(ghost: &Ghost, model: &mut MemberModel, envelope: &E
         return;
     }
     if let Message::ReadIndex(m) = &envelope.message {
-        return asked_from_afar(model, envelope, m);
+        let key = (envelope.from, envelope.from_boot, m.round);
+        model.reads.questions.entry(key).or_insert(model.reads.sent);
+        return;
     }
     if let Message::ReadIndexAnswer(m) = &envelope.message {
         for read in model.reads.open.values_mut() {
@@ -94,12 +96,6 @@ fn is_alone(ghost: &Ghost, model: &MemberModel) -> bool {
     ghost.led_silently(model).is_some_and(|term| ghost.in_force(model, term).any(is_sole))
 }
 
-fn asked_from_afar(model: &mut MemberModel, envelope: &Envelope, question: &ReadIndex) {
-    let key = (envelope.from, envelope.from_boot, question.round);
-    let sent = model.reads.sent;
-    model.reads.questions.entry(key).or_insert(sent);
-}
-
 /// A leader answers another member's question.
 fn forwarded_answered(
     ghost: &Ghost,
@@ -119,46 +115,54 @@ fn forwarded_answered(
     })
 }
 
-/// A client's read reached this member.
-pub(crate) fn note_question(ghost: &Ghost, model: &mut MemberModel, ticket: Ticket) {
-    let (sent, question) = (model.reads.sent, model.reads.question);
-    let is_confirmed = is_alone(ghost, model);
-    let read = Read { due: ghost.committed.end(), sent, question, is_confirmed };
-    model.reads.open.insert(ticket, read);
-}
-
 /// How many commands were committed when this read arrived, if this member has applied fewer.
-pub(crate) fn missing(ghost: &Ghost, model: &MemberModel, read: &Read) -> Option<usize> {
-    let due = ghost.applied.partition_point(|(index, _)| *index <= read.due);
-    Some(due).filter(|due| model.applied < *due)
+fn missing(ghost: &Ghost, model: &MemberModel, read: &Read) -> Option<usize> {
+    Some(ghost.commands_through(read.due)).filter(|due| model.applied < *due)
 }
 
-/// This member answered a client's read.
-pub(crate) fn check_answer(
-    ghost: &Ghost,
-    model: &mut MemberModel,
-    ticket: Ticket,
-    basis: ReadBasis,
-) -> Result<(), Failure> {
-    let member = model.member;
-    let Some(read) = model.reads.open.remove(&ticket) else {
-        return fail("read-round", format!("{member} answers a read that nobody asked"));
-    };
-    if let Some(due) = missing(ghost, model, &read) {
-        let what = format!(
-            "{member} answers a read from a state of {} commands; {due} were committed when it was asked, through {}",
-            model.applied, read.due
-        );
-        return fail("stale-read", what);
+impl Oracles {
+    /// A client's read reaches a node, before the node can answer.
+    pub fn read_asked(&mut self, node: usize, ticket: Ticket) {
+        let (ghost, model) = (&self.ghost, &mut self.models[self.places[node]]);
+        let (sent, question) = (model.reads.sent, model.reads.question);
+        let read = Read { due: ghost.committed.end(), sent, question, is_confirmed: is_alone(ghost, model) };
+        model.reads.open.insert(ticket, read);
     }
-    // Whether a leader may have a lease is checked at each election.
-    let is_confirmed = basis == ReadBasis::Lease || read.is_confirmed || model.reads.confirmed > read.sent;
-    holds(is_confirmed || is_alone(ghost, model), "read-round", || {
-        format!("{member} answers a read without a quorum that answered after the question")
-    })
-}
 
-/// A read ended without an answer.
-pub(crate) fn ended(model: &mut MemberModel, ticket: Ticket) {
-    model.reads.open.remove(&ticket);
+    /// Whether a node would answer a client's read from a state that is older than the read.
+    #[must_use]
+    pub fn is_stale(&self, node: usize, ticket: Ticket) -> bool {
+        let model = &self.models[self.places[node]];
+        model.reads.open.get(&ticket).is_some_and(|read| missing(&self.ghost, model, read).is_some())
+    }
+
+    /// A node answers a client's read.
+    ///
+    /// # Errors
+    /// The answer may be older than the read.
+    pub fn read_answered(&mut self, node: usize, ticket: Ticket, basis: ReadBasis) -> Result<(), Failure> {
+        let (ghost, model) = (&self.ghost, &mut self.models[self.places[node]]);
+        let member = model.member;
+        let Some(read) = model.reads.open.remove(&ticket) else {
+            return fail("read-round", format!("{member} answers a read that nobody asked"));
+        };
+        if let Some(due) = missing(ghost, model, &read) {
+            let what = format!(
+                "{member} answers a read from a state of {} commands; {due} were committed when it was asked, through {}",
+                model.applied, read.due
+            );
+            return fail("stale-read", what);
+        }
+        // Whether a leader may have a lease is checked at each election.
+        let is_confirmed =
+            basis == ReadBasis::Lease || read.is_confirmed || model.reads.confirmed > read.sent;
+        holds(is_confirmed || is_alone(ghost, model), "read-round", || {
+            format!("{member} answers a read without a quorum that answered after the question")
+        })
+    }
+
+    /// A request of a client ended without an answer to a read.
+    pub fn read_ended(&mut self, node: usize, ticket: Ticket) {
+        self.models[self.places[node]].reads.open.remove(&ticket);
+    }
 }

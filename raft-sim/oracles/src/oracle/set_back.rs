@@ -149,19 +149,15 @@ impl Oracles {
         let member = self.models[place].member;
         let twin_witness = self.heard.twin_witnesses.get(&place);
         if let Some(witness) = self.heard.witnesses.get(&place).or(twin_witness) {
-            return fail(
-                NAME,
-                format!("the disk of {member} was rolled back; {witness} has told it, and it goes on"),
-            );
+            let what = format!("the disk of {member} was rolled back; {witness} has told it, and it goes on");
+            return fail(NAME, what);
         }
         let asked = self.heard.asked.get(&place);
         let mut named = self.heard.named.get(&place).into_iter().flatten();
-        match named.find(|named| asked.is_none_or(|asked| !asked.contains(named))) {
-            Some(named) => fail(
-                NAME,
-                format!("the disk of {member} was rolled back, and it goes on without having asked {named}"),
-            ),
-            None => Ok(()),
-        }
+        let unasked = named.find(|named| asked.is_none_or(|asked| !asked.contains(named)));
+        let Some(named) = unasked else { return Ok(()) };
+        let what =
+            format!("the disk of {member} was rolled back, and it goes on without having asked {named}");
+        fail(NAME, what)
     }
 }

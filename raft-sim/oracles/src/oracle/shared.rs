@@ -7,7 +7,7 @@ use raft_core::{Boot, Configuration, Entry, HardState, Index, LogId, Term};
 
 use super::durability::Recovered;
 use super::image::{HardRecord, Held, Image, LogChange, last_covered};
-use super::{Failure, Oracles, commit_quorum, configuration, fail, snapshot};
+use super::{Failure, Oracles, configuration, fail, snapshot};
 
 /// What a medium has of one member.
 pub struct OnMedium<'a> {
@@ -77,11 +77,8 @@ impl Oracles {
             snapshot::complete(&self.ghost, member, base, entries.iter().map(Held::of).collect())?;
         let mut log = snapshot::covered(&self.ghost, member, start.base)?;
         for index in (start.base.index.0 + 1..=start.last.index.0).map(Index) {
-            let term = start
-                .term_starts
-                .iter()
-                .rfind(|first| first.index <= index)
-                .map_or(Term(0), |first| first.term);
+            let first = start.term_starts.iter().rfind(|first| first.index <= index);
+            let term = first.map_or(Term(0), |first| first.term);
             log.push(Held { term, digest: on_medium.get(index).map_or(0, |held| held.digest) });
         }
         let SharedStart { boot, hard_state: state, base, last, .. } = *start;
@@ -103,8 +100,7 @@ impl Oracles {
 
     /// A store or a snapshot has given a member the state after this entry. A store may be ahead of a damaged log.
     pub fn has_state(&mut self, node: usize, applied: Index) {
-        self.models[self.places[node]].applied =
-            self.ghost.applied.partition_point(|(index, _)| *index <= applied);
+        self.models[self.places[node]].applied = self.ghost.commands_through(applied);
     }
 
     /// The last configuration that is known to be committed, and then all that may still be.
@@ -120,10 +116,6 @@ impl Oracles {
     /// A member takes an entry as committed, and may not have told anybody.
     pub fn claims_commit(&mut self, node: usize, index: Index) -> Result<(), Failure> {
         self.takes_as_committed(self.places[node], index)
-    }
-
-    fn takes_as_committed(&mut self, place: usize, index: Index) -> Result<(), Failure> {
-        commit_quorum::committed(&mut self.ghost, &self.models, &self.models[place], Term::MAX, index)
     }
 
     fn next_record(&self, place: usize, medium: &OnMedium<'_>) -> HardRecord {

@@ -11,7 +11,7 @@ use super::ghost::Ghost;
 use super::image::{Held, Image, Log, LogChange, last_covered};
 use super::medium::Medium;
 use super::member_model::MemberModel;
-use super::{Failure, configuration, fail, holds, words};
+use super::{Failure, Oracles, configuration, fail, holds, words};
 
 const NAME: &str = "snapshot";
 
@@ -120,46 +120,60 @@ pub(crate) fn durable(model: &MemberModel, change: &LogChange, medium: &impl Med
     if model.rotted {
         return Ok(());
     }
-    match model.reader.check_snapshot(medium, *file, snapshot) {
-        Ok(()) => Ok(()),
-        Err(what) => fail(
-            NAME,
-            format!(
-                "{} rests on the snapshot of {}, which is not durable: {what}",
-                model.member, snapshot.last
-            ),
-        ),
+    let Err(what) = model.reader.check_snapshot(medium, *file, snapshot) else { return Ok(()) };
+    let (member, last) = (model.member, snapshot.last);
+    fail(NAME, format!("{member} rests on the snapshot of {last}, which is not durable: {what}"))
+}
+
+impl Oracles {
+    /// A replica froze its state for a snapshot through `last`. `digests` are the digests of the state and of the sessions.
+    ///
+    /// # Errors
+    /// This part of the log leads to another state.
+    pub fn froze(&mut self, node: usize, last: LogId, digests: (Option<u64>, u64)) -> Result<(), Failure> {
+        self.froze_as(node, last, Some(digests))
     }
-}
 
-/// A replica froze its state.
-pub(crate) fn froze(
-    ghost: &mut Ghost,
-    model: &MemberModel,
-    last: LogId,
-    digests: Option<Digests>,
-) -> Result<(), Failure> {
-    named(ghost, model.member, last)?;
-    agrees(ghost, model.member, last.index, digests)
-}
+    /// The same; without digests if a fault has made the state wrong.
+    #[doc(hidden)]
+    pub fn froze_as(&mut self, node: usize, last: LogId, digests: Option<Digests>) -> Result<(), Failure> {
+        let member = self.models[self.places[node]].member;
+        self.takes_as_committed(self.places[node], last.index)?;
+        named(&self.ghost, member, last)?;
+        agrees(&mut self.ghost, member, last.index, digests)
+    }
 
-/// A snapshot became a replica's state.
-pub(crate) fn restored(
-    ghost: &mut Ghost,
-    model: &mut MemberModel,
-    applied: Index,
-    digests: Option<Digests>,
-) -> Result<(), Failure> {
-    let member = model.member;
-    let last = model.applied.checked_sub(1).and_then(|place| ghost.applied.get(place)).copied();
-    let last = last.map_or(Index(0), |(index, _)| index);
-    holds(applied >= last, "apply-order", || format!("{member} goes back from {last} to {applied}"))?;
-    holds(model.image.log.end() >= applied, NAME, || {
-        format!("{member} has the state of {applied}; its medium ends at {}", model.image.log.end())
-    })?;
-    agrees(ghost, member, applied, digests)?;
-    model.applied = ghost.applied.partition_point(|(index, _)| *index <= applied);
-    Ok(())
+    /// A snapshot through `applied` became a replica's state.
+    ///
+    /// # Errors
+    /// This part of the log leads to another state, or the snapshot takes the replica back.
+    pub fn restored(
+        &mut self,
+        node: usize,
+        applied: Index,
+        digests: (Option<u64>, u64),
+    ) -> Result<(), Failure> {
+        self.restored_as(node, applied, Some(digests))
+    }
+
+    /// The same; without digests if a fault has made the state wrong.
+    #[doc(hidden)]
+    pub fn restored_as(
+        &mut self,
+        node: usize,
+        applied: Index,
+        digests: Option<Digests>,
+    ) -> Result<(), Failure> {
+        let (ghost, model) = (&mut self.ghost, &mut self.models[self.places[node]]);
+        let (member, last) = (model.member, ghost.last_applied(model));
+        holds(applied >= last, "apply-order", || format!("{member} goes back from {last} to {applied}"))?;
+        holds(model.image.log.end() >= applied, NAME, || {
+            format!("{member} has the state of {applied}; its medium ends at {}", model.image.log.end())
+        })?;
+        agrees(ghost, member, applied, digests)?;
+        model.applied = ghost.commands_through(applied);
+        Ok(())
+    }
 }
 
 /// One part of the log always leads to the same state.
@@ -176,8 +190,8 @@ fn agrees(
     })?;
     let replayed = ghost.states.range(..=applied).next_back().map(|(index, state)| (*index, *state));
     // Not every command has a digest. Another command after this one may have changed the state.
-    let commands = |through: Index| ghost.applied.partition_point(|(index, _)| *index <= through);
-    let replayed = replayed.filter(|(index, _)| commands(*index) == commands(applied));
+    let commands = ghost.commands_through(applied);
+    let replayed = replayed.filter(|(index, _)| ghost.commands_through(*index) == commands);
     match (digests.0, replayed) {
         (Some(state), Some((index, replayed))) => holds(state == replayed, NAME, || {
             format!(

@@ -1,7 +1,5 @@
 //! Durable data: checked at each sync while a node runs, as a whole after a recovery, and once more at the end.
 
-use std::collections::BTreeSet;
-
 use raft_core::journal::RecoveryReport;
 use raft_core::{Member, Restored};
 
@@ -13,8 +11,7 @@ use super::member_model::MemberModel;
 use super::paper::Paper;
 use super::read_state::Reads;
 use super::{
-    Failure, Oracles, abstaining, configuration, election_safety, log_matching, monotonic, orphans, reads,
-    sealed, snapshot,
+    Failure, Oracles, abstaining, configuration, election_safety, log_matching, monotonic, reads, snapshot,
 };
 
 /// A recovery checks one committed entry in this many.
@@ -34,10 +31,7 @@ impl Oracles {
             snapshot::durable(&self.models[place], change, medium)?;
         }
         self.log_changed(place, &changes)?;
-        match record {
-            Some(record) => self.hard_state_became(place, record),
-            None => Ok(()),
-        }
+        record.map_or(Ok(()), |record| self.hard_state_became(place, record))
     }
 
     /// The directory's sync succeeded: files that were synced before may now have durable names.
@@ -49,31 +43,6 @@ impl Oracles {
             self.synced(node, file, medium)?;
         }
         Ok(())
-    }
-
-    /// A batch synced the directory, so obsolete files must be gone. `writing` is the file of a snapshot that the node writes;
-    /// `incoming` are the files of snapshots from a leader.
-    ///
-    /// # Errors
-    /// The directory has a file to which no record will ever refer.
-    pub fn files_removed(
-        &mut self,
-        node: usize,
-        medium: &impl Medium,
-        writing: Option<&str>,
-        incoming: &BTreeSet<String>,
-    ) -> Result<(), Failure> {
-        let model = &self.models[self.places[node]];
-        if model.up { orphans::files_removed(model, medium, writing, incoming) } else { Ok(()) }
-    }
-
-    /// An idle journal was sealed, and is idle again.
-    ///
-    /// # Errors
-    /// Nothing on the medium proves that the last batch was durable.
-    pub fn sealed(&self, node: usize, medium: &impl Medium) -> Result<(), Failure> {
-        let model = &self.models[self.places[node]];
-        if model.up { sealed::sealed(model, medium) } else { Ok(()) }
     }
 
     /// A node was killed or lost power. Its durable data stays on its medium.
@@ -192,11 +161,8 @@ impl Oracles {
     /// A check of all durable data failed.
     pub fn finish<P: Medium>(&self, medium: &[&P]) -> Result<(), Failure> {
         self.survey()?;
-        medium
-            .iter()
-            .enumerate()
-            .take(self.places.len())
-            .try_for_each(|(node, medium)| self.finish_node(node, *medium))
+        let mut nodes = medium.iter().enumerate().take(self.places.len());
+        nodes.try_for_each(|(node, medium)| self.finish_node(node, *medium))
     }
 
     /// The part of [`finish`](Oracles::finish) that reads the medium of one node.
@@ -246,9 +212,7 @@ impl Oracles {
         model.rotted = rotted && hard.is_none();
         let sequence = model.image.hard.map_or(0, |hard| hard.sequence);
         let hard = hard.unwrap_or(HardRecord { sequence, boot: found.boot, state: found.state });
-        if let Some(vote) = hard.state.vote {
-            model.image.votes.insert(hard.state.term, vote);
-        }
+        model.image.note_vote(&hard.state);
         if let Some(old) = model.image.hard.filter(|_| !rotted) {
             replaced(ghost, model, &old, &hard)?;
         }
@@ -282,9 +246,7 @@ impl Oracles {
             }
             replaced(ghost, model, &old, &new)?;
         }
-        if let Some(vote) = new.state.vote {
-            model.image.votes.insert(new.state.term, vote);
-        }
+        model.image.note_vote(&new.state);
         model.image.hard = Some(new);
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! "Each server will vote for at most one candidate in a given term" (Raft §5.2), and "updated on stable storage before
 //! responding to RPCs" (figure 2): a vote is on the medium before its message leaves.
 
-use raft_core::message::{RequestVote, VoteAnswer};
+use raft_core::message::RequestVote;
 use raft_core::{Member, Term};
 
 use super::member_model::MemberModel;
@@ -9,16 +9,11 @@ use super::{Failure, fail, holds, words};
 
 const NAME: &str = "vote-durable";
 
-/// A member votes. A vote of an earlier term counts if it was ever durable, because nothing revokes it.
-pub(crate) fn check_vote(model: &MemberModel, candidate: Member, answer: &VoteAnswer) -> Result<(), Failure> {
-    vote(model, answer.term, candidate)
-}
-
 /// A candidate requests votes: its own vote and its whole log must be durable. Otherwise it could send the request, crash before
 /// the sync, and campaign again in the same term with a shorter log. The votes could then elect a leader that lacks a committed
 /// entry.
 pub(crate) fn check_request(model: &MemberModel, request: &RequestVote) -> Result<(), Failure> {
-    vote(model, request.term, model.member)?;
+    check_vote(model, request.term, model.member)?;
     if model.image.term() > request.term {
         return Ok(()); // The log may have changed in the later term.
     }
@@ -29,7 +24,8 @@ pub(crate) fn check_request(model: &MemberModel, request: &RequestVote) -> Resul
     })
 }
 
-fn vote(model: &MemberModel, term: Term, candidate: Member) -> Result<(), Failure> {
+/// A member votes. A vote of an earlier term counts if it was ever durable, because nothing revokes it.
+pub(crate) fn check_vote(model: &MemberModel, term: Term, candidate: Member) -> Result<(), Failure> {
     let member = model.member;
     match model.image.votes.get(&term) {
         Some(vote) if *vote == candidate => Ok(()),

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use raft_core::{Configuration, HardState, Member, MemberSet, Term};
+use raft_core::{Configuration, HardState};
 
 use super::image::HardRecord;
 
@@ -19,16 +19,10 @@ pub(crate) fn members(configuration: &Configuration) -> String {
     text
 }
 
-fn list(set: &MemberSet) -> String {
-    if set.is_empty() {
-        return "nobody".to_owned();
-    }
-    names(set.iter())
-}
-
 /// Members, one after the other.
-pub(crate) fn names(members: impl Iterator<Item = Member>) -> String {
-    members.map(|member| member.to_string()).collect::<Vec<_>>().join(", ")
+pub(crate) fn list(members: impl IntoIterator<Item = impl Display>) -> String {
+    let names: Vec<String> = members.into_iter().map(|member| member.to_string()).collect();
+    if names.is_empty() { "nobody".to_owned() } else { names.join(", ") }
 }
 
 /// A term, with the vote in it.
@@ -46,14 +40,4 @@ pub(crate) fn record(record: &Option<HardRecord>) -> String {
 /// A value, or "none".
 pub(crate) fn or_none(value: Option<impl Display>) -> String {
     value.map_or_else(|| "none".to_owned(), |value| value.to_string())
-}
-
-/// The votes of a term that a candidate received.
-pub(crate) fn voters<'a, V: 'a>(
-    heard: impl IntoIterator<Item = &'a (Term, Member, V)>,
-    term: Term,
-) -> String {
-    let of_term = heard.into_iter().filter(|(of, ..)| *of == term);
-    let names = names(of_term.map(|(_, voter, _)| *voter));
-    if names.is_empty() { "nobody".to_owned() } else { names }
 }

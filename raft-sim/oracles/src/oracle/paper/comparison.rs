@@ -13,6 +13,7 @@ use std::sync::Arc;
 use super::log::{Entry, Members, Name, Place};
 use super::message::{Message, Received, State};
 use super::server::{Role, Server};
+use crate::oracle::words::list;
 use crate::oracle::{Failure, holds};
 
 pub(crate) const TERM: &str = "paper-term";
@@ -29,7 +30,7 @@ struct Early {
 }
 
 /// A node, and the server of the paper beside it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Comparison {
     pub(crate) server: Server,
     pub(crate) is_damaged: bool,
@@ -50,16 +51,7 @@ pub(crate) struct Comparison {
 impl Comparison {
     /// A node that has just started with this server's state.
     pub(crate) fn new(server: Server, is_damaged: bool) -> Comparison {
-        Comparison {
-            server,
-            is_damaged,
-            leader_commit: 0,
-            committed: 0,
-            early: Vec::new(),
-            refused: BTreeSet::new(),
-            would_vote_for: BTreeSet::new(),
-            snapshots: Vec::new(),
-        }
+        Comparison { server, is_damaged, ..Comparison::default() }
     }
 
     /// An event is over. If the node received a message in it, this is `received`. `log_from` has the entries of the node's log from an
@@ -114,10 +106,8 @@ impl Comparison {
             let told = received.filter(|received| !matches!(received.message, Message::PreVote { .. }));
             let told = told.map(|received| received.message.term());
             holds(told == Some(seen) || self.is_damaged, TERM, || {
-                let told = told.map_or_else(
-                    || "nobody told it of one".to_owned(),
-                    |term| format!("it heard of t{term}"),
-                );
+                let told =
+                    told.map_or("nobody told it of one".to_owned(), |term| format!("it heard of t{term}"));
                 format!("{name} goes from t{current_term} to t{}; {told}", node.term)
             })?;
             self.server.see_term(seen);
@@ -186,10 +176,8 @@ impl Comparison {
         server.role = Role::Leader;
         // "Raft handles this by having each leader commit a blank no-op entry into the log at the start of its term" (§8).
         holds(node.last.term == term, ELECTION, || {
-            format!(
-                "{} leads in t{term} without an entry of its own; its log ends at {}",
-                server.name, node.last
-            )
+            let (name, last) = (server.name, node.last);
+            format!("{name} leads in t{term} without an entry of its own; its log ends at {last}")
         })
     }
 
@@ -264,10 +252,8 @@ impl Comparison {
             let (held, due) = (log_from(from), log.from(from));
             let same = held.iter().zip(due).take_while(|(held, due)| held.is(due)).count();
             holds(same == due.len() && same == held.len(), LOG, || {
-                format!(
-                    "{name} took entries from i{from} on, and the one at i{} is not what was sent",
-                    from + same as u64
-                )
+                let wrong = from + same as u64;
+                format!("{name} took entries from i{from} on, and the one at i{wrong} is not what was sent")
             })?;
         }
         // "Each server takes snapshots independently, covering just the committed entries in its log" (§7).
@@ -349,9 +335,4 @@ fn voters(members: &Members) -> String {
     } else {
         format!("the voters {new} and still {}", list(&members.old))
     }
-}
-
-fn list<'a>(names: impl IntoIterator<Item = &'a Name>) -> String {
-    let names: Vec<String> = names.into_iter().map(ToString::to_string).collect();
-    if names.is_empty() { "nobody".to_owned() } else { names.join(", ") }
 }

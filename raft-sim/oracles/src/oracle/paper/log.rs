@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 /// A server. A machine that lost its disk comes back as another server.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Name {
     pub(crate) machine: u64,
     pub(crate) disk: u64,
@@ -88,7 +88,7 @@ impl Entry {
 
 /// "log[]: each entry contains command for state machine, and term when entry was received by leader (first index is 1)" (Raft
 /// figure 2).
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Log {
     /// "The snapshot replaces all entries up through and including this index" (lastIncludedIndex, Raft figure 13).
     included: Place,

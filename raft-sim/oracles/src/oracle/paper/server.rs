@@ -7,14 +7,15 @@ use std::sync::Arc;
 use super::log::{Entry, Log, Members, Name, Place};
 use crate::sorted::Map;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Role {
+    #[default]
     Follower,
     Candidate,
     Leader,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Server {
     pub(crate) name: Name,
     pub(crate) role: Role,
