@@ -8,58 +8,28 @@ use super::server::Role;
 /// A message, in the words of the paper.
 #[derive(Clone, Debug)]
 pub(crate) enum Message {
-    RequestVote {
-        term: u64,
-        last: Place,
-    },
-    RequestVoteReply {
-        term: u64,
-        is_granted: bool,
-    },
-    AppendEntries {
-        term: u64,
-        previous: Place,
-        entries: Vec<Entry>,
-        leader_commit: u64,
-    },
+    /// A candidate asks for a vote, and names its last entry (Raft figure 2).
+    RequestVote { term: u64, last: Place },
+    /// The reply to a RequestVote.
+    RequestVoteReply { term: u64, is_granted: bool },
+    /// A leader sends the entries that follow `previous` (Raft figure 2).
+    AppendEntries { term: u64, previous: Place, entries: Vec<Entry>, leader_commit: u64 },
     /// AppendEntries of a leader that compares no logs now. What the logs agreed on before still holds.
-    Heartbeat {
-        term: u64,
-        leader_commit: u64,
-    },
+    Heartbeat { term: u64, leader_commit: u64 },
     /// The reply to an AppendEntries that succeeded: the logs are the same through `matched`.
-    Success {
-        term: u64,
-        matched: u64,
-    },
+    Success { term: u64, matched: u64 },
     /// The reply to an AppendEntries that failed: the log does not contain `previous`.
-    Failure {
-        term: u64,
-        previous: Place,
-    },
-    InstallSnapshot {
-        term: u64,
-        included: Place,
-        members: Arc<Members>,
-    },
+    Failure { term: u64, previous: Place },
+    /// A leader sends a snapshot that replaces all entries through `included` (Raft figure 13).
+    InstallSnapshot { term: u64, included: Place, members: Arc<Members> },
     /// The question whether the receiver would vote for the sender (thesis §9.6). It changes nothing.
-    PreVote {
-        term: u64,
-        last: Place,
-    },
-    PreVoteReply {
-        term: u64,
-        is_granted: bool,
-    },
+    PreVote { term: u64, last: Place },
+    /// The reply to a PreVote.
+    PreVoteReply { term: u64, is_granted: bool },
     /// Everything through this entry is committed. The paper leaves it open how a removed server learns that (§6).
-    Committed {
-        term: u64,
-        last: Place,
-    },
+    Committed { term: u64, last: Place },
     /// Any other message. Only its term counts.
-    Other {
-        term: u64,
-    },
+    Other { term: u64 },
 }
 
 impl Message {
