@@ -94,13 +94,13 @@ impl Bounds {
     /// What to change.
     pub fn validate(&self) -> Result<(), String> {
         if self.voters == 0 || self.servers().len() > SERVERS_MAX {
-            return Err(format!("a world has 1 to {SERVERS_MAX} servers, with the one that a change adds"));
+            return Err(format!("a model needs 1 to {SERVERS_MAX} servers, counting one for a change"));
         }
         if self.voters == 1 && self.damages > 0 {
             return Err("nobody can repair a sole voter: take two voters, or no damage".to_owned());
         }
         if self.terms == 0 {
-            return Err("a world needs one term at least".to_owned());
+            return Err("a model needs at least one term".to_owned());
         }
         Ok(())
     }

@@ -83,7 +83,7 @@ impl Calm {
         let committing = self.up().filter(|number| self.has_command(*number));
         let epochs: BTreeSet<Epoch> = committing.map(|number| self.servers[number].epoch()).collect();
         if epochs.len() > 1 {
-            return Err(Broken::new("epoch", "two clusters go on, and both commit".to_owned()));
+            return Err(Broken::new("epoch", "two clusters keep running, and both commit".to_owned()));
         }
         let waits = self.up().map(|number| {
             format!("n{} waits for {}", number + 1, self.servers[number].raft().status().waits_for)
@@ -161,7 +161,7 @@ impl Calm {
             }
         }
         if self.elections > ELECTIONS_MAX {
-            let what = format!("the leadership goes round: {} elections without a fault", self.elections);
+            let what = format!("the leader keeps changing: {} elections without a fault", self.elections);
             return Err(Broken::new("needless-election", what));
         }
         self.servers[number] = server;

@@ -14,7 +14,7 @@ const NAME: &str = "ack-durable";
 pub(crate) fn gated(model: &MemberModel, message: &Message) -> Result<(), Failure> {
     let durable = model.image.term();
     holds(message.term() <= durable, NAME, || {
-        format!("{} says {} in {}; its medium is in {durable}", model.member, message.name(), message.term())
+        format!("{} says {} in {}; its disk has only {durable}", model.member, message.name(), message.term())
     })
 }
 

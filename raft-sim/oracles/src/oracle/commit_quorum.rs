@@ -39,7 +39,7 @@ pub(crate) fn committed(
     let remembered = models.iter().flat_map(|model| &model.remembered);
     let mut candidates = present.chain(remembered).filter_map(|log| log.slice(from, commit));
     let Some(entries) = candidates.find(|entries| is_held(&by, models, from, entries)) else {
-        let what = format!("{member} in {term} takes {commit} as committed; no quorum of medium has it");
+        let what = format!("{member} in {term} takes {commit} as committed; no quorum has it on disk");
         return fail(NAME, what);
     };
     for held in entries {

@@ -42,7 +42,7 @@ pub(crate) fn seen(ghost: &mut Ghost, leader: &MemberModel, entry: &Entry) -> Re
             && new.members().eq([member]);
         holds(is_lawful, NAME, || {
             let (new, old) = (words::members(new), words::members(&old));
-            format!("{member} has {new} after {old}, and nobody wanted that")
+            format!("{member} has {new} after {old}, without a matching forced bootstrap")
         })?;
         ghost.configurations.insert(id, Appended::new(new, previous, id.index.previous()));
         return Ok(());

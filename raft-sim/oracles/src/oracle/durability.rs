@@ -77,7 +77,7 @@ pub(crate) fn recovered(model: &MemberModel, found: &Recovered, medium: &Image) 
     })?;
     let term = state.term.max(end.term);
     holds(term >= model.promised_term, NAME, || {
-        format!("{member} recovers in {term}, and was heard in {}", model.promised_term)
+        format!("{member} recovers in {term}, but had sent a message in {}", model.promised_term)
     })?;
     if let Some((voted, candidate)) = model.granted {
         holds(state.term != voted || state.vote == Some(candidate), NAME, || {

@@ -27,7 +27,7 @@ pub(crate) fn check_append(ghost: &mut Ghost, leader: Member, append: &Append) -
 pub(crate) fn record_sent(ghost: &mut Ghost, leader: Member, term: Term, id: LogId) -> Result<(), Failure> {
     let earlier = *ghost.term_mut(term).told.entry(id.index).or_insert(id.term);
     super::holds(earlier == id.term, NAME, || {
-        format!("{leader}, leader of {term}, tells of {id}, and told that this entry is of {earlier}")
+        format!("{leader}, leader of {term}, sends {id}, but earlier sent that index with {earlier}")
     })
 }
 

@@ -38,7 +38,7 @@ impl Oracles {
         let mut came_in = 0;
         for file in medium.files() {
             let is_known = NAMES.iter().any(|known| file.starts_with(known));
-            holds(is_known, NAME, || format!("{member} keeps {file}, which no rule knows"))?;
+            holds(is_known, NAME, || format!("{member} keeps {file}, which is an unknown file"))?;
             let serial = file.strip_prefix(SNAPSHOTS).and_then(|serial| serial.parse::<u64>().ok());
             if serial.is_none_or(|serial| serial >= snapshot_serial) || writing == Some(file) {
                 continue;

@@ -19,7 +19,7 @@ impl Oracles {
         let member = model.member;
         let (last, vouched) = model.reader.vouched(medium);
         holds(model.rotted || vouched >= last, NAME, || {
-            format!("{member} was sealed; its last batch is {last}, and its medium vouches for {vouched}")
+            format!("{member} was sealed; its last batch is {last}, and its disk confirms only {vouched}")
         })
     }
 }

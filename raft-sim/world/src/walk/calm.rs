@@ -84,7 +84,7 @@ impl Cluster<'_> {
             }
         }
         self.rules.check_survivable()?;
-        broken("liveness", entry, "and its cluster have nothing to do, and do not come to rest")
+        broken("liveness", entry, "and its cluster have nothing to do, but do not become idle")
     }
 
     /// After a snapshot, a disk has no more log than `trailing_entries` need.
@@ -212,8 +212,8 @@ impl Cluster<'_> {
                 (replica.applied() != led.last.index, "has not applied all"),
                 (raft.configuration() != members || members.is_joint(), "has not the final members"),
                 (ledger.alarm.is_some(), "has not woken its state machine"),
-                (memory.early + memory.incoming + memory.read_back > 0, "keeps entries or pieces for nobody"),
-                (raft.is_snapshot_pinned(), "keeps its snapshot for nobody"),
+                (memory.early + memory.incoming + memory.read_back > 0, "buffers unneeded entries or chunks"),
+                (raft.is_snapshot_pinned(), "pins a snapshot that no follower needs"),
                 (disk.names().filter(|it| it.starts_with(SNAPSHOTS)).count() > 1, "keeps two snapshots"),
                 (is_snapshot_due, "takes no snapshot"),
             ];

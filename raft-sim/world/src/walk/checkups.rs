@@ -26,7 +26,7 @@ const FORGIVEN: u64 = 2 * ELECTION_TIMEOUT / HEARTBEAT;
 const SCRUB_RATE: u64 = 1 << 16;
 
 fn demand(holds: bool, rule: &str, node: usize, lack: &str) -> Verdict {
-    if holds { Ok(()) } else { broken(rule, node, &format!("{lack}, in a cluster at rest")) }
+    if holds { Ok(()) } else { broken(rule, node, &format!("{lack}, in an idle cluster")) }
 }
 
 impl Cluster<'_> {
@@ -119,7 +119,7 @@ impl Cluster<'_> {
             Append { term, round: Round(1), previous, entries: Vec::new().into(), commit: previous.index };
         let envelope = forged(replica.raft(), from, from_boot, Message::Append(append));
         _ = replica.handle_message(now, envelope);
-        demand(replica.stopped().is_some(), "fail-stop", node, "goes on beside another history")?;
+        demand(replica.stopped().is_some(), "fail-stop", node, "keeps running with a conflicting log")?;
         let mut actions = std::iter::from_fn(|| replica.poll_action());
         let has_replied = actions.any(|action| matches!(action, ReplicaAction::Reply(..)));
         // No other rule holds after such a lie.
@@ -251,7 +251,7 @@ impl Cluster<'_> {
         self.flow(u64::MAX)?;
         let may_take = self.settings.store.is_some() || self.rules.elections() > elections;
         let has_refused = self.rules.requests.commands() == commands;
-        demand(has_refused || may_take, "disk-reserve", leader, "takes a command without room")
+        demand(has_refused || may_take, "disk-reserve", leader, "accepts a command without disk space")
     }
 
     /// A voter takes over in the next term, unless its disk is low.

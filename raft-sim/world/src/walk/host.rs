@@ -338,7 +338,7 @@ impl Cluster<'_> {
                 if process.level < level_of(&envelope.message)
                     || logged.any(|it| it.1.feature_level > process.config.feature_level)
                 {
-                    let what = format!("sends {} at a level that a version lacks", envelope.message.name());
+                    let what = format!("sends {} at an unsupported feature level", envelope.message.name());
                     return broken("feature-level", node, &what);
                 }
                 let is_promise = self.rules.sent(node, &envelope, process.replica.raft())?;

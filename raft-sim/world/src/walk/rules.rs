@@ -385,7 +385,7 @@ impl Rules {
             broken("vote-once", node, &format!("votes twice in term {}", message.term().0))?;
         }
         if process.lacks_target && matches!(message, Message::AppendAcknowledgement(_)) {
-            broken("abstaining", node, "acknowledges entries before it knows what repairs it")?;
+            broken("abstaining", node, "acknowledges entries before it knows its repair target")?;
         }
         if let Some(round) = message.confirmed_round() {
             process.answered = process.answered.max((message.term(), round));

@@ -67,7 +67,7 @@ impl Search {
         let servers = self.bounds.servers().map(|number| self.server(state, number).clone()).collect();
         let mut calm = Calm::new(script.clone(), self.bounds, servers, ledger.clone());
         calm.recover().map_err(|Broken { oracle, what }| {
-            Broken::new(oracle, format!("in the calm run from here, {what}"))
+            Broken::new(oracle, format!("in a fault-free run from this state, {what}"))
         })?;
         // That takes more timers than a script has. All other situations must be reached by the search itself.
         self.reached.extend(calm.reached.get(&Situation::GivesUp));

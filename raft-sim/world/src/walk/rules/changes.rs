@@ -35,7 +35,7 @@ impl Rules {
             |it: &Member| place_of(*it) != node && self.records[node].process.levels[place_of(*it)].1 < to;
         let old = present.members().find(is_old).filter(|_| to > present.feature_level);
         let Some(old) = old else { return Ok(()) };
-        let what = format!("raises the level, and {old} has not said that it knows it");
+        let what = format!("raises the feature level, although {old} has not reported support for it");
         broken("feature-level", node, &what)
     }
 

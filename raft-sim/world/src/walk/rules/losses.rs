@@ -24,7 +24,7 @@ impl Rules {
         record.has_unread_rot = false;
         let abstains = replica.raft().standing().abstaining;
         if record.losses.is_empty() && (abstains || replica.misfit().is_some()) {
-            return broken("damaged-start", node, "takes a whole disk or store for damaged");
+            return broken("damaged-start", node, "treats an intact disk or store as damaged");
         }
         if stored > replica.raft().standing().last.index && !abstains {
             return broken("set-back", node, "does not abstain, although its store is ahead of its log");
@@ -109,7 +109,7 @@ impl Rules {
         if self.records[node].losses.contains(&Loss::Rot) {
             Ok(())
         } else {
-            broken("scrub", node, &format!("reports of a whole disk: {damaged}"))
+            broken("scrub", node, &format!("reports damage on an intact disk: {damaged}"))
         }
     }
 
