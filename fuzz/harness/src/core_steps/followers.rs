@@ -8,7 +8,7 @@ use raft_core::message::{
     RecallAnswer, Reception, SnapshotChunk, SnapshotChunkAnswer, VoteAnswer, VoteDecision,
 };
 use raft_core::snapshot::SnapshotMeta;
-use raft_core::{Entry, FeatureLevel, Heard, Index, LogId, Member};
+use raft_core::{Entry, FeatureLevel, Heard, Index, LogId, Member, Round, Term};
 
 /// Messages to one peer that it may leave unread; the oldest are lost.
 const UNREAD_MAX: usize = 64;
@@ -94,18 +94,8 @@ impl Follower {
             Message::RequestVote(_) => {
                 Message::VoteAnswer(VoteAnswer { term, decision: VoteDecision::Granted })
             }
-            Message::Heartbeat(m) => Message::HeartbeatAnswer(HeartbeatAnswer {
-                term,
-                round: m.round,
-                is_quiet: false,
-                feature_level: FeatureLevel::LATEST,
-            }),
-            Message::Quiesce(m) => Message::HeartbeatAnswer(HeartbeatAnswer {
-                term,
-                round: m.round,
-                is_quiet: true,
-                feature_level: FeatureLevel::LATEST,
-            }),
+            Message::Heartbeat(m) => heartbeat_answer(term, m.round, false),
+            Message::Quiesce(m) => heartbeat_answer(term, m.round, true),
             Message::Append(m) => self.append(m),
             Message::SnapshotChunk(m) => self.piece(m, holds_back),
             Message::Recall(m) => {
@@ -156,24 +146,14 @@ impl Follower {
             }
             matched = id.index;
         }
-        Message::AppendAcknowledgement(AppendAcknowledgement {
-            term,
-            round,
-            matched,
-            feature_level: FeatureLevel::LATEST,
-        })
+        acknowledgement(term, round, matched)
     }
 
     fn piece(&mut self, m: &SnapshotChunk, holds_back: bool) -> Message {
         let (term, last) = (m.term, m.snapshot.last);
-        let installed = AppendAcknowledgement {
-            term,
-            round: m.round,
-            matched: last.index,
-            feature_level: FeatureLevel::LATEST,
-        };
+        let installed = acknowledgement(term, m.round, last.index);
         if self.holds(last) {
-            return Message::AppendAcknowledgement(installed);
+            return installed;
         }
         let is_same = |incoming: &Incoming| incoming.snapshot.same_content(&m.snapshot);
         let mut incoming = self.incoming.take().filter(is_same).unwrap_or_else(|| Incoming {
@@ -187,7 +167,7 @@ impl Follower {
         }
         if incoming.received == m.snapshot.length && !holds_back {
             (self.base, self.log) = (last, Vec::new());
-            return Message::AppendAcknowledgement(installed);
+            return installed;
         }
         let received = incoming.received;
         let reception = if incoming.lacks_beginning { Reception::LacksBeginning } else { Reception::GoesOn };
@@ -206,4 +186,15 @@ impl Follower {
     pub(super) fn has(&self, index: Index) -> bool {
         self.last().index >= index
     }
+}
+
+/// An acknowledgement of a peer that knows the latest feature level.
+pub(super) fn acknowledgement(term: Term, round: Round, matched: Index) -> Message {
+    let feature_level = FeatureLevel::LATEST;
+    Message::AppendAcknowledgement(AppendAcknowledgement { term, round, matched, feature_level })
+}
+
+/// Such a peer's answer to a heartbeat.
+pub(super) fn heartbeat_answer(term: Term, round: Round, is_quiet: bool) -> Message {
+    Message::HeartbeatAnswer(HeartbeatAnswer { term, round, is_quiet, feature_level: FeatureLevel::LATEST })
 }

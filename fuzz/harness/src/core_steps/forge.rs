@@ -4,18 +4,17 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use raft_core::message::{
-    Abstention, AbstentionAnswer, Append, AppendAcknowledgement, AppendRejection, Envelope, Forward,
-    ForwardAnswer, ForwardOutcome, Heartbeat, HeartbeatAnswer, Message, PreVote, PreVoteAnswer, ReadIndex,
-    ReadIndexAnswer, RecallAnswer, Reception, RequestVote, SnapshotChunkAnswer, StaleTerm, VoteAnswer,
-    VoteDecision, Wake,
+    Abstention, AbstentionAnswer, Append, AppendRejection, Envelope, Forward, ForwardAnswer, ForwardOutcome,
+    Heartbeat, Message, PreVote, PreVoteAnswer, ReadIndex, ReadIndexAnswer, RecallAnswer, Reception,
+    RequestVote, SnapshotChunkAnswer, StaleTerm, VoteAnswer, VoteDecision, Wake,
 };
 use raft_core::{
-    Boot, ClusterId, Config, Configuration, Entry, Epoch, FeatureLevel, Heard, Identity, Incarnation, Index,
-    LogId, Member, MemberSet, NodeId, Payload, Raft, Round, Span, Term,
+    Boot, ClusterId, Config, Configuration, Entry, Epoch, Heard, Identity, Incarnation, Index, LogId, Member,
+    MemberSet, NodeId, Payload, Raft, Round, Span, Term,
 };
 
 use super::STEP_BYTES;
-use super::followers::Follower;
+use super::followers::{Follower, acknowledgement, heartbeat_answer};
 use super::host::Host;
 use super::pieces::Transfer;
 
@@ -160,36 +159,16 @@ impl Forge {
             Message::Append(m) if yes => {
                 let last = m.entries.last().map_or(m.previous.index, |entry| entry.index);
                 let matched = near_index(raft, last, index);
-                Message::AppendAcknowledgement(AppendAcknowledgement {
-                    term,
-                    round: m.round,
-                    matched,
-                    feature_level: FeatureLevel::LATEST,
-                })
+                acknowledgement(term, m.round, matched)
             }
             Message::Append(m) => {
                 let hint = log_id(raft, near_index(raft, m.previous.index.previous(), index), change);
                 let last = near_index(raft, hint.index, flags & 15);
-                Message::AppendRejection(AppendRejection {
-                    term,
-                    round: m.round,
-                    refused: m.previous,
-                    hint,
-                    last,
-                })
+                let (round, refused) = (m.round, m.previous);
+                Message::AppendRejection(AppendRejection { term, round, refused, hint, last })
             }
-            Message::Heartbeat(m) if yes => Message::HeartbeatAnswer(HeartbeatAnswer {
-                term,
-                round: m.round,
-                is_quiet: false,
-                feature_level: FeatureLevel::LATEST,
-            }),
-            Message::Quiesce(m) if yes => Message::HeartbeatAnswer(HeartbeatAnswer {
-                term,
-                round: m.round,
-                is_quiet: true,
-                feature_level: FeatureLevel::LATEST,
-            }),
+            Message::Heartbeat(m) if yes => heartbeat_answer(term, m.round, false),
+            Message::Quiesce(m) if yes => heartbeat_answer(term, m.round, true),
             Message::Heartbeat(m) | Message::Quiesce(m) => {
                 Message::StaleTerm(StaleTerm { term, round: m.round })
             }
@@ -197,12 +176,7 @@ impl Forge {
                 let received = m.offset + m.bytes.len() as u64;
                 let matched = near_index(raft, m.snapshot.last.index, index);
                 if yes && received == m.snapshot.length {
-                    Message::AppendAcknowledgement(AppendAcknowledgement {
-                        term,
-                        round: m.round,
-                        matched,
-                        feature_level: FeatureLevel::LATEST,
-                    })
+                    acknowledgement(term, m.round, matched)
                 } else {
                     Message::SnapshotChunkAnswer(SnapshotChunkAnswer {
                         term,
@@ -281,12 +255,7 @@ impl Forge {
                 2 => Message::StaleTerm(StaleTerm { term, round }),
                 3 => Message::PreVoteAnswer(PreVoteAnswer { term, round, decision: decision(d & 1 == 0, d) }),
                 4 | 5 => Message::VoteAnswer(VoteAnswer { term, decision: decision(d & 1 == 0, d) }),
-                6 | 7 => Message::AppendAcknowledgement(AppendAcknowledgement {
-                    term,
-                    round,
-                    matched: index,
-                    feature_level: FeatureLevel::LATEST,
-                }),
+                6 | 7 => acknowledgement(term, round, index),
                 8 => Message::AppendRejection(AppendRejection {
                     term,
                     round,
@@ -294,12 +263,7 @@ impl Forge {
                     hint: log_id(raft, near_index(raft, index.previous(), e), d / 2),
                     last: index,
                 }),
-                9 => Message::HeartbeatAnswer(HeartbeatAnswer {
-                    term,
-                    round,
-                    is_quiet: d & 1 == 1,
-                    feature_level: FeatureLevel::LATEST,
-                }),
+                9 => heartbeat_answer(term, round, d & 1 == 1),
                 10 => Message::ReadIndexAnswer(ReadIndexAnswer { term, round, index }),
                 11 => Message::AbstentionAnswer(AbstentionAnswer { term, round, last: index }),
                 14 => Message::Wake(Wake { term }),
@@ -396,9 +360,8 @@ fn entries(raft: &Raft, previous: LogId, term: Term, how: u8, what: u8) -> Vec<E
 /// Commands mostly, of several lengths; sometimes another configuration.
 fn payload(raft: &Raft, what: u8) -> Payload {
     match what % 64 {
-        0..=9 => Payload::Noop,
+        0..=9 | 53..=54 => Payload::Noop,
         10..=52 => Payload::Command(Bytes::from(vec![what; [0, 1, 40, 90, 150, 700][usize::from(what % 6)]])),
-        53..=54 => Payload::Noop,
         _ => {
             let mut next = raft.configuration().clone();
             let whom = member(2 + u64::from(what >> 6));

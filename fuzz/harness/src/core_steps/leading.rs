@@ -1,13 +1,10 @@
 //! Steps of many events each that bring the node into office, and a follower so far behind that it needs a snapshot;
 //! and the single events with which a follower helps or hinders from there on.
 
-use raft_core::message::{
-    AppendAcknowledgement, AppendRejection, HeartbeatAnswer, Message, Reception, SnapshotChunkAnswer,
-    StaleTerm,
-};
-use raft_core::{Boot, FeatureLevel, Index, LogId, Member, NodeId, Raft, Round, Span, Status};
+use raft_core::message::{AppendRejection, Message, Reception, SnapshotChunkAnswer, StaleTerm};
+use raft_core::{Boot, Index, LogId, Member, NodeId, Raft, Round, Span, Status};
 
-use super::followers::Follower;
+use super::followers::{Follower, acknowledgement, heartbeat_answer};
 use super::forge::{Forge, ME, Step, log_id, near_index};
 use super::host::Host;
 
@@ -64,14 +61,7 @@ pub(super) fn perform(host: &mut Host, forge: &mut Forge, step: Step) -> bool {
         13 => follow(host, forge, (a & 1 == 1).then_some(peer), true),
         // A follower that is a little behind, or restarted, says no more than that it is there.
         14 => {
-            let round = Round(u64::from(a));
-            let term = host.raft.term();
-            let message = Message::HeartbeatAnswer(HeartbeatAnswer {
-                term,
-                round,
-                is_quiet: false,
-                feature_level: FeatureLevel::LATEST,
-            });
+            let message = heartbeat_answer(host.raft.term(), Round(u64::from(a)), false);
             if b & 1 == 1 {
                 forge.restart_peer(who);
             }
@@ -215,14 +205,7 @@ fn answer_about_log(host: &mut Host, forge: &Forge, step: Step) {
     let round = Round(u64::from(e));
     let next = status.progress.iter().find(|peer| peer.member == from).map_or(Index(1), |peer| peer.next);
     let before_log = status.log_start.previous();
-    let acknowledges = |matched: Index| {
-        Message::AppendAcknowledgement(AppendAcknowledgement {
-            term,
-            round,
-            matched,
-            feature_level: FeatureLevel::LATEST,
-        })
-    };
+    let acknowledges = |matched: Index| acknowledgement(term, round, matched);
     let rejects = |refused: Index, hint: Index| {
         let (refused, hint) = (log_id(raft, refused, d), log_id(raft, hint, d));
         let last = near_index(raft, hint.index, c);
@@ -296,13 +279,8 @@ pub(super) fn restart_all(host: &mut Host, forge: &mut Forge, who: Option<Member
             *follower = Follower::default();
         }
         // Whatever was lost before: the leader knows that they are there, and in which boot.
-        let answer = HeartbeatAnswer {
-            term: host.raft.term(),
-            round: Round(0),
-            is_quiet: false,
-            feature_level: FeatureLevel::LATEST,
-        };
-        host.receive(forge.envelope(&host.raft, member, 0, Message::HeartbeatAnswer(answer)), 0);
+        let answer = heartbeat_answer(host.raft.term(), Round(0), false);
+        host.receive(forge.envelope(&host.raft, member, 0, answer), 0);
     }
     let entries = status.last.index.0 - status.log_start.0.saturating_sub(1);
     let length = host.journal.snapshot().map_or(0, |snapshot| snapshot.length);
