@@ -1,11 +1,11 @@
 //! A disk in memory, and what it holds by the words of the writes.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use raft_core::journal::{DiskOp, Files, Journal, SECTOR_BYTES};
+use raft_core::journal::{DiskOp, Files, SECTOR_BYTES};
 use raft_core::snapshot::SnapshotMeta;
-use raft_core::{Entry, HardState, Index, LogId, Persist, Restored, Term, Write};
+use raft_core::{Entry, HardState, Index, LogId, Restored, Term, Write};
 
 /// Bytes that a disk writes whole or not at all.
 pub const SECTOR: usize = SECTOR_BYTES as usize;
@@ -93,19 +93,24 @@ impl Model {
         covered == self.base && places.zip(self.log.iter().cloned()).all(was_written)
     }
 
+    /// Whether damage can have left this of one of the `legal` disks, which held the `past` ones before.
+    ///
+    /// The log ends where the damage is, so it is as it was before that batch; what was overwritten may be back. No harm is
+    /// done: the node abstains, and acknowledges only what a leader confirms. A snapshot that is needed and is damaged, or
+    /// gone by now, takes with it all that was built on it. That leaves the empty disk, which is the first of `past`.
+    #[must_use]
+    pub fn is_cut_from(&self, legal: &[Model], past: &[Model]) -> bool {
+        let mut all = past.iter().chain(legal);
+        let is_past = self.is_pieced_from(&all) || all.any(|model| model.same_log(self));
+        is_past && legal.iter().any(|model| self.abstains_after(model))
+    }
+
     /// Whether this disk abstains with the term and the vote of another one. A snapshot of a later term raises the term: no vote was
     /// given in that.
-    #[must_use]
-    pub fn abstains_after(&self, other: &Model) -> bool {
+    fn abstains_after(&self, other: &Model) -> bool {
         let raised = HardState { term: self.last().term, vote: None, abstaining: true };
         let kept = HardState { abstaining: true, ..other.hard_state };
         self.hard_state == kept || (self.hard_state == raised && raised.term > kept.term)
-    }
-
-    /// Whether there is neither a log nor a snapshot.
-    #[must_use]
-    pub fn is_bare(&self) -> bool {
-        self.same_log(&Model::default())
     }
 
     /// A term is durable by the hard state, or by an entry of it.
@@ -137,21 +142,6 @@ impl Model {
             written: Written::default(),
         }
     }
-}
-
-/// What the batch under way leaves if it is interrupted: only its hard state, which goes first; or all of it.
-#[must_use]
-pub fn after_next_batch(disk: &Model, journal: &Journal, unsynced: &VecDeque<Persist>) -> [Model; 2] {
-    let (mut first, mut whole) = (disk.clone(), disk.clone());
-    let Some(done) = journal.clone().handle_batch_done() else { return [first, whole] };
-    for persist in unsynced {
-        first.apply_hard_state(&persist.write);
-        whole.apply(&persist.write);
-        if persist.durable() == done {
-            break;
-        }
-    }
-    [first, whole]
 }
 
 /// A disk that never fails.

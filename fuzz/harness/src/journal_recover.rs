@@ -11,12 +11,10 @@ mod damage;
 mod history;
 mod snapshots;
 
-use std::collections::VecDeque;
+use raft_core::journal::{DiskOp, Files, JournalConfig, OnDamage, Recovery};
 
-use raft_core::Persist;
-use raft_core::journal::{DiskOp, Files, Journal, JournalConfig, OnDamage, Recovery};
-
-use super::disk::{Model, after_next_batch, perform_all, perform_torn};
+use super::disk::{Model, perform_all, perform_torn};
+use super::storage::Storage;
 use damage::{Damage, EDIT_BYTES};
 use history::{History, STEP_BYTES, STEPS};
 pub use snapshots::SnapshotCounts;
@@ -52,47 +50,36 @@ pub fn count_snapshots(input: &[u8]) -> SnapshotCounts {
     let mut head = [0; DAMAGE_AT];
     let length = input.len().min(DAMAGE_AT);
     head[..length].copy_from_slice(&input[..length]);
-    let history = History::make(&head[..POWER_LOSS_AT]);
-    let History { mut files, disk, past, mut journal, unsynced, counts, .. } = history;
-    let mut expected = Expected { legal: vec![disk], past };
-    lose_power(&mut files, &mut journal, &unsynced, &head[POWER_LOSS_AT..], &mut expected);
+    let History { mut storage, past, counts, .. } = History::make(&head[..POWER_LOSS_AT]);
+    let expected = Expected { legal: lose_power(&mut storage, &head[POWER_LOSS_AT..]), past };
 
     let mut damage = Damage::default();
     for edit in input.get(DAMAGE_AT..).unwrap_or_default().chunks_exact(EDIT_BYTES).take(EDITS_MAX) {
-        damage.add(&mut files, edit);
+        damage.add(&mut storage.files, edit);
     }
     for on_damage in [OnDamage::Refuse, OnDamage::Abstain] {
-        recover(files.clone(), on_damage, &damage, &expected);
+        recover(storage.files.clone(), on_damage, &damage, &expected);
     }
     counts
 }
 
 /// The power goes in the middle of the next batch, if the history left one: some of its operations were performed, and
-/// of what they did not sync, some sectors.
-fn lose_power(
-    files: &mut Files,
-    journal: &mut Journal,
-    unsynced: &VecDeque<Persist>,
-    bytes: &[u8],
-    expected: &mut Expected,
-) {
-    let [ops, luck @ ..] = bytes else { return };
-    let Some(batch) = journal.poll_batch().filter(|_| *ops > 0) else { return };
+/// of what they did not sync, some sectors. Returns what the disk may hold then.
+fn lose_power(storage: &mut Storage, bytes: &[u8]) -> Vec<Model> {
+    let before = storage.model.clone();
+    let [ops, luck @ ..] = bytes else { return vec![before] };
+    let Some(batch) = storage.journal.poll_batch().filter(|_| *ops > 0) else { return vec![before] };
     let performed = &batch.ops[..usize::from(*ops).min(batch.ops.len())];
     let mut sector = 0;
-    perform_torn(files, performed, &mut || {
+    perform_torn(&mut storage.files, performed, &mut || {
         sector += 1;
         luck[(sector / 8) % luck.len()] >> (sector % 8) & 1 == 1
     });
-    let [hard_state, whole] = after_next_batch(&expected.legal[0], journal, unsynced);
+    let [hard_state, whole] = storage.after_next_batch();
     let is_whole =
         performed.len() == batch.ops.len() && matches!(batch.ops.last(), Some(DiskOp::Sync { .. }));
-    if is_whole {
-        // All of it was synced: nothing else is legal.
-        expected.legal = vec![whole];
-    } else {
-        expected.legal.extend([hard_state, whole]);
-    }
+    // If all of it was synced, nothing else is legal.
+    if is_whole { vec![whole] } else { vec![before, hard_state, whole] }
 }
 
 fn recover(mut files: Files, on_damage: OnDamage, damage: &Damage, expected: &Expected) {
@@ -112,7 +99,10 @@ fn recover(mut files: Files, on_damage: OnDamage, damage: &Damage, expected: &Ex
     let found = Model::of(&first);
     assert!(!is_cut || found.hard_state.abstaining, "a log that lost something");
     if damage.is_gentle() {
-        check(&found, is_cut, expected);
+        // At most one byte was changed: all that was synced is there, or the log ends and the node abstains.
+        let Expected { legal, past } = expected;
+        let holds = if is_cut { found.is_cut_from(legal, past) } else { legal.contains(&found) };
+        assert!(holds, "recovered {found:?}, with a cut {is_cut}; legal is {legal:?}");
     }
     // A forged record, with the right checksum, may claim what no directory holds; that stays an error.
     let again = match Recovery::start(CONFIG, &files, OnDamage::Refuse) {
@@ -126,19 +116,4 @@ fn recover(mut files: Files, on_damage: OnDamage, damage: &Damage, expected: &Ex
     let again = again.finish().1;
     assert_eq!((again.boot().0, again.identity()), (boot.0 + 1, first.identity()));
     assert_eq!(Model::of(&again), found);
-}
-
-/// At most one byte was changed: all that was synced is there, or the log ends and the node abstains.
-fn check(found: &Model, is_cut: bool, expected: &Expected) {
-    let Expected { legal, past } = expected;
-    let cut = || {
-        let of_one = |model: &Model| found.abstains_after(model);
-        // A snapshot that is needed and is damaged takes with it all that was built on it: that is the empty disk, the
-        // first.
-        let mut all = past.iter().chain(legal);
-        let is_past = found.is_pieced_from(&all) || all.any(|model| model.same_log(found));
-        legal.iter().any(of_one) && is_past
-    };
-    let holds = if is_cut { cut() } else { legal.contains(found) };
-    assert!(holds, "recovered {found:?}, with a cut {is_cut}; legal is {legal:?}");
 }

@@ -41,6 +41,7 @@ pub mod history_read;
 pub mod journal_recover;
 pub mod link;
 pub mod shared_log;
+mod storage;
 pub mod wire_decode;
 
 /// A target's name, and what it does with an input.

@@ -7,10 +7,11 @@ use raft_core::journal::{Files, Journal, JournalConfig, OnDamage, Recovery, init
 use raft_core::message::{Envelope, Message, SnapshotChunk};
 use raft_core::{
     Action, Boot, ChangeId, Config, Configuration, Durable, FeatureLevel, Identity, Index, Instant, Limit,
-    Member, NodeId, Persist, Raft, Refused, Restored, Span, Target, Term, Write, wire,
+    Member, NodeId, Raft, Refused, Restored, Span, Target, Term, Write, wire,
 };
 
-use super::super::disk::{Model, after_next_batch, perform_all};
+use super::super::disk::{Model, perform_all};
+use super::super::storage::Storage;
 use super::contract::Contract;
 use super::followers::Mail;
 use super::sending::Sending;
@@ -29,20 +30,15 @@ pub(super) struct Host {
     pub(super) config: Config,
     seed: u64,
     pub(super) raft: Raft,
-    pub(super) journal: Journal,
-    pub(super) files: Files,
+    pub(super) storage: Storage,
     pub(super) now: Instant,
     pub(super) snapshots: Snapshots,
     /// The disk is still busy with the pieces of a snapshot.
     delays_pieces: bool,
-    /// Handed to the journal, and not on the disk.
-    unsynced: VecDeque<Persist>,
     /// On the disk, and the core was not told.
     untold: VecDeque<(Durable, Vec<Write>)>,
     /// The last one told, to be told again.
     last_told: Option<Durable>,
-    /// What is on the disk.
-    disk: Model,
     /// The disk after each batch ever written: where damage may throw its log back to.
     past: Vec<Model>,
     /// What the core knows to be on the disk: all that it may promise.
@@ -63,25 +59,18 @@ impl Host {
     pub(super) fn new(config: Config, identity: Identity, founding: &Configuration, seed: u64) -> Host {
         let mut files = Files::new();
         perform_all(&mut files, &initialise(identity, founding));
-        let recovery =
-            Recovery::start(JOURNAL, &files, OnDamage::Refuse).expect("it was initialised just now");
-        perform_all(&mut files, recovery.ops());
-        let (journal, restored) = recovery.finish();
-        let disk = Model::of(&restored);
+        let (storage, restored) = Storage::open(JOURNAL, files);
         let raft = Raft::new(config.clone(), restored, Instant(0), seed).expect("the settings are valid");
         Host {
             contract: Contract::new(&raft),
             config,
             seed,
             raft,
-            journal,
-            files,
             now: Instant(0),
-            unsynced: VecDeque::new(),
             untold: VecDeque::new(),
             last_told: None,
-            told: disk.clone(),
-            disk,
+            told: storage.model.clone(),
+            storage,
             past: vec![Model::default()],
             snapshots: Snapshots::default(),
             delays_pieces: false,
@@ -122,13 +111,12 @@ impl Host {
                 }
                 Action::Persist(persist) => {
                     assert!(!persist.write.is_empty(), "a write of nothing");
-                    self.journal.submit(persist.clone());
-                    self.unsynced.push_back(persist);
+                    self.storage.submit(persist);
                 }
                 Action::Receive(chunk) => {
-                    self.journal.receive(&chunk);
+                    self.storage.journal.receive(&chunk);
                     if !self.delays_pieces {
-                        self.write_pieces();
+                        self.storage.write_pieces(&mut self.raft, self.now);
                     }
                 }
                 Action::Restore(snapshot) => self.note_restore(&snapshot),
@@ -149,16 +137,6 @@ impl Host {
         self.contract.check_state(&self.raft, &self.told);
     }
 
-    /// The disk performs all that waits of an incoming snapshot, and the core is told.
-    fn write_pieces(&mut self) {
-        while let Some(job) = self.journal.poll_receive() {
-            perform_all(&mut self.files, &job.ops);
-            if let Some(received) = self.journal.handle_receive_done() {
-                self.raft.handle_received(self.now, received);
-            }
-        }
-    }
-
     /// From now on, the pieces of an incoming snapshot wait for the disk.
     pub(super) fn delay_pieces(&mut self) {
         self.delays_pieces = true;
@@ -167,7 +145,7 @@ impl Host {
     /// The disk has all pieces that waited, and keeps up again.
     pub(super) fn finish_pieces(&mut self, flags: u8) {
         self.delays_pieces = false;
-        self.write_pieces();
+        self.storage.write_pieces(&mut self.raft, self.now);
         self.poll_some(flags);
     }
 
@@ -258,27 +236,17 @@ impl Host {
     /// The disk performs batches.
     pub(super) fn sync(&mut self, batches_max: usize) {
         for _ in 0..batches_max {
-            let Some(batch) = self.journal.poll_batch() else { break };
-            perform_all(&mut self.files, &batch.ops);
-            let Some(done) = self.journal.handle_batch_done() else { continue };
-            let mut writes = Vec::new();
-            loop {
-                let persist = self.unsynced.pop_front().expect("a batch is made of writes");
-                self.disk.apply(&persist.write);
-                let is_last = persist.durable() == done;
-                writes.push(persist.write);
-                if is_last {
-                    break;
-                }
-            }
+            let Some(batch) = self.storage.journal.poll_batch() else { break };
+            perform_all(&mut self.storage.files, &batch.ops);
+            let Some(finished) = self.storage.finish_batch() else { continue };
             self.note_log();
-            self.untold.push_back((done, writes));
+            self.untold.push_back(finished);
         }
     }
 
     fn note_log(&mut self) {
-        if self.past.last().is_none_or(|last| !last.same_log(&self.disk)) {
-            self.past.push(self.disk.clone());
+        if self.past.last().is_none_or(|last| !last.same_log(&self.storage.model)) {
+            self.past.push(self.storage.model.clone());
         }
     }
 
@@ -305,7 +273,7 @@ impl Host {
     }
 
     pub(super) fn seal(&mut self) {
-        self.journal.seal();
+        self.storage.journal.seal();
         self.sync(usize::MAX);
     }
 
@@ -412,18 +380,18 @@ impl Host {
     /// at the second attempt. False: it refuses to, as it may with damage.
     pub(super) fn crash(&mut self, ops: usize, recovery_ops: usize, flip: Option<(usize, u8)>) -> bool {
         self.sending.note_crash();
-        let batch = self.journal.poll_batch();
-        let mut legal = vec![self.disk.clone()];
+        let batch = self.storage.journal.poll_batch();
+        let mut legal = vec![self.storage.model.clone()];
         if let Some(batch) = batch {
             let part = batch.ops.len().min(ops);
-            perform_all(&mut self.files, &batch.ops[..part]);
-            legal.extend(after_next_batch(&self.disk, &self.journal, &self.unsynced));
+            perform_all(&mut self.storage.files, &batch.ops[..part]);
+            legal.extend(self.storage.after_next_batch());
         }
         if let Some((place, bit)) = flip {
-            decay(&mut self.files, place, bit);
+            decay(&mut self.storage.files, place, bit);
         }
         let on_damage = if flip.is_some() { OnDamage::Abstain } else { OnDamage::Refuse };
-        let first = match Recovery::start(JOURNAL, &self.files, on_damage) {
+        let first = match Recovery::start(JOURNAL, &self.storage.files, on_damage) {
             Ok(recovery) => recovery,
             Err(error) => {
                 assert!(flip.is_some(), "nothing is damaged, and yet: {error}");
@@ -431,41 +399,28 @@ impl Host {
             }
         };
         if recovery_ops < first.ops().len() && recovery_ops > 0 {
-            perform_all(&mut self.files, &first.ops()[..recovery_ops]);
+            perform_all(&mut self.storage.files, &first.ops()[..recovery_ops]);
         }
-        let recovery =
-            Recovery::start(JOURNAL, &self.files, on_damage).expect("a recovery survives its own crash");
-        perform_all(&mut self.files, recovery.ops());
+        let recovery = Recovery::start(JOURNAL, &self.storage.files, on_damage)
+            .expect("a recovery survives its own crash");
+        perform_all(&mut self.storage.files, recovery.ops());
         let is_cut = recovery.report().damaged_at.is_some() || first.report().damaged_at.is_some();
         let (journal, restored) = recovery.finish();
-        self.check_recovered(&Model::of(&restored), &legal, is_cut);
+        let found = Model::of(&restored);
+        let holds = legal.contains(&found) || (is_cut && found.is_cut_from(&legal, &self.past));
+        assert!(holds, "recovered {found:?}, with damage {is_cut}; legal is {legal:?}");
         // Old segments may keep the entries of a torn batch.
         self.past.extend(legal);
         self.restart(journal, restored);
         true
     }
 
-    fn check_recovered(&self, found: &Model, legal: &[Model], is_cut: bool) {
-        let whole = |model: &Model| model == found;
-        // The log ends where the damage is, so it is as it was before that batch; what was overwritten may be back. No
-        // harm is done: the node abstains, and acknowledges only what a leader confirms.
-        let same_hard_state = |model: &Model| found.abstains_after(model);
-        // A snapshot that is needed and is damaged, or gone by now, is a hole from the beginning.
-        let is_past = || {
-            let mut all = self.past.iter().chain(legal);
-            found.is_pieced_from(&all) || all.any(|model| model.same_log(found)) || found.is_bare()
-        };
-        let cut = || legal.iter().any(same_hard_state) && is_past();
-        let holds = legal.iter().any(whole) || (is_cut && cut());
-        assert!(holds, "recovered {found:?}, with damage {is_cut}; legal is {legal:?}");
-    }
-
     fn restart(&mut self, journal: Journal, restored: Restored) {
-        self.disk = Model::of(&restored);
+        self.storage.model = Model::of(&restored);
         self.note_log();
-        self.told = self.disk.clone();
-        self.journal = journal;
-        self.unsynced.clear();
+        self.told = self.storage.model.clone();
+        self.storage.journal = journal;
+        self.storage.unsynced.clear();
         self.untold.clear();
         self.snapshots = Snapshots::default();
         self.delays_pieces = false;

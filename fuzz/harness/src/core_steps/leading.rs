@@ -283,6 +283,6 @@ pub(super) fn restart_all(host: &mut Host, forge: &mut Forge, who: Option<Member
         host.receive(forge.envelope(&host.raft, member, 0, answer), 0);
     }
     let entries = status.last.index.0 - status.log_start.0.saturating_sub(1);
-    let length = host.journal.snapshot().map_or(0, |snapshot| snapshot.length);
+    let length = host.storage.journal.snapshot().map_or(0, |snapshot| snapshot.length);
     Some(128 + entries + length / host.config.chunk_bytes_max)
 }

@@ -2,13 +2,13 @@
 //! what the core let go.
 
 use std::collections::VecDeque;
-use std::convert::Infallible;
 
-use raft_core::journal::{Directory, DiskOp, Files, LoadPlan, ReadFailed, RestorePlan, WrittenSnapshot};
+use raft_core::journal::{Directory, Files, LoadPlan, ReadFailed, RestorePlan};
 use raft_core::snapshot::SnapshotMeta;
 use raft_core::{LoadRequest, Loaded, LogId, Wanted};
 
 use super::super::disk::perform_all;
+use super::super::storage::Writing;
 use super::host::Host;
 
 /// Pieces of a snapshot of its own, at most.
@@ -22,11 +22,6 @@ pub(super) struct Snapshots {
     /// A snapshot on its way into the state.
     restoring: Option<RestorePlan>,
     loads: VecDeque<(LoadRequest, LoadPlan)>,
-}
-
-struct Writing {
-    ops: VecDeque<DiskOp>,
-    written: WrittenSnapshot,
 }
 
 impl Snapshots {
@@ -64,23 +59,14 @@ impl Host {
         let Some(configuration) = self.raft.configuration_at(last.index).cloned() else { return };
         let pieces_bytes = PIECES_MAX * self.config.chunk_bytes_max;
         let content = content(last, length(how).min(pieces_bytes));
-        let mut ops = VecDeque::new();
-        let mut perform = |op| {
-            ops.push_back(op);
-            Ok::<(), Infallible>(())
-        };
-        let plan = self.journal.plan_snapshot();
-        let written = plan.write(last, &configuration, &|out| out.write(&content), &mut perform);
-        self.snapshots.writing =
-            Some(Writing { ops, written: written.expect("the same bytes each time, and few members") });
+        self.snapshots.writing = Some(self.storage.plan_snapshot(last, &configuration, &content));
     }
 
     /// Some of the writing is done; what is complete is offered.
     pub(super) fn write_snapshot(&mut self, ops_max: usize) {
         let Some(mut writing) = self.snapshots.writing.take() else { return };
         let count = writing.ops.len().min(ops_max);
-        let ops: Vec<DiskOp> = writing.ops.drain(..count).collect();
-        perform_all(&mut self.files, &ops);
+        perform_all(&mut self.storage.files, writing.ops.drain(..count).as_slice());
         if !writing.ops.is_empty() {
             self.snapshots.writing = Some(writing);
             return;
@@ -91,13 +77,13 @@ impl Host {
         self.sending.note_offer(is_taken, log_start, &self.raft);
         if is_taken {
             assert!(meta.last.index > before.index, "{meta:?} is no newer than {before}");
-            self.journal.handle_snapshot_written(&writing.written);
+            self.storage.journal.handle_snapshot_written(&writing.written);
         }
         self.poll(usize::MAX);
     }
 
     pub(super) fn note_restore(&mut self, snapshot: &SnapshotMeta) {
-        let plan = self.journal.plan_restore().expect("it is durable");
+        let plan = self.storage.journal.plan_restore().expect("it is durable");
         assert_eq!(plan.snapshot(), snapshot, "the disk's is another");
         self.snapshots.restoring = Some(plan);
     }
@@ -107,7 +93,7 @@ impl Host {
         let Some(plan) = self.snapshots.restoring.take() else { return };
         let last = plan.snapshot().last;
         if self.raft.snapshot_last() == last {
-            let read = &mut read(&self.files);
+            let read = &mut read(&self.storage.files);
             plan.open(read).finish().expect("it is durable and current");
             self.contract.note_restored();
             self.raft.handle_applied(last.index);
@@ -116,7 +102,7 @@ impl Host {
     }
 
     pub(super) fn note_load(&mut self, request: LoadRequest) {
-        let plan = self.journal.plan_load(&request);
+        let plan = self.storage.journal.plan_load(&request);
         self.snapshots.loads.push_back((request, plan));
     }
 
@@ -124,7 +110,7 @@ impl Host {
     pub(super) fn load(&mut self, which: usize) {
         let count = self.snapshots.loads.len();
         let Some((request, plan)) = self.snapshots.loads.remove(which % count.max(1)) else { return };
-        let loaded = plan.run(&mut read(&self.files));
+        let loaded = plan.run(&mut read(&self.storage.files));
         let told = format!("{loaded:?}");
         let restarts = self.raft.transfers_restarted();
         // A liar may have stopped the node earlier in the same step.

@@ -1,17 +1,16 @@
 //! What a follower writes in its life: entries of several leaders, truncations, votes, restarts; snapshots of its own
 //! and of a leader, whole ones and parts; several writes in one batch or in many, over several segments.
 
-use std::collections::VecDeque;
-
 use bytes::Bytes;
-use raft_core::journal::{Files, Journal, OnDamage, Recovery, initialise};
+use raft_core::journal::{Files, initialise};
 use raft_core::message::{Append, Envelope, Message, RequestVote};
 use raft_core::{
     Action, Boot, ClusterId, Config, Configuration, Entries, Entry, Epoch, Identity, Incarnation, Index,
-    Instant, LogId, Member, NodeId, Payload, Persist, Raft, Round, Span, Term,
+    Instant, LogId, Member, NodeId, Payload, Raft, Round, Span, Term,
 };
 
 use super::super::disk::{Model, perform_all};
+use super::super::storage::Storage;
 use super::CONFIG;
 use super::snapshots::{SnapshotCounts, Transfer};
 
@@ -24,12 +23,9 @@ const STEP_MICROS: u64 = 10_000;
 
 /// A directory and what is in it.
 pub(super) struct History {
-    pub(super) files: Files,
-    pub(super) disk: Model,
+    pub(super) storage: Storage,
     /// The disk after each batch.
     pub(super) past: Vec<Model>,
-    pub(super) journal: Journal,
-    pub(super) unsynced: VecDeque<Persist>,
     pub(super) raft: Raft,
     pub(super) now: Instant,
     /// A snapshot that its leaders are sending.
@@ -37,27 +33,20 @@ pub(super) struct History {
     pub(super) counts: SnapshotCounts,
 }
 
-fn member(id: u64) -> Member {
+const fn member(id: u64) -> Member {
     Member { id: NodeId(id), incarnation: Incarnation(7) }
 }
 
-const IDENTITY: Identity = Identity {
-    cluster: ClusterId(1),
-    epoch: Epoch(0),
-    member: Member { id: NodeId(1), incarnation: Incarnation(7) },
-};
+const IDENTITY: Identity = Identity { cluster: ClusterId(1), epoch: Epoch(0), member: member(1) };
 
 impl History {
     pub(super) fn make(steps: &[u8]) -> History {
         let mut files = Files::new();
         perform_all(&mut files, &initialise(IDENTITY, &Configuration::of_voters([1, 2, 3].map(member))));
-        let (journal, raft) = start(&mut files, Instant(0));
+        let (storage, raft) = start(files, Instant(0));
         let mut history = History {
-            files,
-            disk: Model::default(),
+            storage,
             past: vec![Model::default()],
-            journal,
-            unsynced: VecDeque::new(),
             raft,
             now: Instant(0),
             transfer: None,
@@ -86,12 +75,14 @@ impl History {
             })),
             6 => {
                 self.sync();
-                (self.journal, self.raft) = start(&mut self.files, self.now);
-                self.unsynced.clear();
+                // The model stays, because it must not learn from a recovery what the disk should hold.
+                let (storage, raft) = start(std::mem::take(&mut self.storage.files), self.now);
+                self.storage = Storage { model: std::mem::take(&mut self.storage.model), ..storage };
+                self.raft = raft;
                 self.begin_transfer_anew();
                 self.poll();
             }
-            7 => self.journal.seal(),
+            7 => self.storage.journal.seal(),
             8 => {
                 self.commit(round, a);
                 self.compact(b, c);
@@ -129,18 +120,10 @@ impl History {
     pub(super) fn poll(&mut self) {
         while let Some(action) = self.raft.poll_action() {
             match action {
-                Action::Persist(persist) => {
-                    self.journal.submit(persist.clone());
-                    self.unsynced.push_back(persist);
-                }
+                Action::Persist(persist) => self.storage.submit(persist),
                 Action::Receive(chunk) => {
-                    self.journal.receive(&chunk);
-                    while let Some(job) = self.journal.poll_receive() {
-                        perform_all(&mut self.files, &job.ops);
-                        if let Some(received) = self.journal.handle_receive_done() {
-                            self.raft.handle_received(self.now, received);
-                        }
-                    }
+                    self.storage.journal.receive(&chunk);
+                    self.storage.write_pieces(&mut self.raft, self.now);
                 }
                 Action::Apply(_) | Action::Restore(_) => {
                     self.raft.handle_applied(self.raft.status().applying);
@@ -159,18 +142,14 @@ impl History {
 
     /// Performs all batches, and tells the core.
     pub(super) fn sync(&mut self) {
-        while let Some(batch) = self.journal.poll_batch() {
-            perform_all(&mut self.files, &batch.ops);
-            let Some(done) = self.journal.handle_batch_done() else { continue };
-            while let Some(persist) = self.unsynced.pop_front() {
-                self.disk.apply(&persist.write);
-                self.counts.installed += u32::from(persist.write.install.is_some());
-                self.counts.taken += u32::from(persist.write.discard_through.is_some());
-                if persist.durable() == done {
-                    break;
-                }
+        while let Some(batch) = self.storage.journal.poll_batch() {
+            perform_all(&mut self.storage.files, &batch.ops);
+            let Some((done, writes)) = self.storage.finish_batch() else { continue };
+            for write in writes {
+                self.counts.installed += u32::from(write.install.is_some());
+                self.counts.taken += u32::from(write.discard_through.is_some());
             }
-            self.past.push(self.disk.clone());
+            self.past.push(self.storage.model.clone());
             self.raft.handle_durable(self.now, done);
             self.poll();
         }
@@ -181,25 +160,18 @@ impl History {
         let (term, previous) = (self.raft.term(), self.raft.status().last);
         if term > Term(0) {
             let commit = Index(previous.index.0.saturating_sub(u64::from(but % 4)));
-            self.receive(Message::Append(Append {
-                term,
-                round,
-                previous,
-                entries: Entries::default(),
-                commit,
-            }));
+            let append = Append { term, round, previous, entries: Entries::default(), commit };
+            self.receive(Message::Append(append));
         }
         self.sync();
     }
 }
 
-fn start(files: &mut Files, now: Instant) -> (Journal, Raft) {
-    let recovery = Recovery::start(CONFIG, files, OnDamage::Refuse).expect("nothing is damaged");
-    perform_all(files, recovery.ops());
-    let (journal, restored) = recovery.finish();
+fn start(files: Files, now: Instant) -> (Storage, Raft) {
+    let (storage, restored) = Storage::open(CONFIG, files);
     // The leader speaks at once: without the wait for what others have heard, each step counts.
     let config = Config { trailing_entries: 2, recall_timeout: Span(0), ..Config::default() };
-    (journal, Raft::new(config, restored, now, 1).expect("the settings are valid"))
+    (storage, Raft::new(config, restored, now, 1).expect("the settings are valid"))
 }
 
 /// Entries of the present leader after the last, or of a new leader instead of some of the last.

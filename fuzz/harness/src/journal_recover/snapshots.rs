@@ -1,15 +1,13 @@
 //! Snapshots in a history: its own, which take the place of the log's beginning, and those that its leaders send.
 
-use std::convert::Infallible;
-
 use bytes::Bytes;
-use raft_core::journal::{DiskOp, WrittenSnapshot};
 use raft_core::message::{Message, SnapshotChunk};
 use raft_core::snapshot::SnapshotMeta;
 use raft_core::{Index, LogId, Round, Term};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::super::disk::{perform_all, perform_torn};
+use super::super::storage::Writing;
 use super::history::History;
 
 /// What a history has of snapshots.
@@ -40,39 +38,31 @@ fn content(how: u8, byte: u8) -> Vec<u8> {
 
 impl History {
     /// A snapshot of what is applied, as operations on the disk; none if it would not be newer than the current one.
-    fn plan(&mut self, how: u8, byte: u8) -> Option<(Vec<DiskOp>, WrittenSnapshot)> {
+    fn plan(&mut self, how: u8, byte: u8) -> Option<Writing> {
         let last = self.raft.id_at(self.raft.status().applied)?;
         if last.index <= self.raft.snapshot_last().index {
             return None;
         }
-        let configuration = self.raft.configuration_at(last.index).expect("of what the log holds").clone();
-        let content = content(how, byte);
-        let mut ops = Vec::new();
-        let mut perform = |op| {
-            ops.push(op);
-            Ok::<(), Infallible>(())
-        };
-        let plan = self.journal.plan_snapshot();
-        let written = plan.write(last, &configuration, &|out| out.write(&content), &mut perform);
-        Some((ops, written.expect("the same bytes each time, and few members")))
+        let configuration = self.raft.configuration_at(last.index).expect("of what the log holds");
+        Some(self.storage.plan_snapshot(last, configuration, &content(how, byte)))
     }
 
     /// A snapshot of its own takes the place of the log's beginning.
     pub(super) fn compact(&mut self, how: u8, byte: u8) {
-        let Some((ops, written)) = self.plan(how, byte) else { return };
-        perform_all(&mut self.files, &ops);
+        let Some(Writing { ops, written }) = self.plan(how, byte) else { return };
+        perform_all(&mut self.storage.files, &ops);
         self.raft.offer_snapshot(self.now, written.meta().clone()).expect("it is newer, and nobody gets one");
-        self.journal.handle_snapshot_written(&written);
+        self.storage.journal.handle_snapshot_written(&written);
         self.poll();
     }
 
     /// A snapshot of its own is begun; what there is of it may arrive on the disk.
     pub(super) fn compact_in_part(&mut self, how: u8, luck: u8) {
-        let Some((ops, _)) = self.plan(how, luck) else { return };
+        let Some(Writing { ops, .. }) = self.plan(how, luck) else { return };
         let count = usize::from(how >> 4) % ops.len();
         self.counts.begun += u32::from(count > 0);
         let mut sector = 0;
-        perform_torn(&mut self.files, &ops[..count], &mut || {
+        perform_torn(&mut self.storage.files, &ops[..count], &mut || {
             sector += 1;
             luck >> (sector % 8) & 1 == 1
         });
