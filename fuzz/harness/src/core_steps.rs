@@ -53,15 +53,12 @@ pub fn run(input: &[u8]) {
 /// # Panics
 /// As [`run`] does.
 pub fn situations(input: &[u8]) -> BTreeSet<Situation> {
-    let mut chunks = input.chunks_exact(STEP_BYTES);
-    let mut head = [0; STEP_BYTES];
-    head.copy_from_slice(chunks.next().unwrap_or(&[0; STEP_BYTES]));
+    let mut chunks = input.as_chunks().0.iter().copied();
+    let head = chunks.next().unwrap_or([0; STEP_BYTES]);
     let mut forge = Forge::new(head[0], head[1]);
     let mut host =
         Host::new(config(head[2], head[4]), forge.identity(), &forge.founding(), u64::from(head[3]));
-    for bytes in chunks.take(STEPS_MAX) {
-        let mut step = [0; STEP_BYTES];
-        step.copy_from_slice(bytes);
+    for step in chunks.take(STEPS_MAX) {
         // Liars may persuade a node that its disk was set back, or that the cluster has another history.
         let is_deceived = matches!(
             host.raft.stopped(),
@@ -144,8 +141,7 @@ fn perform(host: &mut Host, forge: &mut Forge, step: Step) -> bool {
         // Good weather: what was sent is answered well, and the disk keeps up.
         4 | 5 => {
             for back in 0..=usize::from(a % 8) {
-                host.sync(usize::MAX);
-                host.tell(usize::MAX, b);
+                host.flush(b);
                 host.catch_up();
                 if let Some(answer) = forge.answer(host, back, Step::default()) {
                     host.receive(answer, 0);
@@ -157,20 +153,14 @@ fn perform(host: &mut Host, forge: &mut Forge, step: Step) -> bool {
                 host.receive(answer, b);
             }
         }
-        10..=17 => {
-            let envelope = forge.message(host, step);
-            host.receive(envelope, 0);
-        }
+        10..=17 => host.receive(forge.message(host, step), 0),
         18 => {
             let Some(again) = host.received(usize::from(a)) else { return true };
             host.receive(again, b);
         }
         19 | 20 => host.sync(1 + usize::from(a % 4)),
         21 | 22 => host.tell(1 + usize::from(a % 4), b),
-        23 => {
-            host.sync(usize::MAX);
-            host.tell(usize::MAX, a);
-        }
+        23 => host.flush(a),
         24 | 25 => host.propose(usize::from(a) * (1 + usize::from(b & 1)), c),
         26 => host.read(a),
         27 => host.confirm_applied(a, b),
@@ -196,24 +186,14 @@ fn perform(host: &mut Host, forge: &mut Forge, step: Step) -> bool {
 /// One step about snapshots: pieces that come, pieces that go, those of its own, and what is read back.
 fn perform_snapshot(host: &mut Host, forge: &mut Forge, step: Step) -> bool {
     let Step([kind, who, a, b, c, ..]) = step;
-    if kind == REPLACING_STEP {
-        replacing::perform(host, forge, step);
-        return true;
-    }
     match kind % 16 {
-        0..=5 => {
-            if let Some(piece) = forge.piece(host, step) {
-                host.receive(piece, 0);
-            }
-        }
+        _ if kind == REPLACING_STEP => replacing::perform(host, forge, step),
+        0..=5 => host.receive(forge.piece(host, step), 0),
         // Good weather: all that is left of a snapshot comes.
         6 => {
             for _ in 0..1 + who % 16 {
-                if let Some(piece) = forge.next_piece(host, step) {
-                    host.receive(piece, 0);
-                }
-                host.sync(usize::MAX);
-                host.tell(usize::MAX, 0);
+                host.receive(forge.next_piece(host, step), 0);
+                host.flush(0);
             }
         }
         7 => host.load(usize::from(a)),

@@ -162,8 +162,7 @@ fn succeed(host: &mut Host, forge: &mut Forge) {
     let term = host.raft.term().next();
     let request = Message::RequestVote(RequestVote { term, last, transfer: true });
     host.receive(forge.envelope(&host.raft, to, 0, request), 0);
-    host.sync(usize::MAX);
-    host.tell(usize::MAX, 0);
+    host.flush(0);
     host.receive(forge.envelope(&host.raft, to, 0, append(term, last, Payload::Noop)), 0);
 }
 

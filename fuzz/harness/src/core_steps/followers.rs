@@ -21,11 +21,7 @@ pub(super) struct Mail {
 
 impl Mail {
     pub(super) fn put(&mut self, envelope: &Envelope) {
-        let unread = self.boxes.entry(envelope.to).or_default();
-        if unread.len() == UNREAD_MAX {
-            unread.pop_front();
-        }
-        unread.push_back(envelope.message.clone());
+        push_bounded(self.boxes.entry(envelope.to).or_default(), envelope.message.clone(), UNREAD_MAX);
     }
 
     /// The oldest message to a peer, or with `skips` one after it.
@@ -43,11 +39,19 @@ impl Mail {
     }
 }
 
+/// Adds an item to a queue. A full queue loses its oldest item.
+pub(super) fn push_bounded<T>(queue: &mut VecDeque<T>, item: T, items_max: usize) {
+    if queue.len() == items_max {
+        queue.pop_front();
+    }
+    queue.push_back(item);
+}
+
 /// One peer.
 #[derive(Default)]
 pub(super) struct Follower {
     /// The last entry of its snapshot.
-    base: LogId,
+    pub(super) base: LogId,
     /// What comes after that.
     log: Vec<LogId>,
     incoming: Option<Incoming>,
@@ -69,15 +73,11 @@ impl Follower {
         id.index <= self.base.index || self.log.contains(&id)
     }
 
-    pub(super) fn base(&self) -> LogId {
-        self.base
-    }
-
     /// All but the first entries are lost, and with them the snapshot below, if there is to be next to nothing.
     pub(super) fn cut(&mut self, keeps: usize, keeps_part: bool) {
         self.log.truncate(keeps);
         if keeps == 0 {
-            (self.base, self.log) = (LogId::default(), Vec::new());
+            self.base = LogId::default();
         }
         self.incoming = self.incoming.take().filter(|_| keeps_part);
     }
@@ -180,11 +180,6 @@ impl Follower {
             received,
             reception,
         })
-    }
-
-    /// Whether it holds everything through here.
-    pub(super) fn has(&self, index: Index) -> bool {
-        self.last().index >= index
     }
 }
 

@@ -13,7 +13,7 @@ use raft_core::{
 use super::super::disk::{Model, perform_all};
 use super::super::storage::Storage;
 use super::contract::Contract;
-use super::followers::Mail;
+use super::followers::{Mail, push_bounded};
 use super::sending::Sending;
 use super::snapshots::Snapshots;
 
@@ -34,7 +34,7 @@ pub(super) struct Host {
     pub(super) now: Instant,
     pub(super) snapshots: Snapshots,
     /// The disk is still busy with the pieces of a snapshot.
-    delays_pieces: bool,
+    pub(super) delays_pieces: bool,
     /// On the disk, and the core was not told.
     untold: VecDeque<(Durable, Vec<Write>)>,
     /// The last one told, to be told again.
@@ -107,7 +107,7 @@ impl Host {
                     );
                     self.sending.note_sent(&envelope, &self.raft, &self.config);
                     self.mail.put(&envelope);
-                    remember(&mut self.sent, envelope);
+                    push_bounded(&mut self.sent, envelope, REMEMBERED_MAX);
                 }
                 Action::Persist(persist) => {
                     assert!(!persist.write.is_empty(), "a write of nothing");
@@ -135,11 +135,6 @@ impl Host {
         }
         self.sending.note_state(&self.raft, self.contract.commit());
         self.contract.check_state(&self.raft, &self.told);
-    }
-
-    /// From now on, the pieces of an incoming snapshot wait for the disk.
-    pub(super) fn delay_pieces(&mut self) {
-        self.delays_pieces = true;
     }
 
     /// The disk has all pieces that waited, and keeps up again.
@@ -186,7 +181,7 @@ impl Host {
 
     pub(super) fn receive(&mut self, envelope: Envelope, flags: u8) {
         self.contract.note_received(&envelope);
-        remember(&mut self.heard, envelope.clone());
+        push_bounded(&mut self.heard, envelope.clone(), REMEMBERED_MAX);
         let boot = self.boots.entry(envelope.from).or_default();
         *boot = (*boot).max(envelope.from_boot);
         let before = self.raft.status();
@@ -272,6 +267,12 @@ impl Host {
         }
     }
 
+    /// The disk performs all batches, and the core is told of them.
+    pub(super) fn flush(&mut self, flags: u8) {
+        self.sync(usize::MAX);
+        self.tell(usize::MAX, flags);
+    }
+
     pub(super) fn seal(&mut self) {
         self.storage.journal.seal();
         self.sync(usize::MAX);
@@ -355,7 +356,7 @@ impl Host {
 
     /// Confirms what was applied: all of it, some, or more than there is.
     pub(super) fn confirm_applied(&mut self, how: u8, by: u8) {
-        if self.snapshots.is_restoring() {
+        if self.snapshots.restoring.is_some() {
             return self.restore();
         }
         let status = self.raft.status();
@@ -438,13 +439,6 @@ impl Host {
         }
         self.poll(usize::MAX);
     }
-}
-
-fn remember(messages: &mut VecDeque<Envelope>, envelope: Envelope) {
-    if messages.len() == REMEMBERED_MAX {
-        messages.pop_front();
-    }
-    messages.push_back(envelope);
 }
 
 /// A bit of a used sector of a segment or a snapshot flips: hard states are in two copies, and losing both is refused.

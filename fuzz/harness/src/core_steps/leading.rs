@@ -33,8 +33,7 @@ pub(super) fn perform(host: &mut Host, forge: &mut Forge, step: Step) -> bool {
         5 => answer_about_pieces(host, forge, step),
         6 => answer_about_log(host, forge, step),
         7 => match b % 8 {
-            0 => return host.fail_load(usize::from(a), false),
-            1 => return host.fail_load(usize::from(a), true),
+            0 | 1 => return host.fail_load(usize::from(a), b % 8 == 1),
             _ => host.load(usize::from(a)),
         },
         // A newer snapshot, while another one is on its way.
@@ -94,8 +93,7 @@ fn read(host: &mut Host, forge: &mut Forge, who: Member, skips: usize, holds_bac
 pub(super) fn follow(host: &mut Host, forge: &mut Forge, except: Option<Member>, with_pieces: bool) {
     let members = others(&host.raft);
     for _ in 0..READINGS_MAX {
-        host.sync(usize::MAX);
-        host.tell(usize::MAX, 0);
+        host.flush(0);
         host.confirm_applied(0, 0);
         host.load_entries();
         if with_pieces {
@@ -103,12 +101,8 @@ pub(super) fn follow(host: &mut Host, forge: &mut Forge, except: Option<Member>,
         }
         let mut is_quiet = true;
         for member in members.iter().filter(|member| Some(**member) != except) {
-            for _ in 0..MESSAGES_MAX {
-                if !read(host, forge, *member, 0, false) {
-                    break;
-                }
-                is_quiet = false;
-            }
+            let count = (0..MESSAGES_MAX).take_while(|_| read(host, forge, *member, 0, false)).count();
+            is_quiet &= count == 0;
         }
         if is_quiet {
             return;
@@ -141,8 +135,7 @@ fn commit(host: &mut Host, forge: &mut Forge, step: Step) {
 /// All that is committed is applied, and a snapshot of it takes the place of the log.
 fn compact(host: &mut Host, how: u8) {
     for _ in 0..READINGS_MAX {
-        host.sync(usize::MAX);
-        host.tell(usize::MAX, 0);
+        host.flush(0);
         host.confirm_applied(0, 0);
         host.load_entries();
     }
@@ -252,7 +245,10 @@ fn bring_up(host: &mut Host, forge: &mut Forge, who: Member) {
         let Status { last, progress, .. } = host.raft.status();
         if progress.iter().any(|peer| peer.member == who && peer.matched == last.index) {
             let follower = forge.followers.get(&who);
-            assert!(follower.is_some_and(|follower| follower.has(last.index)), "{who} has not {last}");
+            assert!(
+                follower.is_some_and(|follower| follower.last().index >= last.index),
+                "{who} has not {last}"
+            );
             return host.sending.note_brought_up(host.sending.pieces_to(who) > pieces);
         }
     }
@@ -272,7 +268,7 @@ pub(super) fn restart_all(host: &mut Host, forge: &mut Forge, who: Option<Member
         forge.restart_beyond(member, seen);
         let follower = forge.followers.entry(member).or_default();
         // What it has is not from here, if the node itself was thrown back by damage.
-        let base = follower.base();
+        let base = follower.base;
         let is_foreign =
             base.index > status.last.index || host.raft.id_at(base.index).is_some_and(|id| id != base);
         if Some(member) == who || is_foreign {

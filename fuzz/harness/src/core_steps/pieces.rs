@@ -63,13 +63,13 @@ fn size(how: u8) -> usize {
 
 impl Forge {
     /// A piece of the snapshot that is on its way, or the first of a new one.
-    pub(super) fn piece(&mut self, host: &Host, step: Step) -> Option<Envelope> {
+    pub(super) fn piece(&mut self, host: &Host, step: Step) -> Envelope {
         let Step([_, _, _, _, what, how, bytes, _]) = step;
         let size = size(bytes);
-        if self.transfer.is_none() || what % 16 < 4 {
-            self.transfer = Some(Transfer::new(host, step));
+        if what % 16 < 4 {
+            self.transfer = None;
         }
-        let transfer = self.transfer.as_mut()?;
+        let transfer = self.transfer.get_or_insert_with(|| Transfer::new(host, step));
         let (offset, bytes) = match what % 16 {
             0..=9 => return self.next_piece(host, step),
             10 => transfer.piece(transfer.last, size),
@@ -88,17 +88,17 @@ impl Forge {
             // Outside of it.
             _ => (u64::MAX - u64::from(how), Bytes::from(vec![how; usize::from(how)])),
         };
-        Some(self.chunk(host, step, offset, bytes))
+        self.chunk(host, step, offset, bytes)
     }
 
     /// The next piece of the snapshot that is on its way.
-    pub(super) fn next_piece(&mut self, host: &Host, step: Step) -> Option<Envelope> {
+    pub(super) fn next_piece(&mut self, host: &Host, step: Step) -> Envelope {
         let Step([.., bytes, _]) = step;
         let transfer = self.transfer.get_or_insert_with(|| Transfer::new(host, step));
         let (offset, bytes) = transfer.piece(transfer.next, size(bytes));
         transfer.last = transfer.next;
         transfer.next += bytes.len();
-        Some(self.chunk(host, step, offset, bytes))
+        self.chunk(host, step, offset, bytes)
     }
 
     fn chunk(&self, host: &Host, step: Step, offset: u64, bytes: Bytes) -> Envelope {

@@ -12,7 +12,7 @@ pub(super) fn perform(host: &mut Host, forge: &mut Forge, step: Step) {
     let Step([_, _, a, .., flags]) = step;
     match a % 8 {
         0 => host.request_snapshot(),
-        1 => host.delay_pieces(),
+        1 => host.delays_pieces = true,
         2 => host.finish_pieces(flags),
         3 => append(host, forge, step),
         _ => replace(host, forge, step),
@@ -22,8 +22,7 @@ pub(super) fn perform(host: &mut Host, forge: &mut Forge, step: Step) {
 /// The leader sends entries, and the host does not poll yet.
 fn append(host: &mut Host, forge: &Forge, step: Step) {
     let Step([_, who, a, b, c, d, e, flags]) = step;
-    let envelope = forge.message(host, Step([APPEND, who, a, b, c, d, e, flags]));
-    host.receive(envelope, POLLS_NOTHING);
+    host.receive(forge.message(host, Step([APPEND, who, a, b, c, d, e, flags])), POLLS_NOTHING);
 }
 
 /// The whole course: the request, a snapshot, entries that it covers and others after them. The host learns that it has all of the
@@ -31,12 +30,10 @@ fn append(host: &mut Host, forge: &Forge, step: Step) {
 fn replace(host: &mut Host, forge: &mut Forge, step: Step) {
     let Step([_, who, .., flags]) = step;
     host.request_snapshot();
-    host.delay_pieces();
+    host.delays_pieces = true;
     forge.transfer = None;
     for _ in 0..1 + who % 16 {
-        if let Some(piece) = forge.next_piece(host, step) {
-            host.receive(piece, 0);
-        }
+        host.receive(forge.next_piece(host, step), 0);
     }
     append(host, forge, step);
     host.finish_pieces(flags);

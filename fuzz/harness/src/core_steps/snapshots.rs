@@ -20,14 +20,8 @@ pub(super) struct Snapshots {
     /// One of its own that is being written.
     writing: Option<Writing>,
     /// A snapshot on its way into the state.
-    restoring: Option<RestorePlan>,
+    pub(super) restoring: Option<RestorePlan>,
     loads: VecDeque<(LoadRequest, LoadPlan)>,
-}
-
-impl Snapshots {
-    pub(super) fn is_restoring(&self) -> bool {
-        self.restoring.is_some()
-    }
 }
 
 /// What every snapshot of these lengths consists of, whoever wrote it: pieces that are sent can be checked.
@@ -112,11 +106,9 @@ impl Host {
         let Some((request, plan)) = self.snapshots.loads.remove(which % count.max(1)) else { return };
         let loaded = plan.run(&mut read(&self.storage.files));
         let told = format!("{loaded:?}");
-        let restarts = self.raft.transfers_restarted();
         // A liar may have stopped the node earlier in the same step.
         let stopped_before = self.raft.stopped();
-        self.raft.handle_loaded(self.now, request, loaded);
-        self.sending.note_unread(restarts, &self.raft);
+        self.answer_load(request, loaded);
         assert_eq!(self.raft.stopped(), stopped_before, "the disk is good, and yet the node stops: {told}");
         self.poll(usize::MAX);
     }
@@ -126,15 +118,19 @@ impl Host {
         let count = self.snapshots.loads.len();
         let Some((request, _)) = self.snapshots.loads.remove(which % count.max(1)) else { return true };
         let loaded = if is_damaged { Loaded::Damaged } else { Loaded::Gone };
-        let restarts = self.raft.transfers_restarted();
-        self.raft.handle_loaded(self.now, request, loaded);
-        self.sending.note_unread(restarts, &self.raft);
+        self.answer_load(request, loaded);
         assert!(self.raft.stopped().is_some() || !is_damaged, "it goes on with a damaged disk");
         if self.raft.stopped().is_some() {
             return self.fail_disk();
         }
         self.poll(usize::MAX);
         true
+    }
+
+    fn answer_load(&mut self, request: LoadRequest, loaded: Loaded) {
+        let restarts = self.raft.transfers_restarted();
+        self.raft.handle_loaded(self.now, request, loaded);
+        self.sending.note_unread(restarts, &self.raft);
     }
 
     /// The entries that wait are read back, and no pieces of snapshots.
