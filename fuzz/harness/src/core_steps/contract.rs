@@ -23,9 +23,10 @@ enum Ending {
 }
 
 /// What the host's state machine may be given next.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum State {
     /// The next entries.
+    #[default]
     Whole,
     /// A snapshot: the host said that the state is damaged.
     Damaged,
@@ -53,6 +54,7 @@ struct Asked {
     round: Round,
 }
 
+#[derive(Default)]
 pub(super) struct Contract {
     /// The hard state last handed out to be written, or found on the disk.
     promised: HardState,
@@ -90,38 +92,25 @@ impl Contract {
         let status = raft.status();
         Contract {
             promised: HardState { term: status.term, vote: status.vote, abstaining: status.abstaining },
-            granted: BTreeMap::new(),
-            told: BTreeMap::new(),
-            written: BTreeMap::new(),
-            ambiguous: BTreeSet::new(),
             round_sent: (status.term, Round(0)),
             term: status.term,
-            led: false,
             commit: status.commit,
             applied: status.applied,
-            state: State::Whole,
             base: raft.id_at(status.log_start.previous()).unwrap_or_default(),
-            received: BTreeSet::new(),
-            is_accused: false,
-            proposals: BTreeMap::new(),
-            reads: BTreeMap::new(),
             members: Members::new(raft),
             last: status.last.index,
-            reached: BTreeSet::new(),
+            ..Contract::default()
         }
     }
 
     /// A new boot: votes are remembered, what was only in memory is not.
     pub(super) fn restart(&mut self, raft: &Raft) {
-        let (granted, told) = (std::mem::take(&mut self.granted), std::mem::take(&mut self.told));
+        let Contract { granted, told, written, ambiguous, members, reached, .. } = std::mem::take(self);
         if let Some((term, _)) = granted.last_key_value() {
             assert!(raft.term() >= *term, "voted in {term}, and woke up in {}", raft.term());
         }
-        let (written, ambiguous) = (std::mem::take(&mut self.written), std::mem::take(&mut self.ambiguous));
-        let mut next = Contract { granted, told, written, ambiguous, ..Contract::new(raft) };
-        next.members.reached = std::mem::take(&mut self.members.reached);
-        next.reached = std::mem::take(&mut self.reached);
-        *self = next;
+        *self = Contract { granted, told, written, ambiguous, reached, ..Contract::new(raft) };
+        self.members.reached = members.reached;
     }
 
     /// The commit index when all was last quiet.
@@ -223,11 +212,8 @@ impl Contract {
                     }
                     assert!(entry.index <= raft.status().commit, "applied before it is committed");
                     self.applied = entry.index;
-                    match self.proposals.get(&entry.id()) {
-                        None | Some(Ending::Unknown) => {}
-                        Some(Ending::Open | Ending::Applied | Ending::Lost) => {
-                            self.end(entry.id(), Ending::Applied);
-                        }
+                    if self.proposals.get(&entry.id()).is_some_and(|ending| *ending != Ending::Unknown) {
+                        self.end(entry.id(), Ending::Applied);
                     }
                 }
             }

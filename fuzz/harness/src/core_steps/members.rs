@@ -48,6 +48,7 @@ impl Members {
         }
     }
 
+    /// The node has accepted a change. `before` is its configuration from before the call.
     pub(super) fn note_accepted(
         &mut self,
         id: ChangeId,

@@ -79,34 +79,10 @@ impl Sending {
 
     /// A message leaves the node.
     pub(super) fn note_sent(&mut self, envelope: &Envelope, raft: &Raft, config: &Config) {
-        match &envelope.message {
-            Message::SnapshotChunk(m) => self.note_piece(envelope.to, m, raft, config),
-            Message::Append(m) => self.note_append(envelope.to, m),
-            Message::PreVote(_)
-            | Message::PreVoteAnswer(_)
-            | Message::RequestVote(_)
-            | Message::VoteAnswer(_)
-            | Message::AppendAcknowledgement(_)
-            | Message::AppendRejection(_)
-            | Message::Heartbeat(_)
-            | Message::Quiesce(_)
-            | Message::HeartbeatAnswer(_)
-            | Message::StaleTerm(_)
-            | Message::ReadIndex(_)
-            | Message::ReadIndexAnswer(_)
-            | Message::Abstention(_)
-            | Message::AbstentionAnswer(_)
-            | Message::Forward(_)
-            | Message::ForwardAnswer(_)
-            | Message::SnapshotChunkAnswer(_)
-            | Message::TimeoutNow(_)
-            | Message::NotMember(_)
-            | Message::Claim(_)
-            | Message::Recall(_)
-            | Message::RecallAnswer(_)
-            | Message::StateDigest(_)
-            | Message::SnapshotRequest(_)
-            | Message::Wake(_) => {}
+        if let Message::SnapshotChunk(m) = &envelope.message {
+            self.note_piece(envelope.to, m, raft, config);
+        } else if let Message::Append(m) = &envelope.message {
+            self.note_append(envelope.to, m);
         }
     }
 
