@@ -1,6 +1,8 @@
 //! A brute force that shares nothing with the checker: every order of every subset, tried in turn. The random tests and
 //! the fuzz target `checker` compare the two.
 
+use std::collections::BTreeSet;
+
 use raft_check::kv::{Action, Answer, KvHistory, KvModel, Operation, Value};
 use raft_check::{Call, Counterexample, Model, OperationId, Outcome, Record, Stamp};
 
@@ -15,6 +17,16 @@ pub struct Item {
     ret: Option<Stamp>,
 }
 
+impl Item {
+    /// The version that a write has told.
+    fn version(&self) -> Option<u64> {
+        match &self.answer {
+            Some(Answer::Done { version } | Answer::Sum { version, .. }) => *version,
+            _ => None,
+        }
+    }
+}
+
 /// What a key holds: a value, and its version where one was told.
 pub type Held = (Option<Value>, Option<u64>);
 
@@ -27,14 +39,8 @@ fn apply(item: &Item, held: &Held, claimed: &[(Value, u64)]) -> Option<Held> {
         };
         held.0 == *value && version.is_none_or(told)
     };
-    let version = match &item.answer {
-        Some(Answer::Done { version } | Answer::Sum { version, .. }) => *version,
-        _ => None,
-    };
-    let number = match &held.0 {
-        None => Some(0),
-        Some(text) => text.parse::<i64>().ok(),
-    };
+    let version = item.version();
+    let number = held.0.as_ref().map_or(Some(0), |text| text.parse::<i64>().ok());
     match (&item.operation.action, &item.answer) {
         (Action::Get, Some(Answer::Got { value, version })) => shows(value, version).then(|| held.clone()),
         (Action::Get, None) => Some(held.clone()),
@@ -66,8 +72,8 @@ fn apply(item: &Item, held: &Held, claimed: &[(Value, u64)]) -> Option<Held> {
     }
 }
 
-/// Whether some order of the operations that must happen and some of the others explains all answers.
-fn has_order(left: &mut Vec<Item>, held: &mut Vec<(Value, Held)>, claimed: &[(Value, u64)]) -> bool {
+/// Whether some order of the operations that must happen and some of the others explains all answers. All are of one key.
+fn has_order(left: &mut Vec<Item>, held: &Held, claimed: &[(Value, u64)]) -> bool {
     if left.iter().all(|item| item.ret.is_none()) {
         return true;
     }
@@ -76,16 +82,11 @@ fn has_order(left: &mut Vec<Item>, held: &mut Vec<(Value, Held)>, claimed: &[(Va
         if left.iter().any(|other| other.ret.is_some_and(|ret| ret < first.call)) {
             continue;
         }
-        let key = held.iter().position(|(key, _)| *key == first.operation.key);
-        let key = key.expect("every key has a cell");
-        let before = held[key].1.clone();
-        if let Some(after) = apply(&first, &before, claimed) {
+        if let Some(after) = apply(&first, held, claimed) {
             left.remove(index);
-            held[key].1 = after;
-            if has_order(left, held, claimed) {
+            if has_order(left, &after, claimed) {
                 return true;
             }
-            held[key].1 = before;
             left.insert(index, first);
         }
     }
@@ -94,12 +95,10 @@ fn has_order(left: &mut Vec<Item>, held: &mut Vec<(Value, Held)>, claimed: &[(Va
 
 /// Whether the operations of each key have an order.
 pub fn brute_force(items: &[Item], claimed: &[(Value, u64)]) -> bool {
-    let mut keys: Vec<Value> = items.iter().map(|item| item.operation.key.clone()).collect();
-    keys.sort();
-    keys.dedup();
+    let keys: BTreeSet<Value> = items.iter().map(|item| item.operation.key.clone()).collect();
     keys.iter().all(|key| {
         let mut left: Vec<Item> = items.iter().filter(|item| item.operation.key == *key).cloned().collect();
-        has_order(&mut left, &mut vec![(key.clone(), (None, None))], claimed)
+        has_order(&mut left, &(None, None), claimed)
     })
 }
 
@@ -119,11 +118,7 @@ pub fn items(history: &KvHistory) -> Vec<Item> {
 
 /// The versions that writes told, by key.
 pub fn claimed(items: &[Item]) -> Vec<(Value, u64)> {
-    let version = |item: &Item| match &item.answer {
-        Some(Answer::Done { version } | Answer::Sum { version, .. }) => *version,
-        _ => None,
-    };
-    items.iter().filter_map(|item| Some((item.operation.key.clone(), version(item)?))).collect()
+    items.iter().filter_map(|item| Some((item.operation.key.clone(), item.version()?))).collect()
 }
 
 /// What the operation answers when it takes effect on `held`.
