@@ -91,15 +91,9 @@ fn contents(log: &Log, disk: &VirtualDisk) -> Models {
             (start.hard_state, start.base, start.snapshot.map(|it| it.1));
         while model.last() != start.last {
             let index = model.last().index.next();
-            let term = start
-                .term_starts
-                .iter()
-                .rfind(|first| first.index <= index)
-                .expect("each entry has a term")
-                .term;
-            let mut reading = log
-                .plan_load(slot, LogId { term, index }, start.last.index, 8_000)
-                .expect("it is in the log");
+            let first = start.term_starts.iter().rfind(|first| first.index <= index);
+            let id = LogId { term: first.expect("each entry has a term").term, index };
+            let mut reading = log.plan_load(slot, id, start.last.index, 8_000).expect("it is in the log");
             reading.run(&view(disk));
             model.log.extend(reading.entries(index, start.last.index, 8_000));
             assert!(model.last().index >= index, "a load brings an entry");
@@ -139,11 +133,8 @@ impl World<'_> {
             let Some((slot, mut model)) =
                 slots.get(place as usize).and_then(|slot| self.models.remove_entry(slot))
             else {
-                let slot = self.log.create(
-                    Identity { cluster: ClusterId(place), epoch: Epoch(0), member: OWNER },
-                    0,
-                    None,
-                );
+                let identity = Identity { cluster: ClusterId(place), epoch: Epoch(0), member: OWNER };
+                let slot = self.log.create(identity, 0, None);
                 self.models.insert(slot, Model::default());
                 between.insert(slot, Model::default());
                 continue;
@@ -155,11 +146,8 @@ impl World<'_> {
                 continue;
             }
             // The first group is light and takes no snapshot.
-            let write = if place == 0 {
-                self.write(slot, &model, what | 8, size / 32)
-            } else {
-                self.write(slot, &model, what, size)
-            };
+            let (what, size) = if place == 0 { (what | 8, size / 32) } else { (what, size) };
+            let write = self.write(slot, &model, what, size);
             if self.log.stage(slot, &write, 1) {
                 self.log.stage_head(slot, &knowledge(slot));
             }
@@ -191,14 +179,11 @@ impl World<'_> {
         let (mut write, mut last, mut entries) = (Write::default(), model.last(), Vec::new());
         match (what % 16, late) {
             (0..=4, Some(last)) => {
-                let through = model
-                    .id_at(Index(last.index.0.saturating_sub(u64::from(size % 3))))
-                    .unwrap_or(model.base);
+                let through = Index(last.index.0.saturating_sub(u64::from(size % 3)));
+                let through = model.id_at(through).unwrap_or(model.base);
                 self.replaced.remove(&slot);
-                return Write {
-                    discard_through: Some(Box::new(Discard { snapshot: snapshot(last), through })),
-                    ..write
-                };
+                let discard = Discard { snapshot: snapshot(last), through };
+                return Write { discard_through: Some(Box::new(discard)), ..write };
             }
             (5, _) => {
                 self.term = self.term.next();

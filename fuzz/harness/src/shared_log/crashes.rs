@@ -67,13 +67,8 @@ pub(super) fn crash(disk: &mut VirtualDisk, ops: &[DiskOp], done: usize, way: u8
 fn recover_one_of<'a>(disk: &mut VirtualDisk, allowed: &'a [Models]) -> (Log, &'a Models) {
     let log = recover(disk).log;
     let found = contents(&log, disk);
-    (
-        log,
-        allowed
-            .iter()
-            .find(|models| **models == found)
-            .unwrap_or_else(|| panic!("{found:?} was never written")),
-    )
+    let models = allowed.iter().find(|models| **models == found);
+    (log, models.unwrap_or_else(|| panic!("{found:?} was never written")))
 }
 
 impl World<'_> {
@@ -146,12 +141,9 @@ impl World<'_> {
     /// A byte changes in a copy of the disk, and its sector gets the right checksum. Any answer will do, but a panic.
     pub(super) fn forge(&mut self, [bit, file, sector, at]: [u8; 4]) {
         let ((name, sector), mut disk) = (self.pick(file, sector), self.disk.clone());
-        let copies: Vec<&str> = self
-            .disk
-            .names()
-            .filter(|other| *other == name || other.starts_with("table-") && name.starts_with("table-"))
-            .collect();
-        for name in copies {
+        let is_copy =
+            |other: &&str| *other == name || other.starts_with("table-") && name.starts_with("table-");
+        for name in self.disk.names().filter(is_copy) {
             disk.rot(name, sector as u64, &mut |bytes| {
                 let before = xxh3_64(&bytes[8..]);
                 bytes[8 + usize::from(at)] ^= 1 << bit;
