@@ -2,6 +2,8 @@
 //! reach every one of these, and a test says so: a change of the grammar can't lose them unnoticed.
 
 /// A situation of snapshots or of membership, as it shows outside of the node.
+///
+/// Add each new one to `SITUATIONS` in `tests/all/fuzz_regressions.rs`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Situation {
     /// It leads others.
@@ -88,52 +90,4 @@ pub enum Situation {
     ReplacesState,
     /// It is a learner, and campaigns because its log is newer than that of a candidate.
     CampaignsAsLearner,
-}
-
-impl Situation {
-    /// All of them.
-    pub const ALL: [Situation; 42] = [
-        Situation::Leads,
-        Situation::Commits,
-        Situation::Compacts,
-        Situation::Offers,
-        Situation::FillsWindow,
-        Situation::Advances,
-        Situation::Repeats,
-        Situation::SkipsAhead,
-        Situation::ResumesInLaterTerm,
-        Situation::BeginsAnew,
-        Situation::AsksForInstallation,
-        Situation::Finishes,
-        Situation::FinishesEarly,
-        Situation::TwoAtOnce,
-        Situation::SendsEmpty,
-        Situation::NewerIsRefused,
-        Situation::NewerIsTaken,
-        Situation::FindsGone,
-        Situation::SendsNewer,
-        Situation::StopsOnDamage,
-        Situation::FollowerRestarts,
-        Situation::IsDeposed,
-        Situation::Crashes,
-        Situation::HasMoreThanAll,
-        Situation::AnswersAboutAnother,
-        Situation::GoesBack,
-        Situation::RejectsMeanwhile,
-        Situation::AcknowledgesTooMuch,
-        Situation::BringsUp,
-        Situation::ChangesMembers,
-        Situation::EntersJoint,
-        Situation::InheritsJoint,
-        Situation::CancelsChange,
-        Situation::GivesChangeUp,
-        Situation::LosesChange,
-        Situation::HandsOver,
-        Situation::HandsOverRemoved,
-        Situation::SucceedsLeader,
-        Situation::RefusesStranger,
-        Situation::Joins,
-        Situation::ReplacesState,
-        Situation::CampaignsAsLearner,
-    ];
 }

@@ -20,6 +20,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use fuzz_harness::core_steps::{Situation, situations};
+
 /// The inputs of a kind, by target: (target, file). A directory that is no target's would be forgotten, so it fails.
 fn inputs(kind: &str) -> Vec<(String, PathBuf)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(kind);
@@ -68,18 +70,62 @@ fn every_target_has_inputs_to_start_from_and_they_pass() {
     }
 }
 
+/// The situations that the seeds of `core_steps` must reach: all of them.
+const SITUATIONS: [Situation; 42] = [
+    Situation::Leads,
+    Situation::Commits,
+    Situation::Compacts,
+    Situation::Offers,
+    Situation::FillsWindow,
+    Situation::Advances,
+    Situation::Repeats,
+    Situation::SkipsAhead,
+    Situation::ResumesInLaterTerm,
+    Situation::BeginsAnew,
+    Situation::AsksForInstallation,
+    Situation::Finishes,
+    Situation::FinishesEarly,
+    Situation::TwoAtOnce,
+    Situation::SendsEmpty,
+    Situation::NewerIsRefused,
+    Situation::NewerIsTaken,
+    Situation::FindsGone,
+    Situation::SendsNewer,
+    Situation::StopsOnDamage,
+    Situation::FollowerRestarts,
+    Situation::IsDeposed,
+    Situation::Crashes,
+    Situation::HasMoreThanAll,
+    Situation::AnswersAboutAnother,
+    Situation::GoesBack,
+    Situation::RejectsMeanwhile,
+    Situation::AcknowledgesTooMuch,
+    Situation::BringsUp,
+    Situation::ChangesMembers,
+    Situation::EntersJoint,
+    Situation::InheritsJoint,
+    Situation::CancelsChange,
+    Situation::GivesChangeUp,
+    Situation::LosesChange,
+    Situation::HandsOver,
+    Situation::HandsOverRemoved,
+    Situation::SucceedsLeader,
+    Situation::RefusesStranger,
+    Situation::Joins,
+    Situation::ReplacesState,
+    Situation::CampaignsAsLearner,
+];
+
 /// What a leader does with snapshots is many steps away from a start: the fuzzer is given the way there.
 #[test]
 fn the_seeds_of_core_steps_reach_every_situation() {
-    use fuzz_harness::core_steps::{Situation, situations};
     let mut reached = std::collections::BTreeMap::new();
     for (_, file) in inputs("seeds").into_iter().filter(|(target, _)| target == "core_steps") {
         for situation in situations(&fs::read(&file).expect("it can be read")) {
             *reached.entry(situation).or_insert(0) += 1;
         }
     }
-    let missing: Vec<_> =
-        Situation::ALL.iter().filter(|situation| !reached.contains_key(situation)).collect();
+    let missing: Vec<_> = SITUATIONS.iter().filter(|situation| !reached.contains_key(situation)).collect();
     assert!(missing.is_empty(), "no seed reaches {missing:?}; reached by so many: {reached:?}");
 }
 
