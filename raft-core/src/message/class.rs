@@ -165,59 +165,36 @@ impl Message {
     /// The round of heartbeats that this message answers and confirms (thesis §6.4).
     #[must_use]
     pub fn confirmed_round(&self) -> Option<Round> {
-        match self {
-            Message::AppendAcknowledgement(m) => Some(m.round),
-            Message::AppendRejection(m) => Some(m.round),
-            Message::HeartbeatAnswer(m) => Some(m.round),
-            Message::PreVote(_)
-            | Message::PreVoteAnswer(_)
-            | Message::RequestVote(_)
-            | Message::VoteAnswer(_)
-            | Message::Append(_)
-            | Message::Heartbeat(_)
-            | Message::StaleTerm(_)
-            | Message::ReadIndex(_)
-            | Message::ReadIndexAnswer(_)
-            | Message::Abstention(_)
-            | Message::AbstentionAnswer(_)
-            | Message::Forward(_)
-            | Message::ForwardAnswer(_)
-            | Message::SnapshotChunk(_)
-            | Message::SnapshotChunkAnswer(_)
-            | Message::TimeoutNow(_)
-            | Message::NotMember(_)
-            | Message::Claim(_)
-            | Message::Recall(_)
-            | Message::RecallAnswer(_)
-            | Message::StateDigest(_)
-            | Message::SnapshotRequest(_)
-            | Message::Quiesce(_)
-            | Message::Wake(_) => None,
-        }
+        self.round().filter(|_| self.class() == MessageClass::ReplicationAnswer)
     }
 
     /// The round of the receiver's question that this message answers, for the questions that [`Round`]s number in one
     /// sequence. Once a later question is answered, an answer to an earlier one is not needed.
     pub(crate) fn answered_question(&self) -> Option<Round> {
+        self.round().filter(|_| matches!(self.class(), MessageClass::Vote | MessageClass::RequestAnswer))
+    }
+
+    /// The round that the message carries, if it has one.
+    fn round(&self) -> Option<Round> {
         match self {
+            Message::PreVote(m) => Some(m.round),
             Message::PreVoteAnswer(m) => Some(m.round),
+            Message::Append(m) => Some(m.round),
+            Message::AppendAcknowledgement(m) => Some(m.round),
+            Message::AppendRejection(m) => Some(m.round),
+            Message::Heartbeat(m) | Message::Quiesce(m) => Some(m.round),
+            Message::HeartbeatAnswer(m) => Some(m.round),
+            Message::StaleTerm(m) => Some(m.round),
+            Message::ReadIndex(m) => Some(m.round),
             Message::ReadIndexAnswer(m) => Some(m.round),
+            Message::Abstention(m) => Some(m.round),
             Message::AbstentionAnswer(m) => Some(m.round),
+            Message::SnapshotChunk(m) => Some(m.round),
             Message::NotMember(m) => Some(m.round),
-            Message::PreVote(_)
-            | Message::RequestVote(_)
+            Message::RequestVote(_)
             | Message::VoteAnswer(_)
-            | Message::Append(_)
-            | Message::AppendAcknowledgement(_)
-            | Message::AppendRejection(_)
-            | Message::Heartbeat(_)
-            | Message::HeartbeatAnswer(_)
-            | Message::StaleTerm(_)
-            | Message::ReadIndex(_)
-            | Message::Abstention(_)
             | Message::Forward(_)
             | Message::ForwardAnswer(_)
-            | Message::SnapshotChunk(_)
             | Message::SnapshotChunkAnswer(_)
             | Message::TimeoutNow(_)
             | Message::Claim(_)
@@ -225,7 +202,6 @@ impl Message {
             | Message::RecallAnswer(_)
             | Message::StateDigest(_)
             | Message::SnapshotRequest(_)
-            | Message::Quiesce(_)
             | Message::Wake(_) => None,
         }
     }
