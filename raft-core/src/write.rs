@@ -55,7 +55,7 @@ impl Write {
 }
 
 /// Numbers the writes of a boot, from 1 on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 pub(crate) struct WriteNumber(pub(crate) u64);
 
 impl WriteNumber {

@@ -11,8 +11,7 @@ use crate::config::Config;
 use crate::entry::{Entries, entries_size};
 use crate::invariant::{Checked, check, is_ascending};
 use crate::snapshot::SnapshotMeta;
-use crate::types::Index;
-use crate::types::LogId;
+use crate::types::{Index, LogId};
 use crate::write::WriteNumber;
 
 /// How far the host's state machine has come. Invariant: applied <= handed_out.
@@ -58,13 +57,8 @@ const ENTRIES: Phase = Phase::Entries { unconfirmed: ShortQueue::new(), loaded: 
 impl Applying {
     /// For an empty state machine. It receives the snapshot first, if there is one.
     pub(super) fn new(snapshot: Option<SnapshotMeta>) -> Applying {
-        Applying {
-            handed_out: Index(0),
-            applied: Index(0),
-            bytes_since_snapshot: 0,
-            frozen: None,
-            phase: snapshot.map_or(ENTRIES, |snapshot| Phase::Snapshot(Box::new(snapshot), WriteNumber(0))),
-        }
+        let phase = snapshot.map_or(ENTRIES, |snapshot| Phase::Snapshot(Box::new(snapshot), WriteNumber(0)));
+        Applying { phase, ..Applying::after(Index(0)) }
     }
 
     /// For a state machine that has applied the entries through this index.

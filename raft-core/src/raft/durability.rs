@@ -73,7 +73,7 @@ struct Snapshots {
 }
 
 /// Tracks writes from "changed in memory" to "synced".
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Durability {
     boot: Boot,
     /// The number of the next write.
@@ -109,20 +109,9 @@ impl Durability {
         Durability {
             boot,
             next: WriteNumber(1),
-            durable: WriteNumber(0),
-            completions: 0,
-            last_took: Span(0),
-            longest_took: Span(0),
-            hard_state_write: WriteNumber(0),
-            term_write: WriteNumber(0),
-            hard_state_changed: false,
-            truncate_from: None,
-            snapshots: None,
             submitted_through: log_end,
-            unsynced: ShortQueue::default(),
-            unsynced_bytes: 0,
             log_durable: log_end,
-            held: Queue::default(),
+            ..Durability::default()
         }
     }
 

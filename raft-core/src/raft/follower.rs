@@ -20,7 +20,7 @@ use crate::message::{
 use crate::types::{Index, Instant, LogId, Member, Round, Term};
 
 /// A follower of the leader of its term, or a node that waits for a leader.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Follower {
     pub(super) leader: Option<Sender>,
     /// When the node starts a pre-vote.
@@ -74,24 +74,7 @@ pub(super) enum Answer {
 
 impl Follower {
     pub(super) fn new(leader: Option<Sender>, election_deadline: Instant) -> Follower {
-        Follower {
-            leader,
-            election_deadline,
-            confirmed: Index(0),
-            leader_commit: Index(0),
-            reordered: ReorderBuffer::default(),
-            round: Round(0),
-            round_answered: Round(0),
-            acknowledgement_owed: false,
-            repeat_owed: false,
-            acknowledged: Index(0),
-            rejection_owed: None,
-            chunk_answer_owed: None,
-            snapshot_asked: Round(0),
-            claim_at: Instant(0),
-            report_at: Instant(0),
-            report_owed: None,
-        }
+        Follower { leader, election_deadline, ..Follower::default() }
     }
 
     /// Whether the leader's messages come by a link, and so in order.

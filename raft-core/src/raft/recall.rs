@@ -66,7 +66,7 @@ const NAMED_MAX: usize = 256;
 pub(super) const SKIPPED_BOOTS: u64 = 64;
 
 /// The members that have not answered yet.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Recalling {
     /// All that were asked.
     asked: Vec<Member>,
@@ -188,17 +188,12 @@ impl Node {
         let mut recall = Recalling {
             asked: others.clone(),
             pending: others.clone(),
-            met: Vec::new(),
-            awaited: Vec::new(),
-            waits_again: false,
-            is_settled: false,
             known: others.len(),
-            until: None,
             to_ask: others,
             ask_again: self.now,
             began: self.now,
             timeout,
-            left: None,
+            ..Recalling::default()
         };
         if recall.known > 0 {
             recall.wait(self.now, self.longest_recall(timeout));

@@ -98,7 +98,7 @@ pub(super) enum Origin {
 }
 
 /// Both directions between this node and one peer.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Link {
     /// Tells the packets of this link from those of all earlier ones.
     id: u64,
@@ -133,21 +133,8 @@ impl Link {
         Link {
             id,
             outgoing: Outgoing::new(bytes_max),
-            flight: Flight::default(),
-            delay: Delay::default(),
-            congestion: Congestion::default(),
-            heard: None,
-            receipts: Receipts::default(),
             incoming: Incoming::new(bytes_max, message_bytes_max),
-            former: None,
-            first_since_change: 0,
-            waits_since: None,
-            probe: (None, 0),
-            is_probe_due: false,
-            bypassed_since: None,
-            is_up: false,
-            is_unanswered: false,
-            packets_sent: 0,
+            ..Link::default()
         }
     }
 

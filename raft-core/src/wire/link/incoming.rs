@@ -11,7 +11,7 @@ use crate::invariant::{Checked, check};
 /// What a part costs beside its bytes while it waits.
 const PART_OVERHEAD_BYTES: usize = 64;
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Incoming {
     lanes: [Lane; LANES],
     bytes_max: usize,

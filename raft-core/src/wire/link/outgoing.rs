@@ -60,7 +60,7 @@ pub(super) struct Place {
     bytes: Range<usize>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(in crate::wire) struct Outgoing {
     /// Each with how often it may be sent again.
     urgent: VecDeque<(Vec<u8>, u8)>,
@@ -98,8 +98,7 @@ struct Message {
 
 impl Outgoing {
     pub(super) fn new(bytes_max: usize) -> Outgoing {
-        let (urgent, heartbeat, lanes, repairs) = Default::default();
-        Outgoing { urgent, urgent_bytes: 0, heartbeat, lanes, turn: 0, repairs, bytes: 0, bytes_max }
+        Outgoing { bytes_max, ..Outgoing::default() }
     }
 
     /// Takes a message for packets of `packet_bytes_max`. Returns false if there is no room for it.
