@@ -206,6 +206,14 @@ pub struct ConfigError {
     pub rule: &'static str,
 }
 
+impl ConfigError {
+    /// Fails with the first rule that does not hold.
+    pub(crate) fn check(rules: &[(bool, &'static str, &'static str)]) -> Result<(), ConfigError> {
+        let broken = rules.iter().find(|(holds, ..)| !holds);
+        broken.map_or(Ok(()), |&(_, setting, rule)| Err(ConfigError { setting, rule }))
+    }
+}
+
 impl core::fmt::Display for ConfigError {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         write!(f, "config: {} {}", self.setting, self.rule)
@@ -247,11 +255,6 @@ impl Config {
             (self.proposal_timeout.0 > 0, "proposal_timeout", "must be above zero"),
             (self.proposals_max > 0, "proposals_max", "must be above zero"),
         ];
-        for (holds, setting, rule) in rules {
-            if !holds {
-                return Err(ConfigError { setting, rule });
-            }
-        }
-        Ok(())
+        ConfigError::check(&rules)
     }
 }

@@ -83,12 +83,7 @@ impl WireConfig {
                 "must be at least message_bytes_max",
             ),
         ];
-        for (holds, setting, rule) in rules {
-            if !holds {
-                return Err(ConfigError { setting, rule });
-            }
-        }
-        Ok(())
+        ConfigError::check(&rules)
     }
 }
 

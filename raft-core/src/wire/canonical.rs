@@ -49,9 +49,7 @@ impl<'de> de_flavors::Flavor<'de> for Canonical<'de> {
 
     #[inline]
     fn pop(&mut self) -> postcard::Result<u8> {
-        let Some((&byte, rest)) = self.rest.split_first() else {
-            return Err(postcard::Error::DeserializeUnexpectedEnd);
-        };
+        let (&byte, rest) = self.rest.split_first().ok_or(postcard::Error::DeserializeUnexpectedEnd)?;
         if self.continued && byte == 0 {
             return Err(postcard::Error::DeserializeBadVarint);
         }
@@ -67,9 +65,8 @@ impl<'de> de_flavors::Flavor<'de> for Canonical<'de> {
 
     #[inline]
     fn try_take_n(&mut self, count: usize) -> postcard::Result<&'de [u8]> {
-        let Some((taken, rest)) = self.rest.split_at_checked(count) else {
-            return Err(postcard::Error::DeserializeUnexpectedEnd);
-        };
+        let (taken, rest) =
+            self.rest.split_at_checked(count).ok_or(postcard::Error::DeserializeUnexpectedEnd)?;
         self.rest = rest;
         Ok(taken)
     }

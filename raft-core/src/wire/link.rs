@@ -102,7 +102,8 @@ pub(super) enum Origin {
 pub(super) struct Link {
     /// Tells the packets of this link from those of all earlier ones.
     id: u64,
-    outgoing: Outgoing,
+    /// The messages that wait.
+    pub(super) outgoing: Outgoing,
     flight: Flight,
     delay: Delay,
     congestion: Congestion,
@@ -165,24 +166,9 @@ impl Link {
         self.heard.is_none_or(|(_, at)| now.since(at) >= ASK_AFTER)
     }
 
-    /// Whether the next packet waits for nothing.
-    pub(super) fn has_urgent(&self) -> bool {
-        self.outgoing.has_urgent()
-    }
-
-    /// The messages that wait.
-    pub(super) fn outgoing(&mut self) -> &mut Outgoing {
-        &mut self.outgoing
-    }
-
     /// So many percent of the packets are lost by chance.
     pub(super) fn expect_loss(&mut self, percent: u8) {
         self.congestion.expected_loss_percent = percent;
-    }
-
-    /// Whether a part of a long message waits for a packet.
-    pub(super) fn has_bulk(&self) -> bool {
-        self.outgoing.has_bulk()
     }
 
     pub(super) fn add_to(&self, line: Line) -> Line {

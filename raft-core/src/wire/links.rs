@@ -185,7 +185,7 @@ impl Links {
                     peer.link.note_append(append.previous.index.0, append.commit.0);
                     name = Some(append.previous.index.0);
                 } else if let Message::Forward(forward) = message {
-                    if peer.link.outgoing().has(Lane::Others, forward.request) {
+                    if peer.link.outgoing.has(Lane::Others, forward.request) {
                         return Ok(());
                     }
                     name = Some(forward.request);
@@ -196,7 +196,7 @@ impl Links {
                 }
                 peer.drop_what_is_sent_again(message);
                 let room = datagram_bytes_max - PREFIX_BYTES - CHECKSUM_BYTES;
-                peer.link.outgoing().push(bytes, delivery_of(message), name, room);
+                peer.link.outgoing.push(bytes, delivery_of(message), name, room);
                 // The peer may read no packets any more. An election would come before the link is given up.
                 let is_in_doubt = peer.unlinked_messages >= DOUBT_MESSAGES || peer.link.is_in_doubt(now);
                 if !is_in_doubt || !matches!(delivery_of(message), Delivery::Urgent | Delivery::Heartbeat) {
@@ -224,8 +224,8 @@ impl Links {
         if message.term() > self.term || message.class() == MessageClass::Campaign {
             self.term = self.term.max(message.term());
             for peer in &mut self.peers {
-                peer.link.outgoing().clear_lane(Lane::Entries);
-                peer.link.outgoing().clear_lane(Lane::Snapshot);
+                peer.link.outgoing.clear_lane(Lane::Entries);
+                peer.link.outgoing.clear_lane(Lane::Snapshot);
             }
         }
     }
@@ -305,12 +305,12 @@ impl Links {
     pub fn poll_transmit(&mut self, now: Instant) -> Option<(Member, &[u8])> {
         let (now, bytes_max) = (self.advance(now), self.encoder.config.datagram_bytes_max - CHECKSUM_BYTES);
         datagram::start_packet(&mut self.datagram);
-        if self.peers.iter().any(|peer| peer.link.has_bulk()) {
+        if self.peers.iter().any(|peer| peer.link.outgoing.has_bulk()) {
             let line = self.peers.iter().fold(Line::default(), |line, peer| peer.link.add_to(line));
             self.peers.iter_mut().for_each(|peer| peer.link.share_line(line));
         }
         // The urgent messages to all peers come first: the links may share a line.
-        let urgent = self.peers.iter().position(|peer| peer.link.has_urgent());
+        let urgent = self.peers.iter().position(|peer| peer.link.outgoing.has_urgent());
         let mut places = urgent.into_iter().chain(0..self.peers.len());
         if let Some(place) =
             places.find(|place| self.peers[*place].link.poll_packet(now, &mut self.datagram, bytes_max))
@@ -412,7 +412,7 @@ impl Peer {
         let last =
             core::mem::replace(&mut self.ends[lane as usize], (whole, start.saturating_add(length as u64)));
         if last.0 != whole || start < last.1 {
-            self.link.outgoing().clear_lane(lane);
+            self.link.outgoing.clear_lane(lane);
         }
     }
 }

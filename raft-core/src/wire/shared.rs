@@ -35,7 +35,7 @@ impl SharedLink {
         let in_lane = |lane: usize| Delivery::InLane([Lane::Entries, Lane::Snapshot, Lane::Others][lane]);
         if lane.is_none() || self.link.is_up() {
             let room = self.datagram_bytes_max - PREFIX_BYTES - CHECKSUM_BYTES;
-            self.link.outgoing().push(bytes, lane.map_or(Delivery::Urgent, in_lane), None, room);
+            self.link.outgoing.push(bytes, lane.map_or(Delivery::Urgent, in_lane), None, room);
         }
     }
 

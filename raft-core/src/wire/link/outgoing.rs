@@ -168,11 +168,13 @@ impl Outgoing {
         self.bytes
     }
 
-    pub(super) fn has_urgent(&self) -> bool {
+    /// Whether the next packet waits for nothing.
+    pub(in crate::wire) fn has_urgent(&self) -> bool {
         !self.urgent.is_empty()
     }
 
-    pub(super) fn has_bulk(&self) -> bool {
+    /// Whether a part of a long message waits for a packet.
+    pub(in crate::wire) fn has_bulk(&self) -> bool {
         !self.repairs.is_empty() || self.lanes.iter().any(Queue::has_unsent)
     }
 
