@@ -71,13 +71,7 @@ pub(crate) struct Abstaining {
     /// When the last question was sent; none if the next one is due.
     asked: Option<Instant>,
     /// The repair is complete when the log reaches this index.
-    target: Option<Index>,
-}
-
-impl Abstaining {
-    pub(super) fn target(&self) -> Option<Index> {
-        self.target
-    }
+    pub(super) target: Option<Index>,
 }
 
 impl Raft {

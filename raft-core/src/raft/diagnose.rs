@@ -2,6 +2,7 @@
 
 use alloc::vec::Vec;
 
+use super::leader::Leader;
 use super::progress::{Mode, Progress};
 use super::role::Role;
 use super::{Node, Raft};
@@ -62,7 +63,7 @@ impl Raft {
             return Err(Obstacle::Follows(leader));
         }
         if let Some(abstaining) = node.repair.under_way() {
-            return Err(Obstacle::Abstains(abstaining.target()));
+            return Err(Obstacle::Abstains(abstaining.target));
         }
         if !node.is_needed_voter() && !node.is_needed_learner() {
             return Err(Obstacle::NoVoter);
@@ -88,7 +89,7 @@ impl Raft {
             return Err(Obstacle::LeaderHeard(heard));
         }
         if let Some(abstaining) = node.repair.under_way() {
-            return Err(Obstacle::Abstains(abstaining.target())); // Its vote hardly ever counts.
+            return Err(Obstacle::Abstains(abstaining.target)); // Its vote hardly ever counts.
         }
         let me = node.identity.member;
         if !node.configurations.names(me) {
@@ -110,10 +111,7 @@ impl Raft {
         if !node.is_sole_voter() && silent_for.0 >= SILENT_HEARTBEATS * node.config.heartbeat_interval.0 {
             return Err(Obstacle::NoQuorum(silent_for));
         }
-        // How far the leader could commit if its own log were durable.
-        let agreed = leader.agreed(node, node.log.last().index);
-        let is_own_disk_late = agreed > node.commit && node.log.term_at(agreed) == Some(node.hard_state.term);
-        Err(if is_own_disk_late { node.waits_for_disk(now) } else { Obstacle::Acknowledgements })
+        Err(if leader.is_own_disk_late(node) { node.waits_for_disk(now) } else { Obstacle::Acknowledgements })
     }
 
     fn applies(&self, now: Instant) -> Result<(), Obstacle> {
@@ -132,6 +130,14 @@ impl Raft {
         } else {
             Obstacle::Load
         })
+    }
+}
+
+impl Leader {
+    /// Whether this leader could commit more if its own log were durable.
+    pub(super) fn is_own_disk_late(&self, node: &Node) -> bool {
+        let agreed = self.agreed(node, node.log.last().index);
+        agreed > node.commit && node.log.term_at(agreed) == Some(node.hard_state.term)
     }
 }
 

@@ -38,13 +38,10 @@ impl Raft {
     /// How many bytes the node keeps in memory.
     #[must_use]
     pub fn memory(&self) -> Memory {
-        let of_peers: u64 = match &self.role {
-            Role::Leader(leader) => leader.receivers().map(|peer| fetched_bytes(&peer.fetched)).sum(),
-            Role::Follower(_) | Role::PreCandidate(_) | Role::Candidate(_) => 0,
-        };
-        let early = match &self.role {
-            Role::Follower(follower) => follower.reordered.bytes(),
-            Role::PreCandidate(_) | Role::Candidate(_) | Role::Leader(_) => 0,
+        let (early, of_peers) = match &self.role {
+            Role::Follower(follower) => (follower.reordered.bytes(), 0),
+            Role::PreCandidate(_) | Role::Candidate(_) => (0, 0),
+            Role::Leader(leader) => (0, leader.receivers().map(|peer| fetched_bytes(&peer.fetched)).sum()),
         };
         Memory {
             log: self.node.log.bytes(),

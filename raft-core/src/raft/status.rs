@@ -62,51 +62,37 @@ impl Raft {
     /// A summary of the node's state.
     #[must_use]
     pub fn status(&self) -> Status {
-        let Standing {
-            member,
-            role,
-            term,
-            vote,
-            abstaining,
-            last,
-            durable,
-            commit,
-            terms,
-            log_start,
-            snapshot,
-        } = self.standing();
+        let standing = self.standing();
         Status {
-            member,
-            role,
-            term,
-            vote,
+            member: standing.member,
+            role: standing.role,
+            term: standing.term,
+            vote: standing.vote,
             leader: self.leader(),
-            abstaining,
+            abstaining: standing.abstaining,
             waits_for: self.waits_for(),
             oldest_write: self.node.oldest_write(),
-            last,
-            durable,
-            commit,
+            last: standing.last,
+            durable: standing.durable,
+            commit: standing.commit,
             applying: self.node.applying.handed_out,
             applied: self.node.applying.applied,
             progress: self.progress(),
             log_bytes: self.node.log.bytes(),
-            terms,
-            log_start,
-            snapshot,
+            terms: standing.terms,
+            log_start: standing.log_start,
+            snapshot: standing.snapshot,
         }
     }
 
     fn progress(&self) -> Vec<PeerProgress> {
+        let Role::Leader(leader) = &self.role else { return Vec::new() };
         let of_peer = |(member, peer): &(Member, Progress)| PeerProgress {
             member: *member,
             next: peer.next,
             matched: peer.matched,
         };
-        match &self.role {
-            Role::Leader(leader) => leader.peers.iter().map(of_peer).collect(),
-            Role::Follower(_) | Role::PreCandidate(_) | Role::Candidate(_) => Vec::new(),
-        }
+        leader.peers.iter().map(of_peer).collect()
     }
 
     fn waits_for(&self) -> WaitsFor {
@@ -114,44 +100,38 @@ impl Raft {
             return WaitsFor::Recall;
         }
         if let Some(abstaining) = self.node.repair.under_way() {
-            return WaitsFor::Repair(abstaining.target());
+            return WaitsFor::Repair(abstaining.target);
         }
-        let waits_for = match &self.role {
-            Role::Follower(follower) if follower.leader.is_none() && self.node.is_outside() => {
-                WaitsFor::Membership
+        let (node, applying) = (&self.node, &self.node.applying);
+        match &self.role {
+            Role::Follower(follower) if follower.leader.is_none() => {
+                if node.is_outside() {
+                    WaitsFor::Membership
+                } else {
+                    WaitsFor::Leader
+                }
             }
-            Role::Follower(follower) if follower.leader.is_none() => WaitsFor::Leader,
-            Role::PreCandidate(_) => WaitsFor::Votes,
-            Role::Candidate(candidate) if self.node.durability.is_durable_through(candidate.needs) => {
-                WaitsFor::Votes
+            Role::Candidate(candidate) if !candidate.may_ask(node) => WaitsFor::Disk,
+            Role::PreCandidate(_) | Role::Candidate(_) => WaitsFor::Votes,
+            Role::Leader(leader) if node.commit < node.log.last().index => {
+                if leader.is_own_disk_late(node) {
+                    WaitsFor::Disk
+                } else {
+                    WaitsFor::Acknowledgements
+                }
             }
-            Role::Candidate(_) => WaitsFor::Disk,
-            Role::Leader(leader) if self.node.commit < self.node.log.last().index => {
-                // How far the leader could commit if its own log were durable.
-                let agreed = leader.agreed(&self.node, self.node.log.last().index);
-                let is_own_disk_late = agreed > self.node.commit
-                    && self.node.log.term_at(agreed) == Some(self.node.hard_state.term);
-                if is_own_disk_late { WaitsFor::Disk } else { WaitsFor::Acknowledgements }
+            Role::Follower(_) | Role::Leader(_) => {
+                if applying.is_damaged() {
+                    WaitsFor::Snapshot
+                } else if applying.applied == node.commit {
+                    // A snapshot in place of a damaged state may end at the applied index.
+                    if applying.is_replaced() { WaitsFor::StateMachine } else { WaitsFor::Nothing }
+                } else if applying.applied < node.applicable() {
+                    WaitsFor::StateMachine
+                } else {
+                    WaitsFor::Disk
+                }
             }
-            Role::Follower(_) | Role::Leader(_) => WaitsFor::Nothing,
-        };
-        if waits_for == WaitsFor::Nothing && self.node.applying.is_damaged() {
-            return WaitsFor::Snapshot;
-        }
-        // A snapshot in place of a damaged state may end at the applied index.
-        if waits_for == WaitsFor::Nothing
-            && self.node.applying.is_replaced()
-            && self.node.applying.applied == self.node.commit
-        {
-            return WaitsFor::StateMachine;
-        }
-        if waits_for != WaitsFor::Nothing || self.node.applying.applied == self.node.commit {
-            return waits_for;
-        }
-        if self.node.applying.applied < self.node.applicable() {
-            WaitsFor::StateMachine
-        } else {
-            WaitsFor::Disk
         }
     }
 
