@@ -20,8 +20,10 @@ impl Raft {
     /// The broken rule, in words: a defect of this crate.
     #[doc(hidden)]
     pub fn check_invariants(&self) -> Result<(), String> {
-        let last = self.node.log.last();
-        let (base, snapshot) = (self.node.log.base().index, self.snapshot_last().index);
+        let (log, term) = (&self.node.log, self.node.hard_state.term);
+        let (last, cached_from, durable) =
+            (log.last(), log.cached_from(), self.node.durability.log_durable());
+        let (base, snapshot) = (log.base().index, self.snapshot_last().index);
         let (applied, handed_out) = (self.node.applying.applied, self.node.applying.handed_out);
         if base > snapshot || (snapshot > applied && !self.node.applying.is_replaced()) {
             return Err(format!("base {base} <= snapshot {snapshot} <= applied {applied} does not hold"));
@@ -30,40 +32,30 @@ impl Raft {
         if !marks.is_sorted() {
             return Err(format!("applied <= handed out <= commit <= last does not hold: {marks:?}"));
         }
-        if self.node.durability.log_durable() > last.index {
-            return Err(format!(
-                "durable through {}, beyond the last entry {last}",
-                self.node.durability.log_durable()
-            ));
+        if durable > last.index {
+            return Err(format!("durable through {durable}, beyond the last entry {last}"));
         }
-        if handed_out > self.node.durability.log_durable() {
+        if handed_out > durable {
             return Err(format!("handed out through {handed_out} before it is durable"));
         }
-        if last.term > self.node.hard_state.term {
-            return Err(format!(
-                "the last entry {last} is of a later term than {}",
-                self.node.hard_state.term
-            ));
+        if last.term > term {
+            return Err(format!("the last entry {last} is of a later term than {term}"));
         }
-        if self.node.log.cached_from() > last.index.next() || self.node.log.cached_from() <= base {
-            return Err(format!(
-                "entries in memory from {}, in a log {base}..{last}",
-                self.node.log.cached_from()
-            ));
+        if cached_from > last.index.next() || cached_from <= base {
+            return Err(format!("entries in memory from {cached_from}, in a log {base}..{last}"));
         }
         let mut previous: Option<LogId> = None;
-        for entry in self.node.log.iter() {
+        for entry in log.iter() {
             if previous.is_some_and(|p| p.index.next() != entry.index || p.term > entry.term) {
                 return Err(format!("the log is broken at {}", entry.id()));
             }
-            if self.node.log.term_at(entry.index) != Some(entry.term) {
+            if log.term_at(entry.index) != Some(entry.term) {
                 return Err(format!("the starts of terms do not agree with the entry {}", entry.id()));
             }
             previous = Some(entry.id());
         }
-        let is_in_memory =
-            |entry: &&Entry| entry.index >= self.node.log.cached_from() && self.node.log.holds(entry.id());
-        if let Some(entry) = self.node.log.recent().flatten().find(|entry| !is_in_memory(entry)) {
+        let is_in_memory = |entry: &&Entry| entry.index >= cached_from && log.holds(entry.id());
+        if let Some(entry) = log.recent().flatten().find(|entry| !is_in_memory(entry)) {
             return Err(format!("{} is at hand, and not in memory", entry.id()));
         }
         self.check_parts().and_then(|()| self.check_timers()).map_err(broken)?;
@@ -164,12 +156,10 @@ impl Raft {
         match &self.role {
             Role::Leader(leader) => {
                 for (member, peer) in &leader.peers {
-                    if peer.matched >= peer.next || peer.next > last.index.next() {
+                    let (matched, next, end) = (peer.matched, peer.next, last.index.next());
+                    if matched >= next || next > end {
                         return Err(format!(
-                            "{member}: match {} < next {} <= last + 1 = {} does not hold",
-                            peer.matched,
-                            peer.next,
-                            last.index.next()
+                            "{member}: match {matched} < next {next} <= last + 1 = {end} does not hold"
                         ));
                     }
                 }
