@@ -67,30 +67,17 @@ impl Advice {
 
 impl fmt::Display for Advice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
+        let mut too_slow = |what: &str, span: Span, setting: &str| {
+            let millis = span.0.div_ceil(1_000);
+            write!(f, "{what} {millis} ms; raise {setting} to {} ms on all members", 4 * millis)
+        };
+        match *self {
             Advice::LongRoundTrip { round_trip } => {
-                let millis = round_trip.0.div_ceil(1_000);
-                write!(
-                    f,
-                    "the other voters answer after {millis} ms; raise election_timeout to {} ms on all members",
-                    4 * millis
-                )
+                too_slow("the other voters answer after", round_trip, "election_timeout")
             }
-            Advice::SlowDisk { write } => {
-                let millis = write.0.div_ceil(1_000);
-                write!(
-                    f,
-                    "a write takes {millis} ms; raise election_timeout to {} ms on all members",
-                    4 * millis
-                )
-            }
+            Advice::SlowDisk { write } => too_slow("a write takes", write, "election_timeout"),
             Advice::ShortProposalTimeout { command } => {
-                let millis = command.0.div_ceil(1_000);
-                write!(
-                    f,
-                    "a command may take {millis} ms; raise proposal_timeout to {} ms on all members",
-                    4 * millis
-                )
+                too_slow("a command may take", command, "proposal_timeout")
             }
             Advice::FollowerOvertaken { member } => {
                 write!(
