@@ -79,10 +79,8 @@ impl fmt::Display for ChangeOutcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             ChangeOutcome::Done => "done",
-            ChangeOutcome::Cancelled => "cancelled: the members are those from before",
-            ChangeOutcome::TimedOut => {
-                "the new voters did not catch up in time: the members are those from before"
-            }
+            ChangeOutcome::Cancelled => "cancelled: the membership is unchanged",
+            ChangeOutcome::TimedOut => "the new voters did not catch up in time: the membership is unchanged",
             ChangeOutcome::LeaderChanged => "the leader changed: repeat the change at the next one",
         })
     }

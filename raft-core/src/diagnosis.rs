@@ -120,7 +120,7 @@ impl fmt::Display for Obstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Obstacle::Stopped(cause) => write!(f, "it has stopped: {cause:?}"),
-            Obstacle::Recall => write!(f, "it has just started, and asks what the others have heard of it"),
+            Obstacle::Recall => write!(f, "it has just started, and is checking its disk for a rollback"),
             Obstacle::Abstains(None) => write!(f, "it abstains: its damaged disk waits for a leader"),
             Obstacle::Abstains(Some(through)) => {
                 write!(f, "it abstains until its damaged disk is repaired through {through}")
@@ -128,7 +128,9 @@ impl fmt::Display for Obstacle {
             Obstacle::NoVoter => write!(f, "it is no voter"),
             Obstacle::Follows(leader) => write!(f, "{leader} leads"),
             Obstacle::NoLeader => write!(f, "it knows no leader"),
-            Obstacle::LeaderHeard(span) => write!(f, "it heard a leader, or started, {} ago", Time(*span)),
+            Obstacle::LeaderHeard(span) => {
+                write!(f, "it heard from a leader, or started, {} ago", Time(*span))
+            }
             Obstacle::Votes => write!(f, "it has no majority of votes"),
             Obstacle::Timer(span) => write!(f, "it campaigns in {} if no leader is heard", Time(*span)),
             Obstacle::Disk(number, span) => {
@@ -183,7 +185,7 @@ impl fmt::Display for Diagnosis {
             RoleName::PreCandidate => "asks for pre-votes",
             RoleName::Candidate => "is a candidate",
         };
-        let quiet = if self.is_quiet { ", and is quiet" } else { "" };
+        let quiet = if self.is_quiet { ", and is quiescent" } else { "" };
         writeln!(f, "{} {role} in {}{quiet}", status.member, status.term)?;
         let answer = |result: &Result<(), Obstacle>, f: &mut fmt::Formatter<'_>| match result {
             Ok(()) => writeln!(f, "yes"),

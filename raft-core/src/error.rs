@@ -67,15 +67,15 @@ impl fmt::Display for Refused {
             Refused::Busy(limit) => write!(f, "busy: {limit}; try again later"),
             Refused::TimedOut => write!(f, "no answer in time"),
             Refused::LeaderChanged => write!(f, "the leader changed before the answer; try again"),
-            Refused::Membership(why) => write!(f, "the members stay: {why}"),
-            Refused::NoSuccessor => write!(f, "no other voter that was heard lately can take over"),
+            Refused::Membership(why) => write!(f, "membership unchanged: {why}"),
+            Refused::NoSuccessor => write!(f, "no other voter that has replied recently can take over"),
             Refused::Leads => write!(f, "this node leads, and no other node can send it a snapshot"),
             Refused::SoleVoter => {
                 write!(f, "this is the only voter, and no other node can send it a snapshot")
             }
-            Refused::Snapshot(why) => write!(f, "the snapshot is of no use: {why}"),
+            Refused::Snapshot(why) => write!(f, "the snapshot was rejected: {why}"),
             Refused::Unencodable => {
-                write!(f, "the command can't be encoded, or not read back; mend its type")
+                write!(f, "the command can't be encoded or decoded; fix its serde implementation")
             }
             Refused::FeatureLevel(needed) => {
                 write!(f, "this needs feature level {}, and that of the cluster is lower; raise it", needed.0)
@@ -117,13 +117,15 @@ impl fmt::Display for MembershipRefused {
             MembershipRefused::NotReady => write!(f, "the leader is new; try again in a moment"),
             MembershipRefused::NoVoters => write!(f, "a cluster needs a voter"),
             MembershipRefused::Twice(id) => write!(f, "{id} is named twice"),
-            MembershipRefused::TooLarge => write!(f, "there are too many members, or too long addresses"),
+            MembershipRefused::TooLarge => {
+                write!(f, "there are too many members, or their addresses are too long")
+            }
             MembershipRefused::NoQuorum => {
-                write!(f, "too few of the new voters were heard lately, and the cluster would stand still")
+                write!(f, "too few of the new voters have replied recently to form a quorum")
             }
             MembershipRefused::TooLate => write!(f, "there is no change that can still be cancelled"),
             MembershipRefused::OldVersion(member) => {
-                write!(f, "{member} was not heard lately, or its version does not know the feature level")
+                write!(f, "{member} has not replied recently, or its version lacks the feature level")
             }
         }
     }
@@ -172,10 +174,10 @@ impl fmt::Display for Limit {
                     age.0 / 1_000
                 )
             }
-            Limit::DiskReserve => write!(f, "the disk has little room left"),
+            Limit::DiskReserve => write!(f, "the disk is nearly full"),
             Limit::Tickets => write!(f, "tickets_max is reached"),
             Limit::Forwards => write!(f, "the leader has left too many commands without an answer"),
-            Limit::OfLeader => write!(f, "the leader takes no more commands now"),
+            Limit::OfLeader => write!(f, "the leader is not accepting commands at the moment"),
         }
     }
 }
@@ -313,10 +315,10 @@ impl fmt::Display for Violation {
             Violation::Stranger(member) => write!(f, "a message from {member}, which is not a member"),
             Violation::BootWentBack { member, known, seen } => write!(
                 f,
-                "{member} speaks with boot {seen} after boot {known}: an old message, or a disk restored from a backup"
+                "{member} sent boot number {seen} after {known}: an old message, or a disk restored from a backup"
             ),
             Violation::ImpossibleBoot { member, known, seen } => {
-                write!(f, "{member} speaks with boot {seen} after boot {known}: no member restarts so often")
+                write!(f, "{member} sent boot number {seen} after {known}: no member restarts that often")
             }
             Violation::ImpossibleTerm(term) => write!(f, "a message of the impossible term {term}"),
             Violation::MalformedEntries(at) => write!(f, "entries out of order at {at}"),
@@ -341,7 +343,7 @@ impl fmt::Display for Violation {
                 "a snapshot of {last} with {bytes} bytes, and snapshot_bytes_max is {bytes_max}: raise it on every member if the state is so large"
             ),
             Violation::SnapshotDigest(member) => {
-                write!(f, "a snapshot from {member} is not what its digest says; it is asked for again")
+                write!(f, "a snapshot from {member} does not match its digest; requesting it again")
             }
             Violation::StatesDiffer { member, ours, theirs } => write!(
                 f,
@@ -446,7 +448,7 @@ impl fmt::Display for RestoreError {
                 f,
                 "{file}: damaged at byte {offset}, and as far as this disk shows, this is the only voter, so no peer can \
                  repair it; if the cluster has other voters, move the directory aside and let the server replace itself, and \
-                 otherwise copy the directory, and force a bootstrap, whose plan says what is whole (raft-kv recover, or directory::recover)"
+                 otherwise copy the directory, and force a bootstrap, whose plan shows what is intact (raft-kv recover, or directory::recover)"
             ),
             RestoreError::Unreadable { file, what } => {
                 write!(f, "{file} can't be read: {what}; check the disk, then start again")

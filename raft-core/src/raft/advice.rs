@@ -82,7 +82,7 @@ impl fmt::Display for Advice {
             Advice::FollowerOvertaken { member } => {
                 write!(
                     f,
-                    "{member} had not caught up when a new snapshot was due, and begins anew; raise pinned_bytes_max"
+                    "{member} had not caught up when a new snapshot was due, and must start over; raise pinned_bytes_max"
                 )
             }
             Advice::StateTooLong { bytes } => write!(
@@ -92,7 +92,7 @@ impl fmt::Display for Advice {
             Advice::TooManyMembers => {
                 write!(
                     f,
-                    "no snapshot has room for the members, and the log grows; remove learners or shorten addresses"
+                    "the member list does not fit in a snapshot, so the log grows; remove learners or shorten addresses"
                 )
             }
         }

@@ -28,7 +28,7 @@ fn a_node_says_what_keeps_it_from_leading_voting_committing_and_applying() {
     node.now = node.now.plus(Span(20_000));
     insta::assert_snapshot!(answers(&node), @r"
     leads          no: n2x102 leads
-    would vote     no: it heard a leader, or started, 20 ms ago
+    would vote     no: it heard from a leader, or started, 20 ms ago
     all committed  no: n2x102 has not confirmed more
     all applied    yes
     ");
