@@ -45,6 +45,12 @@ pub(crate) struct Clients<'s> {
     is_history_cut: bool,
 }
 
+/// All that is outside of the processes, while they handle an event.
+pub(crate) struct Context<'a, 's> {
+    pub(crate) env: &'a mut Env,
+    pub(crate) clients: &'a mut Clients<'s>,
+}
+
 /// What clients know of the nodes, and what they tell the rules.
 pub(crate) trait Servers {
     /// The nodes that receive requests, as bits.

@@ -1,25 +1,15 @@
 //! The faults of the schedule that strike any subject. They act on the environment. Of the processes they know only which one says
 //! that it leads.
 
-#![allow(clippy::wildcard_enum_match_arm, reason = "each file has a few kinds of many")]
-
-mod crashes;
-mod disks;
-mod links;
-mod stale_leader;
-mod time;
+#![allow(clippy::wildcard_enum_match_arm, reason = "the other kinds are left to the processes")]
 
 use raft_sim_oracles::failure::Breach;
 
-use crate::clients::Clients;
-use crate::env::{Crash, Env, number};
-use crate::schedule::{Fault, FaultKind, Target, nodes_of};
+use crate::clients::Context;
+use crate::counts::Tally;
+use crate::env::{Crash, Env, Event, number};
+use crate::schedule::{Deception, Fault, FaultKind, Shape, Target, nodes_of};
 use crate::trace::What;
-
-/// Each of these strikes if the fault is one of its kinds.
-const FAULTS: &[Kind] = &[crashes::strike, time::strike, disks::strike, links::strike, stale_leader::strike];
-
-type Kind = fn(&mut Strike<'_, '_>) -> Result<(), Breach>;
 
 /// The processes of a run, as faults see them.
 pub(crate) trait Processes<'s> {
@@ -29,42 +19,13 @@ pub(crate) trait Processes<'s> {
     fn is_down(&self, node: usize) -> bool;
 
     /// Ends a node's process, if there is one, and plans its next start.
-    fn crash(
-        &mut self,
-        env: &mut Env,
-        clients: &mut Clients<'s>,
-        node: usize,
-        crash: Crash,
-    ) -> Result<(), Breach>;
+    fn crash(&mut self, context: &mut Context<'_, 's>, node: usize, crash: Crash) -> Result<(), Breach>;
 
     /// The clock of a node has jumped ahead.
-    fn clock_jumped(&mut self, env: &mut Env, clients: &mut Clients<'s>, node: usize) -> Result<(), Breach>;
+    fn clock_jumped(&mut self, context: &mut Context<'_, 's>, node: usize) -> Result<(), Breach>;
 
     /// Strikes if the fault is of a kind that only these processes can have, or a request of their operator.
-    fn strike(
-        &mut self,
-        env: &mut Env,
-        clients: &mut Clients<'s>,
-        number: u32,
-        fault: &Fault,
-    ) -> Result<(), Breach>;
-}
-
-/// A fault that begins now.
-struct Strike<'a, 's> {
-    /// Its place in the schedule.
-    number: u32,
-    fault: &'a Fault,
-    until: u64,
-    env: &'a mut Env,
-    clients: &'a mut Clients<'s>,
-    processes: &'a mut dyn Processes<'s>,
-}
-
-impl Strike<'_, '_> {
-    fn targets(&self, target: Target) -> Vec<usize> {
-        targets(self.env, self.processes.leader(), target)
-    }
+    fn strike(&mut self, context: &mut Context<'_, 's>, number: u32, fault: &Fault) -> Result<(), Breach>;
 }
 
 /// The nodes that a target means now.
@@ -77,11 +38,11 @@ pub(crate) fn targets(env: &Env, leader: Option<usize>, target: Target) -> Vec<u
 
 /// A fault of the schedule begins, unless the run is closing.
 pub(crate) fn begin<'s>(
-    env: &mut Env,
-    clients: &mut Clients<'s>,
+    context: &mut Context<'_, 's>,
     processes: &mut dyn Processes<'s>,
     place: u32,
 ) -> Result<(), Breach> {
+    let env = &mut *context.env;
     if env.is_closing() {
         return Ok(());
     }
@@ -91,22 +52,105 @@ pub(crate) fn begin<'s>(
     if env.trace.is_on() {
         let nodes = fault.what.target().map(|target| targets(env, processes.leader(), target));
         let nodes = nodes.into_iter().flatten().map(number).collect();
-        env.add_record(
-            None,
-            What::Fault { name: fault.what.words(), nodes, until, operator: fault.what.is_operation() },
-        );
+        let (name, operator) = (fault.what.words(), fault.what.is_operation());
+        env.add_record(None, What::Fault { name, nodes, until, operator });
     }
     let pauses: Vec<u64> = env.machines.iter().map(|machine| machine.condition.paused_until).collect();
-    let mut strike = Strike { number: place, fault: &fault, until, env, clients, processes };
-    FAULTS.iter().try_for_each(|kind| kind(&mut strike))?;
-    processes.strike(env, clients, place, &fault)?;
+    strike_environment(env, processes.leader(), place, &fault);
+    strike_processes(context, processes, &fault)?;
+    processes.strike(context, place, &fault)?;
     for (node, before) in pauses.into_iter().enumerate() {
-        let until = env.machines[node].condition.paused_until;
+        let until = context.env.machines[node].condition.paused_until;
         if until > before && !processes.is_down(node) {
-            env.record(Some(node), || What::Paused { until });
+            context.env.record(Some(node), || What::Paused { until });
         }
     }
     Ok(())
+}
+
+/// Processes are killed, machines lose power, and clocks jump ahead.
+fn strike_processes<'s>(
+    context: &mut Context<'_, 's>,
+    processes: &mut dyn Processes<'s>,
+    fault: &Fault,
+) -> Result<(), Breach> {
+    let down = Some(fault.duration);
+    let (target, crash) = match fault.what {
+        FaultKind::Kill(target) | FaultKind::KillThenPowerLoss(target) => (target, Crash::Kill { down }),
+        FaultKind::PowerLoss(target) => (target, Crash::PowerLoss { down }),
+        FaultKind::ClusterPowerLoss => {
+            context.env.counts.tally(Tally::ClusterPowerLoss);
+            (Target::Nodes(u16::MAX), Crash::PowerLoss { down })
+        }
+        FaultKind::ClockJump(target, by) => {
+            for node in targets(context.env, processes.leader(), target) {
+                context.env.counts.tally(Tally::ClockJumps);
+                context.env.machines[node].clock.jump(by);
+                processes.clock_jumped(context, node)?;
+            }
+            return Ok(());
+        }
+        _ => return Ok(()),
+    };
+    for node in targets(context.env, processes.leader(), target) {
+        processes.crash(context, node, crash)?;
+        if let FaultKind::KillThenPowerLoss(_) = fault.what {
+            context.env.plan(context.env.now + fault.duration / 2, Event::PowerLoss { node: node as u8 });
+        }
+    }
+    Ok(())
+}
+
+/// The faults of links and machines, which need no call of a process.
+fn strike_environment(env: &mut Env, leader: Option<usize>, number: u32, fault: &Fault) {
+    let until = env.now + fault.duration;
+    match (&fault.what, leader) {
+        (FaultKind::Partition { shape, cut, messages }, _) => {
+            // A partition of the leader cuts off the present leader.
+            let is_aimed = matches!(shape, Shape::Leader | Shape::Overtake) && cut.is_empty();
+            let cut = if is_aimed { env.apart(&targets(env, leader, Target::Leader)) } else { cut.clone() };
+            env.network.cut(number, *shape, cut, *messages);
+            env.plan(until, Event::FaultEnds { fault: number });
+        }
+        (&FaultKind::Losses(ppm), _) => {
+            env.network.set_loss(ppm);
+            env.plan(until, Event::FaultEnds { fault: number });
+        }
+        (&FaultKind::Hold { from, messages }, _) => env.network.hold(env.now, from, messages, until),
+        (&FaultKind::Clog { from, to }, _) if usize::from(from.max(to)) < env.machines.len() => {
+            env.network.clog(from.into(), to.into(), until);
+        }
+        // The leader stays leader in its own view while the others elect a new one and write. A slow clock is left to the hosts.
+        (FaultKind::StaleLeader(Deception::LateAnswers), Some(leader)) => {
+            let end = until + fault.duration;
+            env.network.lull(number, leader, env.now, until);
+            env.plan(end, Event::FaultEnds { fault: number });
+            env.struck = env.struck.max(end);
+        }
+        (FaultKind::StaleLeader(Deception::Pause), Some(leader)) => {
+            env.machines[leader].condition.paused_until = until;
+        }
+        (FaultKind::Slow(..), _) => env.counts.tally(Tally::SlowNodes),
+        _ => {}
+    }
+    let Some(target) = fault.what.target() else { return };
+    for node in targets(env, leader, target) {
+        let machine = &mut env.machines[node];
+        match fault.what {
+            FaultKind::Pause(_) => machine.condition.paused_until = until,
+            FaultKind::Slow(_, factor) => {
+                (machine.condition.slow_until, machine.condition.slow_factor) = (until, factor)
+            }
+            FaultKind::DiskStall(_) => machine.condition.stalled_until = until,
+            FaultKind::SyncError(_) => machine.condition.sync_error = true,
+            FaultKind::WriteError(_) => machine.condition.write_error = true,
+            FaultKind::DiskFull(_) => {
+                let spare = env.choices.below(env.fault_stream, 2) * env.setup.settings.segment_bytes;
+                machine.fill_disk(until, spare);
+            }
+            _ => {}
+        }
+    }
 }
 
 /// What a fault did to the links ends.

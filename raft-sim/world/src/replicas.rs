@@ -22,7 +22,7 @@ use observers::Observers;
 use raft_core::replica::SessionRequest;
 use raft_sim_oracles::failure::Breach;
 
-use crate::clients::{Asker, Clients, Request, Servers};
+use crate::clients::{Asker, Context, Request, Servers};
 use crate::cluster::phase::{Phase, Stage};
 use crate::env::{Crash, Env, Event};
 use crate::erased::Program;
@@ -56,8 +56,8 @@ impl<'s> Replicas<'s> {
         self.state.memory()
     }
 
-    fn host<'a>(&'a mut self, env: &'a mut Env, clients: &'a mut Clients<'s>) -> Host<'a, 's> {
-        self.state.host(env, clients, &mut self.faults, &mut self.observers)
+    fn host<'a>(&'a mut self, context: &'a mut Context<'_, 's>) -> Host<'a, 's> {
+        self.state.host(context.env, context.clients, &mut self.faults, &mut self.observers)
     }
 }
 
@@ -88,78 +88,59 @@ impl<'s> Processes<'s> for Replicas<'s> {
         self.state.cluster().nodes[node].is_down()
     }
 
-    fn crash(
-        &mut self,
-        env: &mut Env,
-        clients: &mut Clients<'s>,
-        node: usize,
-        crash: Crash,
-    ) -> Result<(), Breach> {
-        self.host(env, clients).crash(node, crash)
+    fn crash(&mut self, context: &mut Context<'_, 's>, node: usize, crash: Crash) -> Result<(), Breach> {
+        self.host(context).crash(node, crash)
     }
 
-    fn clock_jumped(&mut self, env: &mut Env, clients: &mut Clients<'s>, node: usize) -> Result<(), Breach> {
-        let mut host = self.host(env, clients);
+    fn clock_jumped(&mut self, context: &mut Context<'_, 's>, node: usize) -> Result<(), Breach> {
+        let mut host = self.host(context);
         host.excuse_office(node);
         // Ticks that were planned by the old clock are late now.
         host.drain(node)
     }
 
-    fn strike(
-        &mut self,
-        env: &mut Env,
-        clients: &mut Clients<'s>,
-        number: u32,
-        fault: &Fault,
-    ) -> Result<(), Breach> {
-        let (duration, until) = (fault.duration, env.now + fault.duration);
-        self.host(env, clients).cue(Cue::Begins { what: &fault.what, number, duration, until })
+    fn strike(&mut self, context: &mut Context<'_, 's>, number: u32, fault: &Fault) -> Result<(), Breach> {
+        let (duration, until) = (fault.duration, context.env.now + fault.duration);
+        self.host(context).cue(Cue::Begins { what: &fault.what, number, duration, until })
     }
 }
 
 impl<'s> Hosts<'s> for Replicas<'s> {
-    fn begin(&mut self, env: &mut Env, clients: &mut Clients<'s>) {
-        self.host(env, clients).cue(Cue::Deployed).expect("no process runs yet, so no rule can be broken");
+    fn begin(&mut self, context: &mut Context<'_, 's>) {
+        self.host(context).cue(Cue::Deployed).expect("no process runs yet, so no rule can be broken");
     }
 
     fn begin_event(&mut self) {
         self.observers.begin_event();
     }
 
-    fn start(&mut self, env: &mut Env, clients: &mut Clients<'s>, node: usize) -> Result<(), Breach> {
-        self.host(env, clients).start(node)
+    fn start(&mut self, context: &mut Context<'_, 's>, node: usize) -> Result<(), Breach> {
+        self.host(context).start(node)
     }
 
     fn listens(&self, node: usize) -> bool {
         self.state.cluster().nodes[node].running().is_some()
     }
 
-    fn receive(
-        &mut self,
-        env: &mut Env,
-        clients: &mut Clients<'s>,
-        node: usize,
-        packet: u32,
-    ) -> Result<(), Breach> {
-        self.host(env, clients).receive(node, packet)
+    fn receive(&mut self, context: &mut Context<'_, 's>, node: usize, packet: u32) -> Result<(), Breach> {
+        self.host(context).receive(node, packet)
     }
 
     fn request(
         &mut self,
-        env: &mut Env,
-        clients: &mut Clients<'s>,
+        context: &mut Context<'_, 's>,
         node: usize,
         request: Request<'s>,
     ) -> Result<(), Breach> {
-        self.host(env, clients).take_request(node, request)
+        self.host(context).take_request(node, request)
     }
 
-    fn handle(&mut self, env: &mut Env, clients: &mut Clients<'s>, event: Event) -> Result<(), Breach> {
-        self.host(env, clients).handle(event)
+    fn handle(&mut self, context: &mut Context<'_, 's>, event: Event) -> Result<(), Breach> {
+        self.host(context).handle(event)
     }
 
-    fn look(&mut self, env: &mut Env, clients: &mut Clients<'s>) -> Result<(), Breach> {
-        let mut host = self.host(env, clients);
+    fn look(&mut self, context: &mut Context<'_, 's>) -> Result<(), Breach> {
+        let mut host = self.host(context);
         host.note(Fact::Listened);
         capacity::enlarge_disks(&mut host);
         host.retry_snapshots()?;
@@ -167,12 +148,12 @@ impl<'s> Hosts<'s> for Replicas<'s> {
         host.cue(Cue::Looked)
     }
 
-    fn heal(&mut self, env: &mut Env, clients: &mut Clients<'s>) -> Result<(), Breach> {
-        healing::heal(&mut self.host(env, clients))
+    fn heal(&mut self, context: &mut Context<'_, 's>) -> Result<(), Breach> {
+        healing::heal(&mut self.host(context))
     }
 
-    fn has_settled(&mut self, env: &mut Env, clients: &mut Clients<'s>) -> Result<bool, Breach> {
-        let mut host = self.state.host(env, clients, &mut self.faults, &mut self.observers);
+    fn has_settled(&mut self, context: &mut Context<'_, 's>) -> Result<bool, Breach> {
+        let mut host = self.state.host(context.env, context.clients, &mut self.faults, &mut self.observers);
         let has_settled = closing::advance_closing(&mut host, &mut self.stages)?;
         if has_settled {
             host.tell(Fact::Finished)?;
@@ -188,12 +169,12 @@ impl<'s> Hosts<'s> for Replicas<'s> {
             .any(|node| node.running().is_some_and(|it| it.replica.wakes_in() > Some(span)))
     }
 
-    fn pass_idle_time(&mut self, env: &mut Env, clients: &mut Clients<'s>) -> bool {
-        self.host(env, clients).pass_quiet_time()
+    fn pass_idle_time(&mut self, context: &mut Context<'_, 's>) -> bool {
+        self.host(context).pass_quiet_time()
     }
 
-    fn excuses(&mut self, env: &mut Env, clients: &mut Clients<'s>, breach: &Breach) -> bool {
-        self.host(env, clients).excuses(breach)
+    fn excuses(&mut self, context: &mut Context<'_, 's>, breach: &Breach) -> bool {
+        self.host(context).excuses(breach)
     }
 
     fn findings(self, env: &mut Env) -> Findings {

@@ -13,7 +13,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use raft_sim_oracles::failure::{Breach, FailureKind, panic_message};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::clients::{Clients, Request, Servers};
+use crate::clients::{Clients, Context, Request, Servers};
 use crate::counts::Tally;
 use crate::env::network::Arrival;
 use crate::env::{Crash, Env, Event, Period};
@@ -50,48 +50,41 @@ pub(crate) struct World<'s, H> {
 /// processes do to the rules, so each method may end with a breach.
 pub(crate) trait Hosts<'s>: Servers + Processes<'s> + Sized {
     /// Before the first event.
-    fn begin(&mut self, _: &mut Env, _: &mut Clients<'s>) {}
+    fn begin(&mut self, _: &mut Context<'_, 's>) {}
 
     /// Before each event.
     fn begin_event(&mut self) {}
 
     /// A process starts, unless there is one.
-    fn start(&mut self, env: &mut Env, clients: &mut Clients<'s>, node: usize) -> Result<(), Breach>;
+    fn start(&mut self, context: &mut Context<'_, 's>, node: usize) -> Result<(), Breach>;
 
     /// Whether a process takes requests.
     fn listens(&self, node: usize) -> bool;
 
     /// A datagram reaches a machine. The hosts release it.
-    fn receive(
-        &mut self,
-        env: &mut Env,
-        clients: &mut Clients<'s>,
-        node: usize,
-        packet: u32,
-    ) -> Result<(), Breach>;
+    fn receive(&mut self, context: &mut Context<'_, 's>, node: usize, packet: u32) -> Result<(), Breach>;
 
     /// A request reaches a process that listens.
     fn request(
         &mut self,
-        env: &mut Env,
-        clients: &mut Clients<'s>,
+        context: &mut Context<'_, 's>,
         node: usize,
         request: Request<'s>,
     ) -> Result<(), Breach>;
 
     /// An event that the hosts have planned, or the end of a fault.
-    fn handle(&mut self, env: &mut Env, clients: &mut Clients<'s>, event: Event) -> Result<(), Breach>;
+    fn handle(&mut self, context: &mut Context<'_, 's>, event: Event) -> Result<(), Breach>;
 
     /// Now and then in the chaos.
-    fn look(&mut self, _: &mut Env, _: &mut Clients<'s>) -> Result<(), Breach> {
+    fn look(&mut self, _: &mut Context<'_, 's>) -> Result<(), Breach> {
         Ok(())
     }
 
     /// Heals a quorum at least, and begins [`Period::Healed`].
-    fn heal(&mut self, env: &mut Env, clients: &mut Clients<'s>) -> Result<(), Breach>;
+    fn heal(&mut self, context: &mut Context<'_, 's>) -> Result<(), Breach>;
 
     /// Now and then after the healing. Returns whether the healed nodes have done all that they must.
-    fn has_settled(&mut self, env: &mut Env, clients: &mut Clients<'s>) -> Result<bool, Breach>;
+    fn has_settled(&mut self, context: &mut Context<'_, 's>) -> Result<bool, Breach>;
 
     /// Whether a state machine has asked to be woken after more than so many microseconds.
     fn has_wake_up_after(&self, _: u64) -> bool {
@@ -99,10 +92,10 @@ pub(crate) trait Hosts<'s>: Servers + Processes<'s> + Sized {
     }
 
     /// Nothing is planned soon. Returns whether the time goes on nevertheless.
-    fn pass_idle_time(&mut self, env: &mut Env, clients: &mut Clients<'s>) -> bool;
+    fn pass_idle_time(&mut self, context: &mut Context<'_, 's>) -> bool;
 
     /// Whether an [exemption](crate::exemptions) covers a breach.
-    fn excuses(&mut self, _: &mut Env, _: &mut Clients<'s>, _: &Breach) -> bool {
+    fn excuses(&mut self, _: &mut Context<'_, 's>, _: &Breach) -> bool {
         false
     }
 
@@ -133,7 +126,7 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
         for fault in 0..env.setup.faults.len() {
             env.plan(env.setup.faults[fault].at, Event::FaultBegins { fault: fault as u32 });
         }
-        hosts.begin(&mut env, &mut clients);
+        hosts.begin(&mut Context { env: &mut env, clients: &mut clients });
         World { env, clients, hosts, steps: 0, steps_at_now: 0, overtime: 0 }
     }
 
@@ -174,8 +167,12 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
         }
     }
 
+    pub(crate) fn with_hosts<T>(&mut self, call: impl FnOnce(&mut H, &mut Context<'_, 's>) -> T) -> T {
+        call(&mut self.hosts, &mut Context { env: &mut self.env, clients: &mut self.clients })
+    }
+
     fn excuses(&mut self, breach: &Breach) -> bool {
-        self.hosts.excuses(&mut self.env, &mut self.clients, breach)
+        self.with_hosts(|hosts, context| hosts.excuses(context, breach))
     }
 
     /// Whether the cluster sleeps, and has a wake-up far ahead. A jump to that could pass a deadline, and find the cluster at work.
@@ -188,7 +185,7 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
         if self.env.is_healed() {
             self.steps += 1;
             if (self.steps.is_multiple_of(LOOK_EVERY) || self.sleeps_long())
-                && self.hosts.has_settled(&mut self.env, &mut self.clients)?
+                && self.with_hosts(H::has_settled)?
             {
                 return self.clients.check_history(&mut self.env).map(|()| false);
             }
@@ -196,7 +193,7 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
                 let what = format!("the run has not ended after {STEPS_MAX} steps");
                 return Err(Breach::new(FailureKind::Liveness, "liveness", what));
             }
-            let has_idled = self.sleeps_long() && self.hosts.pass_idle_time(&mut self.env, &mut self.clients);
+            let has_idled = self.sleeps_long() && self.with_hosts(H::pass_idle_time);
             if !has_idled && !self.step()? {
                 let what = "nothing is left to happen, and the core has not converged".to_owned();
                 return Err(Breach::new(FailureKind::Liveness, "liveness", what));
@@ -208,7 +205,7 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
             if *events < setup.events + self.overtime && *now < setup.horizon && self.step()? {
                 self.steps += 1;
                 if self.steps.is_multiple_of(4 * LOOK_EVERY) {
-                    self.hosts.look(&mut self.env, &mut self.clients)?;
+                    self.with_hosts(H::look)?;
                 }
                 return Ok(true);
             }
@@ -219,7 +216,7 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
         }
         let is_outage = matches!(self.env.period, Period::Outage { until } if self.env.now < until);
         if !is_outage || !self.step()? {
-            self.hosts.heal(&mut self.env, &mut self.clients)?;
+            self.with_hosts(H::heal)?;
         }
         Ok(true)
     }
@@ -242,7 +239,7 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
     /// Handles the next event. Returns false if there is none.
     pub(crate) fn step(&mut self) -> Result<bool, Breach> {
         let Some((at, event)) = self.env.queue.pop() else {
-            return Ok(self.hosts.pass_idle_time(&mut self.env, &mut self.clients));
+            return Ok(self.with_hosts(H::pass_idle_time));
         };
         assert!(at >= self.env.now, "time never goes back");
         self.steps_at_now = if at == self.env.now { self.steps_at_now + 1 } else { 0 };
@@ -266,26 +263,30 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
             Event::Start { node, generation } => {
                 if env.machines[usize::from(node)].generation == generation {
                     env.count_event(event, 0);
-                    hosts.start(env, clients, node.into())?;
+                    hosts.start(&mut Context { env, clients }, node.into())?;
                 }
             }
             // If the process runs again by now, it ends again.
             Event::PowerLoss { node } => {
                 env.count_event(event, 0);
                 if !env.is_closing() {
-                    hosts.crash(env, clients, node.into(), Crash::PowerLoss { down: None })?;
+                    hosts.crash(
+                        &mut Context { env, clients },
+                        node.into(),
+                        Crash::PowerLoss { down: None },
+                    )?;
                 }
             }
             Event::FaultBegins { fault } => {
                 env.count_event(event, 0);
-                faults::begin(env, clients, hosts, fault)?;
+                faults::begin(&mut Context { env, clients }, hosts, fault)?;
             }
             Event::FaultEnds { fault } => {
                 env.count_event(event, 0);
                 faults::end(env, fault);
-                hosts.handle(env, clients, event)?;
+                hosts.handle(&mut Context { env, clients }, event)?;
             }
-            _ => hosts.handle(env, clients, event)?,
+            _ => hosts.handle(&mut Context { env, clients }, event)?,
         }
         Ok(())
     }
@@ -306,7 +307,7 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
             }
             Arrival::Delivered => {
                 env.count_event(env.present, xxh3_64(&env.network.packet(packet).bytes));
-                hosts.receive(env, clients, to, packet)?;
+                hosts.receive(&mut Context { env, clients }, to, packet)?;
             }
         }
         Ok(())
@@ -319,7 +320,9 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
             return Ok(());
         }
         match clients.hand_over(env, id) {
-            Some(request) if hosts.listens(node) => hosts.request(env, clients, node, request)?,
+            Some(request) if hosts.listens(node) => {
+                hosts.request(&mut Context { env, clients }, node, request)?
+            }
             Some(request) => clients.bounce(env, node, request.asker),
             None => {}
         }

@@ -7,7 +7,7 @@
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use super::{Role, Subjects};
-use crate::clients::Clients;
+use crate::clients::Context;
 use crate::counts::Tally;
 use crate::env::{Condition, Env, Period};
 use crate::rules::raft::View;
@@ -43,7 +43,7 @@ enum Stage {
 
 impl Closing {
     /// Ends all faults.
-    pub(super) fn begin(env: &mut Env, clients: &mut Clients<'_>, view: &View) -> Closing {
+    pub(super) fn begin(Context { env, clients }: &mut Context<'_, '_>, view: &View) -> Closing {
         env.record_healing(env.all());
         env.period = Period::Healed;
         env.network.heal(env.all());
@@ -73,11 +73,8 @@ fn bound(env: &Env, view: &View) -> u64 {
 
 impl Subjects<'_, '_> {
     /// Goes on to the next stage if the present one is over. Returns true after the last one.
-    pub(super) fn advance_closing(
-        &mut self,
-        env: &mut Env,
-        clients: &mut Clients<'_>,
-    ) -> Result<bool, Breach> {
+    pub(super) fn advance_closing(&mut self, context: &mut Context<'_, '_>) -> Result<bool, Breach> {
+        let Context { env, clients } = context;
         let is_done = clients.are_finished() && self.is_level();
         let roles = Vec::from_iter(
             nodes_of(self.members()).map(|node| &self.view.nodes[node]).map(|it| (it.role, it.term)),

@@ -81,7 +81,7 @@ impl<'a, 's> Driven<'a, 's> {
 
     /// Starts the process of a machine that has none.
     pub fn start(&mut self, node: usize) -> Result<(), Breach> {
-        self.0.hosts.launch(&mut self.0.env, &mut self.0.clients, node)
+        self.0.with_hosts(|hosts, context| hosts.launch(context, node))
     }
 
     /// Calls the process of a machine, if it has one.
@@ -90,7 +90,7 @@ impl<'a, 's> Driven<'a, 's> {
         node: usize,
         call: impl FnOnce(&mut dyn Subject, &mut Io<'_>),
     ) -> Result<(), Breach> {
-        self.0.hosts.call(&mut self.0.env, &mut self.0.clients, node, call)
+        self.0.with_hosts(|hosts, context| hosts.call(context, node, call))
     }
 
     /// Ends the process of a machine, if it has one.

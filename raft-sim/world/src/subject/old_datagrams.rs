@@ -9,7 +9,7 @@ use raft_sim_oracles::failure::Breach;
 use raft_sim_oracles::sorted::Map;
 
 use super::Subjects;
-use crate::clients::Clients;
+use crate::clients::Context;
 use crate::counts::Tally;
 use crate::env::{Env, Event, number};
 use crate::schedule::Shape;
@@ -58,13 +58,8 @@ impl OldDatagrams {
 
 impl Subjects<'_, '_> {
     /// Delivers the next old datagram of a fault, as an event of its own.
-    pub(super) fn deliver_old(
-        &mut self,
-        env: &mut Env,
-        clients: &mut Clients<'_>,
-        fault: u32,
-    ) -> Result<(), Breach> {
-        let event = Event::FaultGoesOn { fault };
+    pub(super) fn deliver_old(&mut self, context: &mut Context<'_, '_>, fault: u32) -> Result<(), Breach> {
+        let (env, event) = (&mut *context.env, Event::FaultGoesOn { fault });
         let Some((node, due)) = self.old.due.get_mut(&fault) else { return Ok(()) };
         let node = *node;
         if env.is_closing() || due.is_empty() || self.processes[node].is_none() {
@@ -79,6 +74,6 @@ impl Subjects<'_, '_> {
         env.counts.tally(Tally::AnsweredAgain);
         env.record(Some(node), || What::Received { message, from: number(from), how: Arrival::Again });
         env.plan(env.now + env.setup.faults[fault as usize].duration / (4 * KEPT as u64), event);
-        self.call(env, clients, node, |subject, io| subject.handle_datagram(io, &bytes))
+        self.call(context, node, |subject, io| subject.handle_datagram(io, &bytes))
     }
 }

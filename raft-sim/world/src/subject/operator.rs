@@ -4,7 +4,7 @@ use raft_sim_oracles::failure::Breach;
 use raft_sim_oracles::sorted::Map;
 
 use super::{Request, Subjects};
-use crate::clients::Clients;
+use crate::clients::Context;
 use crate::counts::Tally;
 use crate::env::{Crash, Env, Event};
 use crate::faults::targets;
@@ -30,45 +30,36 @@ impl Subjects<'_, '_> {
     #[allow(clippy::wildcard_enum_match_arm, reason = "the others are no requests")]
     pub(super) fn order(
         &mut self,
-        env: &mut Env,
-        clients: &mut Clients<'_>,
+        context: &mut Context<'_, '_>,
         number: u32,
         fault: &Fault,
     ) -> Result<(), Breach> {
         let (target, request) = match fault.what {
             FaultKind::Snapshot(target) => (target, Request::Snapshot),
             FaultKind::StateDamage(target) => (target, Request::FetchSnapshot),
-            FaultKind::Change(change) => return self.want(env, clients, number, Goal::Members(change)),
-            FaultKind::Transfer(to) => return self.want(env, clients, number, Goal::Leader(to)),
+            FaultKind::Change(change) => return self.want(context, number, Goal::Members(change)),
+            FaultKind::Transfer(to) => return self.want(context, number, Goal::Leader(to)),
             _ => return Ok(()),
         };
-        for node in targets(env, self.view.leader(), target) {
+        for node in targets(context.env, self.view.leader(), target) {
+            let env = &mut *context.env;
             if env.now >= env.machines[node].condition.paused_until {
                 env.counts.tally_many(Tally::SnapshotsAsked, (request == Request::Snapshot).into());
-                self.ask(env, clients, node, request.clone())?;
+                self.ask(context, node, request.clone())?;
             }
         }
         Ok(())
     }
 
-    fn want(
-        &mut self,
-        env: &mut Env,
-        clients: &mut Clients<'_>,
-        number: u32,
-        goal: Goal,
-    ) -> Result<(), Breach> {
-        self.operator.0.insert(number, (goal, env.now + env.setup.faults[number as usize].duration));
-        self.operate(env, clients, number)
+    fn want(&mut self, context: &mut Context<'_, '_>, number: u32, goal: Goal) -> Result<(), Breach> {
+        let until = context.env.now + context.env.setup.faults[number as usize].duration;
+        self.operator.0.insert(number, (goal, until));
+        self.operate(context, number)
     }
 
     /// The operator asks the leader for what it wants, and again later, until it has it.
-    pub(super) fn operate(
-        &mut self,
-        env: &mut Env,
-        clients: &mut Clients<'_>,
-        fault: u32,
-    ) -> Result<(), Breach> {
+    pub(super) fn operate(&mut self, context: &mut Context<'_, '_>, fault: u32) -> Result<(), Breach> {
+        let env = &mut *context.env;
         let Some((mut goal, until)) = self.operator.0.remove(&fault).filter(|_| !env.is_closing()) else {
             return Ok(());
         };
@@ -79,7 +70,7 @@ impl Subjects<'_, '_> {
                 let to = to.map_or(leader + 1, usize::from) % env.machines.len();
                 env.counts.tally(Tally::HandoversAsked);
                 env.trace(Some(leader), "transfer", || format!("to n{}", to + 1));
-                return self.ask(env, clients, leader, Request::Transfer { to: to as u64 + 1 });
+                return self.ask(context, leader, Request::Transfer { to: to as u64 + 1 });
             }
             Some((leader, Goal::Members(change), Some(present))) => {
                 let (voters, learners) =
@@ -93,10 +84,11 @@ impl Subjects<'_, '_> {
                 env.trace(Some(leader), "change of members", || {
                     format!("voters {voters:?}, learners {learners:?}")
                 });
-                self.ask(env, clients, leader, Request::Members { voters, learners })?;
+                self.ask(context, leader, Request::Members { voters, learners })?;
             }
             Some((_, Goal::Members(_), None)) | None => {}
         }
+        let env = &mut *context.env;
         if env.now < until {
             self.operator.0.insert(fault, (goal, until));
             env.plan(env.now + env.setup.settings.election_timeout / AGAIN, Event::FaultGoesOn { fault });

@@ -15,7 +15,7 @@ use super::old_datagrams::{Datagram, OldDatagrams};
 use super::operator::Operator;
 use super::store::encode;
 use super::{Capabilities, Io, Reply, Request, Role, Subject};
-use crate::clients::{self, Asker, Body, Clients, OutcomeOf, Servers};
+use crate::clients::{self, Asker, Body, Context, OutcomeOf, Servers};
 use crate::counts::Tally;
 use crate::disk_ops::interrupt;
 use crate::env::{Crash, Env, Event};
@@ -98,18 +98,14 @@ impl<'a, 's> Subjects<'a, 's> {
     }
 
     /// Starts the process of a node that has none.
-    pub(super) fn launch(
-        &mut self,
-        env: &mut Env,
-        clients: &mut Clients<'_>,
-        node: usize,
-    ) -> Result<(), Breach> {
+    pub(super) fn launch(&mut self, context: &mut Context<'_, '_>, node: usize) -> Result<(), Breach> {
+        let env = &mut *context.env;
         env.counts.tally_many(Tally::Restarts, (env.machines[node].generation > 0).into());
         env.record(Some(node), || What::Started { torn: 0, damaged: None });
         self.processes[node] =
             Some(Process { subject: None, port: Port::new(env, node), timer_at: None, overdue: 0 });
         let (start, mut refusal) = (self.start, None);
-        self.run(env, clients, node, |subject, io| match start(io) {
+        self.run(context, node, |subject, io| match start(io) {
             Ok(started) => *subject = Some(started),
             Err(_) if io.port.has_failed => io.exit(),
             Err(error) => refusal = Some(format!("n{} can't start: {error}", node + 1)),
@@ -122,22 +118,20 @@ impl<'a, 's> Subjects<'a, 's> {
     /// Hands a request to a process, if there is one.
     pub(super) fn ask(
         &mut self,
-        env: &mut Env,
-        clients: &mut Clients<'_>,
+        context: &mut Context<'_, '_>,
         node: usize,
         request: Request,
     ) -> Result<(), Breach> {
-        self.call(env, clients, node, |subject, io| subject.handle_request(io, request))
+        self.call(context, node, |subject, io| subject.handle_request(io, request))
     }
 
     pub(super) fn call(
         &mut self,
-        env: &mut Env,
-        clients: &mut Clients<'_>,
+        context: &mut Context<'_, '_>,
         node: usize,
         call: impl FnOnce(&mut dyn Subject, &mut Io<'_>),
     ) -> Result<(), Breach> {
-        self.run(env, clients, node, |subject, io| {
+        self.run(context, node, |subject, io| {
             if let Some(subject) = subject {
                 call(&mut **subject, io);
             }
@@ -147,13 +141,13 @@ impl<'a, 's> Subjects<'a, 's> {
     /// Runs code of the subject, and then does what it has left to do.
     fn run(
         &mut self,
-        env: &mut Env,
-        clients: &mut Clients<'_>,
+        context: &mut Context<'_, '_>,
         node: usize,
         code: impl FnOnce(&mut Option<Box<dyn Subject + 's>>, &mut Io<'_>),
     ) -> Result<(), Breach> {
         let Subjects { processes, rules, view, capabilities, rig, .. } = self;
         let Some(Process { subject, port, .. }) = &mut processes[node] else { return Ok(()) };
+        let env = &mut *context.env;
         let is_uncounted = matches!(env.present, Event::Tick { .. });
         let mut io = Io { env, node, port, rules, view, capabilities, rig, is_uncounted, acts: 0 };
         let ended = catch_unwind(AssertUnwindSafe(|| code(subject, &mut io)));
@@ -168,13 +162,13 @@ impl<'a, 's> Subjects<'a, 's> {
             }
         };
         self.known |= self.view.nodes[node].members.map_or(0, |members| members.all()) & env.all();
-        replies.into_iter().try_for_each(|(id, reply)| self.reply(env, clients, node, id, reply))?;
+        replies.into_iter().try_for_each(|(id, reply)| self.reply(context, node, id, reply))?;
         match crash {
-            Some(crash) => self.end(env, node, crash),
-            None => self.arm_timer(env, node),
+            Some(crash) => self.end(context.env, node, crash),
+            None => self.arm_timer(context.env, node),
         }
         if let (Some(rig), Some(_)) = (&mut self.rig, crash) {
-            rig.hear(env, node, Deed::Exit);
+            rig.hear(context.env, node, Deed::Exit);
         }
         Ok(())
     }
@@ -190,7 +184,8 @@ impl<'a, 's> Subjects<'a, 's> {
         }
     }
 
-    fn tick(&mut self, env: &mut Env, clients: &mut Clients<'_>, node: usize) -> Result<(), Breach> {
+    fn tick(&mut self, context: &mut Context<'_, '_>, node: usize) -> Result<(), Breach> {
+        let env = &mut *context.env;
         // An earlier event may have replaced this one.
         let is_planned = |process: &&mut Process<'_>| process.timer_at == Some(env.now);
         let Some(process) = self.processes[node].as_mut().filter(is_planned) else { return Ok(()) };
@@ -199,7 +194,7 @@ impl<'a, 's> Subjects<'a, 's> {
         if process.timer_at.is_some() {
             Ok(())
         } else if process.port.timer.take_if(|due| *due <= shown).is_some() {
-            self.call(env, clients, node, |subject, io| subject.handle_timer(io))?;
+            self.call(context, node, |subject, io| subject.handle_timer(io))?;
             let Some(process) = &mut self.processes[node] else { return Ok(()) };
             process.overdue =
                 if process.port.timer.is_some_and(|due| due <= shown) { process.overdue + 1 } else { 0 };
@@ -216,8 +211,7 @@ impl<'a, 's> Subjects<'a, 's> {
 
     fn reply(
         &mut self,
-        env: &mut Env,
-        clients: &mut Clients<'_>,
+        context: &mut Context<'_, '_>,
         node: usize,
         id: u64,
         reply: Reply,
@@ -238,7 +232,7 @@ impl<'a, 's> Subjects<'a, 's> {
                 Breach::new(FailureKind::Invariant, "outcome", what).at(node)
             })?,
         };
-        clients.answer(env, node, asker, Some(outcome), self.leads(node));
+        context.clients.answer(context.env, node, asker, Some(outcome), self.leads(node));
         Ok(())
     }
 
@@ -293,50 +287,40 @@ impl<'c> Processes<'c> for Subjects<'_, '_> {
         self.processes[node].is_none()
     }
 
-    fn crash(&mut self, env: &mut Env, _: &mut Clients<'c>, node: usize, crash: Crash) -> Result<(), Breach> {
-        self.end(env, node, crash);
+    fn crash(&mut self, context: &mut Context<'_, 'c>, node: usize, crash: Crash) -> Result<(), Breach> {
+        self.end(context.env, node, crash);
         Ok(())
     }
 
-    fn clock_jumped(&mut self, env: &mut Env, _: &mut Clients<'c>, node: usize) -> Result<(), Breach> {
-        self.arm_timer(env, node);
+    fn clock_jumped(&mut self, context: &mut Context<'_, 'c>, node: usize) -> Result<(), Breach> {
+        self.arm_timer(context.env, node);
         Ok(())
     }
 
-    fn strike(
-        &mut self,
-        env: &mut Env,
-        clients: &mut Clients<'c>,
-        number: u32,
-        fault: &Fault,
-    ) -> Result<(), Breach> {
+    fn strike(&mut self, context: &mut Context<'_, 'c>, number: u32, fault: &Fault) -> Result<(), Breach> {
         if let (FaultKind::OldAnswers, Some(leader)) = (&fault.what, self.view.leader()) {
-            self.old.begin(env, number, leader);
+            self.old.begin(context.env, number, leader);
         }
-        self.order(env, clients, number, fault)
+        self.order(context, number, fault)
     }
 }
 
 impl<'c> Hosts<'c> for Subjects<'_, '_> {
-    fn start(&mut self, env: &mut Env, clients: &mut Clients<'c>, node: usize) -> Result<(), Breach> {
+    fn start(&mut self, context: &mut Context<'_, 'c>, node: usize) -> Result<(), Breach> {
         // A driver starts the processes itself.
-        if env.machines[node].condition.abandoned || self.processes[node].is_some() || self.rig.is_some() {
+        let is_abandoned = context.env.machines[node].condition.abandoned;
+        if is_abandoned || self.processes[node].is_some() || self.rig.is_some() {
             return Ok(());
         }
-        self.launch(env, clients, node)
+        self.launch(context, node)
     }
 
     fn listens(&self, node: usize) -> bool {
         self.processes[node].is_some()
     }
 
-    fn receive(
-        &mut self,
-        env: &mut Env,
-        clients: &mut Clients<'c>,
-        node: usize,
-        id: u32,
-    ) -> Result<(), Breach> {
+    fn receive(&mut self, context: &mut Context<'_, 'c>, node: usize, id: u32) -> Result<(), Breach> {
+        let env = &mut *context.env;
         let packet = env.network.packet(id);
         let datagram =
             Datagram { from: packet.from.into(), message: packet.message, bytes: packet.bytes.clone() };
@@ -350,15 +334,14 @@ impl<'c> Hosts<'c> for Subjects<'_, '_> {
             env.record_fate(id, Tally::DroppedDown);
         }
         env.network.release(id);
-        self.call(env, clients, node, |subject, io| subject.handle_datagram(io, &datagram.bytes))?;
+        self.call(context, node, |subject, io| subject.handle_datagram(io, &datagram.bytes))?;
         self.old.keep(node, datagram);
         Ok(())
     }
 
     fn request(
         &mut self,
-        env: &mut Env,
-        clients: &mut Clients<'c>,
+        context: &mut Context<'_, 'c>,
         node: usize,
         request: clients::Request<'c>,
     ) -> Result<(), Breach> {
@@ -366,7 +349,7 @@ impl<'c> Hosts<'c> for Subjects<'_, '_> {
         let Body::Ask(ask, None) = &request.body else { return Ok(()) };
         self.last_id += 1;
         let (id, is_query) = (self.last_id, matches!(ask, Ask::Query(_)));
-        self.open.insert(id, Open { node, since: env.now, is_query, asker: request.asker });
+        self.open.insert(id, Open { node, since: context.env.now, is_query, asker: request.asker });
         self.view.asked.insert(id, self.view.told);
         let request = match ask {
             Ask::Command(command) => {
@@ -375,18 +358,19 @@ impl<'c> Hosts<'c> for Subjects<'_, '_> {
             }
             Ask::Query(query) => Request::Query { id, bytes: encode(&self.desk.queries.content(query)) },
         };
-        self.ask(env, clients, node, request)
+        self.ask(context, node, request)
     }
 
     #[allow(clippy::wildcard_enum_match_arm, reason = "the others are not planned here")]
-    fn handle(&mut self, env: &mut Env, clients: &mut Clients<'c>, event: Event) -> Result<(), Breach> {
+    fn handle(&mut self, context: &mut Context<'_, 'c>, event: Event) -> Result<(), Breach> {
+        let env = &mut *context.env;
         match event {
             Event::Tick { node, generation } if env.machines[usize::from(node)].generation == generation => {
-                self.tick(env, clients, node.into())
+                self.tick(context, node.into())
             }
             Event::JobDone { node, generation, job } if env.is_op_over(node.into(), generation, event) => {
                 env.count_event(event, job.into());
-                self.run(env, clients, node.into(), |subject, io| {
+                self.run(context, node.into(), |subject, io| {
                     if let Some(subject) = subject
                         && let Some(result) = io.continue_job(job)
                     {
@@ -394,23 +378,23 @@ impl<'c> Hosts<'c> for Subjects<'_, '_> {
                     }
                 })
             }
-            Event::FaultGoesOn { fault } if self.old.is_due(fault) => self.deliver_old(env, clients, fault),
-            Event::FaultGoesOn { fault } => self.operate(env, clients, fault),
+            Event::FaultGoesOn { fault } if self.old.is_due(fault) => self.deliver_old(context, fault),
+            Event::FaultGoesOn { fault } => self.operate(context, fault),
             _ => Ok(()),
         }
     }
 
-    fn heal(&mut self, env: &mut Env, clients: &mut Clients<'c>) -> Result<(), Breach> {
-        self.closing = Some(Closing::begin(env, clients, &self.view));
+    fn heal(&mut self, context: &mut Context<'_, 'c>) -> Result<(), Breach> {
+        self.closing = Some(Closing::begin(context, &self.view));
         Ok(())
     }
 
-    fn has_settled(&mut self, env: &mut Env, clients: &mut Clients<'c>) -> Result<bool, Breach> {
-        self.retire_outsiders(env);
-        self.advance_closing(env, clients)
+    fn has_settled(&mut self, context: &mut Context<'_, 'c>) -> Result<bool, Breach> {
+        self.retire_outsiders(context.env);
+        self.advance_closing(context)
     }
 
-    fn pass_idle_time(&mut self, env: &mut Env, _: &mut Clients<'c>) -> bool {
+    fn pass_idle_time(&mut self, Context { env, .. }: &mut Context<'_, 'c>) -> bool {
         env.now += u64::from(env.is_healed()) * env.setup.settings.election_timeout / 16;
         env.is_healed()
     }
