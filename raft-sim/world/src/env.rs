@@ -131,16 +131,21 @@ impl Env {
         self.fingerprint.add(payload);
     }
 
-    /// Puts an event off if its node is paused, and returns the new time. The events reach the node in any order, because a
+    /// Whether the process of a node stands still now.
+    pub(crate) fn is_paused(&self, node: usize) -> bool {
+        self.now < self.machines[node].condition.paused_until
+    }
+
+    /// Puts the present event off if its node is paused, and returns the new time. The events reach the node in any order, because a
     /// resumed process finds its timers, its socket and its clients at once.
-    pub(crate) fn put_off(&mut self, node: usize, event: Event) -> Option<u64> {
-        let until = self.machines[node].condition.paused_until;
-        if self.now >= until {
+    pub(crate) fn put_off(&mut self, node: usize) -> Option<u64> {
+        if !self.is_paused(node) {
             return None;
         }
         self.counts.tally(Tally::Pauses);
+        let until = self.machines[node].condition.paused_until;
         let at = until + self.choices.below(self.wake_stream, self.wake_spread);
-        self.plan(at, event);
+        self.plan(at, self.present);
         Some(at)
     }
 
@@ -152,10 +157,8 @@ impl Env {
 
     /// Sends a datagram. Returns an effect if it is lost at once.
     pub(crate) fn send(&mut self, out: &Outgoing<'_>) -> Option<Tally> {
-        self.send_at(
-            self.now + self.machines[out.from].slowness(self.now) * self.setup.network.latency / 8,
-            out,
-        )
+        let delay = self.machines[out.from].slowness(self.now) * self.setup.network.latency / 8;
+        self.send_at(self.now + delay, out)
     }
 
     /// The same for a datagram that leaves its machine at this time.

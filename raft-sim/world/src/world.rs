@@ -295,7 +295,7 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
     fn deliver(&mut self, packet: u32) -> Result<(), Breach> {
         let World { env, clients, hosts, .. } = self;
         let to = usize::from(env.network.packet(packet).to);
-        if !hosts.is_down(to) && env.put_off(to, env.present).is_some() {
+        if !hosts.is_down(to) && env.put_off(to).is_some() {
             return Ok(());
         }
         match env.network.arrive(env.now, packet, &mut env.counts) {
@@ -316,7 +316,7 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
     fn request_arrives(&mut self, id: u32) -> Result<(), Breach> {
         let World { env, clients, hosts, .. } = self;
         let Some(node) = clients.receiver_of(id) else { return Ok(()) };
-        if !hosts.is_down(node) && env.put_off(node, env.present).is_some() {
+        if !hosts.is_down(node) && env.put_off(node).is_some() {
             return Ok(());
         }
         match clients.hand_over(env, id) {

@@ -1,6 +1,6 @@
 //! Disk operations take time, and can fail.
 
-use super::{Env, Event, Machine};
+use super::{Env, Machine};
 use crate::counts::Tally;
 use crate::disk::SECTOR;
 
@@ -29,15 +29,15 @@ impl Env {
         self.choices.below(stream, 2 * READS).saturating_sub(READS)
     }
 
-    /// Whether an operation ends now: its process still exists, and neither the process nor the disk is paused.
-    pub(crate) fn is_op_over(&mut self, node: usize, generation: u32, event: Event) -> bool {
-        if self.machines[node].generation != generation || self.put_off(node, event).is_some() {
+    /// Whether the operation of the present event ends now: its process still exists, and neither the process nor the disk is paused.
+    pub(crate) fn is_op_over(&mut self, node: usize, generation: u32) -> bool {
+        if self.machines[node].generation != generation || self.put_off(node).is_some() {
             return false;
         }
         let stalled_until = self.machines[node].condition.stalled_until;
         if self.now < stalled_until {
             self.counts.tally(Tally::Stalls);
-            self.plan(stalled_until, event);
+            self.plan(stalled_until, self.present);
         }
         self.now >= stalled_until
     }

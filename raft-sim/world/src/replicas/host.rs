@@ -217,16 +217,14 @@ impl<'a, 's, F: Hooks<'s>> Host<'a, 's, F> {
     #[allow(clippy::wildcard_enum_match_arm, reason = "the world handles the others")]
     pub(super) fn handle(&mut self, event: Event) -> Result<(), Breach> {
         match event {
-            Event::DiskDone { node, generation } => self.disk_done(node.into(), generation, event),
-            Event::WritingDone { node, generation } => self.writing_done(node.into(), generation, event),
-            Event::ReceivingDone { node, generation } => self.receiving_done(node.into(), generation, event),
-            Event::ReadDone { node, generation, read } => {
-                self.read_done(node.into(), generation, read, event)
-            }
-            Event::WorkDone { node, generation } => self.work_done(node.into(), generation, event),
-            Event::Scrub { node, generation } => self.scrub(node.into(), generation, event),
-            Event::Links { node, generation } => self.tick_links(node.into(), generation, event),
-            Event::Tick { node, generation } => self.tick(node.into(), generation, event),
+            Event::DiskDone { node, generation } => self.disk_done(node.into(), generation),
+            Event::WritingDone { node, generation } => self.writing_done(node.into(), generation),
+            Event::ReceivingDone { node, generation } => self.receiving_done(node.into(), generation),
+            Event::ReadDone { node, generation, read } => self.read_done(node.into(), generation, read),
+            Event::WorkDone { node, generation } => self.work_done(node.into(), generation),
+            Event::Scrub { node, generation } => self.scrub(node.into(), generation),
+            Event::Links { node, generation } => self.tick_links(node.into(), generation),
+            Event::Tick { node, generation } => self.tick(node.into(), generation),
             Event::FaultGoesOn { .. } | Event::Further { .. } | Event::Compact { .. } => {
                 self.env.count_event(event, 0);
                 self.cue(Cue::Due(event))

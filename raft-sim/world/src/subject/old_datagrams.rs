@@ -66,7 +66,7 @@ impl Subjects<'_, '_> {
             self.old.due.remove(&fault);
             return Ok(());
         }
-        if env.put_off(node, event).is_some() {
+        if env.put_off(node).is_some() {
             return Ok(());
         }
         let Datagram { from, message, bytes } = due.pop_front().expect("it is not empty");

@@ -43,7 +43,7 @@ impl Subjects<'_, '_> {
         };
         for node in targets(context.env, self.view.leader(), target) {
             let env = &mut *context.env;
-            if env.now >= env.machines[node].condition.paused_until {
+            if !env.is_paused(node) {
                 env.counts.tally_many(Tally::SnapshotsAsked, (request == Request::Snapshot).into());
                 self.ask(context, node, request.clone())?;
             }
@@ -63,8 +63,7 @@ impl Subjects<'_, '_> {
         let Some((mut goal, until)) = self.operator.0.remove(&fault).filter(|_| !env.is_closing()) else {
             return Ok(());
         };
-        let leader =
-            self.view.leader().filter(|leader| env.now >= env.machines[*leader].condition.paused_until);
+        let leader = self.view.leader().filter(|leader| !env.is_paused(*leader));
         match leader.map(|leader| (leader, goal, self.view.nodes[leader].members)) {
             Some((leader, Goal::Leader(to), _)) => {
                 let to = to.map_or(leader + 1, usize::from) % env.machines.len();

@@ -189,7 +189,7 @@ impl<'a, 's> Subjects<'a, 's> {
         // An earlier event may have replaced this one.
         let is_planned = |process: &&mut Process<'_>| process.timer_at == Some(env.now);
         let Some(process) = self.processes[node].as_mut().filter(is_planned) else { return Ok(()) };
-        process.timer_at = env.put_off(node, env.present);
+        process.timer_at = env.put_off(node);
         let shown = env.machines[node].clock.at(env.now);
         if process.timer_at.is_some() {
             Ok(())
@@ -368,7 +368,7 @@ impl<'c> Hosts<'c> for Subjects<'_, '_> {
             Event::Tick { node, generation } if env.machines[usize::from(node)].generation == generation => {
                 self.tick(context, node.into())
             }
-            Event::JobDone { node, generation, job } if env.is_op_over(node.into(), generation, event) => {
+            Event::JobDone { node, generation, job } if env.is_op_over(node.into(), generation) => {
                 env.count_event(event, job.into());
                 self.run(context, node.into(), |subject, io| {
                     if let Some(subject) = subject

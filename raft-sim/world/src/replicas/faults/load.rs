@@ -92,7 +92,7 @@ fn offer_reads(host: &mut Host<'_, '_>) -> Result<(), Breach> {
 }
 
 fn offer_query(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
-    let is_awake = host.env.now >= host.env.machines[node].condition.paused_until;
+    let is_awake = !host.env.is_paused(node);
     let query = host.faults.load.query.clone().filter(|_| is_awake);
     query.map_or(Ok(()), |query| host.offer_query(node, &query))
 }
@@ -127,7 +127,7 @@ fn offer_load(host: &mut Host<'_, '_>, round: u32, event: Event) -> Result<(), B
 
 /// A node gets so many commands with this padding, unless it is paused.
 fn offer_commands(host: &mut Host<'_, '_>, node: usize, padding: Bytes, count: u64) -> Result<(), Breach> {
-    let is_awake = host.env.now >= host.env.machines[node].condition.paused_until;
+    let is_awake = !host.env.is_paused(node);
     let Some(command) = any_command(host).filter(|_| is_awake) else { return Ok(()) };
     let first = host.faults.load.next;
     host.faults.load.next += count;

@@ -192,7 +192,7 @@ pub(super) fn order_renewal(host: &mut Host<'_, '_>, fault: u32, until: u64) -> 
 /// The operator asks this node once for the members that there are, if it says that it leads.
 pub(super) fn confirm_members(host: &mut Host<'_, '_>, fault: u32, node: usize) -> Result<(), Breach> {
     let leads = host.cluster().nodes[node].running().is_some_and(|running| running.leads);
-    if host.env.is_closing() || !leads || host.env.now < host.env.machines[node].condition.paused_until {
+    if host.env.is_closing() || !leads || host.env.is_paused(node) {
         return Ok(());
     }
     host.faults.operator.orders.push(Order { fault, goal: Goal::Renewal, until: host.env.now });
@@ -228,8 +228,7 @@ fn operate(host: &mut Host<'_, '_>, fault: u32) -> Result<(), Breach> {
         return Ok(());
     };
     let is_under_way = host.cluster().changes.under_way.iter().any(|change| change.fault == fault);
-    let leader =
-        any_leader(host).filter(|leader| host.env.now >= host.env.machines[*leader].condition.paused_until);
+    let leader = any_leader(host).filter(|leader| !host.env.is_paused(*leader));
     let is_done = match (host.faults.operator.orders[place].goal, leader) {
         (Goal::Leader(to), Some(leader)) => ask_for_leader(host, leader, to),
         (Goal::StepDown, Some(leader)) => host.step_down(leader),

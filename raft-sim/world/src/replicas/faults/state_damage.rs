@@ -33,7 +33,7 @@ fn damage_state(host: &mut Host<'_, '_>, node: usize, down: u64) -> Result<(), B
 }
 
 pub(super) fn damage_one_state(host: &mut Host<'_, '_>, node: usize, down: u64) -> Result<(), Breach> {
-    if host.env.now < host.env.machines[node].condition.paused_until {
+    if host.env.is_paused(node) {
         return Ok(());
     }
     let is_second =

@@ -125,7 +125,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     }
 
     /// The timer of a process is due.
-    pub(super) fn tick(&mut self, node: usize, generation: u32, event: Event) -> Result<(), Breach> {
+    pub(super) fn tick(&mut self, node: usize, generation: u32) -> Result<(), Breach> {
         let (now, reading) = (self.env.now, self.scene().reading(node));
         if self.env.machines[node].generation != generation {
             return Ok(());
@@ -135,7 +135,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             // An earlier tick replaced this one, or this one was put off.
             Some(_) | None => return Ok(()),
         }
-        if let Some(until) = self.env.put_off(node, event) {
+        if let Some(until) = self.env.put_off(node) {
             if let Some(running) = self.cluster.nodes[node].running_mut() {
                 running.tick_at = Some(until);
             }
@@ -154,7 +154,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let due = is_set_back || running.replica.next_tick().is_some_and(|due| due <= reading);
         if due {
             self.read_clock(node);
-            self.env.count_event(event, 0);
+            self.env.count_event(self.env.present, 0);
         }
         if is_sealed {
             self.note(Fact::SealAsked { node });

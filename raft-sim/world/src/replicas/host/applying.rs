@@ -23,13 +23,13 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.env.plan(at, Event::WorkDone { node: node as u8, generation });
     }
 
-    pub(super) fn work_done(&mut self, node: usize, generation: u32, event: Event) -> Result<(), Breach> {
-        if self.env.machines[node].generation != generation || self.env.put_off(node, event).is_some() {
+    pub(super) fn work_done(&mut self, node: usize, generation: u32) -> Result<(), Breach> {
+        if self.env.machines[node].generation != generation || self.env.put_off(node).is_some() {
             return Ok(());
         }
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
         let Some(is_restore) = running.work.take() else { return Ok(()) };
-        self.env.count_event(event, generation.into());
+        self.env.count_event(self.env.present, generation.into());
         self.heal_store(node);
         let has_failed = if is_restore {
             self.restore(node, None)?

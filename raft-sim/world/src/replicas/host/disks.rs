@@ -28,11 +28,11 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         Ok(())
     }
 
-    pub(super) fn disk_done(&mut self, node: usize, generation: u32, event: Event) -> Result<(), Breach> {
-        if !self.env.is_op_over(node, generation, event) {
+    pub(super) fn disk_done(&mut self, node: usize, generation: u32) -> Result<(), Breach> {
+        if !self.env.is_op_over(node, generation) {
             return Ok(());
         }
-        self.env.count_event(event, generation.into());
+        self.env.count_event(self.env.present, generation.into());
         if F::crashes(self, node, Window::Batch)? {
             return Ok(());
         }

@@ -125,19 +125,19 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.tell_rooms(node)
     }
 
-    pub(super) fn tick_links(&mut self, node: usize, generation: u32, event: Event) -> Result<(), Breach> {
+    pub(super) fn tick_links(&mut self, node: usize, generation: u32) -> Result<(), Breach> {
         let (now, is_present) = (self.env.now, self.env.machines[node].generation == generation);
         if !is_present || self.linked(node).is_none_or(|linked| linked.tick_at != Some(now)) {
             return Ok(());
         }
-        let later = self.env.put_off(node, event);
+        let later = self.env.put_off(node);
         self.linked(node).into_iter().for_each(|linked| linked.tick_at = later);
         if later.is_some() { Ok(()) } else { self.flush_links(node) }
     }
 
     /// The process forgets its links. Its peers find out by the next packet.
     pub(in crate::replicas) fn reset_links(&mut self, node: usize) -> Result<(), Breach> {
-        if self.env.now < self.env.machines[node].condition.paused_until {
+        if self.env.is_paused(node) {
             return Ok(());
         }
         let Some(linked) = self.linked(node) else { return Ok(()) };

@@ -37,8 +37,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
 
     /// Tells a node that its leader is gone, unless it is paused.
     pub(in crate::replicas) fn tell_leader_gone(&mut self, node: usize, gone: Member) -> Result<(), Breach> {
-        let (now, is_paused) =
-            (self.scene().reading(node), self.env.now < self.env.machines[node].condition.paused_until);
+        let (now, is_paused) = (self.scene().reading(node), self.env.is_paused(node));
         let Some(running) = self.cluster.nodes[node].running_mut().filter(|_| !is_paused) else {
             return Ok(());
         };
@@ -90,7 +89,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// Asks a leader to cancel a change, unless it is paused.
     pub(in crate::replicas) fn cancel_change(&mut self, leader: usize, id: ChangeId) -> Result<(), Breach> {
         let now = self.scene().reading(leader);
-        let is_paused = self.env.now < self.env.machines[leader].condition.paused_until;
+        let is_paused = self.env.is_paused(leader);
         let Some(running) = self.cluster.nodes[leader].running_mut().filter(|_| !is_paused) else {
             return Ok(());
         };

@@ -33,16 +33,11 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     }
 
     /// An operation on an incoming snapshot ends, or the node crashes in it.
-    pub(super) fn receiving_done(
-        &mut self,
-        node: usize,
-        generation: u32,
-        event: Event,
-    ) -> Result<(), Breach> {
-        if !self.env.is_op_over(node, generation, event) || F::holds_receiving(self, node)? {
+    pub(super) fn receiving_done(&mut self, node: usize, generation: u32) -> Result<(), Breach> {
+        if !self.env.is_op_over(node, generation) || F::holds_receiving(self, node)? {
             return Ok(());
         }
-        self.env.count_event(event, generation.into());
+        self.env.count_event(self.env.present, generation.into());
         if F::crashes(self, node, Window::Snapshot)? {
             return Ok(());
         }

@@ -124,7 +124,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
 
     /// Requests this many sessions from a leader, for clients that do not wait for the answers.
     pub(in crate::replicas) fn ask_for_entries(&mut self, node: usize, entries: u64) {
-        if self.env.now < self.env.machines[node].condition.paused_until {
+        if self.env.is_paused(node) {
             return;
         }
         let now = self.scene().reading(node);

@@ -24,11 +24,11 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     }
 
     /// A job is due, or ends. It reads the disk as it is at its end, so its file may be gone.
-    pub(super) fn scrub(&mut self, node: usize, generation: u32, event: Event) -> Result<(), Breach> {
-        if !self.env.is_op_over(node, generation, event) {
+    pub(super) fn scrub(&mut self, node: usize, generation: u32) -> Result<(), Breach> {
+        if !self.env.is_op_over(node, generation) {
             return Ok(());
         }
-        self.env.count_event(event, 0);
+        self.env.count_event(self.env.present, 0);
         let (now, reads) = (Instant(self.env.now), self.env.reads_left(node));
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
         let Some(Scrubbing { scrubber, job }) = running.scrubbing.as_deref_mut() else { return Ok(()) };
@@ -40,7 +40,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         *job = running.replica.poll_scrub(scrubber, now);
         let has_failed = disk.has_failed();
         let next = scrubber.next_tick().map_or_else(|| self.env.disk_time(node, true, 0), |due| due.0);
-        self.env.plan(next, event);
+        self.env.plan(next, self.env.present);
         if let Some(damaged) = damaged {
             running.has_found_damage = true;
             self.tell(Fact::FoundDamage { node, damaged: &damaged, has_failed })?;

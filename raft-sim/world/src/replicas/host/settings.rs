@@ -70,7 +70,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
 
     /// Replaces the settings of a node, if it runs.
     pub(in crate::replicas) fn reconfigure(&mut self, node: usize, config: Config) -> Result<(), Breach> {
-        if self.env.now < self.env.machines[node].condition.paused_until {
+        if self.env.is_paused(node) {
             return Ok(());
         }
         let now = self.scene().reading(node);

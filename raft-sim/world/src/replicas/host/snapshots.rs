@@ -47,11 +47,11 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     }
 
     /// An operation of a snapshot's writing ends, or the node crashes in it.
-    pub(super) fn writing_done(&mut self, node: usize, generation: u32, event: Event) -> Result<(), Breach> {
-        if !self.env.is_op_over(node, generation, event) {
+    pub(super) fn writing_done(&mut self, node: usize, generation: u32) -> Result<(), Breach> {
+        if !self.env.is_op_over(node, generation) {
             return Ok(());
         }
-        self.env.count_event(event, generation.into());
+        self.env.count_event(self.env.present, generation.into());
         if F::crashes(self, node, Window::Snapshot)? {
             return Ok(());
         }
@@ -127,21 +127,15 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.env.plan(at, Event::ReadDone { node: node as u8, generation, read });
     }
 
-    pub(super) fn read_done(
-        &mut self,
-        node: usize,
-        generation: u32,
-        read: u32,
-        event: Event,
-    ) -> Result<(), Breach> {
-        if !self.env.is_op_over(node, generation, event) {
+    pub(super) fn read_done(&mut self, node: usize, generation: u32, read: u32) -> Result<(), Breach> {
+        if !self.env.is_op_over(node, generation) {
             return Ok(());
         }
         if F::holds_read(self, node, read) {
-            self.env.plan(self.env.now + self.env.setup.settings.election_timeout / 8, event);
+            self.env.plan(self.env.now + self.env.setup.settings.election_timeout / 8, self.env.present);
             return Ok(());
         }
-        self.env.count_event(event, read.into());
+        self.env.count_event(self.env.present, read.into());
         let reading = self.cluster.nodes[node].running_mut().and_then(|running| running.reads.remove(&read));
         let has_failed = match reading {
             Some((_, Reading::Restore(job))) => self.restore(node, Some(&job))?,
@@ -215,9 +209,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// A host requests a snapshot, whatever the snapshot policy is.
     pub(in crate::replicas) fn ask_for_snapshot(&mut self, node: usize) -> Result<(), Breach> {
         let is_writing = |running: &Running<'_>| running.writing.is_some();
-        if self.cluster.nodes[node].running().is_none_or(is_writing)
-            || self.env.now < self.env.machines[node].condition.paused_until
-        {
+        if self.cluster.nodes[node].running().is_none_or(is_writing) || self.env.is_paused(node) {
             return Ok(());
         }
         if let Some(running) = self.cluster.nodes[node].running_mut() {
