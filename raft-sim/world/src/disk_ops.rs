@@ -130,18 +130,14 @@ pub fn perform(disk: &mut VirtualDisk, op: &DiskOp) -> Result<(), DiskError> {
 
 /// By how many bytes a full disk is too small for an operation; 0 if it has room.
 pub(crate) fn shortfall(env: &Env, node: usize, op: &DiskOp) -> u64 {
-    env.shortfall(node, room_for(env, node, op))
-}
-
-/// The bytes that an operation adds to a disk.
-fn room_for(env: &Env, node: usize, op: &DiskOp) -> u64 {
-    match op {
+    let added = match op {
         DiskOp::Create { bytes, .. } => *bytes,
         DiskOp::Write { file, offset, bytes } if env.machines[node].disk.is_end(file, *offset) => {
             bytes.len() as u64
         }
         DiskOp::Write { .. } | DiskOp::Sync { .. } | DiskOp::Remove { .. } | DiskOp::SyncDirectory => 0,
-    }
+    };
+    env.shortfall(node, added)
 }
 
 /// The fault that makes an operation fail, if there is one. The operation may then have had a part of its effect.
@@ -199,8 +195,14 @@ pub fn is_sync(op: &DiskOp) -> bool {
     }
 }
 
+/// The end of an operation that begins now.
+pub(crate) fn end_of(env: &mut Env, node: usize, op: Option<&DiskOp>) -> u64 {
+    let bytes = op.map_or(0, |op| bytes_of(&env.machines[node].disk, op));
+    env.disk_time(node, op.is_some_and(is_sync), bytes)
+}
+
 /// How many bytes an operation moves.
-pub(crate) fn bytes_of(disk: &VirtualDisk, op: &DiskOp) -> u64 {
+fn bytes_of(disk: &VirtualDisk, op: &DiskOp) -> u64 {
     match op {
         DiskOp::Create { bytes, .. } => *bytes,
         DiskOp::Write { bytes, .. } => bytes.len() as u64,

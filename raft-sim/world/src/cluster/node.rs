@@ -155,6 +155,13 @@ pub(crate) struct Job {
     pub(crate) next: usize,
 }
 
+impl Job {
+    /// The operation under way.
+    pub(crate) fn op(&self) -> Option<&DiskOp> {
+        self.ops.get(self.next)
+    }
+}
+
 impl<'s> Node<'s> {
     /// A node that was never started.
     pub(crate) fn new(setup: &Spec) -> Node<'s> {

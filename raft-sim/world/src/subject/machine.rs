@@ -11,7 +11,7 @@ use rand_chacha::rand_core::SeedableRng;
 use super::driven::Deed;
 use super::{DiskFailed, DiskOp, Io, Reply};
 use crate::counts::Tally;
-use crate::disk_ops::{bytes_of, describe, interrupt, is_sync, perform, record};
+use crate::disk_ops::{describe, end_of, interrupt, is_sync, perform, record};
 use crate::env::{Crash, Env, Event};
 
 /// The most that a process does in one call. More than this is a loop.
@@ -99,7 +99,7 @@ impl Io<'_> {
         let (env, node) = (&mut *self.env, self.node);
         match (&mut self.rig, op) {
             (Some(rig), _) => env.now + rig.disk_time(env, node, op, self.port.jobs.len()),
-            (None, Some(op)) => env.disk_time(node, is_sync(op), bytes_of(&env.machines[node].disk, op)),
+            (None, Some(_)) => end_of(env, node, op),
             (None, None) => env.now,
         }
     }

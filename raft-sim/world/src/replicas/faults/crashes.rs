@@ -4,7 +4,7 @@ use raft_core::journal::DiskOp;
 use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Host};
-use crate::cluster::node::Process;
+use crate::cluster::node::{Job, Process};
 use crate::counts::Tally;
 use crate::disk::SECTOR;
 use crate::env::Crash;
@@ -21,12 +21,9 @@ pub(super) fn crash_in(host: &mut Host<'_, '_>, node: usize, window: Window) -> 
     let (ppm, is_hot) = match window {
         Window::Action => (crash.action_ppm, one.is_hot()),
         Window::Batch => {
-            let op = one.job.as_ref().and_then(|job| job.ops.get(job.next));
-            let ppm = if matches!(one.process, Process::Recovering(_)) {
-                crash.recovery_ppm
-            } else {
-                crash.disk_ppm
-            };
+            let op = one.job.as_ref().and_then(Job::op);
+            let is_recovering = matches!(one.process, Process::Recovering(_));
+            let ppm = if is_recovering { crash.recovery_ppm } else { crash.disk_ppm };
             (ppm, matches!(op, Some(DiskOp::Write { bytes, .. }) if bytes.len() > SECTOR))
         }
         Window::Snapshot => (crash.disk_ppm, true),

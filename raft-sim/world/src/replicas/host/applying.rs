@@ -3,23 +3,20 @@
 use raft_sim_oracles::failure::Breach;
 
 use super::{Hooks, Host};
-use crate::env::{Crash, Event};
+use crate::env::Event;
 use crate::rules::fact::Fact;
 
 impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// Hands the next work to the applier, if there is one.
     pub(super) fn begin_work(&mut self, node: usize) {
-        let Some(running) = self.cluster.nodes[node].running_mut().filter(|running| running.work.is_none())
-        else {
+        let Some(running) = self.cluster.nodes[node].running_mut() else { return };
+        if running.work.is_some() {
             return;
-        };
-        let Some(is_restore) = running.replica.begin_work() else {
-            return;
-        };
+        }
+        running.work = running.replica.begin_work();
+        let Some(is_restore) = running.work else { return };
         let takes = F::work_takes(self, node, is_restore);
         let (at, generation) = (self.env.now + takes, self.env.machines[node].generation);
-        let Some(running) = self.cluster.nodes[node].running_mut() else { return };
-        running.work = Some(is_restore);
         self.env.plan(at, Event::WorkDone { node: node as u8, generation });
     }
 
@@ -31,34 +28,21 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let Some(is_restore) = running.work.take() else { return Ok(()) };
         self.env.count_event(self.env.present, generation.into());
         self.heal_store(node);
-        let has_failed = if is_restore {
-            self.restore(node, None)?
+        let has_read_failed = if is_restore {
+            Some(self.restore(node, None)?)
         } else {
             self.run_work(node)?;
             let now = self.scene().reading(node);
-            self.cluster.nodes[node]
-                .running_mut()
-                .into_iter()
-                .for_each(|running| running.replica.end_work(now));
-            false
+            if let Some(running) = self.cluster.nodes[node].running_mut() {
+                running.replica.end_work(now);
+            }
+            None
         };
         if self.ends_with_store(node)? {
             return Ok(());
         }
         self.drain(node)?;
-        let Some(reason) =
-            self.cluster.nodes[node].running().and_then(|running| running.replica.stopped().cloned())
-        else {
-            return Ok(());
-        };
-        let reason = &reason;
-        self.tell(Fact::Stops { node, reason })?;
-        self.tell(if is_restore {
-            Fact::StoppedAtRead { node, reason, has_failed }
-        } else {
-            Fact::Stopped { node, reason }
-        })?;
-        self.crash(node, Crash::Kill { down: None })
+        self.end_if_stopped_in_call(node, has_read_failed)
     }
 
     /// The applier does a work that reads no snapshot, unless it has done so. Often its time is up before the end.

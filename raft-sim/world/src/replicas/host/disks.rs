@@ -6,7 +6,7 @@ use raft_sim_oracles::failure::Breach;
 use super::{Cue, Hooks, Host, Window};
 use crate::cluster::node::{Job, Process};
 use crate::counts::Tally;
-use crate::disk_ops::{SEGMENTS, bytes_of, fault_of, interrupt, is_sync, perform, shortfall};
+use crate::disk_ops::{SEGMENTS, end_of, fault_of, interrupt, perform, shortfall};
 use crate::env::{Crash, Event};
 use crate::rules::fact::{Fact, Input};
 use crate::rules::replica::errors;
@@ -21,9 +21,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     pub(super) fn begin_op(&mut self, node: usize) -> Result<(), Breach> {
         let generation = self.env.machines[node].generation;
         let Some(job) = &self.cluster.nodes[node].job else { return Ok(()) };
-        let Some(op) = job.ops.get(job.next) else { return self.job_done(node) };
-        let (syncs, bytes) = (is_sync(op), bytes_of(&self.env.machines[node].disk, op));
-        let at = self.env.disk_time(node, syncs, bytes);
+        let Some(op) = job.op() else { return self.job_done(node) };
+        let at = end_of(self.env, node, Some(op));
         self.env.plan(at, Event::DiskDone { node: node as u8, generation });
         Ok(())
     }
@@ -102,9 +101,16 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.crash(node, Crash::Kill { down: None })
     }
 
-    /// A process ends during the operation that is under way, if there is one.
-    pub(super) fn interrupt_op(&mut self, node: usize) {
-        let job = self.cluster.nodes[node].job.take();
-        job.iter().filter_map(|job| job.ops.get(job.next)).for_each(|op| interrupt(self.env, node, op));
+    /// A process ends during the operations that are under way. Of a snapshot, it leaves a part of the present write.
+    pub(super) fn interrupt_jobs(&mut self, node: usize) {
+        let one = &mut self.cluster.nodes[node];
+        one.job.take().iter().filter_map(Job::op).for_each(|op| interrupt(self.env, node, op));
+        let Some(running) = one.running_mut() else { return };
+        let snapshots = [running.writing.take().map(|writing| writing.job), running.receiving.take()];
+        for job in snapshots.iter().flatten() {
+            if let Some(DiskOp::Write { file, offset, bytes }) = job.op() {
+                self.env.write_part(node, file, *offset, bytes);
+            }
+        }
     }
 }

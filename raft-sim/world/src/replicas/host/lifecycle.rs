@@ -30,9 +30,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             return Ok(());
         }
         self.tell(Fact::Crashes { node })?;
-        self.interrupt_op(node);
-        self.interrupt_writing(node);
-        self.interrupt_receiving(node);
+        self.interrupt_jobs(node);
         self.close_store(node, power);
         if power {
             self.cue(Cue::PowerFails { node })?;

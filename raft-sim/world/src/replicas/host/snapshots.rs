@@ -8,8 +8,8 @@ use raft_sim_oracles::failure::Breach;
 use super::{Cue, Hooks, Host, Window};
 use crate::cluster::node::{Job, Reading, Running, Writing};
 use crate::counts::Tally;
-use crate::disk_ops::{Unreadable, bytes_of, is_sync};
-use crate::env::{Crash, Event};
+use crate::disk_ops::{Unreadable, end_of};
+use crate::env::Event;
 use crate::erased::Frozen;
 use crate::rules::fact::Fact;
 use crate::rules::reads::Reads;
@@ -24,26 +24,13 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let room =
             if self.env.setup.is_on_disk { self.env.choices.pick(self.env.room_stream, &ROOMS) } else { 0 };
         let (ops, written) = job.write(room).map_err(|error| errors::unwritten(node, &error))?;
-        self.tell(Fact::SnapshotBegun {
-            node,
-            ops: &ops,
-            last: job.last(),
-            length: written.meta().length,
-            room,
-        })?;
+        let (last, length) = (job.last(), written.meta().length);
+        self.tell(Fact::SnapshotBegun { node, ops: &ops, last, length, room })?;
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
-        running.writing = Some(Writing { job: Job { ops, next: 0 }, written });
-        self.plan_writing(node);
-        Ok(())
-    }
-
-    fn plan_writing(&mut self, node: usize) {
-        let generation = self.env.machines[node].generation;
-        let writing = self.cluster.nodes[node].running().and_then(|running| running.writing.as_ref());
-        let op = writing.and_then(|writing| writing.job.ops.get(writing.job.next));
-        let bytes = op.map_or(0, |op| bytes_of(&self.env.machines[node].disk, op));
-        let at = self.env.disk_time(node, op.is_some_and(is_sync), bytes);
+        let (at, generation) = (end_of(self.env, node, ops.first()), self.env.machines[node].generation);
         self.env.plan(at, Event::WritingDone { node: node as u8, generation });
+        running.writing = Some(Writing { job: Job { ops, next: 0 }, written });
+        Ok(())
     }
 
     /// An operation of a snapshot's writing ends, or the node crashes in it.
@@ -55,11 +42,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         if F::crashes(self, node, Window::Snapshot)? {
             return Ok(());
         }
-        let Some(mut writing) =
-            self.cluster.nodes[node].running_mut().and_then(|running| running.writing.take())
-        else {
-            return Ok(());
-        };
+        let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
+        let Some(mut writing) = running.writing.take() else { return Ok(()) };
         match (self.end_op(node, &writing.job)?, &writing.job.ops[writing.job.next]) {
             (None, _) => {}
             (Some(Tally::DiskFull), DiskOp::Create { file, bytes }) if self.env.setup.puts_off_snapshots => {
@@ -73,12 +57,13 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             (Some(effect), _) => return self.disk_failed(node, effect),
         }
         writing.job.next += 1;
-        let is_done = writing.job.next == writing.job.ops.len();
+
         let (now, limit) = (self.scene().reading(node), self.scene().snapshot_limit());
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
-        if !is_done {
+        if writing.job.op().is_some() {
+            let at = end_of(self.env, node, writing.job.op());
+            self.env.plan(at, self.env.present);
             running.writing = Some(writing);
-            self.plan_writing(node);
             return Ok(());
         }
         let (before, had_checkpoint) =
@@ -100,17 +85,6 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         }
         self.cue(Cue::SnapshotEnded { node })?;
         self.drain_or_defer(node).map(drop)
-    }
-
-    /// The state that a process leaves if it ends while it writes a snapshot: a part of the present write.
-    pub(super) fn interrupt_writing(&mut self, node: usize) {
-        let Some(writing) = self.cluster.nodes[node].running_mut().and_then(|running| running.writing.take())
-        else {
-            return;
-        };
-        if let Some(DiskOp::Write { file, offset, bytes }) = writing.job.ops.get(writing.job.next) {
-            self.env.write_part(node, file, *offset, bytes);
-        }
     }
 
     /// Starts a read. The data is read when the time is up, from the disk as it is then.
@@ -143,13 +117,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             None => return Ok(()),
         };
         self.drain(node)?;
-        let stopped =
-            self.cluster.nodes[node].running().and_then(|running| running.replica.stopped().cloned());
-        let Some(reason) = stopped else { return Ok(()) };
-        self.tell(Fact::Stops { node, reason: &reason })?;
-        self.tell(Fact::StoppedAtRead { node, reason: &reason, has_failed })?;
         // Data that is read back is checked. Damage ends the process, and its next start repairs it.
-        self.crash(node, Crash::Kill { down: None })
+        self.end_if_stopped_in_call(node, Some(has_failed))
     }
 
     /// Reads a snapshot into the state. Without a job, that is the work of the applier. Returns whether a read failed.
@@ -208,19 +177,15 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
 
     /// A host requests a snapshot, whatever the snapshot policy is.
     pub(in crate::replicas) fn ask_for_snapshot(&mut self, node: usize) -> Result<(), Breach> {
-        let is_writing = |running: &Running<'_>| running.writing.is_some();
-        if self.cluster.nodes[node].running().is_none_or(is_writing) || self.env.is_paused(node) {
+        let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
+        if running.writing.is_some() || self.env.is_paused(node) {
             return Ok(());
         }
-        if let Some(running) = self.cluster.nodes[node].running_mut() {
-            running.replica.take_snapshot();
-            running.put_off = None;
-        }
+        running.replica.take_snapshot();
+        running.put_off = None;
         self.drain(node)?;
-        if self.cluster.nodes[node]
-            .running()
-            .is_some_and(|running| is_writing(running) || running.work.is_some())
-        {
+        let is_busy = |running: &Running<'_>| running.writing.is_some() || running.work.is_some();
+        if self.cluster.nodes[node].running().is_some_and(is_busy) {
             self.note(Fact::SnapshotGranted { node });
         }
         Ok(())

@@ -52,6 +52,22 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.crash(node, Crash::Kill { down: None })
     }
 
+    /// Ends a process that has stopped in a read or in a work of its applier. `has_read_failed` is none if that call read nothing.
+    pub(super) fn end_if_stopped_in_call(
+        &mut self,
+        node: usize,
+        has_read_failed: Option<bool>,
+    ) -> Result<(), Breach> {
+        let Some(running) = self.cluster.nodes[node].running() else { return Ok(()) };
+        let Some(reason) = &running.replica.stopped().cloned() else { return Ok(()) };
+        self.tell(Fact::Stops { node, reason })?;
+        self.tell(match has_read_failed {
+            Some(has_failed) => Fact::StoppedAtRead { node, reason, has_failed },
+            None => Fact::Stopped { node, reason },
+        })?;
+        self.crash(node, Crash::Kill { down: None })
+    }
+
     /// A node does not start from its disk, or has stopped, and says that its version is too old.
     pub(super) fn ask_for_upgrade(&mut self, node: usize, by: StopCause) -> Result<(), Breach> {
         self.tell(Fact::StopExplained { node, by })?;
