@@ -45,6 +45,10 @@ pub(crate) struct Cluster<'s> {
     pub(crate) has_two_histories: bool,
     /// The operator has raised the deployment's limit for snapshots.
     pub(crate) has_raised_limit: bool,
+    /// Nodes start with `recall_timeout` 0.
+    pub(crate) skips_recall: bool,
+    /// Makes snapshots longer.
+    pub(crate) ballast: bytes::Bytes,
     /// In a recorded run: the number in the trace of each message that a link was given, by the hash of its bytes.
     pub(crate) carried: raft_sim_oracles::sorted::Map<u64, u32>,
     /// Of the state machine.

@@ -16,13 +16,14 @@ mod observers;
 use std::rc::Rc;
 
 use closing::{Stages, healing};
-use faults::{Faults, Host, capacity};
+use faults::{Faults, capacity};
 use host::{Cue, State};
-use observers::Observers;
+
 use raft_core::replica::SessionRequest;
 use raft_sim_oracles::failure::Breach;
 
 use crate::clients::{Asker, Context, Request, Servers};
+use crate::cluster::node::Node;
 use crate::cluster::phase::{Phase, Stage};
 use crate::env::{Crash, Env, Event};
 use crate::erased::Program;
@@ -34,30 +35,20 @@ use crate::world::{Findings, Hosts};
 /// The replicas of a run, with their host, their faults and their rules.
 #[derive(Clone, Debug)]
 pub(crate) struct Replicas<'s> {
-    state: State<'s>,
-    faults: Faults<'s>,
+    state: State<'s, Faults<'s>>,
     stages: Stages,
-    observers: Observers,
 }
 
 impl<'s> Replicas<'s> {
     /// Initialises the directory of each node.
     pub(crate) fn new(env: &mut Env, program: Rc<dyn Program + 's>) -> Replicas<'s> {
-        Replicas {
-            state: State::new(env, program),
-            faults: Faults::new(env),
-            stages: Stages::new(&mut env.choices),
-            observers: Observers::new(env.machines.len()),
-        }
+        let faults = Faults::new(env);
+        Replicas { state: State::new(env, program, faults), stages: Stages::new(&mut env.choices) }
     }
 
     /// A hash over all that the code under test keeps in memory.
     pub(crate) fn memory(&self) -> u64 {
         self.state.memory()
-    }
-
-    fn host<'a>(&'a mut self, context: &'a mut Context<'_, 's>) -> Host<'a, 's> {
-        self.state.host(context.env, context.clients, &mut self.faults, &mut self.observers)
     }
 }
 
@@ -75,7 +66,7 @@ impl Servers for Replicas<'_> {
     }
 
     fn note_attempt(&mut self, asker: Asker, request: Option<SessionRequest>) -> u64 {
-        self.observers.rules.outcomes.attempt(asker, request)
+        self.state.observers.rules.outcomes.attempt(asker, request)
     }
 }
 
@@ -89,11 +80,11 @@ impl<'s> Processes<'s> for Replicas<'s> {
     }
 
     fn crash(&mut self, context: &mut Context<'_, 's>, node: usize, crash: Crash) -> Result<(), Breach> {
-        self.host(context).crash(node, crash)
+        self.state.host(context).crash(node, crash)
     }
 
     fn clock_jumped(&mut self, context: &mut Context<'_, 's>, node: usize) -> Result<(), Breach> {
-        let mut host = self.host(context);
+        let mut host = self.state.host(context);
         host.excuse_office(node);
         // Ticks that were planned by the old clock are late now.
         host.drain(node)
@@ -101,21 +92,21 @@ impl<'s> Processes<'s> for Replicas<'s> {
 
     fn strike(&mut self, context: &mut Context<'_, 's>, number: u32, fault: &Fault) -> Result<(), Breach> {
         let (duration, until) = (fault.duration, context.env.now + fault.duration);
-        self.host(context).cue(Cue::Begins { what: &fault.what, number, duration, until })
+        self.state.host(context).cue(Cue::Begins { what: &fault.what, number, duration, until })
     }
 }
 
 impl<'s> Hosts<'s> for Replicas<'s> {
     fn begin(&mut self, context: &mut Context<'_, 's>) {
-        self.host(context).cue(Cue::Deployed).expect("no process runs yet, so no rule can be broken");
+        self.state.host(context).cue(Cue::Deployed).expect("no process runs yet, so no rule can be broken");
     }
 
     fn begin_event(&mut self) {
-        self.observers.begin_event();
+        self.state.observers.watch.marks.begin_event();
     }
 
     fn start(&mut self, context: &mut Context<'_, 's>, node: usize) -> Result<(), Breach> {
-        self.host(context).start(node)
+        self.state.host(context).start(node)
     }
 
     fn listens(&self, node: usize) -> bool {
@@ -123,7 +114,7 @@ impl<'s> Hosts<'s> for Replicas<'s> {
     }
 
     fn receive(&mut self, context: &mut Context<'_, 's>, node: usize, packet: u32) -> Result<(), Breach> {
-        self.host(context).receive(node, packet)
+        self.state.host(context).receive(node, packet)
     }
 
     fn request(
@@ -132,15 +123,15 @@ impl<'s> Hosts<'s> for Replicas<'s> {
         node: usize,
         request: Request<'s>,
     ) -> Result<(), Breach> {
-        self.host(context).take_request(node, request)
+        self.state.host(context).take_request(node, request)
     }
 
     fn handle(&mut self, context: &mut Context<'_, 's>, event: Event) -> Result<(), Breach> {
-        self.host(context).handle(event)
+        self.state.host(context).handle(event)
     }
 
     fn look(&mut self, context: &mut Context<'_, 's>) -> Result<(), Breach> {
-        let mut host = self.host(context);
+        let mut host = self.state.host(context);
         host.note(Fact::Listened);
         capacity::enlarge_disks(&mut host);
         host.retry_snapshots()?;
@@ -149,11 +140,11 @@ impl<'s> Hosts<'s> for Replicas<'s> {
     }
 
     fn heal(&mut self, context: &mut Context<'_, 's>) -> Result<(), Breach> {
-        healing::heal(&mut self.host(context))
+        healing::heal(&mut self.state.host(context))
     }
 
     fn has_settled(&mut self, context: &mut Context<'_, 's>) -> Result<bool, Breach> {
-        let mut host = self.state.host(context.env, context.clients, &mut self.faults, &mut self.observers);
+        let mut host = self.state.host(context);
         let has_settled = closing::advance_closing(&mut host, &mut self.stages)?;
         if has_settled {
             host.tell(Fact::Finished)?;
@@ -162,22 +153,20 @@ impl<'s> Hosts<'s> for Replicas<'s> {
     }
 
     fn has_wake_up_after(&self, span: u64) -> bool {
-        self.state
-            .cluster()
-            .nodes
-            .iter()
-            .any(|node| node.running().is_some_and(|it| it.replica.wakes_in() > Some(span)))
+        let mut running = self.state.cluster().nodes.iter().filter_map(Node::running);
+        running.any(|running| running.replica.wakes_in() > Some(span))
     }
 
     fn pass_idle_time(&mut self, context: &mut Context<'_, 's>) -> bool {
-        self.host(context).pass_quiet_time()
+        self.state.host(context).pass_quiet_time()
     }
 
     fn excuses(&mut self, context: &mut Context<'_, 's>, breach: &Breach) -> bool {
-        self.host(context).excuses(breach)
+        self.state.host(context).excuses(breach)
     }
 
     fn findings(self, env: &mut Env) -> Findings {
-        self.observers.findings(env, &self.state.cluster().phase)
+        let phase = self.state.cluster().phase.clone();
+        self.state.observers.findings(env, &phase)
     }
 }

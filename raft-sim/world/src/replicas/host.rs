@@ -31,11 +31,11 @@ use std::rc::Rc;
 use raft_core::{Configuration, Epoch, Incarnation, Member, NodeId};
 use raft_sim_oracles::failure::Breach;
 use raft_sim_oracles::oracle::Oracles;
-use settings::Overrides;
+
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::observers::Observers;
-use crate::clients::Clients;
+use crate::clients::{Clients, Context};
 use crate::cluster::changes::OpenChanges;
 use crate::cluster::node::{Node, Process, initialised};
 use crate::cluster::phase::Phase;
@@ -58,9 +58,10 @@ pub(super) const ABSENT: u64 = 100;
 
 /// What the host keeps from one event to the next.
 #[derive(Clone, Debug)]
-pub(super) struct State<'s> {
+pub(super) struct State<'s, F> {
     cluster: Cluster<'s>,
-    overrides: Overrides,
+    faults: F,
+    pub(super) observers: Observers,
     /// Starts replicas with the empty state machine.
     program: Rc<dyn Program + 's>,
 }
@@ -72,7 +73,7 @@ pub(super) struct Host<'a, 's, F> {
     pub(super) faults: &'a mut F,
     cluster: &'a mut Cluster<'s>,
     observers: &'a mut Observers,
-    overrides: &'a mut Overrides,
+
     program: &'a (dyn Program + 's),
     release: release::Running,
 }
@@ -87,9 +88,9 @@ pub(super) fn address_of(member: Member, setup: &Spec) -> String {
     format!("{:0>1$}", format!("10.0.0.{}:7000", member.id.0), setup.address_bytes as usize)
 }
 
-impl<'s> State<'s> {
+impl<'s, F> State<'s, F> {
     /// Initialises the directory of each node.
-    pub(super) fn new(env: &mut Env, program: Rc<dyn Program + 's>) -> State<'s> {
+    pub(super) fn new(env: &mut Env, program: Rc<dyn Program + 's>, faults: F) -> Self {
         let Env { setup, machines, .. } = env;
         let (voters, count) = (usize::from(setup.voters), usize::from(setup.nodes()));
         let members: Vec<Member> = (1..=count as u64).map(first_member).collect();
@@ -124,9 +125,11 @@ impl<'s> State<'s> {
             has_diverged: false,
             has_two_histories: false,
             has_raised_limit: false,
+            skips_recall: false,
+            ballast: filler(setup.state_bytes),
             release: if has_releases { Release::Earlier } else { Release::Only },
         };
-        State { cluster, overrides: Overrides::new(setup), program }
+        State { cluster, faults, observers: Observers::new(count), program }
     }
 
     pub(super) fn cluster(&self) -> &Cluster<'s> {
@@ -143,16 +146,10 @@ impl<'s> State<'s> {
         xxh3_64(self.cluster.nodes.iter().map(text).collect::<String>().as_bytes())
     }
 
-    pub(super) fn host<'a, F>(
-        &'a mut self,
-        env: &'a mut Env,
-        clients: &'a mut Clients<'s>,
-        faults: &'a mut F,
-        observers: &'a mut Observers,
-    ) -> Host<'a, 's, F> {
-        let State { cluster, overrides, program } = self;
+    pub(super) fn host<'a>(&'a mut self, context: &'a mut Context<'_, 's>) -> Host<'a, 's, F> {
+        let (State { cluster, faults, observers, program }, Context { env, clients }) = (self, context);
         let release = release::Running::new(cluster.release);
-        Host { env, clients, faults, cluster, observers, overrides, program: &**program, release }
+        Host { env, clients, faults, cluster, observers, program: &**program, release }
     }
 }
 
@@ -204,12 +201,12 @@ impl<'a, 's, F: Hooks<'s>> Host<'a, 's, F> {
 
     /// Whether the exemption `short-timeout` covers all rules of progress.
     pub(super) fn has_short_timeout(&self) -> bool {
-        self.observers.has_short_timeout()
+        self.observers.excuses.is_advised
     }
 
     /// Whether an exemption would cover that the cluster never converges.
     pub(super) fn is_broken(&self) -> bool {
-        let has_no_leader = self.observers.may_lack_quorum() && self.cluster.leader().is_none();
+        let has_no_leader = self.observers.excuses.is_quorum_lost && self.cluster.leader().is_none();
         self.cluster.has_two_histories
             || (has_no_leader && !self.scene().can_elect_among(self.scene().reachable()))
     }

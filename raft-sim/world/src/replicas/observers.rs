@@ -42,9 +42,9 @@ use crate::world::Findings;
 #[derive(Clone, Debug)]
 pub(super) struct Observers {
     pub(super) rules: Rules,
-    excuses: Excuses,
+    pub(super) excuses: Excuses,
     rollbacks: Rollbacks,
-    watch: Watch,
+    pub(super) watch: Watch,
 }
 
 /// The observers while they see a fact.
@@ -73,23 +73,6 @@ impl Observers {
     ) -> Audit<'a, 's> {
         let Observers { rules, excuses, rollbacks, watch } = self;
         Audit { env, clients, cluster, rules, excuses, rollbacks, watch }
-    }
-
-    pub(super) fn begin_event(&mut self) {
-        self.watch.marks.begin_event();
-    }
-
-    /// Whether a node is receiving a snapshot of ten and more pieces.
-    pub(super) fn is_in_long_transfer(&self, node: usize) -> bool {
-        self.watch.is_in_long_transfer(node)
-    }
-
-    pub(super) fn has_short_timeout(&self) -> bool {
-        self.excuses.is_advised
-    }
-
-    pub(super) fn may_lack_quorum(&self) -> bool {
-        self.excuses.is_quorum_lost
     }
 
     /// The run is over.

@@ -114,6 +114,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let before = running.replica.raft().standing();
         let result = running.replica.handle_message(now, envelope.clone());
         self.tell_often(Fact::Took { node, from, envelope, result: &result, before: &before })?;
-        Ok(matches!(envelope.message, Message::SnapshotChunk(_)) && self.observers.is_in_long_transfer(node))
+        let is_piece = matches!(envelope.message, Message::SnapshotChunk(_));
+        Ok(is_piece && self.observers.watch.is_in_long_transfer(node))
     }
 }

@@ -57,7 +57,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     pub(super) fn prepare_state(&mut self, node: usize) {
         if let Some(running) = self.cluster.nodes[node].running_mut() {
             running.replica.observations_mut().digest_every(self.env.setup.scale);
-            running.replica.observations_mut().fill(self.overrides.ballast.clone());
+            running.replica.observations_mut().fill(self.cluster.ballast.clone());
         }
     }
 

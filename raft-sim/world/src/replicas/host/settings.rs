@@ -8,22 +8,6 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Hooks, Host};
 use crate::rules::fact::Fact;
-use crate::swarm::Spec;
-
-/// What has changed for all nodes since the run began.
-#[derive(Clone, Debug)]
-pub(super) struct Overrides {
-    /// Nodes start with `recall_timeout` 0.
-    skips_recall: bool,
-    /// Makes snapshots longer.
-    pub(super) ballast: Bytes,
-}
-
-impl Overrides {
-    pub(super) fn new(setup: &Spec) -> Overrides {
-        Overrides { skips_recall: false, ballast: filler(setup.state_bytes) }
-    }
-}
 
 /// So many bytes that mean nothing.
 pub(in crate::replicas) fn filler(bytes: u64) -> Bytes {
@@ -42,7 +26,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         if self.env.is_closing() {
             config.raft.catch_up_timeout = Config::default().catch_up_timeout;
         }
-        if self.overrides.skips_recall {
+        if self.cluster.skips_recall {
             config.raft.recall_timeout = Span(0);
         }
         if self.env.setup.varied >> node & 1 == 1 {
@@ -59,12 +43,12 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
 
     /// From now on, nodes start without the rollback check.
     pub(in crate::replicas) fn skip_recall(&mut self) {
-        self.overrides.skips_recall = true;
+        self.cluster.skips_recall = true;
     }
 
     /// From now on, snapshots have so many bytes of ballast.
     pub(in crate::replicas) fn set_ballast(&mut self, bytes: u64) {
-        self.overrides.ballast = filler(bytes);
+        self.cluster.ballast = filler(bytes);
         (0..self.cluster.nodes.len()).for_each(|node| self.prepare_state(node));
     }
 

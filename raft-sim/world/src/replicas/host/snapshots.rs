@@ -90,8 +90,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// Starts a read. The data is read when the time is up, from the disk as it is then.
     pub(super) fn start_reading(&mut self, node: usize, reading: Reading) {
         let generation = self.env.machines[node].generation;
-        let state_bytes =
-            matches!(reading, Reading::Restore(_)).then_some(self.overrides.ballast.len() as u64);
+        let state_bytes = matches!(reading, Reading::Restore(_)).then_some(self.cluster.ballast.len() as u64);
         let at = F::read_ends(self, node, state_bytes);
         let Some(running) = self.cluster.nodes[node].running_mut() else { return };
         running.last_read += 1;

@@ -39,13 +39,13 @@ fn is_of_sessions(Breach { oracle, .. }: &Breach, oracles: &Oracles) -> bool {
 
 /// What has struck a run.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Excuses {
+pub(in crate::replicas) struct Excuses {
     /// From now on only the rules [`OF_ONE_NODE`] hold.
     all: Option<Exemption>,
     /// The cluster may have lost its quorum.
-    pub(super) is_quorum_lost: bool,
+    pub(in crate::replicas) is_quorum_lost: bool,
     /// A node has said that a timeout is too short.
-    pub(super) is_advised: bool,
+    pub(in crate::replicas) is_advised: bool,
 }
 
 impl Audit<'_, '_> {
