@@ -35,15 +35,12 @@ impl Debug for Value<'_> {
 /// Turns one type into values and back.
 pub(crate) struct Slot<T>(Rc<Cell<Option<T>>>);
 
-impl<T: Clone> Slot<T> {
+impl<'s, T: Clone + 's> Slot<T> {
     fn new() -> Slot<T> {
         Slot(Rc::default())
     }
 
-    pub(crate) fn wrap<'s>(&self, content: T) -> Value<'s>
-    where
-        T: 's,
-    {
+    pub(crate) fn wrap(&self, content: T) -> Value<'s> {
         let slot = Rc::clone(&self.0);
         Value(Rc::new(move || slot.set(Some(content.clone()))))
     }
@@ -67,41 +64,25 @@ pub(crate) struct Desk<S: Machine> {
     states: RefCell<Vec<S>>,
 }
 
-impl<S: Machine> Desk<S> {
+impl<'s, S: Machine + 's> Desk<S> {
     pub(crate) fn new(mut prototype: S) -> Rc<Desk<S>> {
         let has_store = prototype.store().is_some();
         let (commands, queries, responses, answers) = (Slot::new(), Slot::new(), Slot::new(), Slot::new());
-        Rc::new(Desk {
-            commands,
-            queries,
-            responses,
-            answers,
-            prototype,
-            has_store,
-            states: RefCell::default(),
-        })
+        let states = RefCell::default();
+        Rc::new(Desk { commands, queries, responses, answers, prototype, has_store, states })
     }
 
     /// The clients' side of the run.
-    pub(crate) fn workload<'s>(self: &Rc<Self>, workload: impl Workload<S> + 's) -> Box<dyn AnyWorkload + 's>
-    where
-        S: 's,
-    {
+    pub(crate) fn workload(self: &Rc<Self>, workload: impl Workload<S> + 's) -> Box<dyn AnyWorkload + 's> {
         Box::new(Typed { inner: workload, desk: Rc::clone(self) })
     }
 
     /// The replicas' side of the run.
-    pub(crate) fn program<'s>(self: &Rc<Self>) -> Rc<dyn Program + 's>
-    where
-        S: 's,
-    {
+    pub(crate) fn program(self: &Rc<Self>) -> Rc<dyn Program + 's> {
         Rc::new(Typed { inner: (), desk: Rc::clone(self) })
     }
 
-    fn wrap_ask<'s>(&self, ask: workload::AskOf<S>) -> AskOf<'s>
-    where
-        S: 's,
-    {
+    fn wrap_ask(&self, ask: workload::AskOf<S>) -> AskOf<'s> {
         match ask {
             Ask::Command(command) => Ask::Command(self.commands.wrap(command)),
             Ask::Query(query) => Ask::Query(self.queries.wrap(query)),

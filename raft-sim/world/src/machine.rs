@@ -89,14 +89,15 @@ pub(crate) struct Observed<S> {
 pub(crate) struct Observations {
     head: Head,
     /// The ballast of snapshots, if it is the longer one.
-    filler: Bytes,
+    pub(crate) filler: Bytes,
     applied: Vec<Applied>,
     /// The entries that have moved the time since the last command.
     idle_entries: u64,
     /// The run waits for the cluster to come to rest.
     pub(crate) is_resting: bool,
-    /// The oracles get the digest after each entry whose index is a multiple of this. 0 counts as 1.
-    digest_every: u64,
+    /// The oracles get the digest after each entry whose index is a multiple of this, since the digest of a long state takes its time.
+    /// 0 counts as 1.
+    pub(crate) digest_every: u64,
     /// The simulator's store, if the state is in it.
     pub(crate) model: Option<Box<Model>>,
 }
@@ -105,16 +106,6 @@ impl Observations {
     /// For an empty state, which keeps the time if it has a timer.
     pub(crate) fn new(timer: Option<Timer>) -> Observations {
         Observations { head: Head { timer, ..Head::default() }, ..Observations::default() }
-    }
-
-    /// A digest of a long state takes its time, so there are fewer of them.
-    pub(crate) fn digest_every(&mut self, entries: u64) {
-        self.digest_every = entries;
-    }
-
-    /// Snapshots are at least so long from now on.
-    pub(crate) fn fill(&mut self, filler: Bytes) {
-        self.filler = filler;
     }
 
     /// The digest of the state is wrong from now on.

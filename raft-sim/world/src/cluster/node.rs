@@ -15,7 +15,7 @@ use crate::store::{Disk, Remains};
 use crate::swarm::Spec;
 
 /// One node.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Node<'s> {
     /// That of its last process.
     pub(crate) election_timeout: u64,
@@ -50,9 +50,10 @@ pub(crate) struct Node<'s> {
 }
 
 /// The process of a node.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) enum Process<'s> {
     /// There is none.
+    #[default]
     Down,
     /// It reads and repairs its disk.
     Recovering(Box<Recovery>),
@@ -165,25 +166,7 @@ impl Job {
 impl<'s> Node<'s> {
     /// A node that was never started.
     pub(crate) fn new(setup: &Spec) -> Node<'s> {
-        Node {
-            election_timeout: setup.settings.election_timeout,
-            process: Process::Down,
-            job: None,
-
-            damaged: false,
-            rot_unread: false,
-            rotten: Vec::new(),
-            abstained: false,
-            was_full: false,
-            was_set_back: false,
-            repeats_boots: false,
-            started: false,
-            store: Remains::default(),
-            store_disk: None,
-            has_lost_store: false,
-            has_lost_log: false,
-            lacks_state: None,
-        }
+        Node { election_timeout: setup.settings.election_timeout, ..Node::default() }
     }
 
     pub(crate) fn running(&self) -> Option<&Running<'s>> {
@@ -226,8 +209,7 @@ pub(crate) fn initialised(
     let mut disk = VirtualDisk::default();
     let identity = Identity { cluster: ClusterId(setup.seed | 1), epoch, member };
     for op in journal::initialise(identity, founding) {
-        let done = disk_ops::perform(&mut disk, &op);
-        done.expect("a fresh disk takes what initialising asks for");
+        disk_ops::perform(&mut disk, &op).expect("a fresh disk takes what initialising asks for");
     }
     disk
 }

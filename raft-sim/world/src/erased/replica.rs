@@ -53,6 +53,7 @@ pub(crate) enum Home {
 }
 
 /// A replica, and what its host keeps beside it.
+#[derive(Clone)]
 struct Hosted<S: Machine> {
     replica: Replica<Observed<S>>,
     applier: Option<Applier<Observed<S>>>,
@@ -242,11 +243,7 @@ impl<S: Machine> AnyReplica for Typed<S, Hosted<S>> {
     where
         Self: 's,
     {
-        let Hosted { replica, applier, work, worked, .. } = &self.inner;
-        let (replica, applier, work, worked) =
-            (replica.clone(), applier.clone(), work.clone(), worked.clone());
-        let inner = Hosted { replica, applier, work, worked, ..self.inner };
-        Box::new(Typed { inner, desk: Rc::clone(&self.desk) })
+        Box::new(self.clone())
     }
 
     fn poll_action<'s>(&mut self) -> Option<Action<'s>>
@@ -283,11 +280,8 @@ impl<S: Machine> AnyReplica for Typed<S, Hosted<S>> {
         command: Padded<Value<'_>>,
     ) -> Ticket {
         let Padded { command, attempt, padding } = command;
-        self.inner.replica.propose(
-            now,
-            request,
-            Padded { command: self.desk.commands.content(&command), attempt, padding },
-        )
+        let command = self.desk.commands.content(&command);
+        self.inner.replica.propose(now, request, Padded { command, attempt, padding })
     }
 
     fn query(&mut self, now: Instant, query: &Value<'_>) -> Ticket {
@@ -309,11 +303,8 @@ impl<S: Machine> AnyReplica for Typed<S, Hosted<S>> {
     fn run_work(&mut self, disk: &dyn Directory, mut steps: u64) {
         let Some((applier, work)) = self.inner.applier.as_mut().zip(self.inner.work.take()) else { return };
         let mut is_time_up = || steps.checked_sub(1).map(|left| steps = left).is_none();
-        self.inner.worked = Some(applier.run(
-            work,
-            &mut |file, offset, bytes| disk.read(file, offset, bytes),
-            &mut is_time_up,
-        ));
+        let mut read = |file: &str, offset, bytes| disk.read(file, offset, bytes);
+        self.inner.worked = Some(applier.run(work, &mut read, &mut is_time_up));
     }
 
     fn end_work(&mut self, now: Instant) {

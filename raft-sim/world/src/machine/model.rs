@@ -48,7 +48,7 @@ impl Failing {
 }
 
 /// The store of a process.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Model {
     /// After the last batch.
     pub(crate) stored: Stored,
@@ -63,15 +63,7 @@ pub(crate) struct Model {
 
 impl Model {
     pub(crate) fn new(kept: Kept, failing: Option<Failing>) -> Model {
-        Model {
-            stored: kept.stored.clone(),
-            synced: kept,
-            unsynced: None,
-            failing,
-            is_in_batch: false,
-            misuse: None,
-            has_failed: false,
-        }
+        Model { stored: kept.stored.clone(), synced: kept, failing, ..Model::default() }
     }
 
     pub(crate) fn commit(&mut self, mark: &Mark, state: impl FnOnce() -> Bytes) -> Result<(), StoreError> {

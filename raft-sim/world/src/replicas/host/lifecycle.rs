@@ -12,7 +12,7 @@ use super::{Cue, Hooks, Host};
 use crate::cluster::node::{Job, Process, Running, initialised};
 use crate::disk::VirtualDisk;
 use crate::disk_ops::Unreadable;
-use crate::env::{Crash, Event};
+use crate::env::Crash;
 use crate::erased::Remembered;
 use crate::machine::timer::Timer;
 use crate::rules::fact::{Fact, StopCause};
@@ -44,20 +44,14 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// A node that was kept down starts.
     pub(in crate::replicas) fn bring_up(&mut self, node: usize) {
         self.env.machines[node].condition.abandoned = false;
-        let generation = self.env.machines[node].generation;
-        self.env.plan(self.env.now + 1, Event::Start { node: node as u8, generation });
-    }
-
-    /// The timer of an empty state, if the state keeps the time.
-    pub(in crate::replicas) fn timer(&self) -> Option<Timer> {
-        self.env.setup.wakes_after.map(Timer::new)
+        self.env.plan_start(node, 1);
     }
 
     /// Tells a new state what no snapshot has.
     pub(super) fn prepare_state(&mut self, node: usize) {
         if let Some(running) = self.cluster.nodes[node].running_mut() {
-            running.replica.observations_mut().digest_every(self.env.setup.scale);
-            running.replica.observations_mut().fill(self.cluster.ballast.clone());
+            running.replica.observations_mut().digest_every = self.env.setup.scale;
+            running.replica.observations_mut().filler = self.cluster.ballast.clone();
         }
     }
 
@@ -131,7 +125,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let seed = self.env.setup.seed ^ u64::from(self.env.machines[node].generation) << 32;
         let (is_whole, home) =
             (restored.snapshot().is_some_and(|snapshot| snapshot.length > 0), self.home(node));
-        let replica = match self.program.start(config, (journal, restored), now, seed, home, self.timer()) {
+        let timer = self.env.setup.wakes_after.map(Timer::new);
+        let replica = match self.program.start(config, (journal, restored), now, seed, home, timer) {
             Ok(replica) => replica,
             Err(error) => return self.start_again(node, &error),
         };
