@@ -84,13 +84,8 @@ impl Disk {
     /// # Errors
     /// This and all other methods: a fault has struck, the process has ended, or a file that is named does not exist.
     pub fn create(&self, file: &str) -> io::Result<()> {
-        self.change(
-            |_| Operation::Growth,
-            |files| {
-                files.create(file, 0);
-                Ok(())
-            },
-        )
+        self.begin(|_| Operation::Growth)?.files.create(file, 0);
+        Ok(())
     }
 
     /// The names of all files, in order.
@@ -132,7 +127,8 @@ impl Disk {
             return Err(ErrorKind::FileTooLarge.into());
         }
         let grows = |files: &VirtualDisk| files.read(file).is_some_and(|bytes| length > bytes.len() as u64);
-        self.change(|files| Operation::write(grows(files)), |files| files.set_len(file, length as usize))
+        let mut state = self.begin(|files| Operation::write(grows(files)))?;
+        state.files.set_len(file, length as usize).map_err(missing)
     }
 
     /// Makes the bytes and the length of a file durable, but not its name. After a failure, a later sync still writes them.
@@ -141,39 +137,32 @@ impl Disk {
             (Some(durable), Some(written)) if durable.len() < written.len() => Operation::SyncOfGrowth,
             _ => Operation::Sync,
         };
-        self.change(operation, |files| files.settle_length(file).and_then(|()| files.sync(file)))
+        let mut state = self.begin(operation)?;
+        state.files.settle_length(file).and_then(|()| state.files.sync(file)).map_err(missing)
     }
 
     /// Gives a file another name, in the place of one with that name.
     pub fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        self.change(|_| Operation::Other, |files| files.rename(from, to))
+        self.begin(|_| Operation::Other)?.files.rename(from, to).map_err(missing)
     }
 
     /// Removes a file.
     pub fn remove(&self, file: &str) -> io::Result<()> {
-        self.change(|_| Operation::Other, |files| files.remove(file))
+        self.begin(|_| Operation::Other)?.files.remove(file).map_err(missing)
     }
 
     /// Makes all names durable.
     pub fn sync_directory(&self) -> io::Result<()> {
-        self.change(
-            |_| Operation::Sync,
-            |files| {
-                files.sync_directory();
-                Ok(())
-            },
-        )
+        self.begin(|_| Operation::Sync)?.files.sync_directory();
+        Ok(())
     }
 
-    fn change(
-        &self,
-        operation: impl FnOnce(&VirtualDisk) -> Operation,
-        perform: impl FnOnce(&mut VirtualDisk) -> Result<(), DiskError>,
-    ) -> io::Result<()> {
+    /// Locks the disk for an operation that changes it, unless a fault strikes that operation.
+    fn begin(&self, operation: impl FnOnce(&VirtualDisk) -> Operation) -> io::Result<MutexGuard<'_, State>> {
         let mut state = self.alive()?;
         let operation = operation(&state.files);
         state.operate(operation)?;
-        perform(&mut state.files).map_err(missing)
+        Ok(state)
     }
 
     fn alive(&self) -> io::Result<MutexGuard<'_, State>> {
