@@ -71,9 +71,7 @@ impl Kept {
         };
         keep(queue, most, out);
     }
-}
 
-impl Kept {
     /// Discards everything from one sender.
     pub(super) fn forget(&mut self, sender: usize) {
         let Kept { votes, others, forwards, old_votes, old_others, rounds, old_rounds, of_earlier_boot } =
@@ -105,22 +103,18 @@ impl Network {
         }
     }
 
-    /// Delivers old answers to a node again: votes, or all others. Calls `deliver(packet)` for each.
-    pub(crate) fn answer_again(&mut self, to: usize, votes: bool, deliver: &mut dyn FnMut(u32)) {
-        let Some(kept) = self.kept.get_mut(to) else { return };
+    /// Delivers old answers to a node again: votes, or all others. Returns their packets.
+    pub(crate) fn answer_again(&mut self, to: usize, votes: bool) -> Vec<u32> {
+        let Some(kept) = self.kept.get_mut(to) else { return Vec::new() };
         let old = std::mem::take(if votes { &mut kept.old_votes } else { &mut kept.old_others });
-        self.deliver_again(to, old, Tally::AnsweredAgain, deliver);
+        self.deliver_again(to, old, Tally::AnsweredAgain)
     }
 
-    /// Delivers the old answers to a heartbeat of this round to a node again. Calls `deliver(packet)` for each.
-    pub(crate) fn round_again(&mut self, to: usize, round: u64, deliver: &mut dyn FnMut(u32)) {
-        let Some(kept) = self.kept.get_mut(to) else { return };
-        let (same, others) =
-            std::mem::take(&mut kept.old_rounds).into_iter().partition(|(of, _)| *of == round);
-        kept.old_rounds = others;
-        let same: Vec<(u64, KeptDatagram)> = same;
-        let old = same.into_iter().map(|(_, datagram)| datagram).collect();
-        self.deliver_again(to, old, Tally::AnsweredAgain, deliver);
+    /// Delivers the old answers to a heartbeat of this round to a node again. Returns their packets.
+    pub(crate) fn round_again(&mut self, to: usize, round: u64) -> Vec<u32> {
+        let Some(kept) = self.kept.get_mut(to) else { return Vec::new() };
+        let old = kept.old_rounds.extract_if(.., |(of, _)| *of == round).map(|(_, old)| old).collect();
+        self.deliver_again(to, old, Tally::AnsweredAgain)
     }
 
     /// A node restarts. The answers to its reads can be delivered again in its new boot.
@@ -131,27 +125,22 @@ impl Network {
         }
     }
 
-    /// Delivers the leader's answers to reads of an earlier boot of a node. Calls `deliver(packet)` for each.
-    pub(crate) fn earlier_boot_again(&mut self, to: usize, deliver: &mut dyn FnMut(u32)) {
-        let Some(kept) = self.kept.get_mut(to) else { return };
+    /// Delivers the leader's answers to reads of an earlier boot of a node. Returns their packets.
+    pub(crate) fn earlier_boot_again(&mut self, to: usize) -> Vec<u32> {
+        let Some(kept) = self.kept.get_mut(to) else { return Vec::new() };
         let old = std::mem::take(&mut kept.of_earlier_boot);
-        self.deliver_again(to, old, Tally::AnsweredAgain, deliver);
+        self.deliver_again(to, old, Tally::AnsweredAgain)
     }
 
-    /// Delivers the last pieces of snapshots to a node again, in order. Calls `deliver(packet)` for each.
-    pub(crate) fn snapshot_again(&mut self, to: usize, deliver: &mut dyn FnMut(u32)) {
-        let Some(pieces) = self.pieces.get_mut(to) else { return };
+    /// Delivers the last pieces of snapshots to a node again, in order. Returns their packets.
+    pub(crate) fn snapshot_again(&mut self, to: usize) -> Vec<u32> {
+        let Some(pieces) = self.pieces.get_mut(to) else { return Vec::new() };
         let old = std::mem::take(pieces);
-        self.deliver_again(to, old, Tally::SnapshotAgain, deliver);
+        self.deliver_again(to, old, Tally::SnapshotAgain)
     }
 
-    fn deliver_again(
-        &mut self,
-        to: usize,
-        old: VecDeque<KeptDatagram>,
-        effect: Tally,
-        deliver: &mut dyn FnMut(u32),
-    ) {
+    fn deliver_again(&mut self, to: usize, old: VecDeque<KeptDatagram>, effect: Tally) -> Vec<u32> {
+        let mut packets = Vec::new();
         for KeptDatagram { from, kind, generation, message, bytes } in old {
             let order = self.links[from * self.nodes + to].sent;
             let held = Some(effect);
@@ -159,7 +148,8 @@ impl Network {
             let duplicate = true;
             let packet =
                 Packet { from, to, kind, generation, order, duplicate, held, message, ..Packet::default() };
-            deliver(self.store(packet, &bytes));
+            packets.push(self.store(packet, &bytes));
         }
+        packets
     }
 }

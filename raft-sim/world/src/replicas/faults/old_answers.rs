@@ -166,36 +166,34 @@ fn answer_question_again(host: &mut Host<'_, '_>, node: usize, message: &Message
     if host.env.is_closing() {
         return;
     }
-    let mut packets = Vec::new();
-    if let Message::Heartbeat(heartbeat) | Message::Quiesce(heartbeat) = message {
-        let again =
-            host.faults.old_answers.active.filter(|again| again.node == node && again.step != Step::Deposed);
-        if again.is_some_and(|again| again.generation == host.env.machines[node].generation) {
-            host.env.network.round_again(node, heartbeat.round.0, &mut |packet| packets.push(packet));
+    let packets = match message {
+        Message::Heartbeat(heartbeat) | Message::Quiesce(heartbeat) if has_led_before(host, node) => {
+            host.env.network.round_again(node, heartbeat.round.0)
         }
-    } else if let Message::ReadIndex(_) = message {
-        host.env.network.earlier_boot_again(node, &mut |packet| packets.push(packet));
-    }
+        Message::ReadIndex(_) => host.env.network.earlier_boot_again(node),
+        _ => return,
+    };
     for packet in packets {
         host.env.plan(host.env.now + 1, Event::Deliver { packet });
     }
 }
 
+/// Whether this is the process whose old answers are kept, and is no longer cut off with its tail.
+fn has_led_before(host: &Host<'_, '_>, node: usize) -> bool {
+    let process = (node, host.env.machines[node].generation);
+    let active = host.faults.old_answers.active;
+    active.is_some_and(|again| (again.node, again.generation) == process && again.step != Step::Deposed)
+}
+
 /// A node leads or campaigns. If it led before in the same process, it receives the answers of that time again.
 fn answer_again(host: &mut Host<'_, '_>, node: usize, leads: bool) {
-    let Some(again) = host.faults.old_answers.active.filter(|again| again.node == node) else { return };
-    if host.env.is_closing()
-        || again.step == Step::Deposed
-        || host.env.machines[node].generation != again.generation
-    {
+    if host.env.is_closing() || !has_led_before(host, node) {
         return;
     }
-    let mut packets = Vec::new();
-    host.env.network.answer_again(node, !leads, &mut |packet| packets.push(packet));
     // Votes must arrive before the campaign is over.
     let timeout = host.env.setup.settings.election_timeout;
     let spread = if leads { timeout / 2 } else { host.env.setup.network.latency };
-    for packet in packets {
+    for packet in host.env.network.answer_again(node, !leads) {
         let at = host.env.now + 1 + host.env.choices.below(host.env.fault_stream, spread + 1);
         host.env.plan(at, Event::Deliver { packet });
     }
@@ -207,9 +205,8 @@ fn send_old_snapshot(host: &mut Host<'_, '_>, node: usize) {
     if host.env.is_closing() {
         return;
     }
-    let mut packets = Vec::new();
-    host.env.network.snapshot_again(node, &mut |packet| packets.push(packet));
-    for (after, packet) in (1..).zip(packets) {
+
+    for (after, packet) in (1..).zip(host.env.network.snapshot_again(node)) {
         host.env.plan(host.env.now + after, Event::Deliver { packet });
     }
 }
