@@ -104,27 +104,27 @@ impl<'s> Hooks<'s> for Faults<'s> {
     fn cue(host: &mut Host<'_, 's>, cue: Cue<'_>) -> Result<(), Breach> {
         further::handle(host, cue)?;
         load::handle(host, cue)?;
-        capacity::handle(host, cue)?;
+        capacity::handle(host, cue);
         tails::handle(host, cue)?;
         set_back::handle(host, cue)?;
         slow_clock::handle(host, cue)?;
         old_answers::handle(host, cue)?;
-        foreign::handle(host, cue)?;
+        foreign::handle(host, cue);
         operator::handle(host, cue)?;
         forgotten::handle(host, cue)?;
-        laggard::handle(host, cue)?;
+        laggard::handle(host, cue);
         late_news::handle(host, cue)?;
-        clock_back::handle(host, cue)?;
-        divergence::handle(host, cue)?;
+        clock_back::handle(host, cue);
+        divergence::handle(host, cue);
         hosts::handle(host, cue)?;
         overtake::handle(host, cue)?;
-        racing::handle(host, cue)?;
+        racing::handle(host, cue);
         read_errors::handle(host, cue)?;
         rot::handle(host, cue)?;
         state_damage::handle(host, cue)?;
         wipe::handle(host, cue)?;
-        lost_store::handle(host, cue)?;
-        flaky::handle(host, cue)?;
+        lost_store::handle(host, cue);
+        flaky::handle(host, cue);
         versions::handle(host, cue)?;
         slow::handle(host, cue);
         crashes::handle(host, cue)

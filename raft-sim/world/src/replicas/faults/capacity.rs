@@ -3,8 +3,6 @@
 //!
 //! That takes the operator a while in the chaos. When the healed core has caught up, all disks become large enough for the other stages.
 
-use raft_sim_oracles::failure::Breach;
-
 use super::{Cue, Host};
 use crate::cluster::ByNode;
 use crate::counts::Tally;
@@ -22,7 +20,7 @@ pub(crate) struct Capacity {
 }
 
 #[inline(always)]
-pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
+pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) {
     match cue {
         Cue::Deployed => size_disks(host, host.env.setup.disk_bytes),
         Cue::Begins { what: FaultKind::DiskLow(target), number, until, .. } => {
@@ -38,7 +36,6 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach
         Cue::DiskUsed { node, is_too_small } => note_use(host, node, is_too_small),
         _ => {}
     }
-    Ok(())
 }
 
 /// Gives all disks this size; none means that they have no limit.

@@ -1,7 +1,5 @@
 //! Clocks that are set back.
 
-use raft_sim_oracles::failure::Breach;
-
 use super::{Cue, Host};
 use crate::counts::Tally;
 use crate::schedule::FaultKind;
@@ -10,13 +8,12 @@ use crate::schedule::FaultKind;
 const FAR_TIMEOUTS: u64 = 100;
 
 #[inline(always)]
-pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
+pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) {
     if let Cue::Begins { what: FaultKind::ClockBack(target, by), .. } = cue {
         for node in host.targets(*target) {
             set_back(host, node, *by);
         }
     }
-    Ok(())
 }
 
 /// Sets a clock back.

@@ -22,7 +22,7 @@ pub(crate) struct Divergences {
 }
 
 #[inline(always)]
-pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
+pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) {
     match cue {
         Cue::Begins { what: FaultKind::Diverge(target, difference), .. } => {
             diverge(host, *target, *difference)
@@ -30,7 +30,6 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach
         Cue::StoppedForDifference { node } => remove_snapshots(host, node),
         _ => {}
     }
-    Ok(())
 }
 
 /// The state of a node differs from now on.
@@ -54,12 +53,8 @@ fn remove_snapshots(host: &mut Host<'_, '_>, node: usize) {
     let snapshots: Vec<String> =
         disk.names().filter(|name| name.starts_with(SNAPSHOTS)).map(str::to_owned).collect();
     if snapshots.iter().filter(|name| disk.lose(name)).count() > 0 {
-        host.note(Fact::Damaged {
-            node,
-            kind: Tally::FilesGone,
-            how: "the operator removes its snapshots",
-            until: Until::Read,
-        });
+        let how = "the operator removes its snapshots";
+        host.note(Fact::Damaged { node, kind: Tally::FilesGone, how, until: Until::Read });
     }
 }
 

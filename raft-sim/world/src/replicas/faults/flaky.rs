@@ -13,11 +13,10 @@ use crate::replicas::host::Until;
 const FAILS: u64 = 256;
 
 #[inline(always)]
-pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
+pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) {
     if let Cue::PowerFails { node } = cue {
         tear_sector(host, node);
     }
-    Ok(())
 }
 
 fn is_flaky(host: &Host<'_, '_>) -> bool {

@@ -8,7 +8,6 @@ use bytes::Bytes;
 use raft_core::message::{Envelope, ForwardOutcome, ForwardRefusal, Message, VoteDecision};
 use raft_core::replica::command::{Origin, ReplicaCommand};
 use raft_core::{Boot, ClusterId, Epoch, Index, Round, Term};
-use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Host};
 use crate::choices::{Choices, Stream};
@@ -29,11 +28,10 @@ impl Foreign {
 }
 
 #[inline(always)]
-pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
+pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) {
     if let Cue::Sent { node, envelope } = cue {
         send_foreign(host, node, envelope);
     }
-    Ok(())
 }
 
 /// Now and then, a message of the other cluster follows one of ours.

@@ -43,10 +43,10 @@ fn begin_forgetting(host: &mut Host<'_, '_>, fault: u32, span: u64) {
 
 /// Half of the disks decay, and the lagging node reaches only the nodes with these disks.
 fn forget(host: &mut Host<'_, '_>, fault: u32) -> Result<(), Breach> {
-    let Some((_, lagging)) = host.faults.forgotten.active.filter(|(of, _)| *of == fault) else {
+    let Some((_, lagging)) = host.faults.forgotten.active.take_if(|(of, _)| *of == fault) else {
         return Ok(());
     };
-    host.faults.forgotten.active = None;
+
     if host.env.is_closing() {
         return Ok(());
     }

@@ -8,7 +8,7 @@ use raft_sim_oracles::failure::Breach;
 use super::{Fact, Host, operator};
 use crate::counts::Tally;
 use crate::disk_ops::{SNAPSHOTS, perform};
-use crate::env::{Crash, Event};
+use crate::env::Crash;
 use crate::schedule::Change;
 
 /// The number of the order for the voters of the new epoch, less the number of epochs. The faults of a schedule have lower ones.
@@ -62,13 +62,8 @@ pub(super) fn found_in_chaos(host: &mut Host<'_, '_>, left: usize) -> Result<(),
     host.begin_epoch(left)?;
     host.faults.operator.forget();
     host.faults.set_back.drop_copies();
-    let generation = host.env.machines[left].generation;
-    host.env.plan(host.env.now + 1, Event::Start { node: left as u8, generation });
+    host.env.plan_start(left, 1);
     let voters = anew.before.voters.iter().fold(1 << left, |voters, voter| voters | 1u16 << (voter.id.0 - 1));
-    operator::order_change(
-        host,
-        ORDERS - host.cluster().epochs.len() as u32,
-        Change::To { voters, learners: 0 },
-        host.env.setup.horizon,
-    )
+    let order = ORDERS - host.cluster().epochs.len() as u32;
+    operator::order_change(host, order, Change::To { voters, learners: 0 }, host.env.setup.horizon)
 }

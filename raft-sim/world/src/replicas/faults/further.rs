@@ -37,10 +37,6 @@ fn deploy(host: &mut Host<'_, '_>) {
     }
 }
 
-fn route(host: &mut Host<'_, '_>, distance: u64) {
-    host.env.network.route(distance, host.env.setup.far, host.env.setup.far_distance);
-}
-
 /// A further fault strikes, unless the run is closing.
 fn further_fault(host: &mut Host<'_, '_>, number: u32) -> Result<(), Breach> {
     if host.env.is_closing() {
@@ -52,7 +48,7 @@ fn further_fault(host: &mut Host<'_, '_>, number: u32) -> Result<(), Breach> {
     match what {
         Further::Reroute(distance) => {
             host.env.counts.tally(Tally::Reroutes);
-            route(host, distance);
+            host.env.network.route(distance, host.env.setup.far, host.env.setup.far_distance);
         }
         Further::FoundAnew(node) => {
             founding::found_in_chaos(host, usize::from(node) % host.cluster().nodes.len())?

@@ -1,16 +1,13 @@
 //! A node that misses the end of the chaos.
 
-use raft_sim_oracles::failure::Breach;
-
 use super::{Cue, Host};
 use crate::schedule::Shape;
 
 #[inline(always)]
-pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
+pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) {
     if let Cue::Looked = cue {
         part_laggard(host);
     }
-    Ok(())
 }
 
 /// Near the end of the chaos one node is cut off, if the setup says so, until it is healed.

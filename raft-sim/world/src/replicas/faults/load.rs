@@ -128,17 +128,13 @@ fn offer_load(host: &mut Host<'_, '_>, round: u32, event: Event) -> Result<(), B
 /// A node gets so many commands with this padding, unless it is paused.
 fn offer_commands(host: &mut Host<'_, '_>, node: usize, padding: Bytes, count: u64) -> Result<(), Breach> {
     let is_awake = !host.env.is_paused(node);
-    let Some(command) = any_command(host).filter(|_| is_awake) else { return Ok(()) };
-    let first = host.faults.load.next;
-    host.faults.load.next += count;
-    host.offer_commands(node, &Padded { command, attempt: 0, padding }, first..first + count)
-}
-
-fn any_command<'s>(host: &mut Host<'_, 's>) -> Option<Value<'s>> {
     if host.faults.load.command.is_none() {
         learn_requests(host);
     }
-    host.faults.load.command.clone()
+    let Some(command) = host.faults.load.command.clone().filter(|_| is_awake) else { return Ok(()) };
+    let first = host.faults.load.next;
+    host.faults.load.next += count;
+    host.offer_commands(node, &Padded { command, attempt: 0, padding }, first..first + count)
 }
 
 /// Copies a request of a client, until there is a command and a query.

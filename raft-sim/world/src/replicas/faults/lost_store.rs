@@ -1,7 +1,5 @@
 //! A node loses the store of its state on disk in a power loss, and keeps its log.
 
-use raft_sim_oracles::failure::Breach;
-
 use super::{Cue, Host};
 use crate::counts::Tally;
 
@@ -9,7 +7,7 @@ use crate::counts::Tally;
 const RARITY: u64 = 8;
 
 #[inline(always)]
-pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
+pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) {
     if let Cue::PowerFails { node } = cue
         && host.env.setup.loses_stores >> node & 1 == 1
         && !host.env.is_closing()
@@ -18,5 +16,4 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach
         host.env.counts.tally(Tally::StoresLost);
         host.lose_store(node);
     }
-    Ok(())
 }

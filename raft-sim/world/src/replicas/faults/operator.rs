@@ -4,7 +4,7 @@
 //! if a change ends without success, the operator asks again after a while, until its patience ends. It knows only what
 //! the nodes tell it: not whose disks are damaged, and not that a node that says that it leads was replaced.
 
-use raft_core::message::{Envelope, Message, VoteDecision};
+use raft_core::message::{Message, VoteDecision};
 use raft_core::{ChangeOutcome, FeatureLevel, Member, MemberSet, NodeId, Term};
 use raft_sim_oracles::failure::Breach;
 
@@ -59,7 +59,7 @@ enum Goal {
 #[derive(Clone, Debug)]
 pub(crate) struct Operator {
     /// For what the operator decides.
-    stream: Stream,
+    pub(super) stream: Stream,
     orders: Vec<Order>,
 
     /// The operations whose first leader is to be cut off.
@@ -78,19 +78,9 @@ impl Operator {
         }
     }
 
-    /// For what the operator decides.
-    pub(super) fn stream(&self) -> Stream {
-        self.stream
-    }
-
     /// The cluster is founded anew, and all orders are void.
     pub(super) fn forget(&mut self) {
         (self.orders, self.to_cut_off, self.successor) = Default::default();
-    }
-
-    /// A leader asks its successor to campaign.
-    fn note_successor(&mut self, envelope: &Envelope) {
-        self.successor = Some((envelope.to, envelope.message.term()));
     }
 
     /// Whether this new leader was asked to succeed the last one.
@@ -112,15 +102,15 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach
             FaultKind::CutOffChange(change) => cut_off_change(host, number, change, until)?,
             FaultKind::Retire(node) => retire(host, number, node, until)?,
             FaultKind::CancelChange => cancel_changes(host)?,
-            FaultKind::Transfer(to) => order_leader(host, number, to, until)?,
-            FaultKind::StepDown => order_step_down(host, number, until)?,
-            FaultKind::Upgrade => order_version(host, number, FeatureLevel::LATEST, until)?,
-            FaultKind::Downgrade => order_version(host, number, FeatureLevel::default(), until)?,
+            FaultKind::Transfer(to) => order(host, number, Goal::Leader(to), until)?,
+            FaultKind::StepDown => order(host, number, Goal::StepDown, until)?,
+            FaultKind::Upgrade => order(host, number, Goal::Version(FeatureLevel::LATEST), until)?,
+            FaultKind::Downgrade => order(host, number, Goal::Version(FeatureLevel::default()), until)?,
             _ => {}
         },
         Cue::Due(Event::FaultGoesOn { fault }) => operate(host, fault)?,
         Cue::Sent { envelope, .. } if matches!(envelope.message, Message::TimeoutNow(_)) => {
-            host.faults.operator.note_successor(envelope)
+            host.faults.operator.successor = Some((envelope.to, envelope.message.term()))
         }
         Cue::Elected { node, term }
             if host.faults.operator.is_successor(host.cluster().members[node], term) =>
@@ -143,7 +133,7 @@ pub(in crate::replicas) fn order_change(
     change: Change,
     until: u64,
 ) -> Result<(), Breach> {
-    order(host, Order { fault, goal: Goal::Change(change), until })
+    order(host, fault, Goal::Change(change), until)
 }
 
 /// The operator wants other members, and the leader that accepts this is cut off at once. In half of the cases, a node loses its disk
@@ -186,7 +176,7 @@ fn retire(host: &mut Host<'_, '_>, fault: u32, from: u8, until: u64) -> Result<(
 /// The operator wants the nodes that lost their disks to be members again.
 pub(super) fn order_renewal(host: &mut Host<'_, '_>, fault: u32, until: u64) -> Result<(), Breach> {
     let until = until + RENEWAL_TIMEOUTS * host.env.setup.settings.election_timeout;
-    order(host, Order { fault, goal: Goal::Renewal, until })
+    order(host, fault, Goal::Renewal, until)
 }
 
 /// The operator asks this node once for the members that there are, if it says that it leads.
@@ -201,24 +191,9 @@ pub(super) fn confirm_members(host: &mut Host<'_, '_>, fault: u32, node: usize) 
     host.drain(node)
 }
 
-/// The operator wants another leader.
-fn order_leader(host: &mut Host<'_, '_>, fault: u32, to: Option<u8>, until: u64) -> Result<(), Breach> {
-    order(host, Order { fault, goal: Goal::Leader(to), until })
-}
-
-/// The operator wants the leader to give its leadership up.
-fn order_step_down(host: &mut Host<'_, '_>, fault: u32, until: u64) -> Result<(), Breach> {
-    order(host, Order { fault, goal: Goal::StepDown, until })
-}
-
-/// The operator wants another version.
-fn order_version(host: &mut Host<'_, '_>, fault: u32, to: FeatureLevel, until: u64) -> Result<(), Breach> {
-    order(host, Order { fault, goal: Goal::Version(to), until })
-}
-
-fn order(host: &mut Host<'_, '_>, order: Order) -> Result<(), Breach> {
-    host.faults.operator.orders.push(order);
-    operate(host, order.fault)
+fn order(host: &mut Host<'_, '_>, fault: u32, goal: Goal, until: u64) -> Result<(), Breach> {
+    host.faults.operator.orders.push(Order { fault, goal, until });
+    operate(host, fault)
 }
 
 /// The operator asks for what it wants, if a leader is there.
@@ -264,11 +239,8 @@ fn any_leader(host: &mut Host<'_, '_>) -> Option<usize> {
 fn ask_for_leader(host: &mut Host<'_, '_>, leader: usize, to: Option<u8>) -> bool {
     let to = to.map(|node| NodeId(u64::from(node) + 1));
     let Some(answer) = host.transfer_leadership(leader, to) else { return false };
-    host.note(Fact::Ordered {
-        node: leader,
-        order: host::Order::Transfer(to),
-        refusal: answer.as_ref().err(),
-    });
+    let refusal = answer.as_ref().err();
+    host.note(Fact::Ordered { node: leader, order: host::Order::Transfer(to), refusal });
     answer.is_ok()
 }
 

@@ -17,13 +17,12 @@ pub(crate) struct Racing {
 }
 
 #[inline(always)]
-pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
+pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) {
     match cue {
         Cue::Started { node } => host.faults.racing.is_late[node] = false,
         Cue::SnapshotEnded { node } => resume_receiving(host, node),
         _ => {}
     }
-    Ok(())
 }
 
 /// Whether an incoming snapshot, of which only the last sync is missing, waits for one that the node takes now. It is then

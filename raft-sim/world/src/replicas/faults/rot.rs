@@ -52,18 +52,15 @@ pub(in crate::replicas) fn rot(
             continue;
         }
         let file = rotting_file(host, node, pick);
-        if lose_file(host, node, file.as_deref(), pick) {
-            host.note(Fact::Damaged {
-                node,
-                kind: Tally::FilesGone,
-                how: "a file is gone",
-                until: Until::Restart,
-            });
-            host.crash(node, Crash::Kill { down: Some(down) })?;
+        let (kind, how) = if lose_file(host, node, file.as_deref(), pick) {
+            (Tally::FilesGone, "a file is gone")
         } else if rot_sector(host, node, file, pick) {
-            host.note(Fact::Damaged { node, kind: Tally::Rot, how: "", until: Until::Restart });
-            host.crash(node, Crash::Kill { down: Some(down) })?;
-        }
+            (Tally::Rot, "")
+        } else {
+            continue;
+        };
+        host.note(Fact::Damaged { node, kind, how, until: Until::Restart });
+        host.crash(node, Crash::Kill { down: Some(down) })?;
     }
     Ok(())
 }
@@ -74,12 +71,8 @@ fn rot_unnoticed(host: &mut Host<'_, '_>, target: Target, pick: u64) {
         let runs = host.cluster().nodes[node].running().is_some();
         let Some(file) = rotting_read_file(host, node, pick) else { continue };
         if runs && may_rot(host, node) && rot_sector(host, node, Some(file.clone()), pick) {
-            host.note(Fact::Damaged {
-                node,
-                kind: Tally::RotUnnoticed,
-                how: "unnoticed",
-                until: Until::ReadOrRemoved(&file),
-            });
+            let until = Until::ReadOrRemoved(&file);
+            host.note(Fact::Damaged { node, kind: Tally::RotUnnoticed, how: "unnoticed", until });
         }
     }
 }

@@ -58,24 +58,15 @@ fn copy_disks(host: &mut Host<'_, '_>, fault: u32, target: Target, until: u64) {
             continue;
         }
         let (member, disk) = (host.cluster().members[node], host.env.machines[node].disk.clone());
-        host.faults.set_back.copies.push(Copy {
-            fault,
-            node,
-            member,
-            disk,
-            is_damaged: host.cluster().nodes[node].damaged,
-        });
+        let is_damaged = host.cluster().nodes[node].damaged;
+        host.faults.set_back.copies.push(Copy { fault, node, member, disk, is_damaged });
     }
     host.env.plan(until, Event::FaultEnds { fault });
 }
 
 /// The copies of this fault replace the disks of their nodes.
 fn set_disks_back(host: &mut Host<'_, '_>, fault: u32) -> Result<(), Breach> {
-    let (ours, others) = std::mem::take(&mut host.faults.set_back.copies)
-        .into_iter()
-        .partition(|copy: &Copy| copy.fault == fault);
-    host.faults.set_back.copies = others;
-    let ours: Vec<Copy> = ours;
+    let ours: Vec<Copy> = host.faults.set_back.copies.extract_if(.., |copy| copy.fault == fault).collect();
     for Copy { node, member, disk, is_damaged, .. } in ours {
         if host.cluster().members[node] == member {
             set_back(host, node, disk, is_damaged)?;

@@ -24,7 +24,7 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach
     match cue {
         Cue::Begins { what: FaultKind::Tails, number, until, .. } => begin_tails(host, number, until)?,
         Cue::Elected { node, .. } => add_tail(host, node),
-        Cue::Due(Event::FaultEnds { fault }) => end_tails(host, fault),
+        Cue::Due(Event::FaultEnds { fault }) => _ = host.faults.tails.active.take_if(|of| *of == fault),
         _ => {}
     }
     Ok(())
@@ -60,19 +60,11 @@ fn add_tail(host: &mut Host<'_, '_>, node: usize) {
     host.ask_for_entries(node, entries);
 }
 
-fn end_tails(host: &mut Host<'_, '_>, fault: u32) {
-    host.faults.tails.active = host.faults.tails.active.filter(|of| *of != fault);
-}
-
 /// Whether a leader's read must wait longer. While each leader gets a tail of its own, a read that a leader requested ends
 /// only when this node leads again, in a later term.
 pub(super) fn awaits_office(host: &Host<'_, '_>, node: usize, read: u32) -> bool {
-    let Some(running) = host.cluster().nodes[node]
-        .running()
-        .filter(|_| host.faults.tails.active.is_some() && !host.env.is_closing())
-    else {
-        return false;
-    };
+    let is_active = host.faults.tails.active.is_some() && !host.env.is_closing();
+    let Some(running) = host.cluster().nodes[node].running().filter(|_| is_active) else { return false };
     let asked = running.reads.get(&read).and_then(|(term, _)| *term);
     asked.is_some_and(|asked| !running.leads || running.replica.raft().term() == asked)
 }

@@ -27,7 +27,7 @@ const TAKEN_BACK: u64 = 4;
 #[inline(always)]
 pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach> {
     if let Cue::TooOld { node } = cue
-        && (host.env.is_closing() || host.env.choices.below(host.faults.operator.stream(), 2) == 0)
+        && (host.env.is_closing() || host.env.choices.below(host.faults.operator.stream, 2) == 0)
     {
         host.install_version(node, FeatureLevel::LATEST);
     }
@@ -46,13 +46,13 @@ pub(super) fn change_version(
     let others: Vec<usize> =
         (0..host.cluster().nodes.len()).filter(|node| host.cluster().versions.of(*node) != to).collect();
     let is_all = others.is_empty();
-    let is_hasty = host.env.choices.below(host.faults.operator.stream(), HASTY) == HASTY - 1;
-    let is_next = host.env.choices.below(host.faults.operator.stream(), NEXT) == NEXT - 1;
+    let is_hasty = host.env.choices.below(host.faults.operator.stream, HASTY) == HASTY - 1;
+    let is_next = host.env.choices.below(host.faults.operator.stream, NEXT) == NEXT - 1;
     let is_due =
         if to == EARLIER { (level == Some(to) && do_logs_without(host, to)?) || is_hasty } else { !is_hasty };
     if !others.is_empty() && is_due {
         if is_next {
-            let node = host.env.choices.pick(host.faults.operator.stream(), &others);
+            let node = host.env.choices.pick(host.faults.operator.stream, &others);
             install(host, node, to)?;
         }
     } else if let Some(leader) = leader.filter(|_| level != Some(to))
@@ -88,7 +88,7 @@ fn install(host: &mut Host<'_, '_>, node: usize, version: FeatureLevel) -> Resul
 
 /// A leader has begun to raise the level. Sometimes, all others go back to the earlier version before they have heard of it.
 fn take_back(host: &mut Host<'_, '_>, leader: usize) -> Result<(), Breach> {
-    if host.env.choices.below(host.faults.operator.stream(), TAKEN_BACK) != TAKEN_BACK - 1 {
+    if host.env.choices.below(host.faults.operator.stream, TAKEN_BACK) != TAKEN_BACK - 1 {
         return Ok(());
     }
     let others = (0..host.cluster().nodes.len()).filter(|node| *node != leader);
