@@ -81,12 +81,8 @@ pub(super) fn advance_closing(host: &mut Host<'_, '_>, stages: &mut Stages) -> R
     host.retry_snapshots()?;
     if capacity::enlarge_disks(host) {
         // The fault has lasted until now.
-        host.enter(Phase::Closing {
-            core,
-            stage: Stage::Resting { deadline: host.scene().bound() },
-            since,
-            converged,
-        });
+        let stage = Stage::Resting { deadline: host.scene().bound() };
+        host.enter(Phase::Closing { core, stage, since, converged });
         return Ok(false);
     }
     host.tell(Fact::Looked { members, since })?;
@@ -113,20 +109,17 @@ pub(super) fn advance_closing(host: &mut Host<'_, '_>, stages: &mut Stages) -> R
         }
         Stage::Asking { deadline } => {
             lost_quorum::disturb_regrowth(host, members)?;
-            match settled_leadership(host, members).filter(|_| host.clients.are_finished()) {
-                None => {
-                    return still_waits(host.scene(), host.clients, deadline, core, "with new requests");
-                }
-                Some(Leadership { leader, .. }) => {
-                    converged.get_or_insert(host.env.now);
-                    let from = host.env.now
-                        + CALM_TIMEOUTS * (host.scene().longest_timeout() + host.env.round_trip());
-                    if catching_up::begin_catching_up(host, &mut stages.catching_up, members, leader)? {
-                        Stage::Loaded
-                    } else {
-                        Stage::Calming { from, deadline: from + host.scene().bound() - host.env.now }
-                    }
-                }
+            let settled = settled_leadership(host, members).filter(|_| host.clients.are_finished());
+            let Some(Leadership { leader, .. }) = settled else {
+                return still_waits(host.scene(), host.clients, deadline, core, "with new requests");
+            };
+            converged.get_or_insert(host.env.now);
+            let from =
+                host.env.now + CALM_TIMEOUTS * (host.scene().longest_timeout() + host.env.round_trip());
+            if catching_up::begin_catching_up(host, &mut stages.catching_up, members, leader)? {
+                Stage::Loaded
+            } else {
+                Stage::Calming { from, deadline: from + host.scene().bound() - host.env.now }
             }
         }
         Stage::Loaded if catching_up::has_caught_up(host, &mut stages.catching_up, members)? => {
@@ -156,12 +149,11 @@ pub(super) fn advance_closing(host: &mut Host<'_, '_>, stages: &mut Stages) -> R
             _ if host.rules().priority.claims_are_rare(host.scene(), members, before.leader) => {
                 return Ok(true);
             }
-            _ if host
-                .rules()
-                .priority
-                .claims_within(host.scene(), members, before.leader)
-                .is_some_and(|within| host.env.now > from + within) =>
-            {
+            _ => {
+                let within = host.rules().priority.claims_within(host.scene(), members, before.leader);
+                if within.is_none_or(|within| host.env.now <= from + within) {
+                    return Ok(false);
+                }
                 // In a quiet cluster the next look may come long after the handover, while a wake-up is under way.
                 let rank = |leadership: Leadership| host.scene().priority(leadership.leader);
                 if host.scene().leadership(members).is_none_or(|present| rank(present) <= rank(before)) {
@@ -170,7 +162,6 @@ pub(super) fn advance_closing(host: &mut Host<'_, '_>, stages: &mut Stages) -> R
                 ask_again(host, core, since);
                 return Ok(false);
             }
-            _ => return Ok(false),
         },
         Stage::Staying { until, leadership } => {
             check_outsiders(host.scene(), core, members)?;
@@ -207,18 +198,12 @@ pub(super) fn advance_closing(host: &mut Host<'_, '_>, stages: &mut Stages) -> R
         }
         Stage::BadLink(bad) => match bad_link::keep_bad_link(host, members, bad)? {
             Verdict::Lasts => return Ok(false),
-            Verdict::Mended(bad) => {
-                host.enter(Phase::Closing { core, stage: Stage::BadLink(bad), since, converged });
-                return Ok(false);
-            }
+            Verdict::Mended(bad) => Stage::BadLink(bad),
             Verdict::Excused => {
                 ask_again(host, core, since);
                 return Ok(false);
             }
-            Verdict::Over => {
-                let until = host.env.now + STAY_TIMEOUTS * host.scene().longest_timeout();
-                Stage::Staying { until, leadership: bad.leadership }
-            }
+            Verdict::Over => stay(host, bad.leadership),
         },
         Stage::HandingOver(succession) => return succession::has_succeeded(host, members, succession),
     };
@@ -241,11 +226,13 @@ pub(super) fn advance_closing(host: &mut Host<'_, '_>, stages: &mut Stages) -> R
 fn prefer_or_stay(host: &Host<'_, '_>, members: u16, leadership: Leadership) -> Stage {
     match host.rules().priority.claims_within(host.scene(), members, leadership.leader) {
         Some(_) => Stage::Preferring { leadership, from: host.env.now },
-        None => {
-            let until = host.env.now + STAY_TIMEOUTS * host.scene().longest_timeout();
-            Stage::Staying { until, leadership }
-        }
+        None => stay(host, leadership),
     }
+}
+
+/// The third stage, if it begins now.
+fn stay(host: &Host<'_, '_>, leadership: Leadership) -> Stage {
+    Stage::Staying { until: host.env.now + STAY_TIMEOUTS * host.scene().longest_timeout(), leadership }
 }
 
 /// Goes back to the second stage.

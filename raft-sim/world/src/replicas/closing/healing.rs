@@ -6,7 +6,7 @@ use raft_sim_oracles::failure::Breach;
 use crate::choices::Draw;
 use crate::cluster::phase::{Phase, Stage};
 use crate::counts::Tally;
-use crate::env::{Condition, Event, Period};
+use crate::env::{Condition, Period};
 use crate::replicas::faults::Host;
 use crate::replicas::faults::rot::OF_LAST_WRITES;
 use crate::replicas::faults::{clock_back, late_news, rot};
@@ -27,6 +27,7 @@ pub(in crate::replicas) fn heal(host: &mut Host<'_, '_>) -> Result<(), Breach> {
     host.tell(Fact::ChaosEnded)?;
     let late_voter = late_news::late_voter(host);
     let core = draw_core(host, late_voter);
+    host.env.counts.tally_many(Tally::CoreSmallerThanCluster, (core != host.env.all()).into());
     host.env.record_healing(core);
     let stage = Stage::Resting { deadline: host.scene().bound() };
     host.enter(Phase::Closing { core, stage, since: host.env.now, converged: None });
@@ -53,10 +54,8 @@ pub(in crate::replicas) fn heal(host: &mut Host<'_, '_>) -> Result<(), Breach> {
 /// later election makes up for a leader that does not notice.
 fn rot_follower(host: &mut Host<'_, '_>, core: u16) -> Result<(), Breach> {
     let (stream, timeout) = (host.env.fault_stream, host.env.setup.settings.election_timeout);
-    let (is_drawn, number) = {
-        let mut d = Draw::new(&mut host.env.choices, stream);
-        (d.below(4) == 3, d.below(1 << 32))
-    };
+    let mut d = Draw::new(&mut host.env.choices, stream);
+    let (is_drawn, number) = (d.below(4) == 3, d.below(1 << 32));
     let leader = host.cluster().leader();
     let is_whole = |node: usize| core >> node & 1 == 1 && !host.cluster().nodes[node].damaged;
     let follower =
@@ -102,9 +101,6 @@ fn draw_core(host: &mut Host<'_, '_>, late_voter: Option<usize>) -> u16 {
             core |= 1 << node;
         }
     }
-    if (core.count_ones() as usize) < host.cluster().nodes.len() {
-        host.env.counts.tally(Tally::CoreSmallerThanCluster);
-    }
     core
 }
 
@@ -119,15 +115,10 @@ fn draw_core_of_changes(host: &mut Host<'_, '_>, late_voter: Option<usize>) -> u
     while !left.is_empty() {
         let place = host.env.choices.below(stream, left.len() as u64) as usize;
         let node = left.swap_remove(place);
-        let is_enough = host.scene().can_elect_with(|node| {
-            if core >> node & 1 == 1 { host.scene().vote_of_disk(node) } else { VoteDecision::Refused }
-        });
+        let is_enough = host.scene().can_elect_among(core);
         if !is_enough || (late_voter.is_none() && host.env.choices.below(stream, 2) == 1) {
             core |= 1 << node;
         }
-    }
-    if (core.count_ones() as usize) < host.cluster().nodes.len() {
-        host.env.counts.tally(Tally::CoreSmallerThanCluster);
     }
     core
 }
@@ -139,9 +130,9 @@ fn heal_node(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
     if host.env.machines[node].clock.recover(host.env.now) {
         host.excuse_office(node);
     }
-    let generation = host.env.machines[node].generation;
+
     if host.cluster().nodes[node].is_down() {
-        host.env.plan(host.env.now, Event::Start { node: node as u8, generation });
+        host.env.plan_start(node, 0);
     }
     let config = host.config(node).raft;
     host.reconfigure(node, config)?;
@@ -169,7 +160,6 @@ fn leave_behind(host: &mut Host<'_, '_>, node: usize) {
 
 /// A node outside of the core keeps its faults, or gets worse ones.
 fn abandon(host: &mut Host<'_, '_>, node: usize, core: u16) {
-    let others: Vec<usize> = nodes_of(core).collect();
     let stream = host.env.fault_stream;
     let (deaf, mute) = match host.env.choices.below(stream, 4) {
         0 => (true, true),
@@ -180,7 +170,7 @@ fn abandon(host: &mut Host<'_, '_>, node: usize, core: u16) {
             (true, true)
         }
     };
-    for other in others {
+    for other in nodes_of(core) {
         if deaf {
             host.env.network.sever(other, node);
         }

@@ -7,7 +7,7 @@
 
 use raft_sim_oracles::failure::Breach;
 
-use super::STAY_TIMEOUTS;
+use super::{STAY_TIMEOUTS, stay};
 use crate::cluster::phase::{Leadership, LostQuorum, Stage};
 use crate::counts::Tally;
 use crate::env::Crash;
@@ -37,10 +37,9 @@ pub(super) fn lose_quorum(
         return Ok(Some(Stage::Asking { deadline: host.scene().bound() }));
     };
     let Some(back) = back else {
-        hide_founder(host, members, lost);
+        hide_founder(host, members, known);
         bring_back(host, known);
-        let until = host.env.now + STAY_TIMEOUTS * host.scene().longest_timeout();
-        return Ok(Some(Stage::Staying { until, leadership }));
+        return Ok(Some(stay(host, leadership)));
     };
     // A member recovers, asks the others, and writes what it has learned.
     let until = back + STAY_TIMEOUTS * host.scene().longest_timeout() + 3 * host.scene().cycle();
@@ -58,12 +57,10 @@ fn bring_back(host: &mut Host<'_, '_>, known: LostQuorum) {
 }
 
 /// If the new epoch has other members than its founder, only they reach the lost ones. Those know them by their earlier disks.
-fn hide_founder(host: &mut Host<'_, '_>, members: u16, lost: u16) {
-    let Some(founder) =
-        host.cluster().lost_quorum.map(|lost| lost.founder).filter(|_| members.count_ones() > 1)
-    else {
+fn hide_founder(host: &mut Host<'_, '_>, members: u16, LostQuorum { lost, founder, .. }: LostQuorum) {
+    if members.count_ones() <= 1 {
         return;
-    };
+    }
     host.env.counts.tally(Tally::ReturnsWithoutFounder);
     for node in nodes_of(lost) {
         host.env.network.sever(node, founder);
