@@ -110,26 +110,14 @@ impl<'a> Scene<'a> {
     /// Whether a message is of another cluster, or of another epoch of ours.
     pub(crate) fn is_foreign(&self, envelope: &Envelope) -> bool {
         // The members that were lost last are in the epoch before the present one.
-        let is_ours = |epoch| {
-            self.cluster
-                .epochs
-                .iter()
-                .rev()
-                .take(1 + usize::from(self.cluster.lost_quorum.is_some()))
-                .any(|ours| *ours == epoch)
-        };
-        envelope.cluster != self.cluster() || !is_ours(envelope.epoch)
-    }
-
-    /// The id of our cluster.
-    fn cluster(&self) -> ClusterId {
-        ClusterId(self.env.setup.seed | 1)
+        let mut ours =
+            self.cluster.epochs.iter().rev().take(1 + usize::from(self.cluster.lost_quorum.is_some()));
+        envelope.cluster != ClusterId(self.env.setup.seed | 1) || !ours.any(|epoch| *epoch == envelope.epoch)
     }
 
     /// Whether a leader of a later term than that of this node has committed.
     pub(crate) fn is_replaced(&self, node: usize) -> bool {
-        let term = self.cluster.nodes[node].running().map(|running| running.replica.raft().term());
-        term < Some(self.cluster.oracles.committing_term())
+        self.cluster.raft(node).map(Raft::term) < Some(self.cluster.oracles.committing_term())
     }
 
     /// Whether other members are refused for the length of their addresses. Each node may be named twice: with its old disk, and with a

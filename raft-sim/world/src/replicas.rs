@@ -58,7 +58,7 @@ impl Servers for Replicas<'_> {
     }
 
     fn leads(&self, node: usize) -> bool {
-        self.state.cluster().nodes[node].running().is_some_and(|running| running.leads)
+        self.state.cluster().leads(node)
     }
 
     fn want_rest(&self) -> bool {

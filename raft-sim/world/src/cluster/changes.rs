@@ -39,8 +39,9 @@ impl OpenChanges {
         self.under_way.retain(|change| change.leader != leader);
     }
 
-    /// The place of a leader's change among those under way.
-    pub(crate) fn place_of(&self, leader: usize, id: ChangeId) -> Option<usize> {
-        self.under_way.iter().position(|change| (change.leader, change.id) == (leader, id))
+    /// A leader has ended a change. None if it is not under way.
+    pub(crate) fn end(&mut self, leader: usize, id: ChangeId) -> Option<UnderWay> {
+        let place = self.under_way.iter().position(|change| (change.leader, change.id) == (leader, id))?;
+        Some(self.under_way.remove(place))
     }
 }

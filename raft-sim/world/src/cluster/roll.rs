@@ -6,7 +6,7 @@
 use std::fmt;
 
 use raft_core::message::VoteDecision;
-use raft_core::{Configuration, Index, Member};
+use raft_core::{Configuration, Index, Member, Raft};
 use raft_sim_oracles::oracle::elects_with;
 
 use super::phase::Phase;
@@ -40,11 +40,6 @@ impl Roll {
         };
         let latest = members.iter().map(|member| (Index(0), known(member))).collect();
         Roll { committed: (Index(0), founding.clone()), latest, known: named(founding, members) }
-    }
-
-    /// The roll of a cluster that was founded anew with the entry at this index.
-    pub(crate) fn founded(index: Index, founding: &Configuration, members: &[Member]) -> Roll {
-        Roll { committed: (index, founding.clone()), ..Roll::new(founding, members) }
     }
 
     /// Notes the configurations of a node's log, of which those through `commit` are committed.
@@ -174,13 +169,9 @@ impl Scene<'_> {
 impl Cluster<'_> {
     /// The configuration that these nodes should agree on: that of their leader, or the last committed one.
     pub(crate) fn configuration_of(&self, nodes: u16) -> &Configuration {
-        let leads = |node: usize| {
-            let running = self.nodes[node].running().filter(|running| running.leads)?;
-            Some((running.replica.raft().term(), &self.roll.latest[node]))
-        };
-        let newest = nodes_of(nodes).filter_map(leads).max_by_key(|(term, _)| *term);
+        let newest = self.leader_among(nodes_of(nodes)).map(|leader| &self.roll.latest[leader]);
         // A leader that was deposed may have an old one.
-        let current = newest.map(|(_, latest)| latest).filter(|latest| latest.0 >= self.roll.committed.0);
+        let current = newest.filter(|latest| latest.0 >= self.roll.committed.0);
         &current.unwrap_or(&self.roll.committed).1
     }
 
@@ -191,11 +182,21 @@ impl Cluster<'_> {
 
     /// The leader, or the leader of the highest term if there are several.
     pub(crate) fn leader(&self) -> Option<usize> {
-        let term = |node: usize| {
-            let running = self.nodes[node].running().filter(|running| running.leads)?;
-            Some(running.replica.raft().term())
-        };
-        (0..self.nodes.len()).filter(|node| term(*node).is_some()).max_by_key(|node| term(*node))
+        self.leader_among(0..self.nodes.len())
+    }
+
+    fn leader_among(&self, nodes: impl Iterator<Item = usize>) -> Option<usize> {
+        nodes.filter(|node| self.leads(*node)).max_by_key(|node| self.raft(*node).map(Raft::term))
+    }
+
+    /// Whether a node has told its host that it leads.
+    pub(crate) fn leads(&self, node: usize) -> bool {
+        self.nodes[node].running().is_some_and(|running| running.leads)
+    }
+
+    /// The core of a node; none if it does not run.
+    pub(crate) fn raft(&self, node: usize) -> Option<&Raft> {
+        self.nodes[node].running().map(|running| running.replica.raft())
     }
 
     /// The nodes that receive requests of clients: in the chaos every node that was a member once, and in the core the present

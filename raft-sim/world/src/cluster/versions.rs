@@ -1,7 +1,7 @@
 //! The version that each node runs: an earlier one, which knows only the feature level 0, or a newer one.
 
-use raft_core::FeatureLevel;
 use raft_core::message::Message;
+use raft_core::{FeatureLevel, Raft};
 
 use super::Scene;
 use crate::schedule::nodes_of;
@@ -52,9 +52,7 @@ impl Scene<'_> {
 
     /// Whether all of these nodes may fall quiet.
     pub(crate) fn may_sleep(&self, nodes: u16) -> bool {
-        let level = |node: usize| {
-            self.cluster.nodes[node].running().map(|running| running.replica.raft().feature_level())
-        };
+        let level = |node: usize| self.cluster.raft(node).map(Raft::feature_level);
         nodes_of(nodes).all(|node| level(node) >= Some(FeatureLevel::QUIESCENCE))
     }
 }

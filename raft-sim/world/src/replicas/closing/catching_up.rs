@@ -103,10 +103,8 @@ pub(super) fn has_caught_up(
 
 /// Unless the follower is to catch up from the log, asks for snapshots until no other node has the entries that it lacks.
 fn has_compacted(host: &mut Host<'_, '_>, own: &CatchingUp, members: u16) -> Result<bool, Breach> {
-    let has_log = |node: &usize| {
-        let running = host.cluster().nodes[*node].running();
-        running.is_some_and(|running| running.replica.raft().id_at(own.committed).is_some())
-    };
+    let has_log =
+        |node: &usize| host.cluster().raft(*node).is_some_and(|raft| raft.id_at(own.committed).is_some());
     let others = if host.env.setup.catches_up_by_log { 0 } else { members & !(1 << own.follower) };
     let with_log: Vec<usize> = nodes_of(others).filter(has_log).collect();
     with_log.iter().try_for_each(|node| host.ask_for_snapshot(*node))?;

@@ -86,10 +86,8 @@ fn keep_news(host: &mut Host<'_, '_>, leader: usize) {
 
 /// Whether a node is a voter by the log of another one, and does not know it.
 fn is_unaware(host: &Host<'_, '_>, other: usize, node: usize) -> bool {
-    let votes = |of: usize| {
-        let running = host.cluster().nodes[of].running()?;
-        Some(running.replica.raft().configuration().is_voter(host.cluster().members[node]))
-    };
+    let member = host.cluster().members[node];
+    let votes = |of: usize| Some(host.cluster().raft(of)?.configuration().is_voter(member));
     votes(other) == Some(true) && votes(node) == Some(false)
 }
 
@@ -107,7 +105,7 @@ pub(in crate::replicas) fn need_late_voter(
 ) -> Result<(), Breach> {
     host.env.counts.tally(Tally::LateVoters);
     for leader in nodes_of(core).filter(|other| is_unaware(host, *other, node)).collect::<Vec<_>>() {
-        if host.cluster().nodes[leader].running().is_some_and(|running| running.leads) {
+        if host.cluster().leads(leader) {
             let down = Some(host.env.setup.settings.heartbeat_interval);
             host.crash(leader, Crash::Kill { down })?;
         }

@@ -181,7 +181,7 @@ pub(super) fn order_renewal(host: &mut Host<'_, '_>, fault: u32, until: u64) -> 
 
 /// The operator asks this node once for the members that there are, if it says that it leads.
 pub(super) fn confirm_members(host: &mut Host<'_, '_>, fault: u32, node: usize) -> Result<(), Breach> {
-    let leads = host.cluster().nodes[node].running().is_some_and(|running| running.leads);
+    let leads = host.cluster().leads(node);
     if host.env.is_closing() || !leads || host.env.is_paused(node) {
         return Ok(());
     }
@@ -230,7 +230,7 @@ fn operate(host: &mut Host<'_, '_>, fault: u32) -> Result<(), Breach> {
 
 /// One of the nodes that say that they lead.
 fn any_leader(host: &mut Host<'_, '_>) -> Option<usize> {
-    let leads = |node: &usize| host.cluster().nodes[*node].running().is_some_and(|running| running.leads);
+    let leads = |node: &usize| host.cluster().leads(*node);
     let leaders: Vec<usize> = nodes_of(host.scene().reachable()).filter(leads).collect();
     (!leaders.is_empty()).then(|| host.env.choices.pick(host.faults.operator.stream, &leaders))
 }

@@ -41,8 +41,7 @@ pub(super) fn change_version(
     leader: Option<usize>,
     to: FeatureLevel,
 ) -> Result<bool, Breach> {
-    let level = leader
-        .and_then(|leader| Some(host.cluster().nodes[leader].running()?.replica.raft().feature_level()));
+    let level = leader.and_then(|leader| Some(host.cluster().raft(leader)?.feature_level()));
     let others: Vec<usize> =
         (0..host.cluster().nodes.len()).filter(|node| host.cluster().versions.of(*node) != to).collect();
     let is_all = others.is_empty();
@@ -66,10 +65,8 @@ pub(super) fn change_version(
 
 /// Whether a version that knows only this level could start from the disk of each member. Members that keep newer entries take snapshots.
 fn do_logs_without(host: &mut Host<'_, '_>, level: FeatureLevel) -> Result<bool, Breach> {
-    let needs = |node: &usize| {
-        let running = host.cluster().nodes[*node].running();
-        running.is_none_or(|running| running.replica.raft().needed_feature_level() > level)
-    };
+    let needs =
+        |node: &usize| host.cluster().raft(*node).is_none_or(|raft| raft.needed_feature_level() > level);
     let members = host.cluster().members_of(host.env.all());
     let needing: Vec<usize> = nodes_of(members).filter(needs).collect();
     for node in &needing {

@@ -72,10 +72,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         };
         running.has_deferred = true;
         if running.tick_at.replace(until) != Some(until) {
-            self.env.plan(
-                until,
-                Event::Tick { node: node as u8, generation: self.env.machines[node].generation },
-            );
+            let generation = self.env.machines[node].generation;
+            self.env.plan(until, Event::Tick { node: node as u8, generation });
         }
         self.tell(Fact::Defers { node }).map(|()| false)
     }
@@ -130,19 +128,15 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         if self.env.machines[node].generation != generation {
             return Ok(());
         }
-        match self.cluster.nodes[node].running_mut() {
-            Some(running) if running.tick_at == Some(now) => {}
-            // An earlier tick replaced this one, or this one was put off.
-            Some(_) | None => return Ok(()),
-        }
-        if let Some(until) = self.env.put_off(node) {
-            if let Some(running) = self.cluster.nodes[node].running_mut() {
-                running.tick_at = Some(until);
-            }
+        let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
+        // An earlier tick replaced this one, or this one was put off.
+        if running.tick_at != Some(now) {
             return Ok(());
         }
-        let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
-        running.tick_at = None;
+        running.tick_at = self.env.put_off(node);
+        if running.tick_at.is_some() {
+            return Ok(());
+        }
         // A host seals its journal after the disk was idle for a while.
         let sealed_at = running.seal_from.map(|from| from + self.env.setup.settings.election_timeout);
         let is_sealed = sealed_at.is_some_and(|at| at <= now);

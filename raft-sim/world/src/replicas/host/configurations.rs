@@ -44,12 +44,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     pub(super) fn read_configurations(&mut self, node: usize) {
         let commit = self.scene().commit_of(node);
         if let Some(running) = self.cluster.nodes[node].running() {
-            self.cluster.roll.note(
-                node,
-                &self.cluster.members,
-                running.replica.raft().configurations(),
-                commit,
-            );
+            let log = running.replica.raft().configurations();
+            self.cluster.roll.note(node, &self.cluster.members, log, commit);
         }
     }
 }

@@ -21,8 +21,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.tell(Fact::Founds { node: left, restored: &restored })?;
         self.note(Fact::Founded);
         self.cluster.nodes[left].forget_damage();
-        self.cluster.roll =
-            Roll::founded(restored.last().index, restored.configuration(), &self.cluster.members);
+        self.cluster.roll = Roll::new(restored.configuration(), &self.cluster.members);
+        self.cluster.roll.committed.0 = restored.last().index;
         self.cluster.changes = OpenChanges::default();
         Ok(())
     }

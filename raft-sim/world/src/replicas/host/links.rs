@@ -65,18 +65,14 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             let message =
                 after.filter(|_| !bytes.starts_with(&PACKET)).map_or(NO_MESSAGE, |(_, message)| message);
             let why = self.env.send(&Outgoing { from, to, kind, generation, round, message, bytes });
-            lost.extend(why.filter(|_| message != NO_MESSAGE).map(|why| Fact::Lost {
-                node,
-                number: message,
-                why,
-            }));
+            lost.extend(why.filter(|_| message != NO_MESSAGE).map(|why| (message, why)));
         }
         let at = linked.links.next_tick().map(|due| clock.when(due.0).max(self.env.now));
         if let Some(at) = at.filter(|at| linked.tick_at.is_none_or(|planned| *at < planned)) {
             linked.tick_at = Some(at);
             self.env.plan(at, Event::Links { node: node as u8, generation });
         }
-        lost.into_iter().for_each(|fact| self.note(fact));
+        lost.into_iter().for_each(|(number, why)| self.note(Fact::Lost { node, number, why }));
     }
 
     /// Tells the replica what its links have room for.

@@ -56,11 +56,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let now = self.scene().reading(leader);
         let Some(running) = self.cluster.nodes[leader].running_mut() else { return Ok(true) };
         let answer = running.replica.change_membership(now, target.clone());
-        self.tell(Fact::Ordered {
-            node: leader,
-            order: Order::Members(target),
-            refusal: answer.as_ref().err(),
-        })?;
+        let refusal = answer.as_ref().err();
+        self.tell(Fact::Ordered { node: leader, order: Order::Members(target), refusal })?;
         if let Ok(id) = answer {
             self.begin_change(order, leader, id, &Configuration::of_voters(&target.voters));
         }
@@ -118,12 +115,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         outcome: ChangeOutcome,
     ) -> Result<(), Breach> {
         self.tell(Fact::ChangeEnded { node, outcome })?;
-        let place = self
-            .cluster
-            .changes
-            .place_of(node, id)
-            .expect("a replica ends only a change that it has accepted");
-        let change = self.cluster.changes.under_way.remove(place);
+        let change =
+            self.cluster.changes.end(node, id).expect("a replica ends only a change that it has accepted");
         self.env.struck = self.env.struck.max(self.env.now);
         self.cue(Cue::ChangeEnded { order: change.fault, outcome })
     }

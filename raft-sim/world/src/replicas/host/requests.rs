@@ -32,11 +32,10 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let ticket = match request.body {
             Body::Open => replica.open_session(now),
             Body::Close(session) => replica.close_session(now, session),
-            Body::Ask(Ask::Command(command), session) => replica.propose(
-                now,
-                session,
-                Padded { command, attempt: request.attempt, padding: request.padding },
-            ),
+            Body::Ask(Ask::Command(command), session) => {
+                let padded = Padded { command, attempt: request.attempt, padding: request.padding };
+                replica.propose(now, session, padded)
+            }
             Body::Ask(Ask::Query(query), _) => replica.query(now, &query),
         };
         running.tickets.insert(ticket, request.asker);

@@ -2,7 +2,7 @@
 
 use raft_core::journal::{DiskOp, RecoveryReport};
 use raft_core::message::{Envelope, Message};
-use raft_core::{ChangeOutcome, Index, Loaded, RoleName, Standing, Term};
+use raft_core::{ChangeOutcome, Index, Loaded, Raft, RoleName, Standing, Term};
 
 use super::Audit;
 use crate::cluster::node::{Process, Running};
@@ -25,10 +25,8 @@ impl<'s> Audit<'_, 's> {
             Fact::Repairs { node, report } => self.count_report(node, report),
             Fact::Recovers { is_resumed, .. } => counts.tally_many(Tally::Resumed, is_resumed.into()),
             Fact::Recovered { node, .. } => {
-                counts.tally_many(
-                    Tally::RoomAgain,
-                    std::mem::take(&mut self.cluster.nodes[node].was_full).into(),
-                );
+                let was_full = std::mem::take(&mut self.cluster.nodes[node].was_full);
+                counts.tally_many(Tally::RoomAgain, was_full.into());
                 counts.tally_many(Tally::VariedStarts, (self.env.setup.varied >> node & 1).into());
             }
             Fact::Resumes { node } => self.count_return(node),
@@ -52,9 +50,7 @@ impl<'s> Audit<'_, 's> {
             Fact::StoppedAtRead { has_failed: false, .. } => counts.tally(Tally::RotRead),
             Fact::StoppedForDifference { .. } => counts.tally(Tally::DivergencesNoticed),
             Fact::Moved { node, by: Input::ReceiveDone, before } => self.count_installation(node, before),
-            Fact::FellQuiet { node } => {
-                self.count_if(Tally::FellQuiet, self.is(node, |running| running.leads))
-            }
+            Fact::FellQuiet { node } => self.count_if(Tally::FellQuiet, self.cluster.leads(node)),
             Fact::Woke { .. } => match self.env.present {
                 Event::Request { .. } => counts.tally(Tally::WokenByClients),
                 Event::Deliver { .. } => counts.tally(Tally::WokenByPeers),
@@ -71,10 +67,8 @@ impl<'s> Audit<'_, 's> {
             Fact::Decoded { packet, is_corrupted, error, .. } => {
                 self.count_datagram(packet);
                 // Datagrams of two boots may contradict each other, and a packet may be for another link.
-                self.count_if(
-                    if is_corrupted { Tally::CorruptRefused } else { Tally::Violations },
-                    error.is_some(),
-                );
+                let why = if is_corrupted { Tally::CorruptRefused } else { Tally::Violations };
+                self.count_if(why, error.is_some());
             }
             Fact::Dropped { why, .. } | Fact::DiskFailed { why, .. } | Fact::Damaged { kind: why, .. } => {
                 counts.tally(why)
@@ -117,10 +111,8 @@ impl<'s> Audit<'_, 's> {
             Fact::Replaced { .. } => counts.tally(Tally::Wiped),
             Fact::SnapshotGranted { .. } => counts.tally(Tally::SnapshotsAsked),
             Fact::SnapshotBegun { node, length, ops, .. } => {
-                counts.tally_many(
-                    Tally::CopiesInOnePass,
-                    matches!(ops, [DiskOp::Create { bytes: 0, .. }, ..]).into(),
-                );
+                let is_in_one_pass = matches!(ops, [DiskOp::Create { bytes: 0, .. }, ..]);
+                counts.tally_many(Tally::CopiesInOnePass, is_in_one_pass.into());
                 counts.tally(Tally::SnapshotsFrozen);
                 let is_copy = length > 0 && self.is(node, |running| running.replica.is_on_disk());
                 self.env.counts.tally_many(Tally::StatesCopied, is_copy.into());
@@ -161,8 +153,8 @@ impl<'s> Audit<'_, 's> {
     fn count_return(&mut self, node: usize) {
         let me = self.cluster.members[node];
         let votes = self.is(node, |running| running.replica.raft().configuration().is_voter(me));
-        let is_named = self.cluster.roll.live().any(|live| live.names(me));
-        self.count_if(Tally::BackAfterRemoval, votes && !is_named);
+
+        self.count_if(Tally::BackAfterRemoval, votes && !self.scene().is_named(node));
     }
 
     fn count_datagram(&mut self, packet: u32) {
@@ -206,14 +198,11 @@ impl<'s> Audit<'_, 's> {
             Order::Cancel => return,
         });
         let is_change = matches!(order, Order::Members(_) | Order::Level(_));
-        self.env
-            .counts
-            .tally_many(Tally::ChangesAtOldLeaders, (is_change && self.scene().is_replaced(node)).into());
+        self.count_if(Tally::ChangesAtOldLeaders, is_change && self.scene().is_replaced(node));
     }
 
     fn count_configurations(&mut self, node: usize) {
-        let Some(log) = self.cluster.nodes[node].running().map(|it| it.replica.raft().configurations())
-        else {
+        let Some(log) = self.cluster.raft(node).map(Raft::configurations) else {
             return;
         };
         let (before, latest) = (&self.cluster.roll.latest[node], &log[log.len() - 1]);

@@ -2,7 +2,7 @@
 
 use raft_core::message::{Envelope, Message};
 use raft_core::replica::Outcome;
-use raft_core::{ChangeOutcome, ReadBasis, RoleChange, RoleName, Standing};
+use raft_core::{ChangeOutcome, Raft, ReadBasis, RoleChange, RoleName, Standing};
 
 use super::Audit;
 use crate::cluster::node::Node;
@@ -29,7 +29,7 @@ impl Audit<'_, '_> {
                     watch.overlaps.begin(Situation::Abstention, node);
                 }
             }
-            Fact::Crashes { node } if self.cluster.nodes[node].running().is_some_and(|it| it.leads) => {
+            Fact::Crashes { node } if self.cluster.leads(node) => {
                 watch.marks.see(Mark::LeaderCrashedInChange, changes.waits_for(1 << node))
             }
             Fact::Crashed { node } => watch.crashed(node),
@@ -131,8 +131,7 @@ impl Audit<'_, '_> {
     }
 
     fn mark_configurations(&mut self, node: usize) {
-        let Some(log) = self.cluster.nodes[node].running().map(|it| it.replica.raft().configurations())
-        else {
+        let Some(log) = self.cluster.raft(node).map(Raft::configurations) else {
             return;
         };
         let ((_, before), (_, latest)) = (&self.cluster.roll.latest[node], &log[log.len() - 1]);

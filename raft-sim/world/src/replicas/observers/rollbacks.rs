@@ -9,7 +9,7 @@
 
 use raft_core::message::{Envelope, Message, Recall};
 use raft_core::replica::store::Misfit;
-use raft_core::{Boot, Configuration, FeatureLevel, Index, LogId, Nonce, Restored, Term};
+use raft_core::{Boot, Configuration, FeatureLevel, Index, LogId, Nonce, Raft, Restored, Term};
 use raft_sim_oracles::failure::{Breach, blame};
 
 use super::Audit;
@@ -216,9 +216,7 @@ impl Audit<'_, '_> {
             }
             set_back.promised |= 1 << to;
         }
-        let Some(raft) = self.cluster.nodes[to].running().map(|running| running.replica.raft()) else {
-            return;
-        };
+        let Some(raft) = self.cluster.raft(to) else { return };
         let Some((term, commit)) = commit_index(&envelope.message).filter(|(term, _)| *term == raft.term())
         else {
             return;
@@ -229,11 +227,8 @@ impl Audit<'_, '_> {
         let is_promise = is_followed && is_own && raft.feature_level() >= FeatureLevel::DURABLE_COMMITS;
         self.update_view(to);
         if is_promise && self.scene().commit_of(to) >= commit && !self.rollbacks.goes_on(from) {
-            self.cluster.oracles.took(
-                self.cluster.members[to],
-                self.cluster.members[from],
-                LogId { term, index: commit },
-            );
+            let (follower, leader) = (self.cluster.members[to], self.cluster.members[from]);
+            self.cluster.oracles.took(follower, leader, LogId { term, index: commit });
         }
     }
 
@@ -273,8 +268,7 @@ impl Audit<'_, '_> {
     fn note_told(&mut self, (from, to): (usize, usize), envelope: &Envelope) {
         self.note_end_of_log(to);
         let Message::RecallAnswer(answer) = &envelope.message else { return };
-        let Some(running) = self.cluster.nodes[to].running() else { return };
-        let boot = running.replica.raft().boot();
+        let Some(boot) = self.cluster.raft(to).map(Raft::boot) else { return };
         if !self.cluster.oracles.is_answer_to(to, answer.nonce) || envelope.to_boot != boot {
             return; // An earlier start had asked.
         }
@@ -360,9 +354,7 @@ impl Audit<'_, '_> {
     /// A node hears a start of another one. It remembers the first start with a boot number.
     fn note_hello(&mut self, from: usize, to: usize, envelope: &Envelope) {
         let Message::Recall(Recall { nonce, .. }) = envelope.message else { return };
-        let is_named = self.cluster.nodes[to]
-            .running()
-            .is_some_and(|running| running.replica.raft().configuration().names(envelope.from));
+        let is_named = self.cluster.raft(to).is_some_and(|raft| raft.configuration().names(envelope.from));
         let generation = self.env.machines[to].generation;
         let is_new = |twin: &&mut Twin| {
             (twin.node, twin.boot) == (from, envelope.from_boot)
@@ -379,7 +371,7 @@ impl Audit<'_, '_> {
         if self.env.has_changes {
             return false;
         }
-        let boot = self.cluster.nodes[of].running().map(|running| running.replica.raft().boot());
+        let boot = self.cluster.raft(of).map(Raft::boot);
         let heard = (by, self.env.machines[by].generation, true);
         self.rollbacks
             .twins
