@@ -91,13 +91,12 @@ pub(crate) enum Body<'s> {
 
 /// A node's answer on its way.
 #[derive(Clone, Debug)]
-struct Reply<'s> {
-    client: u32,
-    token: u32,
-    node: usize,
+pub(crate) struct Reply<'s> {
+    pub(crate) asker: Asker,
+    pub(crate) node: usize,
     /// None if no process listens on the machine.
-    outcome: Option<OutcomeOf<'s>>,
-    from_leader: bool,
+    pub(crate) outcome: Option<OutcomeOf<'s>>,
+    pub(crate) from_leader: bool,
 }
 
 impl<'s> Clients<'s> {
@@ -164,20 +163,13 @@ impl<'s> Clients<'s> {
     /// No process listens on a node. Half of the time its machine says so.
     pub(crate) fn bounce(&mut self, env: &mut Env, node: usize, asker: Asker) {
         if env.choices.below(self.stream, 2) == 1 {
-            self.answer(env, node, asker, None, false);
+            self.answer(env, Reply { asker, node, outcome: None, from_leader: false });
         }
     }
 
-    /// A node answers. Without an outcome, no process listens.
-    pub(crate) fn answer(
-        &mut self,
-        env: &mut Env,
-        node: usize,
-        (client, token): Asker,
-        outcome: Option<OutcomeOf<'s>>,
-        from_leader: bool,
-    ) {
-        let id = self.replies.insert(Reply { client, token, node, outcome, from_leader });
+    /// A node answers.
+    pub(crate) fn answer(&mut self, env: &mut Env, reply: Reply<'s>) {
+        let id = self.replies.insert(reply);
         let latency = 1 + env.choices.below(self.stream, env.setup.load.latency + 1);
         env.plan(env.now + latency, Event::Reply { id });
     }

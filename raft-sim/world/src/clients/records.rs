@@ -60,5 +60,5 @@ pub(super) fn record_reply(env: &mut Env, reply: &Reply<'_>) {
         Some(Outcome::Expired) => "the session has expired".to_owned(),
         None => "no process listens".to_owned(),
     };
-    env.add_record(Some(reply.node), What::Answered { client: reply.client, answer });
+    env.add_record(Some(reply.node), What::Answered { client: reply.asker.0, answer });
 }

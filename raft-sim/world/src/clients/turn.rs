@@ -83,7 +83,8 @@ impl<'s> Turn<'_, 's> {
         }
         let one = &self.clients.all[client];
         if !one.sessionless && one.session.is_none() && !self.share_session(client) {
-            return self.open_session(client);
+            self.clients.all[client].doing = Doing::Opening;
+            return self.ask_node(client, Body::Open);
         }
         let one = &self.clients.all[client];
         let mut draw = Draw::new(&mut self.env.choices, one.stream).at(self.env.now);
@@ -155,11 +156,6 @@ impl<'s> Turn<'_, 's> {
         self.ask_node(client, body);
     }
 
-    fn open_session(&mut self, client: usize) {
-        self.clients.all[client].doing = Doing::Opening;
-        self.ask_node(client, Body::Open);
-    }
-
     fn ask_node(&mut self, client: usize, body: Body<'s>) {
         let stream = self.clients.all[client].stream;
         let stay = self.env.choices.below(stream, 4) != 3 || self.clients.all[client].sticks;
@@ -173,19 +169,12 @@ impl<'s> Turn<'_, 's> {
         let token = self.clients.all[client].next_token();
         self.clients.all[client].node = node;
         let padding = self.padding(stream, node, matches!(body, Body::Ask(Ask::Command(_), _)));
+        let asker = (client as u32, token);
         let attempt = match &body {
-            Body::Ask(Ask::Command(_), request) => {
-                self.servers.note_attempt((client as u32, token), *request)
-            }
+            Body::Ask(Ask::Command(_), request) => self.servers.note_attempt(asker, *request),
             Body::Open | Body::Close(_) | Body::Ask(..) => 0,
         };
-        let id = self.clients.requests.insert(Request {
-            asker: (client as u32, token),
-            node,
-            body,
-            padding,
-            attempt,
-        });
+        let id = self.clients.requests.insert(Request { asker, node, body, padding, attempt });
         let latency = 1 + self.env.choices.below(stream, self.env.setup.load.latency + 1);
         self.env.plan(self.env.now + latency, Event::Request { id });
         // Once the run is closing, a client that gets no answer in time waits longer for the next one. If clients sent requests
@@ -222,8 +211,8 @@ impl<'s> Turn<'_, 's> {
 
     pub(super) fn reply_arrives(&mut self, id: u32) {
         let Some(reply) = self.clients.replies.remove(id) else { return };
-        let client = reply.client as usize;
-        if self.clients.all[client].token != reply.token {
+        let (client, token) = (reply.asker.0 as usize, reply.asker.1);
+        if self.clients.all[client].token != token {
             return;
         }
         record_reply(self.env, &reply);
@@ -254,19 +243,15 @@ impl<'s> Turn<'_, 's> {
         if let Some(Outcome::Refused(Refused::FeatureLevel(_))) = outcome {
             self.env.counts.tally(Tally::ClosesRefused);
         } else {
-            self.env
-                .counts
-                .tally_many(Tally::SessionsClosed, matches!(outcome, Some(Outcome::Closed)).into());
+            let is_closed = matches!(outcome, Some(Outcome::Closed));
+            self.env.counts.tally_many(Tally::SessionsClosed, is_closed.into());
             self.clients.all[client].session = None;
         }
         self.clients.think(self.env, client);
     }
 
     fn answered(&mut self, client: usize, mut asking: Box<Asking<'s>>, reply: Reply<'s>) {
-        let Some(outcome) = reply.outcome else {
-            self.refused(client, asking);
-            return;
-        };
+        let Some(outcome) = reply.outcome else { return self.refused(client, asking) };
         match outcome {
             Outcome::Done(response) => {
                 self.env.counts.tally_many(Tally::CommandsOnFollowers, u64::from(!reply.from_leader));

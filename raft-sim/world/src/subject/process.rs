@@ -232,7 +232,8 @@ impl<'a, 's> Subjects<'a, 's> {
                 Breach::new(FailureKind::Invariant, "outcome", what).at(node)
             })?,
         };
-        context.clients.answer(context.env, node, asker, Some(outcome), self.leads(node));
+        let reply = clients::Reply { asker, node, outcome: Some(outcome), from_leader: self.leads(node) };
+        context.clients.answer(context.env, reply);
         Ok(())
     }
 

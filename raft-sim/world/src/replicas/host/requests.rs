@@ -7,7 +7,7 @@ use raft_core::replica::{Outcome, SessionId, SessionRequest, Ticket};
 use raft_sim_oracles::failure::Breach;
 
 use super::{Hooks, Host};
-use crate::clients::{Body, OutcomeOf, Request};
+use crate::clients::{Body, OutcomeOf, Reply, Request};
 use crate::erased::Value;
 use crate::machine::Padded;
 use crate::rules::fact::Fact;
@@ -58,12 +58,12 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         }
         self.tell(Fact::Replied { node, ticket, outcome: &outcome })?;
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
-        let leads = running.leads;
+        let from_leader = running.leads;
         match running.tickets.remove(&ticket) {
             Some((NOBODY | STEADY, _)) => {}
             Some(asker) => {
                 self.tell(Fact::Answers { node, asker, outcome: &outcome })?;
-                self.clients.answer(self.env, node, asker, Some(outcome), leads);
+                self.clients.answer(self.env, Reply { asker, node, outcome: Some(outcome), from_leader });
             }
             None => self.tell(Fact::RepliedTwice { node, ticket })?,
         }
