@@ -18,7 +18,6 @@ use std::rc::Rc;
 use closing::{Stages, healing};
 use faults::{Faults, capacity};
 use host::{Cue, State};
-
 use raft_core::replica::SessionRequest;
 use raft_sim_oracles::failure::Breach;
 

@@ -270,11 +270,8 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
             Event::PowerLoss { node } => {
                 env.count_event(event, 0);
                 if !env.is_closing() {
-                    hosts.crash(
-                        &mut Context { env, clients },
-                        node.into(),
-                        Crash::PowerLoss { down: None },
-                    )?;
+                    let crash = Crash::PowerLoss { down: None };
+                    hosts.crash(&mut Context { env, clients }, node.into(), crash)?;
                 }
             }
             Event::FaultBegins { fault } => {

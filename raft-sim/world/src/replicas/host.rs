@@ -31,7 +31,6 @@ use std::rc::Rc;
 use raft_core::{Configuration, Epoch, Incarnation, Member, NodeId};
 use raft_sim_oracles::failure::Breach;
 use raft_sim_oracles::oracle::Oracles;
-
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::observers::Observers;
@@ -73,7 +72,6 @@ pub(super) struct Host<'a, 's, F> {
     pub(super) faults: &'a mut F,
     cluster: &'a mut Cluster<'s>,
     observers: &'a mut Observers,
-
     program: &'a (dyn Program + 's),
     release: release::Running,
 }

@@ -42,9 +42,8 @@ impl Subjects<'_, '_> {
             _ => return Ok(()),
         };
         for node in targets(context.env, self.view.leader(), target) {
-            let env = &mut *context.env;
-            if !env.is_paused(node) {
-                env.counts.tally_many(Tally::SnapshotsAsked, (request == Request::Snapshot).into());
+            if !context.env.is_paused(node) {
+                context.env.counts.tally_many(Tally::SnapshotsAsked, (request == Request::Snapshot).into());
                 self.ask(context, node, request.clone())?;
             }
         }

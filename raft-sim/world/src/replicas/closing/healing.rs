@@ -130,7 +130,6 @@ fn heal_node(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
     if host.env.machines[node].clock.recover(host.env.now) {
         host.excuse_office(node);
     }
-
     if host.cluster().nodes[node].is_down() {
         host.env.plan_start(node, 0);
     }

@@ -46,7 +46,6 @@ fn forget(host: &mut Host<'_, '_>, fault: u32) -> Result<(), Breach> {
     let Some((_, lagging)) = host.faults.forgotten.active.take_if(|(of, _)| *of == fault) else {
         return Ok(());
     };
-
     if host.env.is_closing() {
         return Ok(());
     }

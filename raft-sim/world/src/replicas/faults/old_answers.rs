@@ -205,7 +205,6 @@ fn send_old_snapshot(host: &mut Host<'_, '_>, node: usize) {
     if host.env.is_closing() {
         return;
     }
-
     for (after, packet) in (1..).zip(host.env.network.snapshot_again(node)) {
         host.env.plan(host.env.now + after, Event::Deliver { packet });
     }

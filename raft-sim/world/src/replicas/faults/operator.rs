@@ -181,8 +181,7 @@ pub(super) fn order_renewal(host: &mut Host<'_, '_>, fault: u32, until: u64) -> 
 
 /// The operator asks this node once for the members that there are, if it says that it leads.
 pub(super) fn confirm_members(host: &mut Host<'_, '_>, fault: u32, node: usize) -> Result<(), Breach> {
-    let leads = host.cluster().leads(node);
-    if host.env.is_closing() || !leads || host.env.is_paused(node) {
+    if host.env.is_closing() || !host.cluster().leads(node) || host.env.is_paused(node) {
         return Ok(());
     }
     host.faults.operator.orders.push(Order { fault, goal: Goal::Renewal, until: host.env.now });

@@ -53,7 +53,6 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             Some(effect) => return self.disk_failed(node, effect),
         }
         job.next += 1;
-
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
         if job.op().is_some() {
             let at = end_of(self.env, node, job.op());

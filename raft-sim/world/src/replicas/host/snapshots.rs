@@ -57,7 +57,6 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             (Some(effect), _) => return self.disk_failed(node, effect),
         }
         writing.job.next += 1;
-
         let (now, limit) = (self.scene().reading(node), self.scene().snapshot_limit());
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
         if writing.job.op().is_some() {

@@ -153,7 +153,6 @@ impl<'s> Audit<'_, 's> {
     fn count_return(&mut self, node: usize) {
         let me = self.cluster.members[node];
         let votes = self.is(node, |running| running.replica.raft().configuration().is_voter(me));
-
         self.count_if(Tally::BackAfterRemoval, votes && !self.scene().is_named(node));
     }
 
@@ -202,9 +201,7 @@ impl<'s> Audit<'_, 's> {
     }
 
     fn count_configurations(&mut self, node: usize) {
-        let Some(log) = self.cluster.raft(node).map(Raft::configurations) else {
-            return;
-        };
+        let Some(log) = self.cluster.raft(node).map(Raft::configurations) else { return };
         let (before, latest) = (&self.cluster.roll.latest[node], &log[log.len() - 1]);
         let is_left = before.1.is_joint() && !latest.1.is_joint() && latest.0 > before.0;
         let is_later = |running: &Running<'_>| {

@@ -131,9 +131,7 @@ impl Audit<'_, '_> {
     }
 
     fn mark_configurations(&mut self, node: usize) {
-        let Some(log) = self.cluster.raft(node).map(Raft::configurations) else {
-            return;
-        };
+        let Some(log) = self.cluster.raft(node).map(Raft::configurations) else { return };
         let ((_, before), (_, latest)) = (&self.cluster.roll.latest[node], &log[log.len() - 1]);
         if self.cluster.roll.is_truncated(node, log) {
             self.watch.marks.see(Mark::JointTruncated, before.is_joint());
