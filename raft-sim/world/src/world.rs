@@ -195,7 +195,7 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
             }
             let has_idled = self.sleeps_long() && self.with_hosts(H::pass_idle_time);
             if !has_idled && !self.step()? {
-                let what = "nothing is left to happen, and the core has not converged".to_owned();
+                let what = "no events are left, and the healed nodes have not converged".to_owned();
                 return Err(Breach::new(FailureKind::Liveness, "liveness", what));
             }
             return Ok(true);
@@ -244,7 +244,7 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
         assert!(at >= self.env.now, "time never goes back");
         self.steps_at_now = if at == self.env.now { self.steps_at_now + 1 } else { 0 };
         if self.steps_at_now > STEPS_AT_ONCE_MAX {
-            let what = format!("{STEPS_AT_ONCE_MAX} events at one moment");
+            let what = format!("{STEPS_AT_ONCE_MAX} events without the simulated time advancing");
             return Err(Breach::new(FailureKind::Liveness, "busy-loop", what));
         }
         (self.env.now, self.env.present) = (at, event);

@@ -275,7 +275,7 @@ impl<'s> Turn<'_, 's> {
                     && self.env.setup.settings.forwarding
                 {
                     let what = format!(
-                        "client {client} was sent to {leader}, to which its command was to be forwarded"
+                        "client {client} was redirected to {leader}, although its command should have been forwarded"
                     );
                     self.env.note_violation(None, || what);
                 }

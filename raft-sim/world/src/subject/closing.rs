@@ -99,8 +99,10 @@ impl Subjects<'_, '_> {
                 if env.now > open.since + REPLY_TIMEOUTS * timeout {
                     let (kind, waited) =
                         (if open.is_query { "query" } else { "command" }, env.now - open.since);
-                    let what =
-                        format!("n{} has had a {kind} for {waited} us, and nothing is wrong", open.node + 1);
+                    let what = format!(
+                        "n{} has not answered a {kind} for {waited} us without faults",
+                        open.node + 1
+                    );
                     return Err(Breach::new(FailureKind::Liveness, "slow-answer", what).at(open.node));
                 }
             }
@@ -123,7 +125,7 @@ impl Subjects<'_, '_> {
         } else {
             return Ok(());
         };
-        let what = format!("the subject reports no Fact::{lacking}, which its capabilities need");
+        let what = format!("the system under test reports no Fact::{lacking}, which its capabilities need");
         Err(Breach::new(FailureKind::Gate, "facts", what))
     }
 

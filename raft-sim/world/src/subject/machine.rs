@@ -60,7 +60,7 @@ impl Io<'_> {
         }
         self.acts += 1;
         if self.acts == ACTS_AT_ONCE_MAX {
-            let what = format!("n{} has one action after another, without end", self.id());
+            let what = format!("n{} acts in an endless loop within one call", self.id());
             end(End::Breach(Breach::new(FailureKind::Liveness, "busy-loop", what).at(self.node)));
         }
     }

@@ -201,7 +201,7 @@ impl<'a, 's> Subjects<'a, 's> {
             if process.overdue < OVERDUE_MAX {
                 return Ok(());
             }
-            let what = format!("n{} sets its timer to a time that is over, again and again", node + 1);
+            let what = format!("n{} keeps setting its timer to a time in the past", node + 1);
             Err(Breach::new(FailureKind::Liveness, "busy-loop", what).at(node))
         } else {
             self.arm_timer(env, node);

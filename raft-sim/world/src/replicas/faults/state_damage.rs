@@ -50,7 +50,7 @@ pub(super) fn damage_one_state(host: &mut Host<'_, '_>, node: usize, down: u64) 
             host.crash(node, Crash::Kill { down: Some(down) })
         }
         Err(why) => {
-            host.env.note_violation(Some(node), || format!("no snapshot can be asked for: {why}"));
+            host.env.note_violation(Some(node), || format!("the request for a snapshot was refused: {why}"));
             Ok(())
         }
     }

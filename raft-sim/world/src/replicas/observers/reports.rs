@@ -16,13 +16,15 @@ impl Audit<'_, '_> {
             Fact::Sent { node, envelope: Envelope { message: Message::Forward(_), .. } }
                 if !self.env.setup.settings.forwarding =>
             {
-                self.violates(node, " forwards a command, and must not")
+                self.violates(node, " forwards a command, although forwarding is off")
             }
             // The settings are drawn so that no message is too large.
             Fact::Unencodable { node, message, error } => {
                 self.violates(node, &format!(": {} can't be encoded: {error:?}", message.name()))
             }
-            Fact::RepliedTwice { node, ticket } => self.violates(node, &format!(" ended {ticket:?} twice")),
+            Fact::RepliedTwice { node, ticket } => {
+                self.violates(node, &format!(" replied to {ticket:?} twice"))
+            }
             Fact::SettingsRefused { node, error } => {
                 self.violates(node, &format!(" refuses its settings: {error}"))
             }

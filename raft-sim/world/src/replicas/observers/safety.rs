@@ -188,7 +188,7 @@ impl Audit<'_, '_> {
         }
         let digests = self.digests(node);
         let of_store = |failure: Failure| Failure {
-            what: format!("{}; its store has opened so", failure.what),
+            what: format!("{}; this is the state in which its store opened", failure.what),
             ..failure
         };
         let checked = self.cluster.oracles.restored_as(node, index, digests).map_err(of_store);
