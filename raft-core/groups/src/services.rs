@@ -124,7 +124,7 @@ impl Services {
             if desk.service.has_change() {
                 desk.used = now;
                 desk.service.note_heard(now, |member| door.groups.present().contains(&member.id));
-                desk.service.make_way(now, None, door);
+                desk.service.make_way(None, door);
             }
             if desk.used.plus(IDLE_AFTER) <= now
                 && let Some(last) = desk.service.shrink_to_fit(door)
@@ -182,7 +182,7 @@ impl Services {
                 self.open(door);
                 self.serve(door, |service, door| {
                     service.note_heard(now, |member| door.groups.present().contains(&member.id));
-                    service.handle_note(now, from, &note, door)
+                    service.handle_note(from, &note, door)
                 });
             }
             Cue::Page(call, page) => {
@@ -201,7 +201,7 @@ impl Services {
         let now = door.now;
         self.serve(door, |service, door| match *event {
             Event::RoleChanged(change) if change.leader.is_some() => service.handle_leader(now),
-            Event::ChangeEnded(change, outcome) => service.handle_change_ended(now, change, outcome, door),
+            Event::ChangeEnded(change, outcome) => service.handle_change_ended(change, outcome, door),
             Event::Started(_) | Event::Stopped(_) | Event::Removed => service.handle_restart(),
             _ => {}
         });

@@ -186,7 +186,7 @@ impl Node {
                 }
                 Some(ReplicaAction::ChangeEnded(id, outcome)) => {
                     self.notify(Notice::ChangeEnded(id, outcome));
-                    self.serve(now, |service, door| service.handle_change_ended(now, id, outcome, door));
+                    self.serve(now, |service, door| service.handle_change_ended(id, outcome, door));
                 }
                 Some(action) => {
                     if matches!(action, ReplicaAction::TakeSnapshot(_)) {

@@ -34,6 +34,9 @@ use crate::feed::Skipped;
 /// An error means that the request had no effect. [`Refused::Stopped`] ends the call; after most other refusals it is tried again.
 #[allow(missing_docs, reason = "the methods without a comment are those of `Replica`")]
 pub trait Server {
+    /// The time of the event that the host is handling.
+    fn now(&self) -> Instant;
+
     /// The replica's present state. It fails while the replica does not run.
     fn view(&self) -> Result<View<'_>, Refused>;
     fn open_session(&mut self) -> Result<Ticket, Refused>;
@@ -128,7 +131,7 @@ impl Service {
             Ask::Applied => self.out.push_back(Served::Inspect(call, Inspection::Applied)),
             Ask::Feed(from) => self.waits.insert(from, call, Purpose::Feed, deadline),
             Ask::Amend(amendment) => {
-                self.amend(now, call, amendment, server);
+                self.amend(call, amendment, server);
                 self.handle_progress(now, server);
             }
             Ask::LinearizableBackup => self.clients.begin(now, call, Request::Barrier, deadline, server),
@@ -175,7 +178,7 @@ impl Service {
 
     /// Runs the timers that are due. A call for which `is_awaited` returns false gets no further try.
     pub fn tick(&mut self, now: Instant, is_awaited: &dyn Fn(Call) -> bool, server: &mut dyn Server) {
-        self.repeat_changes(now, false, server);
+        self.repeat_changes(false, server);
         self.clients.tick(now, &|call| self.reads.is_renewal(call) || is_awaited(call), server);
         self.waits.tick(now, is_awaited, &mut self.out);
         self.tick_amendments(now, is_awaited, server);

@@ -77,6 +77,10 @@ impl<S: StateMachine> Door<'_, S> {
 }
 
 impl<S: StateMachine + 'static> Server for Door<'_, S> {
+    fn now(&self) -> Instant {
+        self.now
+    }
+
     fn view(&self) -> Result<View<'_>, Refused> {
         let group = self.groups.groups.get(&self.group).ok_or(Refused::Stopped)?;
         let Phase::Running(running) = &group.phase else { return Err(refusal(group.refusal())) };

@@ -74,6 +74,10 @@ impl Door<'_> {
 }
 
 impl Server for Door<'_> {
+    fn now(&self) -> Instant {
+        self.now
+    }
+
     fn view(&self) -> Result<View<'_>, Refused> {
         Ok(View::of(self.replica, self.skipped, self.is_removed))
     }

@@ -135,7 +135,7 @@ impl Node {
     /// be read.
     fn handle_note(&mut self, now: Instant, from: Member, bytes: &[u8]) -> Option<()> {
         if bytes.starts_with(AMEND.as_bytes()) {
-            self.serve(now, |service, door| service.handle_note(now, from, bytes, door))?;
+            self.serve(now, |service, door| service.handle_note(from, bytes, door))?;
             self.tick_reach(now);
             return Some(());
         }

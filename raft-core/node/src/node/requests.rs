@@ -72,14 +72,14 @@ impl Node {
 
     /// Changes the members, if this node leads. Ends in [`Served::Changed`](crate::Served::Changed).
     pub fn change_membership(&mut self, now: Instant, target: Target) -> Call {
-        let call = self.serve(now, |service, door| service.change_membership(now, target, door));
+        let call = self.serve(now, |service, door| service.change_membership(target, door));
         self.tick_reach(now);
         call
     }
 
     /// Changes the feature level, if this node leads. Ends in [`Served::Changed`](crate::Served::Changed).
     pub fn change_feature_level(&mut self, now: Instant, level: FeatureLevel) -> Call {
-        self.serve(now, |service, door| service.make_way(now, None, door));
+        self.serve(now, |service, door| service.make_way(None, door));
         self.service.follow_change(now, self.replica.change_feature_level(now, level))
     }
 
@@ -93,6 +93,6 @@ impl Node {
 
     /// A voter has answered, so the changes that wait for the voters are tried again.
     pub(super) fn repeat_changes(&mut self, now: Instant) {
-        self.serve(now, |service, door| service.repeat_changes(now, true, door));
+        self.serve(now, |service, door| service.repeat_changes(true, door));
     }
 }

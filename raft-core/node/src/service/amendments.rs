@@ -109,9 +109,10 @@ impl Amendments {
 
 /// The caller's side.
 impl Service {
-    pub(super) fn amend(&mut self, now: Instant, call: Call, amendment: Amendment, server: &mut dyn Server) {
+    pub(super) fn amend(&mut self, call: Call, amendment: Amendment, server: &mut dyn Server) {
+        let now = server.now();
         self.amendments.asking.insert(call, Asking { amendment, asked: None, ask_at: now, heard: now });
-        self.ask_leader(now, call, server);
+        self.ask_leader(call, server);
     }
 
     pub(super) fn tick_amendments(
@@ -124,7 +125,7 @@ impl Service {
             self.amendments.asking.iter().find(|(_, asking)| asking.ask_at <= now)
         {
             if now.since(asking.heard) < self.patience && is_awaited(call) {
-                self.ask_leader(now, call, server);
+                self.ask_leader(call, server);
             } else {
                 self.note_progress(now, call, Progress::Failed(Unamended::TimedOut));
             }
@@ -133,8 +134,9 @@ impl Service {
     }
 
     /// Asks the leader once. Without one, the call asks again later.
-    fn ask_leader(&mut self, now: Instant, call: Call, server: &mut dyn Server) {
+    fn ask_leader(&mut self, call: Call, server: &mut dyn Server) {
         let Some(asking) = self.amendments.asking.get_mut(&call) else { return };
+        let now = server.now();
         asking.ask_at = now.plus(ASK_EVERY);
         let (amendment, raft, is_removed) = match server.view() {
             Ok(view) => (asking.amendment.clone(), view.raft, view.is_removed),
@@ -170,7 +172,7 @@ impl Service {
             let error = Unamended::FeatureLevel(level);
             return self.note_progress(now, call, Progress::Failed(error));
         }
-        if let Err(error) = self.send_amend(now, leader, question, server) {
+        if let Err(error) = self.send_amend(leader, question, server) {
             self.note_progress(now, call, Progress::Failed(error));
         }
     }
@@ -214,33 +216,27 @@ impl Service {
 /// The leader's side, and the way between the two.
 impl Service {
     /// Takes what another member has given to [`Server::send_note`]. Returns none if it can't be read.
-    pub fn handle_note(
-        &mut self,
-        now: Instant,
-        from: Member,
-        bytes: &[u8],
-        server: &mut dyn Server,
-    ) -> Option<()> {
+    pub fn handle_note(&mut self, from: Member, bytes: &[u8], server: &mut dyn Server) -> Option<()> {
         let Ok((note, [])) = postcard::take_from_bytes(bytes.strip_prefix(AMEND.as_bytes())?) else {
             return None;
         };
-        self.take_amend(now, from, note, server);
+        self.take_amend(from, note, server);
         Some(())
     }
 
-    fn take_amend(&mut self, now: Instant, from: Member, note: Note, server: &mut dyn Server) {
+    fn take_amend(&mut self, from: Member, note: Note, server: &mut dyn Server) {
         match note {
             Note::Question { boot, number, term, amendment } => {
-                self.handle_question(now, Question { from, boot, number }, term, &amendment, server);
+                self.handle_question(Question { from, boot, number }, term, &amendment, server);
             }
             Note::LearnerQuestion { boot, number, term, amendment } => {
                 let amendment = Amendment { is_learner: true, ..amendment };
-                self.handle_question(now, Question { from, boot, number }, term, &amendment, server);
+                self.handle_question(Question { from, boot, number }, term, &amendment, server);
             }
             Note::Answer { boot, number, progress } => {
                 if let Some(view) = server.view().ok().filter(|view| boot == view.raft.boot()) {
-                    self.handle_answer(now, from, number, progress);
-                    self.end_amendments(now, Some(&view));
+                    self.handle_answer(server.now(), from, number, progress);
+                    self.end_amendments(server.now(), Some(&view));
                 }
             }
         }
@@ -248,19 +244,18 @@ impl Service {
 
     fn handle_question(
         &mut self,
-        now: Instant,
         question: Question,
         term: Term,
         amendment: &Amendment,
         server: &mut dyn Server,
     ) {
         // A multi-Raft host does not report each answer of a voter, so the repeated question is what retries its change there.
-        self.repeat_changes(now, true, server);
+        self.repeat_changes(true, server);
         if let Some((_, wanted)) = self.amendments.begun.as_mut().filter(|(begun, _)| begun == amendment) {
-            *wanted = now;
+            *wanted = server.now();
         }
         if let Some((_, progress)) = self.amendments.taken.iter().find(|(taken, _)| *taken == question) {
-            return self.answer(now, question, progress.clone(), server);
+            return self.answer(question, progress.clone(), server);
         }
         let Ok(View { raft, .. }) = server.view() else { return };
         let present = raft.configuration();
@@ -269,25 +264,24 @@ impl Service {
             return;
         }
         if !self.changes.is_empty() || !present.outgoing.is_empty() {
-            self.make_way(now, amendment.leaving, server);
-            return self.answer(now, question, Progress::UnderWay, server);
+            self.make_way(amendment.leaving, server);
+            return self.answer(question, Progress::UnderWay, server);
         }
         let target = amendment.target(present);
         if self.amendments.taken.len() == QUESTIONS_MAX {
             self.amendments.taken.pop_front();
         }
         self.amendments.taken.push_back((question, Progress::UnderWay));
-        self.amendments.begun = Some((amendment.clone(), now));
+        self.amendments.begun = Some((amendment.clone(), server.now()));
         match target {
-            Ok(target) => self.begin_change(now, target, Asker::Member(question), server),
-            Err(error) => self.end_question(now, question, Some(Progress::Failed(error)), server),
+            Ok(target) => self.begin_change(target, Asker::Member(question), server),
+            Err(error) => self.end_question(question, Some(Progress::Failed(error)), server),
         }
     }
 
     /// The change of a question has ended, or could not begin.
     pub(super) fn end_amendment(
         &mut self,
-        now: Instant,
         question: Question,
         result: Result<ChangeOutcome, Unchanged>,
         server: &mut dyn Server,
@@ -302,54 +296,37 @@ impl Service {
             Err(Unchanged::Contact(what)) => Some(Progress::Failed(Unamended::Contact(what))),
             // The host has begun a change without this service. The caller keeps waiting, and its next question tries again.
             Err(Unchanged::Refused(Refused::Membership(MembershipRefused::UnderWay))) => {
-                self.answer(now, question, Progress::UnderWay, server);
+                self.answer(question, Progress::UnderWay, server);
                 None
             }
             Err(Unchanged::Refused(refused)) => lasting(refused).map(Progress::Failed),
         };
-        self.end_question(now, question, progress, server);
+        self.end_question(question, progress, server);
     }
 
     /// Without an answer, the next copy of the question begins the change again.
-    fn end_question(
-        &mut self,
-        now: Instant,
-        question: Question,
-        answer: Option<Progress>,
-        server: &mut dyn Server,
-    ) {
+    fn end_question(&mut self, question: Question, answer: Option<Progress>, server: &mut dyn Server) {
         self.amendments.taken.retain(|(taken, _)| *taken != question);
         if let Some(progress) = answer {
             self.amendments.taken.push_back((question, progress.clone()));
-            self.answer(now, question, progress, server);
+            self.answer(question, progress, server);
         }
     }
 
-    fn answer(
-        &mut self,
-        now: Instant,
-        Question { from, boot, number }: Question,
-        mut progress: Progress,
-        server: &mut dyn Server,
-    ) {
+    fn answer(&mut self, question: Question, mut progress: Progress, server: &mut dyn Server) {
         if let Progress::Failed(Unamended::Contact(what) | Unamended::Refused(what)) = &mut progress {
             while what.len() + ANSWER_BYTES_MAX > server.payload_bytes_max() {
                 what.pop();
             }
         }
+        let Question { from, boot, number } = question;
         // An answer that can't be sent is like a lost one.
-        let _ = self.send_amend(now, from, Note::Answer { boot, number, progress }, server);
+        let _ = self.send_amend(from, Note::Answer { boot, number, progress }, server);
     }
 
-    fn send_amend(
-        &mut self,
-        now: Instant,
-        to: Member,
-        note: Note,
-        server: &mut dyn Server,
-    ) -> Result<(), Unamended> {
+    fn send_amend(&mut self, to: Member, note: Note, server: &mut dyn Server) -> Result<(), Unamended> {
         if server.view().is_ok_and(|view| to == view.raft.identity().member) {
-            self.take_amend(now, to, note, server);
+            self.take_amend(to, note, server);
             return Ok(());
         }
         server.send_note(to, note.encode())

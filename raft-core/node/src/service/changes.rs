@@ -78,15 +78,10 @@ impl Changes {
 
 impl Service {
     /// Changes the members, if this replica leads. Ends in [`Served::Changed`].
-    pub(crate) fn change_membership(
-        &mut self,
-        now: Instant,
-        target: Target,
-        server: &mut dyn Server,
-    ) -> Call {
+    pub(crate) fn change_membership(&mut self, target: Target, server: &mut dyn Server) -> Call {
         let call = self.next_call();
-        self.make_way(now, None, server);
-        self.begin_change(now, target, Asker::Host(call), server);
+        self.make_way(None, server);
+        self.begin_change(target, Asker::Host(call), server);
         call
     }
 
@@ -136,7 +131,8 @@ impl Service {
     }
 
     /// Another change is wanted, which may remove a member. *Silent* is whoever was not heard for a third of a caller's patience.
-    pub fn make_way(&mut self, now: Instant, leaving: Option<NodeId>, server: &mut dyn Server) {
+    pub fn make_way(&mut self, leaving: Option<NodeId>, server: &mut dyn Server) {
+        let now = server.now();
         let is_silent = |heard: Instant| now.since(heard).0 >= self.patience.0 / 3;
         // By then even a caller that is only cut off has given up.
         let is_abandoned = now.since(self.amendments.wanted_at()) >= self.patience;
@@ -151,49 +147,37 @@ impl Service {
     }
 
     /// Begins a change of the members. The asker is told at its end.
-    pub(super) fn begin_change(
-        &mut self,
-        now: Instant,
-        mut target: Target,
-        asker: Asker,
-        server: &mut dyn Server,
-    ) {
+    pub(super) fn begin_change(&mut self, mut target: Target, asker: Asker, server: &mut dyn Server) {
         let prepared = server.prepare_change(&mut target).map_err(Unchanged::Contact);
         let before = server.view().map(|view| view.raft.configuration().clone()).map_err(Unchanged::Refused);
         match prepared.and_then(|longer| Ok((longer, before?))) {
             Ok((longer, before)) => {
-                let until = now.plus(self.changes.voters_timeout).plus(longer);
-                self.try_change(now, Attempt { before, target, until, asker }, server);
+                let until = server.now().plus(self.changes.voters_timeout).plus(longer);
+                self.try_change(Attempt { before, target, until, asker }, server);
             }
-            Err(unchanged) => self.tell(now, asker, Err(unchanged), server),
+            Err(unchanged) => self.tell(asker, Err(unchanged), server),
         }
     }
 
-    fn tell(
-        &mut self,
-        now: Instant,
-        asker: Asker,
-        result: Result<ChangeOutcome, Unchanged>,
-        server: &mut dyn Server,
-    ) {
+    fn tell(&mut self, asker: Asker, result: Result<ChangeOutcome, Unchanged>, server: &mut dyn Server) {
         match asker {
             Asker::Host(call) => self.out.push_back(Served::Changed(call, result)),
-            Asker::Member(question) => self.end_amendment(now, question, result, server),
+            Asker::Member(question) => self.end_amendment(question, result, server),
         }
     }
 
     /// Tries the changes again that wait for the voters: all of them if a voter may have answered, or else those whose time is over.
-    pub(crate) fn repeat_changes(&mut self, now: Instant, is_answered: bool, server: &mut dyn Server) {
+    pub(crate) fn repeat_changes(&mut self, is_answered: bool, server: &mut dyn Server) {
         for attempt in core::mem::take(&mut self.changes.attempts) {
-            if is_answered || attempt.until <= now {
-                self.try_change(now, attempt, server);
+            if is_answered || attempt.until <= server.now() {
+                self.try_change(attempt, server);
             } else {
                 self.changes.attempts.push(attempt);
             }
         }
     }
 
-    fn try_change(&mut self, now: Instant, attempt: Attempt, server: &mut dyn Server) {
+    fn try_change(&mut self, attempt: Attempt, server: &mut dyn Server) {
         let is_outdated = server
             .view()
             .is_ok_and(|view| view.raft.is_leader() && *view.raft.configuration() != attempt.before);
@@ -203,33 +187,27 @@ impl Service {
         } else {
             server.change_membership(&attempt.target)
         };
-        let may_wait = now < attempt.until && self.changes.attempts.len() < ATTEMPTS_MAX;
+        let may_wait = server.now() < attempt.until && self.changes.attempts.len() < ATTEMPTS_MAX;
         match begun {
             Ok(id) => {
                 let Attempt { before, target, asker, .. } = attempt;
                 let newcomers = target.voters.iter().filter(|member| !before.voters.contains(*member));
-                self.changes.begun.insert(id, Change::new(newcomers.collect(), asker, now));
+                self.changes.begun.insert(id, Change::new(newcomers.collect(), asker, server.now()));
             }
             Err(Refused::Membership(MembershipRefused::NoQuorum)) if may_wait => {
                 self.changes.attempts.push(attempt)
             }
-            Err(refused) => self.tell(now, attempt.asker, Err(Unchanged::Refused(refused)), server),
+            Err(refused) => self.tell(attempt.asker, Err(Unchanged::Refused(refused)), server),
         }
     }
 
     /// The replica has ended a change.
-    pub fn handle_change_ended(
-        &mut self,
-        now: Instant,
-        id: ChangeId,
-        outcome: ChangeOutcome,
-        server: &mut dyn Server,
-    ) {
+    pub fn handle_change_ended(&mut self, id: ChangeId, outcome: ChangeOutcome, server: &mut dyn Server) {
         if let Some(change) = self.changes.begun.remove(&id) {
             // For a caller that was only cut off, the newcomer has not caught up.
             let has_given_way = change.gives_way && outcome == ChangeOutcome::Cancelled;
             let outcome = if has_given_way { ChangeOutcome::TimedOut } else { outcome };
-            self.tell(now, change.asker, Ok(outcome), server);
+            self.tell(change.asker, Ok(outcome), server);
         }
     }
 }
