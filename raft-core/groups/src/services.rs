@@ -121,7 +121,7 @@ impl Services {
             let door = &mut Door { groups, now, group };
             desk.timer = None;
             // `enter` and `change_membership` bypass the service, so an abandoned change would block them until `catch_up_timeout`.
-            if desk.service.has_change() {
+            if desk.service.change().is_some() {
                 desk.used = now;
                 desk.service.note_heard(now, |member| door.groups.present().contains(&member.id));
                 desk.service.make_way(None, door);

@@ -89,10 +89,7 @@ impl Record {
         };
         let number = u64::from_str_radix(incarnation, 16).ok();
         let incarnation = Incarnation(number.filter(|number| format!("{number:016x}") == incarnation)?);
-        Some(Record {
-            member: Member { id: NodeId(id.parse().ok()?), incarnation },
-            key: read_key(key).ok()?,
-            address,
-        })
+        let member = Member { id: NodeId(id.parse().ok()?), incarnation };
+        Some(Record { member, key: read_key(key).ok()?, address })
     }
 }

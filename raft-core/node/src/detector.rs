@@ -105,11 +105,8 @@ impl Detector {
             Stage::Suspected(PINGS) => (Step::Gone, Stage::Trusted, self.heartbeat.0),
             Stage::Suspected(pings) => {
                 let answer = if pings + 1 == PINGS { self.round_trip.0.saturating_mul(2) } else { 0 };
-                (
-                    Step::Ping,
-                    Stage::Suspected(pings + 1),
-                    answer.saturating_add(self.heartbeat.0.div_ceil(2 * PINGS)),
-                )
+                let pause = self.heartbeat.0.div_ceil(2 * PINGS);
+                (Step::Ping, Stage::Suspected(pings + 1), answer.saturating_add(pause))
             }
         };
         (self.stage, self.due) = (stage, Some(now.plus(Span(wait))));

@@ -247,7 +247,7 @@ impl Node {
         // A segment for which there is no room would stop the node.
         let notice = if is_inconclusive {
             Notice::Unchecked(damaged)
-        } else if free_bytes.is_some_and(|free| free / 2 < self.room.segment_bytes()) {
+        } else if free_bytes.is_some_and(|free| free / 2 < self.room.segment_bytes) {
             Notice::NoRoomForRepair(damaged)
         } else {
             self.replica.repair(&damaged);

@@ -20,7 +20,7 @@ const ASK_EVERY: Span = Span::from_millis(1_000);
 /// The peers of this node.
 pub(crate) struct Peers {
     own: Member,
-    own_contact: Contact,
+    pub(crate) own_contact: Contact,
     pub(crate) read_key: ReadKey,
     /// The members that the directory was made with. The founding configuration has no keys.
     known: Vec<Record>,
@@ -61,10 +61,6 @@ impl Peers {
             was_member: raft.configurations().iter().any(|(_, configuration)| configuration.names(own)),
             ask_at: Instant(0),
         }
-    }
-
-    pub(crate) fn own_contact(&self) -> &Contact {
-        &self.own_contact
     }
 
     /// The new table of peers, if the members have changed.

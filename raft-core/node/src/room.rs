@@ -29,7 +29,7 @@ const AFTER_SHORT: u64 = 256 << 10;
 const AFTER_LONG: u64 = 4 << 20;
 
 /// The room on a disk, in bytes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Space {
     /// What is free.
     pub free: u64,
@@ -56,13 +56,14 @@ pub fn room_to_grow(free: u64, reserve_bytes: u64) -> u64 {
 }
 
 /// The room on this node's disk, and what it has heard of the others'.
+#[derive(Default)]
 pub(crate) struct Room {
     /// Unknown without a reserve.
     space: Space,
     /// The replica was told that the disk is low.
     pub(crate) refuses: bool,
     reserve_bytes: u64,
-    segment_bytes: u64,
+    pub(crate) segment_bytes: u64,
     /// How long a report counts. A voter that is silent for so long does not answer, so it spans several heartbeats.
     report_lasts: Span,
     is_low: bool,
@@ -76,25 +77,9 @@ pub(crate) struct Room {
 }
 
 impl Room {
-    pub(crate) fn segment_bytes(&self) -> u64 {
-        self.segment_bytes
-    }
-
     pub(crate) fn new(reserve_bytes: u64, segment_bytes: u64, election_timeout: Span) -> Room {
-        Room {
-            space: Space::UNKNOWN,
-            refuses: false,
-            reserve_bytes,
-            segment_bytes,
-            report_lasts: election_timeout.max(REPORT_LASTS_MIN),
-            is_low: false,
-            peers: BTreeMap::new(),
-            is_put_off: false,
-            writes_since: None,
-            look_at: Instant(0),
-            report_at: Instant(0),
-            snapshot_at: Instant(0),
-        }
+        let report_lasts = election_timeout.max(REPORT_LASTS_MIN);
+        Room { space: Space::UNKNOWN, reserve_bytes, segment_bytes, report_lasts, ..Room::default() }
     }
 
     pub(crate) fn note_space(&mut self, space: Space) {

@@ -40,21 +40,19 @@ impl Node {
         let Node { service, replica, room, peers, reach, skipped, out, .. } = self;
         let (payload_bytes_max, seal_bytes, is_removed) =
             (self.payload_bytes_max, self.seal_bytes, self.is_removed);
-        act(
-            service,
-            &mut Door {
-                now,
-                replica,
-                room,
-                peers,
-                reach,
-                skipped,
-                out,
-                payload_bytes_max,
-                seal_bytes,
-                is_removed,
-            },
-        )
+        let mut door = Door {
+            now,
+            replica,
+            room,
+            peers,
+            reach,
+            skipped,
+            out,
+            payload_bytes_max,
+            seal_bytes,
+            is_removed,
+        };
+        act(service, &mut door)
     }
 }
 

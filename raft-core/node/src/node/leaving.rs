@@ -69,10 +69,8 @@ impl Node {
         } else if raft.is_leader() && self.replica.step_down(now).is_ok() {
             let round_trip = self.links.figures().map(|(_, link)| link.round_trip.0).max().unwrap_or(0);
             let end = now.plus(self.leaving.patience);
-            Stage::Asks {
-                answer_by: now.plus(Span(self.leaving.patience.0 / 3 + 2 * round_trip)).min(end),
-                end,
-            }
+            let answer_by = now.plus(Span(self.leaving.patience.0 / 3 + 2 * round_trip)).min(end);
+            Stage::Asks { answer_by, end }
         } else {
             Stage::Waits(now)
         };

@@ -153,10 +153,9 @@ impl Node {
             if self.replica.raft().is_quiet() && self.replica.raft().configuration().names(from) {
                 self.replica.wake(now);
             }
-            self.peers
-                .records()
-                .iter()
-                .for_each(|member| self.send_note(from, member.to_string().as_bytes()));
+            for member in self.peers.records() {
+                self.send_note(from, member.to_string().as_bytes());
+            }
         } else if let Some(contact) = text.strip_prefix(HERE) {
             self.notify(Notice::Introduced(from, Contact::read(contact, read_key).ok()?));
         } else {
@@ -195,9 +194,9 @@ impl Node {
 
     /// Tells the peers now and then how this node is reached. It may have moved since the log was told.
     pub(super) fn introduce(&mut self, now: Instant) {
-        let is_wanted = !self.peers.own_contact().note.is_empty() && self.has_further_notes();
+        let is_wanted = !self.peers.own_contact.note.is_empty() && self.has_further_notes();
         if is_wanted && is_due(&mut self.introduce_at, now, INTRODUCE_EVERY) {
-            let text = format!("{HERE}{}", self.peers.own_contact());
+            let text = format!("{HERE}{}", self.peers.own_contact);
             self.out.push_back(Action::SendToAll(payload(text.as_bytes())));
         }
     }

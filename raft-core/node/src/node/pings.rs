@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::Node;
 use crate::action::{Action, Notice};
 use crate::detector::{Detector, Step};
+use crate::encode_note;
 
 /// A [`Note`] follows, in postcard.
 pub(super) const PING: &str = "ping ";
@@ -103,8 +104,7 @@ impl Node {
     }
 
     fn send_ping(&mut self, to: Member, note: &Note) {
-        let bytes = postcard::to_extend(note, PING.as_bytes().to_vec());
-        self.send_note(to, &bytes.expect("a vector grows, and a note has only shapes that postcard knows"));
+        self.send_note(to, &encode_note(PING, note));
     }
 }
 

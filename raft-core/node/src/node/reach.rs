@@ -10,6 +10,7 @@ use raft_core::{Configuration, FeatureLevel, Instant, Member, Raft, Span, Target
 
 use super::Node;
 use crate::action::Notice;
+use crate::encode_note;
 use crate::reach::{Echo, ROUNDS, Survey};
 
 /// An [`Echo`] follows, in postcard.
@@ -89,12 +90,8 @@ impl Node {
         if self.reach.survey.get_or_insert_with(|| Survey::new(now, every)).begins_round(now) {
             let raft = self.replica.raft();
             let origin = raft.identity().member;
-            let others: Vec<Member> = raft
-                .configuration()
-                .voters
-                .iter()
-                .filter(|it| *it != origin && !self.peers.is_ignored(*it))
-                .collect();
+            let is_other = |it: &Member| *it != origin && !self.peers.is_ignored(*it);
+            let others: Vec<Member> = raft.configuration().voters.iter().filter(is_other).collect();
             for (&via, &to) in others.iter().flat_map(|via| others.iter().map(move |to| (via, to))) {
                 // Datagrams for a dead machine take space in the send buffer.
                 if via == to || !self.silence.is_silent(now, via) {
@@ -150,8 +147,7 @@ impl Node {
 
     fn pass_on(&mut self, echo: Echo) {
         let echo = Echo { hops: echo.hops + 1, ..echo };
-        let note = postcard::to_extend(&echo, ECHO.as_bytes().to_vec());
-        let note = note.expect("a vector grows, and an echo has only shapes that postcard knows");
+        let note = encode_note(ECHO, &echo);
         if let Some(next) = echo.holder(echo.hops).filter(|_| note.len() < self.payload_bytes_max) {
             self.send_note(next, &note);
         }

@@ -6,7 +6,6 @@
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::string::ToString;
-use alloc::vec::Vec;
 
 use raft_core::{
     Boot, ChangeOutcome, FeatureLevel, Index, Instant, Member, MembershipRefused, Refused, Span, Term,
@@ -16,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use super::changes::Asker;
 use super::{Answer, Call, Served, Server, Service, Unanswered, Unchanged, View};
 use crate::amendment::{Amendment, Unamended};
+use crate::encode_note;
 
 /// A [`Note`] follows, in postcard.
 pub(crate) const AMEND: &str = "amend ";
@@ -50,13 +50,6 @@ enum Progress {
     /// It is committed, at this index or before.
     Done(Index),
     Failed(Unamended),
-}
-
-impl Note {
-    fn encode(&self) -> Vec<u8> {
-        let bytes = postcard::to_extend(self, AMEND.as_bytes().to_vec());
-        bytes.expect("a vector grows, and a note has only shapes that postcard knows")
-    }
 }
 
 #[derive(Default)]
@@ -99,11 +92,8 @@ impl Amendments {
     }
 
     pub(super) fn next_tick(&self) -> Option<Instant> {
-        self.asking
-            .values()
-            .map(|asking| asking.ask_at)
-            .chain(self.done.values().map(|(_, until)| *until))
-            .min()
+        let asks = self.asking.values().map(|asking| asking.ask_at);
+        asks.chain(self.done.values().map(|(_, until)| *until)).min()
     }
 }
 
@@ -329,7 +319,7 @@ impl Service {
             self.take_amend(to, note, server);
             return Ok(());
         }
-        server.send_note(to, note.encode())
+        server.send_note(to, encode_note(AMEND, &note))
     }
 }
 
@@ -348,6 +338,7 @@ fn lasting(refused: Refused) -> Option<Unamended> {
 #[cfg(test)]
 mod tests {
     use alloc::string::String;
+    use alloc::vec::Vec;
 
     use raft_core::{Incarnation, NodeId};
 

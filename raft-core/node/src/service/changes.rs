@@ -101,13 +101,7 @@ impl Service {
         self.changes.begun.values_mut().filter(brings).for_each(|change| change.heard = now);
     }
 
-    /// Whether the replica works on a change that this service has begun.
-    #[must_use]
-    pub fn has_change(&self) -> bool {
-        !self.changes.begun.is_empty()
-    }
-
-    /// That change.
+    /// The change that this service has begun, while the replica works on it.
     #[must_use]
     pub fn change(&self) -> Option<ChangeId> {
         self.changes.begun.keys().next_back().copied()
