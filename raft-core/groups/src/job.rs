@@ -106,7 +106,7 @@ pub(crate) struct Parts<S: StateMachine> {
 pub(crate) struct Effects {
     /// The serials of snapshots, each with whether it was created or removed.
     pub(crate) files: Vec<(u64, bool)>,
-    pub(crate) disk_error: Option<String>,
+    pub(crate) has_disk_failed: bool,
     lacks_space: bool,
 }
 
@@ -212,11 +212,8 @@ impl<S: StateMachine> Job<S> {
             }
             (Task::Page(call, plan, mut reading), _) => {
                 reading.run(host);
-                Done::Page(
-                    call,
-                    Box::new(plan.page(&reading.entries(plan.from, plan.through, u64::MAX))),
-                    reading,
-                )
+                let page = plan.page(&reading.entries(plan.from, plan.through, u64::MAX));
+                Done::Page(call, Box::new(page), reading)
             }
             (Task::Check(mut check), _) => {
                 check.run(&Medium(host));

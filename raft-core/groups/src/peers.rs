@@ -80,7 +80,7 @@ pub(crate) enum Note {
     /// It wants to be a voter.
     Ask(Ask),
     /// It leads, and answers the call with this number.
-    Answer(u64, Result<Basis, EnterRefusal>),
+    Answer(u64, Answer),
     /// It no longer wants to be a voter.
     Withdraw,
 }
@@ -95,6 +95,9 @@ pub(crate) struct Ask {
     /// That of the last answer.
     pub(crate) basis: Option<Basis>,
 }
+
+/// What a leader says to an [`Ask`].
+pub(crate) type Answer = Result<Basis, EnterRefusal>;
 
 /// A leader's statement that a call of `enter` had not taken effect by its commit index.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -133,7 +136,7 @@ struct Peer {
     released: u64,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Peers {
     peers: Vec<Peer>,
     /// A new list for each change.
@@ -155,17 +158,11 @@ pub(crate) struct Peers {
 impl Peers {
     pub(crate) fn new(options: &Options) -> Peers {
         Peers {
-            peers: Vec::new(),
-            present: Arc::new([]),
             own: Ping { is_well: true, level: Some(options.replica.raft.feature_level), ..Ping::default() },
             timeout: options.replica.raft.election_timeout,
             datagram_bytes_max: options.datagram_bytes_max,
             message_bytes_max: 2 * options.message_bytes() as usize + 4 * BUNDLE_BYTES,
-            datagram: Vec::new(),
-            turn: 0,
-            messages_sent: 0,
-            is_congested: false,
-            has_low_disk: false,
+            ..Peers::default()
         }
     }
 
@@ -401,16 +398,9 @@ fn unpack(
         let (kind, body, rest) = record::split(bundle).ok_or(WireError::Malformed)?;
         match kind {
             PING => {
-                *said = Ping {
-                    level: Some(FeatureLevel::LINKS),
-                    is_of_old_release: true,
-                    ..record::decode(body).ok_or(WireError::Malformed)?
-                }
+                *said = Ping { level: Some(FeatureLevel::LINKS), is_of_old_release: true, ..decode(body)? }
             }
-            LEVEL => {
-                (said.level, said.is_of_old_release) =
-                    (Some(record::decode(body).ok_or(WireError::Malformed)?), false)
-            }
+            LEVEL => (said.level, said.is_of_old_release) = (Some(decode(body)?), false),
             LOW_DISK => said.has_low_disk = true,
             SLOW => said.is_slow = true,
             ENVELOPE => match read_envelope(body).ok_or(WireError::Malformed)? {
@@ -418,11 +408,11 @@ fn unpack(
                 _ => return Err(WireError::Inconsistent),
             },
             NOTE | LATER_NOTE => {
-                let (group, incarnation, note) = record::decode(body).ok_or(WireError::Malformed)?;
+                let (group, incarnation, note) = decode(body)?;
                 arrivals.push(Arrival::Note(group, incarnation, note));
             }
             SERVICE => {
-                let (group, incarnations, note) = record::decode(body).ok_or(WireError::Malformed)?;
+                let (group, incarnations, note) = decode(body)?;
                 arrivals.push(Arrival::Service(group, incarnations, note));
             }
             _ => {}
@@ -430,4 +420,8 @@ fn unpack(
         bundle = rest;
     }
     Ok(())
+}
+
+fn decode<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, WireError> {
+    record::decode(body).ok_or(WireError::Malformed)
 }

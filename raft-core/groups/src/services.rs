@@ -186,11 +186,8 @@ impl Services {
                 });
             }
             Cue::Page(call, page) => {
-                self.duties.push_back((
-                    door.group,
-                    call,
-                    Duty::End(page.map(Answer::Page).map_err(Unanswered::Unfed)),
-                ));
+                let result = page.map(Answer::Page).map_err(Unanswered::Unfed);
+                self.duties.push_back((door.group, call, Duty::End(result)));
             }
         }
     }
@@ -232,22 +229,18 @@ impl Services {
     fn settle<S: StateMachine + 'static>(&mut self, door: &mut Door<'_, S>) {
         let (group, Some(desk)) = (door.group, self.desks.get_mut(&door.group)) else { return };
         while let Some(served) = desk.service.poll(door) {
-            match served {
-                Served::Ended(call, result) => self.duties.push_back((group, call, Duty::End(result))),
-                Served::Inspect(call, inspection) => {
-                    self.duties.push_back((group, call, Duty::Inspect(inspection)))
-                }
+            let (call, duty) = match served {
+                Served::Ended(call, result) => (call, Duty::End(result)),
+                Served::Inspect(call, inspection) => (call, Duty::Inspect(inspection)),
                 Served::Load(call, plan) => {
-                    if !door.load_page(call, plan) {
-                        self.duties.push_back((
-                            group,
-                            call,
-                            Duty::End(Err(Unanswered::Unfed(Unfed::Unread))),
-                        ));
+                    if door.load_page(call, plan) {
+                        continue;
                     }
+                    (call, Duty::End(Err(Unanswered::Unfed(Unfed::Unread))))
                 }
                 Served::Changed(..) => unreachable!("the host of the groups begins its changes itself"),
-            }
+            };
+            self.duties.push_back((group, call, duty));
         }
         if desk.service.follows_replica() {
             door.follow();

@@ -20,7 +20,7 @@ use super::group::Group;
 use super::node::Node;
 use crate::action::{Event, GroupId};
 use crate::error::{EnterRefusal, GroupError};
-use crate::peers::{Ask, Basis, Note};
+use crate::peers::{Answer, Ask, Basis, Note};
 
 /// The wait between two requests doubles from a heartbeat interval to this many election timeouts.
 const ASK_TIMEOUTS_MAX: u64 = 2;
@@ -265,12 +265,8 @@ impl<S: StateMachine> Group<S> {
             Some(_) | None => {}
         }
         entering.requests.retain(|request| request.from.id != from.id);
-        entering.requests.push(Request {
-            from,
-            ask,
-            is_of_old_release,
-            until: node.now.plus(node.timeout()),
-        });
+        let until = node.now.plus(node.timeout());
+        entering.requests.push(Request { from, ask, is_of_old_release, until });
     }
 
     /// Answers the requests that wait, and begins the change for one of them. After a refusal of the core, the newcomer asks again.
@@ -311,12 +307,7 @@ impl<S: StateMachine> Group<S> {
         }
     }
 
-    pub(super) fn handle_answer(
-        &mut self,
-        node: &mut Node<S>,
-        number: u64,
-        answer: Result<Basis, EnterRefusal>,
-    ) {
+    pub(super) fn handle_answer(&mut self, node: &mut Node<S>, number: u64, answer: Answer) {
         let Some(call) = self.entering.call.as_mut().filter(|call| call.number == number) else { return };
         match answer {
             Ok(basis) => {

@@ -43,7 +43,7 @@ impl<S: StateMachine> Groups<S> {
                 self.node.space.is_refill_put_off = created.is_err();
                 return self.node.log.handle_reserved(created);
             }
-            (Some((seat, slot)), done) if effects.disk_error.is_none() => (seat, slot, done),
+            (Some((seat, slot)), done) if !effects.has_disk_failed => (seat, slot, done),
             _ => return self.handle_disk_failed(now),
         };
         let node = &mut self.node;

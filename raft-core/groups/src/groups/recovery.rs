@@ -84,15 +84,10 @@ impl Recovery {
             snapshots.extend(log.handle_checked(check).into_iter().map(|decay| (decay.slot, decay.what)));
         }
         let seats = log.rows().filter(|(.., is_removed)| !is_removed).map(|(slot, identity, tag, _)| {
-            let of_log = self
-                .found
-                .hit
-                .contains(&slot)
-                .then(|| "its log lacks entries, or may lack its last ones".into());
-            (
-                Seat { group: identity.cluster, member: identity.member, tag },
-                snapshots.remove(&slot).or(of_log),
-            )
+            let is_hit = self.found.hit.contains(&slot);
+            let of_log = is_hit.then(|| "its log lacks entries, or may lack its last ones".into());
+            let seat = Seat { group: identity.cluster, member: identity.member, tag };
+            (seat, snapshots.remove(&slot).or(of_log))
         });
         seats.collect()
     }
@@ -106,11 +101,8 @@ impl Recovery {
         let (mut groups, mut snapshots) = (Map::default(), snapshots.into_iter().peekable());
         for (slot, identity, tag, is_removed) in log.rows() {
             let seat = Seat { group: identity.cluster, member: identity.member, tag };
-            let mut group = Group::new(
-                seat,
-                slot,
-                if is_removed { Phase::Removed } else { Phase::Waiting { is_urgent: false } },
-            );
+            let phase = if is_removed { Phase::Removed } else { Phase::Waiting { is_urgent: false } };
+            let mut group = Group::new(seat, slot, phase);
             group.is_from_disk = true;
             while let Some((_, serial)) = snapshots.next_if(|(of, _)| *of == slot) {
                 group.files.push(serial);

@@ -16,16 +16,11 @@ use crate::log::{Check, Cursor, Decay};
 /// Each file counts as at least this long, since it costs a seek.
 const FILE_BYTES_MIN: u64 = 16 << 10;
 
+#[derive(Default)]
 pub(super) struct Scrubbing {
     cursor: Cursor,
     /// When the next check is due. None while one is under way, or if scrubbing is off.
-    due: Option<Instant>,
-}
-
-impl Scrubbing {
-    pub(super) fn new(due: Option<Instant>) -> Scrubbing {
-        Scrubbing { cursor: Cursor::default(), due }
-    }
+    pub(super) due: Option<Instant>,
 }
 
 impl<S: StateMachine> Groups<S> {

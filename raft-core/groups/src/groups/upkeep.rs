@@ -21,6 +21,7 @@ const ASKED_FOR_A_COPY: usize = 32;
 /// A round of balancing looks at so many groups for each one that it may hand over.
 const LOOKS_FOR_A_HANDOVER: usize = 8;
 
+#[derive(Default)]
 pub(super) struct Upkeep {
     /// The next ping.
     pub(super) due: Instant,
@@ -39,18 +40,9 @@ pub(super) struct Upkeep {
 
 impl Upkeep {
     pub(super) fn new(now: Instant, options: &Options) -> Upkeep {
-        Upkeep {
-            due: now,
-            round_due: now,
-            rounds: 0,
-            presence_settles: None,
-            is_collection_put_off: false,
-            is_draining: false,
-            balanced: 0,
-            scrubbing: Scrubbing::new(
-                (options.scrub_bytes_per_second > 0).then(|| now.plus(options.scrub_pause)),
-            ),
-        }
+        let mut upkeep = Upkeep { due: now, round_due: now, ..Upkeep::default() };
+        upkeep.scrubbing.due = (options.scrub_bytes_per_second > 0).then(|| now.plus(options.scrub_pause));
+        upkeep
     }
 }
 
@@ -100,20 +92,16 @@ impl<S: StateMachine> Groups<S> {
         let is_stalled = node.log.is_writing()
             && node.now.since(node.writes.began) >= Span(STALL_TIMEOUTS * node.timeout().0);
         let takes_leaders = !self.upkeep.is_draining && !node.waking.has_line() && !node.is_disk_low();
-        let level = Some(node.options.replica.raft.feature_level);
-        node.peers.ping(
-            node.now,
-            Ping {
-                is_well: !is_stalled,
-                is_congested: false,
-                takes_leaders,
-                leaders: node.leaders as u64,
-                level,
-                is_of_old_release: false,
-                has_low_disk: node.is_disk_low(),
-                is_slow: node.is_slow(),
-            },
-        );
+        let ping = Ping {
+            is_well: !is_stalled,
+            takes_leaders,
+            leaders: node.leaders as u64,
+            level: Some(node.options.replica.raft.feature_level),
+            has_low_disk: node.is_disk_low(),
+            is_slow: node.is_slow(),
+            ..Ping::default()
+        };
+        node.peers.ping(node.now, ping);
         self.review_presence();
     }
 

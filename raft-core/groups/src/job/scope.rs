@@ -78,10 +78,8 @@ impl<S: StateMachine> Scope<'_, S> {
         let (journal, disk) = match disk.open(self, last_serial) {
             Ok(opened) => opened,
             Err(RestoreError::Damaged { file, offset, what }) => {
-                return Ok(Done::SnapshotDamaged(format!(
-                    "{} at byte {offset}: {what}",
-                    group_file(self.slot, &file)
-                )));
+                let file = group_file(self.slot, &file);
+                return Ok(Done::SnapshotDamaged(format!("{file} at byte {offset}: {what}")));
             }
             Err(error) => return Err(group_file(self.slot, &error.to_string())),
         };
@@ -127,14 +125,8 @@ impl<S: StateMachine> Scope<'_, S> {
                     return Ok(Done::Read(None, log));
                 }
                 let entries = |from| log.entries(from, Index(u64::MAX), u64::MAX);
-                bootstrap_shared(
-                    disk,
-                    (state, config),
-                    &entries,
-                    (time_of_day, lost_time, random),
-                    self,
-                    Self::perform,
-                )
+                let leap = (time_of_day, lost_time, random);
+                bootstrap_shared(disk, (state, config), &entries, leap, self, Self::perform)
             }
         };
         written.map(|snapshot| Done::Restored(Box::new(snapshot))).map_err(|error| error.to_string())
@@ -147,9 +139,8 @@ impl<S: StateMachine> Scope<'_, S> {
 
     fn perform(&mut self, mut op: DiskOp) -> Result<(), String> {
         if let DiskOp::Create { file, .. } | DiskOp::Remove { file } = &op {
-            self.effects
-                .files
-                .extend(snapshot_serial(file).map(|serial| (serial, matches!(op, DiskOp::Create { .. }))));
+            let is_created = matches!(op, DiskOp::Create { .. });
+            self.effects.files.extend(snapshot_serial(file).map(|serial| (serial, is_created)));
         }
         if let DiskOp::Create { file, .. }
         | DiskOp::Write { file, .. }
@@ -158,10 +149,8 @@ impl<S: StateMachine> Scope<'_, S> {
         {
             *file = group_file(self.slot, file);
         }
-        let has_space = self
-            .host
-            .perform_if_space(&op)
-            .inspect_err(|error| self.effects.disk_error = Some(error.clone()))?;
+        let has_space =
+            self.host.perform_if_space(&op).inspect_err(|_| self.effects.has_disk_failed = true)?;
         self.effects.lacks_space |= !has_space;
         if has_space { Ok(()) } else { Err("the disk has no space for its snapshot".into()) }
     }

@@ -51,17 +51,12 @@ impl Log {
         }
         // Unless two such copies fit one segment, copying might never end.
         let gains = |segment: &&Segment| segment.live / CONTENT as u64 + 3 <= u64::from(segment.sectors / 2);
-        let emptiest = closed
-            .filter(gains)
-            .min_by_key(|segment| {
-                (
-                    refused.iter().position(|it| *it == segment.number),
-                    segment.live / u64::from(segment.sectors),
-                )
-            })?
-            .number;
+        let emptiest = closed.filter(gains).min_by_key(|segment| {
+            let refusal = refused.iter().position(|it| *it == segment.number);
+            (refusal, segment.live / u64::from(segment.sectors))
+        })?;
         self.collection.is_reading = true;
-        Some(self.plan_segment(emptiest))
+        Some(self.plan_segment(emptiest.number))
     }
 
     /// A plan to read the live runs of a segment.

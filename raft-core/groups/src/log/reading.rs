@@ -87,12 +87,8 @@ impl Reading {
                     }
                 }
             };
-            if body
-                .as_deref()
-                .and_then(Run::split)
-                .and_then(|(_, run, payloads)| run.decode(payloads, &mut take))
-                .is_none()
-            {
+            let record = body.as_deref().and_then(Run::split);
+            if record.and_then(|(_, run, payloads)| run.decode(payloads, &mut take)).is_none() {
                 break;
             }
         }
@@ -145,10 +141,8 @@ impl Log {
                 self.kept.push(extent.place.segment);
             }
             if let Err(at) = hit.binary_search_by_key(slot, |(slot, ..)| *slot) {
-                hit.insert(
-                    at,
-                    (*slot, segment_file(extent.place.segment), bytes_of(extent.place.at / CONTENT as u32)),
-                );
+                let offset = bytes_of(extent.place.at / CONTENT as u32);
+                hit.insert(at, (*slot, segment_file(extent.place.segment), offset));
             }
         }
         hit.iter().for_each(|(slot, ..)| self.rebuild(*slot));

@@ -95,22 +95,17 @@ impl Log {
         let names: Vec<(Name, String)> =
             names.into_iter().filter_map(|file| Some((Name::parse(&file)?, file))).collect();
         let (table, manifest, rows) = read_table(directory, &names, owner)?;
+        let last_batch = |file: &str, seed, bytes| {
+            read_file(directory, file, bytes).map(|bytes| Frames::read(seed, 0, &bytes).last_batch())
+        };
         for (name, file) in &names {
             // Nothing is written to a segment before the table names it.
             if let Name::Segment(number) = *name
                 && number > manifest.last_segment
-                && Frames::read(
-                    segment_seed(manifest.owner, number),
-                    0,
-                    &read_file(directory, file, bytes_of(2))?,
-                )
-                .last_batch()
-                .is_some()
+                && last_batch(file, segment_seed(manifest.owner, number), bytes_of(2))?.is_some()
             {
                 let [file, _] = table_files(table.generation);
-                let written =
-                    Frames::read(table.generation, 0, &read_file(directory, &file, table::BYTES_MAX)?)
-                        .last_batch();
+                let written = last_batch(&file, table.generation, table::BYTES_MAX)?;
                 return Err(OpenError::TableLost { file, offset: bytes_of(written.unwrap_or_default().end) });
             }
         }
@@ -209,11 +204,8 @@ impl Recovered {
         let is_open = position == manifest.closed().len();
         let segment = &mut manifest.segments[position];
         let (number, sealed, file) = (segment.number, segment.used, segment_file(segment.number));
-        let bytes = read_file(
-            directory,
-            &file,
-            bytes_of(if is_open { segment.sectors } else { sealed.saturating_add(1) }),
-        )?;
+        let wanted = if is_open { segment.sectors } else { sealed.saturating_add(1) };
+        let bytes = read_file(directory, &file, bytes_of(wanted))?;
         let frames = Frames::read(segment_seed(manifest.owner, number), 0, &bytes);
         if is_open {
             let last = frames.last_batch().filter(|last| last.start >= sealed).unwrap_or(sealed..sealed);
@@ -232,11 +224,8 @@ impl Recovered {
             let unsure =
                 bytes.get(last.start as usize * SECTOR..segment.used.min(frames.end()) as usize * SECTOR);
             if let Some(unsure) = unsure.filter(|bytes| !bytes.is_empty()) {
-                self.ops.push(DiskOp::Write {
-                    file: file.clone(),
-                    offset: bytes_of(last.start),
-                    bytes: unsure.to_vec(),
-                });
+                let offset = bytes_of(last.start);
+                self.ops.push(DiskOp::Write { file: file.clone(), offset, bytes: unsure.to_vec() });
                 self.ops.push(DiskOp::Sync { file: file.clone() });
             }
         }
@@ -289,10 +278,8 @@ fn read_table(
             }
             Ok(Some((manifest, _))) => {
                 let [file, _] = table_files(generation);
-                return Err(OpenError::Foreign {
-                    file,
-                    what: format!("it belongs to {}, and this is {}", manifest.owner.id, owner.id),
-                });
+                let what = format!("it belongs to {}, and this is {}", manifest.owner.id, owner.id);
+                return Err(OpenError::Foreign { file, what });
             }
             Ok(None) => {}
             Err(error @ OpenError::TableLost { .. }) => lost = Some(error),

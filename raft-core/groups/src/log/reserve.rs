@@ -32,7 +32,7 @@ pub fn free_reserve(directory: &dyn Directory) -> Option<DiskOp> {
     directory.names().ok()?.into_iter().filter(is_reserve).min().map(|file| DiskOp::Remove { file })
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Reserve {
     file_bytes: u64,
     files_for_entries: usize,
@@ -53,16 +53,7 @@ impl Reserve {
     pub(super) fn new(segment_bytes: u64, batch_bytes_max: u64) -> Reserve {
         let least = (segment_bytes.max(2 * batch_bytes_max) / 4).max(FILE_BYTES_MIN);
         let file_bytes = least.next_multiple_of(bytes_of(1));
-        Reserve {
-            file_bytes,
-            files_for_entries: FILES_FOR_ENTRIES,
-            files: Vec::new(),
-            last_number: 0,
-            is_filling: false,
-            is_in_use: false,
-            is_short: false,
-            is_disk_full: false,
-        }
+        Reserve { file_bytes, files_for_entries: FILES_FOR_ENTRIES, ..Reserve::default() }
     }
 
     /// Takes a file that a start has found. One with another length, which a crash or other options have left, is removed.
@@ -135,9 +126,8 @@ impl Log {
         let reserve = &mut self.reserve;
         reserve.is_filling = false;
         if let Err(names) = created {
-            reserve
-                .files
-                .retain(|number| names.as_ref().is_none_or(|names| names.contains(&reserve_file(*number))));
+            let is_there = |file| names.as_ref().is_none_or(|names| names.contains(&file));
+            reserve.files.retain(|number| is_there(reserve_file(*number)));
             (reserve.is_short, reserve.is_disk_full) = (true, true);
         } else {
             reserve.files.push(reserve.last_number);

@@ -82,11 +82,8 @@ impl Log {
         match *cursor {
             Cursor::Table => {
                 *cursor = Cursor::Segment(0);
-                Some(Check::Table {
-                    generation: self.table.generation,
-                    sectors: self.table.used,
-                    is_damaged: false,
-                })
+                let (generation, sectors) = (self.table.generation, self.table.used);
+                Some(Check::Table { generation, sectors, is_damaged: false })
             }
             Cursor::Segment(from) => {
                 let next = self.manifest.segments.iter().find(|it| it.number >= from && it.live > 0);
@@ -136,11 +133,9 @@ impl Log {
             }
             Check::Snapshot { slot, start, damage: Some(what) } => {
                 let current = self.streams.get(&slot).and_then(|stream| stream.row.snapshot.as_deref());
-                found.extend((current == start.snapshot.as_ref()).then_some(Decay {
-                    slot,
-                    through: None,
-                    what,
-                }));
+                if current == start.snapshot.as_ref() {
+                    found.push(Decay { slot, through: None, what });
+                }
             }
             Check::Table { .. } | Check::Segment(_) | Check::Snapshot { .. } => {}
         }

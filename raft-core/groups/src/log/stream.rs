@@ -163,16 +163,15 @@ impl Stream {
         let mut term_starts: Vec<LogId> = Vec::new();
         for Extent { run, .. } in &self.extents {
             if term_starts.last().is_none_or(|start| start.term != run.last.term) {
-                term_starts.push(LogId {
-                    term: run.last.term,
-                    index: run.previous.index.max(row.base.index).next(),
-                });
+                let index = run.previous.index.max(row.base.index).next();
+                term_starts.push(LogId { term: run.last.term, index });
             }
         }
         let alone = |feature_level| Configuration {
             feature_level,
             ..Configuration::of_voters([row.identity.member])
         };
+        let configurations = self.configurations.iter().map(|(id, members)| (id.index, members.clone()));
         SharedStart {
             identity: row.identity,
             boot: row.boot,
@@ -183,11 +182,7 @@ impl Stream {
             base: row.base,
             term_starts,
             last: self.last(),
-            configurations: self
-                .configurations
-                .iter()
-                .map(|(id, members)| (id.index, members.clone()))
-                .collect(),
+            configurations: configurations.collect(),
             knowledge: row.head.knowledge.clone(),
         }
     }
