@@ -248,12 +248,7 @@ impl<'a> Cluster<'a> {
                 if let Some(Err(error)) =
                     self.call(node, |groups, now| groups.handle_datagram(now, id_of(from), &bytes))
                 {
-                    self.env.breach(
-                        "intact-datagram",
-                        None,
-                        node,
-                        format_args!("refuses a datagram: {error}"),
-                    );
+                    self.env.breach("intact-datagram", None, node, &format!("refuses a datagram: {error}"));
                 }
             }
             Event::Disk => self.work_on_disk(node),
@@ -317,7 +312,7 @@ impl<'a> Cluster<'a> {
         self.tick_services(node);
         for actions in 0.. {
             if actions == ACTIONS_MAX || self.events > EVENTS_MAX + self.plan.storm / 10 {
-                return self.env.breach("busy-loop", None, node, format_args!("has work without end"));
+                return self.env.breach("busy-loop", None, node, "has work without end");
             }
             let Some(action) = self.poll_action(node) else { break };
             if let Some(action) = self.intercept(node, action) {
@@ -337,7 +332,7 @@ impl<'a> Cluster<'a> {
         if self.events.is_multiple_of(INVARIANTS_EVERY)
             && let Err(rule) = process.groups.check_invariants()
         {
-            self.env.breach("core", None, node, format_args!("breaks an invariant: {rule}"));
+            self.env.breach("core", None, node, &format!("breaks an invariant: {rule}"));
         }
         if self.machines[node].process.insert(process).groups.has_failed() {
             self.crash(node, Mishap::Error);
@@ -368,7 +363,7 @@ impl<'a> Cluster<'a> {
         let Some((id, phase)) =
             group.seats[node].as_mut().and_then(|seat| Some((seat.tickets.remove(&ticket)?, seat.phase)))
         else {
-            return env.breach("tickets", number, node, format_args!("ends {ticket:?}, which is not open"));
+            return env.breach("tickets", number, node, &format!("ends {ticket:?}, which is not open"));
         };
 
         if let (Outcome::Answer(_, basis), Phase::Running) = (&outcome, phase) {

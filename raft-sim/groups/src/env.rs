@@ -1,7 +1,5 @@
 //! The time, the random numbers and the record of a run.
 
-use std::fmt::Arguments;
-
 use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_world::dice::Dice;
 use raft_sim_world::trace::{Record, What};
@@ -58,16 +56,12 @@ impl Env {
     }
 
     /// A node has broken a rule from which no group is ever exempt.
-    pub(crate) fn breach(
-        &mut self,
-        rule: &str,
-        group: impl Into<Option<usize>>,
-        node: usize,
-        what: Arguments<'_>,
-    ) {
-        self.fail(
-            group.into(),
-            Breach::new(FailureKind::Invariant, rule, format!("n{} {what}", node + 1)).at(node),
-        );
+    pub(crate) fn breach(&mut self, rule: &str, group: impl Into<Option<usize>>, node: usize, what: &str) {
+        self.fail(group.into(), breach_by(node, rule, what));
     }
+}
+
+/// A node has broken an invariant. `what` continues a sentence that begins with the name of the node.
+pub(crate) fn breach_by(node: usize, rule: &str, what: &str) -> Breach {
+    Breach::new(FailureKind::Invariant, rule, format!("n{} {what}", node + 1)).at(node)
 }

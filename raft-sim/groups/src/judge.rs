@@ -13,7 +13,7 @@ use raft_core::message::{Envelope, Message, SnapshotChunk, VoteDecision};
 use raft_core::replica::{SessionId, StopReason, Ticket, Time};
 use raft_core::{Configuration, FeatureLevel, Incarnation, Index, Member, NodeId, Severity, Violation};
 use raft_groups::{EnterRefusal, Event, GroupId, Stop, Tapped};
-use raft_sim_oracles::failure::{Breach, FailureKind};
+use raft_sim_oracles::failure::Breach;
 use raft_sim_oracles::oracle::{self, Oracles};
 use raft_sim_world::trace::What;
 
@@ -21,7 +21,7 @@ use self::answers::Given;
 pub(crate) use self::disks::DiskRecord;
 use self::excuses::Unaware;
 use self::moves::Calls;
-use crate::env::Env;
+use crate::env::{Env, breach_by};
 use crate::hosted::Frozen;
 
 pub(crate) struct Judge {
@@ -135,7 +135,7 @@ impl Judge {
             });
         }
         if self.disks[node].gone.contains(&member) {
-            env.breach("removed", number, node, format_args!("has {member} again, which was removed"));
+            env.breach("removed", number, node, &format!("has {member} again, which was removed"));
         }
         self.groups[number].seat(node, member).hit = self.disks[node].all_hit;
     }
@@ -235,7 +235,7 @@ impl Judge {
         if let Some(group) =
             self.groups.iter().position(|it| it.seats[node].as_ref().is_some_and(has_orphans))
         {
-            env.breach("tickets", group, node, format_args!("has ended a replica, and not its requests"));
+            env.breach("tickets", group, node, "has ended a replica, and not its requests");
         }
     }
 }
@@ -343,12 +343,7 @@ impl GroupRecord {
         }
         if seat.must_abstain && matches!(message, Message::AppendAcknowledgement(_) | Message::RequestVote(_))
         {
-            env.breach(
-                "set-back",
-                self.number,
-                node,
-                format_args!("knows of a rollback, and does not abstain"),
-            );
+            env.breach("set-back", self.number, node, "knows of a rollback, and does not abstain");
         }
         self.note_going_on(env, node, message);
         if let Message::SnapshotChunk(chunk) = message {
@@ -415,10 +410,7 @@ impl GroupRecord {
         what: impl FnOnce() -> String,
     ) {
         if !holds {
-            self.fail(
-                env,
-                Breach::new(FailureKind::Invariant, rule, format!("n{} {}", node + 1, what())).at(node),
-            );
+            self.fail(env, breach_by(node, rule, &what()));
         }
     }
 }

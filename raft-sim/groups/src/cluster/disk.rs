@@ -94,7 +94,7 @@ impl Disk {
         }
         self.has_failed = perform(&mut self.files, op).is_err() && !matches!(op, DiskOp::Remove { .. });
         if self.has_failed && !self.has_lost_file {
-            env.breach("disk-operation", None, node, format_args!("can't {}", describe(op)));
+            env.breach("disk-operation", None, node, &format!("can't {}", describe(op)));
         }
         if self.has_failed { Err(Mishap::Error) } else { Ok(()) }
     }

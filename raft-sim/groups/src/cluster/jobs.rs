@@ -147,12 +147,8 @@ impl Cluster<'_> {
 impl Hand<'_, '_> {
     fn check_closed(&mut self, seat: &Seat) {
         if VISIT.with_borrow(|visit| visit.state.is_some()) {
-            self.cluster.env.breach(
-                "store-calls",
-                seat.tag as usize,
-                self.node,
-                format_args!("opens or removes its store while that is open"),
-            );
+            let what = "opens or removes its store while that is open";
+            self.cluster.env.breach("store-calls", seat.tag as usize, self.node, what);
         }
     }
 }

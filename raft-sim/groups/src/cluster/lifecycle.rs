@@ -38,7 +38,7 @@ impl Cluster<'_> {
                 self.schedule(node, TIMEOUT, Event::Start);
             }
             Err(error) => {
-                self.env.breach("recovery-refused", None, node, format_args!("does not start: {error}"))
+                self.env.breach("recovery-refused", None, node, &format!("does not start: {error}"))
             }
         }
     }
@@ -156,7 +156,7 @@ impl Cluster<'_> {
             }
             None => return,
         };
-        self.env.breach("full-disk", None, node, format_args!("{what}"));
+        self.env.breach("full-disk", None, node, what);
     }
 
     fn lose_power(&mut self, node: usize) {

@@ -82,7 +82,7 @@ impl Cluster<'_> {
         {
             let Some(open) = process.calls.get_mut(&(id, call)) else {
                 let group = self.judge.numbers[&id];
-                return self.env.breach("tickets", group, node, format_args!("ends {call:?} twice"));
+                return self.env.breach("tickets", group, node, &format!("ends {call:?} twice"));
             };
             match duty {
                 Duty::End(result) => self.end_call(node, (id, call), result),

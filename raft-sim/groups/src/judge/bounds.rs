@@ -54,12 +54,8 @@ impl Judge {
         if bytes > options.memory_bytes_max && bytes <= own {
             env.count("exempt: the entries that leaders make themselves exceed the memory");
         } else if bytes > options.memory_bytes_max {
-            env.breach(
-                "memory",
-                None,
-                node,
-                format_args!("holds {bytes} bytes, and may hold {}", options.memory_bytes_max),
-            );
+            let what = format!("holds {bytes} bytes, and may hold {}", options.memory_bytes_max);
+            env.breach("memory", None, node, &what);
         }
         if bytes > options.memory_bytes_max / 4 {
             env.count("seen: a node has no room for commands");
@@ -70,7 +66,7 @@ impl Judge {
         }
         for (copies, does) in copies.into_iter().zip(["writes", "receives", "receives", "sends", "sends"]) {
             if copies > options.copies_max {
-                env.breach("copies", None, node, format_args!("{does} {copies} snapshots at a time"));
+                env.breach("copies", None, node, &format!("{does} {copies} snapshots at a time"));
             }
         }
     }
@@ -86,24 +82,16 @@ impl Judge {
                 })
         };
         let segments = disk.names().filter(|file| file.starts_with("log-") && !is_kept(file));
-        let (bytes, live) = (
-            segments.filter_map(|file| disk.read(file)).map(|bytes| bytes.len() as u64).sum::<u64>(),
-            medium.live_bytes(),
-        );
+        let bytes: u64 = segments.filter_map(|file| disk.read(file)).map(|bytes| bytes.len() as u64).sum();
+        let live = medium.live_bytes();
         if bytes > 2 * live + SPARE_SEGMENTS * options.segment_bytes {
-            env.breach(
-                "log-length",
-                None,
-                node,
-                format_args!(
-                    "has {bytes} bytes in segments of {}, and {live} are live",
-                    options.segment_bytes
-                ),
-            );
+            let what =
+                format!("has {bytes} bytes in segments of {}, and {live} are live", options.segment_bytes);
+            env.breach("log-length", None, node, &what);
         }
         let is_gone = |slot| medium.rows.get(&slot).is_none_or(|row| row.is_removed);
         if let Some(file) = disk.names().find(|file| number_in(file, "group-").is_some_and(is_gone)) {
-            env.breach("removed", None, node, format_args!("still has {file}"));
+            env.breach("removed", None, node, &format!("still has {file}"));
         }
     }
 }

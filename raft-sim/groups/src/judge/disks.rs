@@ -120,7 +120,7 @@ impl Judge {
             .values()
             .find(|row| !row.is_removed && record.gone.contains(&row.identity.member))
         {
-            env.breach("removed", row.group, node, format_args!("has its replica again, which was removed"));
+            env.breach("removed", row.group, node, "has its replica again, which was removed");
         }
         let mut kept = Vec::new();
         for group in &mut self.groups {
@@ -131,12 +131,8 @@ impl Judge {
                 kept.push(slot);
             } else if (seat.is_durable && seat.phase != Phase::Removing) || (row.is_none() && seat.has_store)
             {
-                env.breach(
-                    "removed",
-                    group.number,
-                    node,
-                    format_args!("has lost its row: unasked, or before its store is gone"),
-                );
+                let what = "has lost its row: unasked, or before its store is gone";
+                env.breach("removed", group.number, node, what);
             } else if row.is_none() {
                 group.seats[node] = None;
             }
@@ -165,12 +161,7 @@ impl Judge {
         let (group, disk) = (&mut self.groups[self.numbers[&start.identity.cluster]], &self.disks[node]);
         let seat = group.seats[node].as_mut().filter(|seat| seat.member == start.identity.member);
         let (Some(seat), Some((slot, row))) = (seat, disk.medium.find(start.identity.member)) else {
-            return env.breach(
-                "removed",
-                group.number,
-                node,
-                format_args!("starts a replica without a durable row"),
-            );
+            return env.breach("removed", group.number, node, "starts a replica without a durable row");
         };
         let (is_hit, opened_at) = (seat.hit.is_some(), seat.opened_at);
         (seat.phase, seat.is_durable) = (Phase::Running, true);

@@ -73,7 +73,7 @@ impl Run<'_> {
         self.cluster.env.count("judged: rest before a far deadline");
         for (group, before) in groups.into_iter().zip(before) {
             if self.standing(group) != before {
-                self.cluster.env.breach("quiet", group, 0, format_args!("writes entries while it is idle"));
+                self.cluster.env.breach("quiet", group, 0, "writes entries while it is idle");
             }
         }
         Some(())
@@ -92,7 +92,7 @@ impl Run<'_> {
         // After a snapshot, the newcomer does not use its own state.
         let founder = self.cluster.replica(0, group).map(|replica| replica.raft());
         if founder.is_some_and(|it| it.id_at(Index(1)).is_some() && it.configuration().voters.len() > 1) {
-            self.cluster.env.breach("moves", group, 1, format_args!("enters with another initial state"));
+            self.cluster.env.breach("moves", group, 1, "enters with another initial state");
         }
         self.heal(u64::MAX)?;
         self.drain(None)
@@ -125,7 +125,7 @@ impl Run<'_> {
         let live = self.cluster.judge.disks[node].medium.live_bytes();
         if live > before + 3 * limit {
             let what = format!("has {live} bytes of live entries, and `log_bytes_max` is {limit}");
-            self.cluster.env.breach("log-length", None, node, format_args!("{what}"));
+            self.cluster.env.breach("log-length", None, node, &what);
         }
         self.heal(u64::MAX)?;
         self.drain(None)
@@ -168,7 +168,7 @@ impl Run<'_> {
         let new = terms[1].saturating_sub(terms[0]);
         if new > groups.len() as u64 {
             let what = format!("is slow, and its groups begin {new} terms in 50 election timeouts");
-            self.cluster.env.breach("calm", None, node, format_args!("{what}"));
+            self.cluster.env.breach("calm", None, node, &what);
         }
         self.heal(u64::MAX)
     }

@@ -72,12 +72,7 @@ impl Run<'_> {
         })?;
         for node in 0..nodes {
             if self.look_at_state(node, group)?.0 != digest {
-                self.cluster.env.breach(
-                    "recovery",
-                    group,
-                    node,
-                    format_args!("has another state than before the loss"),
-                );
+                self.cluster.env.breach("recovery", group, node, "has another state than before the loss");
             }
         }
         self.cluster.env.count("judged: a group is recovered");
@@ -158,7 +153,7 @@ impl Run<'_> {
             }
             self.pass(3 * TIMEOUT)?;
         }
-        self.cluster.env.breach("recovery", None, node, format_args!("has a lost group that {otherwise}"));
+        self.cluster.env.breach("recovery", None, node, &format!("has a lost group that {otherwise}"));
         None
     }
 }

@@ -64,12 +64,7 @@ impl Run<'_> {
         };
         let copies = groups.iter().filter(is_new_copy).count();
         if copies > 2 * self.cluster.plan.settings.copies_max + 1 {
-            self.cluster.env.breach(
-                "copies",
-                None,
-                0,
-                format_args!("has copies of {copies} stores on its disk"),
-            );
+            self.cluster.env.breach("copies", None, 0, &format!("has copies of {copies} stores on its disk"));
         }
     }
 
@@ -92,7 +87,7 @@ impl Run<'_> {
             self.cluster.env.count("judged: a short write beside a busy group");
             if self.load.owes(&self.cluster, asked) {
                 let what = format!("takes more than {FAIR_TIMEOUTS} election timeouts for a short write");
-                self.cluster.env.breach("fair-share", light, follower, format_args!("{what}"));
+                self.cluster.env.breach("fair-share", light, follower, &what);
             }
         }
         self.cluster.rate = usual;
