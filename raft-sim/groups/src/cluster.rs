@@ -13,10 +13,10 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Weak;
 
-use raft_core::Instant;
 use raft_core::journal::DiskOp;
 use raft_core::replica::{Outcome, OutcomeOf, Replica, Ticket};
-use raft_groups::{Action, GroupId, Groups, Job, JobKind, Recovery, Services};
+use raft_core::{Instant, Raft};
+use raft_groups::{Action, GroupError, GroupId, Groups, Job, JobKind, Recovery, Services};
 use raft_node::Call;
 use raft_sim_world::disk_ops::recorded;
 
@@ -102,6 +102,8 @@ impl Clock {
         reading.0.saturating_sub(self.offset).saturating_mul(TRUE_RATE).div_ceil(self.rate)
     }
 }
+
+type GroupCall<'a> = dyn Fn(&mut Groups<Hosted>, Instant, GroupId) -> Result<(), GroupError> + 'a;
 
 enum Event {
     Start,
@@ -204,43 +206,9 @@ impl<'a> Cluster<'a> {
 
     fn handle(&mut self, node: usize, event: Event) {
         self.env.running = (None, Some(node));
-        let machine = &mut self.machines[node];
-        let hindrance = match &event {
-            Event::Start => Trouble::Down,
-            Event::Run(job, _) if job.kind() == JobKind::Apply => {
-                Trouble::Stuck(job.group().map_or(0, |id| self.judge.numbers[&id]))
-            }
-            Event::Disk | Event::Run(..) => Trouble::HungDisk,
-            Event::Datagram(..) | Event::Ran(_) => Trouble::Paused,
-        };
-        if machine.has(Trouble::Paused) {
-            self.env.count("fault: an event waits for a paused process");
-            return machine.parked.push(event);
-        } else if machine.has(hindrance) {
-            self.env.count(if hindrance == Trouble::Down {
-                "fault: a node stays down"
-            } else if hindrance == Trouble::HungDisk {
-                "fault: an operation waits for a hung disk"
-            } else {
-                "fault: a state machine is stuck"
-            });
-            return machine.parked.push(event);
-        }
-        if let Event::Run(job, _) = &event
-            && job.kind() == JobKind::Files
-            && let Some(group) = job.group().map(|id| self.judge.numbers[&id])
-            && machine.has(Trouble::HungWriter(group))
-            && self.judge.groups[group].seats[node].as_ref().is_some_and(SeatRecord::has_image)
-        {
-            self.env.count("fault: the writing of a snapshot hangs");
-            return machine.parked.push(event);
-        }
-        if let Event::Run(job, _) = &event
-            && job.group().is_some()
-            && machine.has(Trouble::Starved(job.kind()))
-        {
-            self.env.count("fault: a job waits for a thread");
-            return machine.parked.push(event);
+        if let Some(fault) = self.hindrance(node, &event) {
+            self.env.count(fault);
+            return self.machines[node].parked.push(event);
         }
         match event {
             Event::Start => self.start(node),
@@ -257,6 +225,32 @@ impl<'a> Cluster<'a> {
         }
     }
 
+    /// The counter of the fault that makes an event wait, if there is such a fault.
+    fn hindrance(&self, node: usize, event: &Event) -> Option<&'static str> {
+        let has = |trouble| self.machines[node].has(trouble);
+        let job = if let Event::Run(job, _) = event { Some(job) } else { None };
+        let (kind, group) = (job.map(Job::kind), job.and_then(Job::group).map(|id| self.judge.numbers[&id]));
+        let is_writer_hung = |group| {
+            has(Trouble::HungWriter(group)) && self.judge.seat(group, node).is_some_and(SeatRecord::has_image)
+        };
+        let needs_disk = matches!(event, Event::Disk) || kind.is_some_and(|kind| kind != JobKind::Apply);
+        if has(Trouble::Paused) {
+            Some("fault: an event waits for a paused process")
+        } else if matches!(event, Event::Start) && has(Trouble::Down) {
+            Some("fault: a node stays down")
+        } else if kind == Some(JobKind::Apply) && has(Trouble::Stuck(group.unwrap_or(0))) {
+            Some("fault: a state machine is stuck")
+        } else if needs_disk && has(Trouble::HungDisk) {
+            Some("fault: an operation waits for a hung disk")
+        } else if kind == Some(JobKind::Files) && group.is_some_and(is_writer_hung) {
+            Some("fault: the writing of a snapshot hangs")
+        } else if group.is_some() && kind.map(Trouble::Starved).is_some_and(has) {
+            Some("fault: a job waits for a thread")
+        } else {
+            None
+        }
+    }
+
     /// Calls a node, if it runs. Further events may come before it polls.
     pub(crate) fn call<T>(
         &mut self,
@@ -264,6 +258,12 @@ impl<'a> Cluster<'a> {
         call: impl FnOnce(&mut Groups<Hosted>, Instant) -> T,
     ) -> Option<T> {
         self.call_process(node, |process, now| call(&mut process.groups, now))
+    }
+
+    /// Calls a node about one of the groups. Returns whether the node runs, and has accepted the call.
+    pub(crate) fn command(&mut self, node: usize, group: usize, call: &GroupCall<'_>) -> bool {
+        let id = self.judge.groups[group].id;
+        self.call(node, |groups, now| call(groups, now, id)) == Some(Ok(()))
     }
 
     fn call_process<T>(&mut self, node: usize, call: impl FnOnce(&mut Process, Instant) -> T) -> Option<T> {
@@ -285,12 +285,15 @@ impl<'a> Cluster<'a> {
         self.machines[node].process.as_ref()?.groups.replica(self.judge.groups[group].id).ok()
     }
 
+    pub(crate) fn raft(&self, node: usize, group: usize) -> Option<&Raft> {
+        self.replica(node, group).map(Replica::raft)
+    }
+
     /// The fit node that leads a group in the newest term.
     pub(crate) fn leader(&self, group: usize) -> Option<usize> {
         let fit = (0..self.machines.len()).filter(|node| self.machines[*node].is_fit_for(group));
-        let leaders = fit.filter_map(|node| {
-            Some((self.replica(node, group).filter(|it| it.raft().is_leader())?.raft().term(), node))
-        });
+        let leaders = fit
+            .filter_map(|node| Some((self.raft(node, group).filter(|raft| raft.is_leader())?.term(), node)));
         leaders.max().map(|(_, node)| node)
     }
 

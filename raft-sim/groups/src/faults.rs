@@ -2,7 +2,7 @@
 
 mod damage;
 
-use raft_groups::JobKind;
+use raft_groups::{Groups, JobKind};
 use raft_sim_world::disk::VirtualDisk;
 
 pub(crate) use self::damage::uncover;
@@ -84,29 +84,25 @@ impl Faults {
 /// Ends all faults.
 pub(crate) fn heal(cluster: &mut Cluster<'_>) {
     cluster.heal(u64::MAX);
-    cluster
-        .machines
-        .iter_mut()
-        .for_each(|machine| (machine.disk.fuse, machine.disk.refuses_read) = (None, false));
+    for machine in &mut cluster.machines {
+        (machine.disk.fuse, machine.disk.refuses_read) = (None, false);
+    }
 }
 
 /// Until the next healing, one node has a fault, and some groups are stuck on all nodes, in a command or in a snapshot.
 pub(crate) fn begin_lasting(cluster: &mut Cluster<'_>) {
     let (dice, nodes) = (&mut cluster.env.dice, cluster.plan.nodes());
-    let (kind, node) = (
-        dice.pick(&[Kind::Machine, Kind::FullDisk, Kind::Threads, Kind::Links, Kind::State]),
-        dice.place(nodes),
-    );
+    let kind = dice.pick(&[Kind::Machine, Kind::FullDisk, Kind::Threads, Kind::Links, Kind::State]);
+    let node = dice.place(nodes);
     draw_trouble(cluster, kind, node, NODE_FAULT_ENDS);
     let hung = cluster.env.dice.pick(&[12, 3]);
     for group in 0..cluster.judge.groups.len() {
         if cluster.env.dice.one_in(6) {
             (0..nodes).for_each(|node| cluster.afflict(node, Trouble::Stuck(group), u64::MAX));
         } else if cluster.env.dice.one_in(hung) {
-            let id = cluster.judge.groups[group].id;
             for node in 0..nodes {
                 cluster.afflict(node, Trouble::HungWriter(group), u64::MAX);
-                cluster.call(node, |groups, now| _ = groups.take_snapshot(now, id));
+                cluster.command(node, group, &Groups::take_snapshot);
             }
         }
     }
@@ -132,12 +128,7 @@ fn draw_trouble(cluster: &mut Cluster<'_>, kind: Kind, node: usize, until: u64) 
             Trouble::Cut { to: 0, from: some },
         ])
     } else {
-        dice.pick(&[
-            Trouble::Stuck(group),
-            Trouble::Stuck(group),
-            Trouble::Panics(group),
-            Trouble::Diverges(group),
-        ])
+        dice.pick(&[Trouble::Stuck, Trouble::Stuck, Trouble::Panics, Trouble::Diverges])(group)
     };
     cluster.afflict(node, trouble, until);
 }

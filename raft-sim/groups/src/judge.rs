@@ -140,6 +140,10 @@ impl Judge {
         self.groups[number].seat(node, member).hit = self.disks[node].all_hit;
     }
 
+    pub(crate) fn seat(&self, group: usize, node: usize) -> Option<&SeatRecord> {
+        self.groups[group].seats[node].as_ref()
+    }
+
     pub(crate) fn seats_at(&mut self, node: usize) -> impl Iterator<Item = &mut SeatRecord> {
         self.groups.iter_mut().filter_map(move |group| group.seats[node].as_mut())
     }
@@ -296,10 +300,8 @@ impl GroupRecord {
 
     /// Whether each of those can elect a leader on nodes that are fit. An even number of voters can with one that abstains.
     pub(crate) fn has_majority(&self, is_fit: &dyn Fn(usize) -> bool) -> bool {
-        let vote = |member| match self
-            .seat_of(member)
-            .filter(|seat| seat.phase != Phase::Stopped && is_fit(node_of(member)))
-        {
+        let can_vote = |seat: &&SeatRecord| seat.phase != Phase::Stopped && is_fit(node_of(seat.member));
+        let vote = |member| match self.seat_of(member).filter(can_vote) {
             Some(seat) if seat.abstains => VoteDecision::GrantedUnchecked,
             Some(_) => VoteDecision::Granted,
             None => VoteDecision::Refused,
@@ -309,13 +311,11 @@ impl GroupRecord {
 
     pub(crate) fn why_without_majority(&self) -> &'static str {
         let exists = |member| self.seat_of(member).is_some();
+        let has_one_voter =
+            |members: &Configuration| members.voters.len() == 1 || members.outgoing.len() == 1;
         if !self.oracles.live_configurations().all(|members| oracle::is_quorum(members, exists)) {
             "exempt: a group with too many removed voters, from progress"
-        } else if self
-            .oracles
-            .live_configurations()
-            .any(|members| members.voters.len() == 1 || members.outgoing.len() == 1)
-        {
+        } else if self.oracles.live_configurations().any(has_one_voter) {
             "exempt: a group whose only voter is damaged, from progress"
         } else {
             "exempt: a group with too many damaged voters, from progress"

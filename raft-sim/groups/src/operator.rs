@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raft_core::{Member, Target};
-use raft_groups::GroupId;
+use raft_core::{Configuration, Member, Target};
+use raft_groups::{GroupId, Groups};
 use raft_node::{Amendment, Ask};
 
 use crate::cluster::{Cluster, Purpose};
+use crate::hosted::Hosted;
 use crate::judge::{Phase, id_of, node_of};
 
 /// A replica that stops more often is replaced.
@@ -37,9 +38,9 @@ impl Operator {
         }
         let (group, node, other, choice) =
             (dice.place(self.wanted.len()), dice.place(nodes), dice.place(nodes), dice.below(23));
-        let (id, may_move) =
-            (cluster.judge.groups[group].id, dice.one_in(8) || self.is_placed(cluster, group));
+        let may_move = dice.one_in(8) || self.is_placed(cluster, group);
         let wanted = &mut self.wanted[group];
+        let hand_over = |groups: &mut Groups<Hosted>, now, id| groups.transfer_leadership(now, id, None);
         let (is_done, what) = match choice {
             _ if wanted.is_empty() => return,
             0..8 if may_move && !wanted.contains(&node) => {
@@ -61,22 +62,13 @@ impl Operator {
                 cluster.call(node, |groups, _| groups.drain(other % 2 == 0)).is_some(),
                 "operator: begins or ends a drain",
             ),
-            17 => (
-                cluster.call(node, |groups, now| groups.transfer_leadership(now, id, None)) == Some(Ok(())),
-                "operator: asks for a handover",
-            ),
+            17 => (cluster.command(node, group, &hand_over), "operator: asks for a handover"),
             // A controller with an old map: the replica may be a voter already, and the other node may have none.
             20 | 21 if wanted.contains(&node) => {
                 (enter(cluster, group, node, Some(other)), "operator: repeats an old move")
             }
-            22 => (
-                cluster.call(node, |groups, now| groups.cancel_enter(now, id)) == Some(Ok(())),
-                "operator: cancels a move",
-            ),
-            _ => (
-                cluster.call(node, |groups, now| groups.take_snapshot(now, id)) == Some(Ok(())),
-                "operator: asks for a snapshot",
-            ),
+            22 => (cluster.command(node, group, &Groups::cancel_enter), "operator: cancels a move"),
+            _ => (cluster.command(node, group, &Groups::take_snapshot), "operator: asks for a snapshot"),
         };
         if is_done {
             cluster.env.note(group, node, what);
@@ -105,12 +97,11 @@ impl Operator {
     pub(crate) fn is_placed(&self, cluster: &Cluster<'_>, group: usize) -> bool {
         let (record, wanted) = (&cluster.judge.groups[group], &self.wanted[group]);
         let members = || record.seats.iter().flatten().map(|seat| seat.member);
+        let is_settled =
+            |it: &Configuration| !it.is_joint() && it.learners.is_empty() && it.voters.iter().eq(members());
         members().map(node_of).eq(wanted.iter().copied())
             && record.seats.iter().flatten().all(|seat| seat.phase != Phase::Removing)
-            && record
-                .oracles
-                .live_configurations()
-                .all(|it| !it.is_joint() && it.learners.is_empty() && it.voters.iter().eq(members()))
+            && record.oracles.live_configurations().all(is_settled)
     }
 
     /// Removes a replica by force, if its group has all its members on fit nodes, and can spare one. Later rounds replace it.
@@ -172,11 +163,8 @@ impl Operator {
                 .flat_map(|it| it.voters.iter())
                 .find(|it| record.seat_of(*it).is_some_and(|seat| seat.is_wrong));
             if let Some(wrong) = wrong.map(node_of) {
-                cluster.env.note(
-                    group,
-                    wrong,
-                    "exempt: an only voter with a wrong state, which the operator restarts",
-                );
+                let exemption = "exempt: an only voter with a wrong state, which the operator restarts";
+                cluster.env.note(group, wrong, exemption);
                 restart(cluster, group, wrong);
             }
             remove(cluster, group, node);
@@ -190,13 +178,11 @@ impl Operator {
         let mut target = Target::default();
         for node in 0..cluster.plan.nodes() {
             let record = &cluster.judge.groups[group];
-            let start = (
-                cluster.machines[node].starts,
-                record.seats[node].as_ref().map_or(0, |seat| seat.enters_ended),
-            );
-            match (record.seats[node].as_ref().map(|seat| seat.member), wanted.contains(&node)) {
+            let seat = record.seats[node].as_ref();
+            let start = (cluster.machines[node].starts, seat.map_or(0, |seat| seat.enters_ended));
+            match (seat.map(|seat| seat.member), wanted.contains(&node)) {
                 (None, true) if has_majority => {
-                    if cluster.call(node, |groups, now| groups.join(now, id, group as u64)) == Some(Ok(())) {
+                    if cluster.command(node, group, &|groups, now, id| groups.join(now, id, group as u64)) {
                         created(cluster, node, id);
                         cluster.env.note(group, node, "operator: joins a group");
                     }
@@ -256,13 +242,11 @@ fn amend(cluster: &mut Cluster<'_>, group: usize, leaving: Option<usize>, newcom
 }
 
 fn enter(cluster: &mut Cluster<'_>, group: usize, node: usize, instead_of: Option<usize>) -> bool {
-    let (id, instead_of) = (cluster.judge.groups[group].id, instead_of.map(id_of));
-    let is_taken = cluster.call(node, |groups, now| groups.enter(now, id, instead_of)) == Some(Ok(()));
-    let record = &mut cluster.judge.groups[group];
-    record
-        .calls
-        .enters
-        .extend(record.seats[node].as_ref().filter(|_| is_taken).map(|seat| (seat.member, instead_of)));
+    let instead_of = instead_of.map(id_of);
+    let is_taken = cluster.command(node, group, &|groups, now, id| groups.enter(now, id, instead_of));
+    if is_taken && let Some(member) = cluster.judge.seat(group, node).map(|seat| seat.member) {
+        cluster.judge.groups[group].calls.enters.push((member, instead_of));
+    }
     is_taken
 }
 
@@ -272,8 +256,7 @@ pub(crate) fn created(cluster: &mut Cluster<'_>, node: usize, id: GroupId) {
 }
 
 fn restart(cluster: &mut Cluster<'_>, group: usize, node: usize) {
-    let id = cluster.judge.groups[group].id;
-    if cluster.call(node, |groups, now| groups.restart(now, id)) == Some(Ok(())) {
+    if cluster.command(node, group, &Groups::restart) {
         cluster.judge.groups[group].seats[node].iter_mut().for_each(|seat| seat.phase = Phase::Waiting);
         cluster.env.note(group, node, "operator: restarts a replica");
     }
@@ -281,11 +264,10 @@ fn restart(cluster: &mut Cluster<'_>, group: usize, node: usize) {
 
 /// A replica may never learn that it is no member, and then needs force.
 fn remove(cluster: &mut Cluster<'_>, group: usize, node: usize) -> bool {
-    let record = &cluster.judge.groups[group];
-    let id = record.id;
-    let is_done = record.seats[node].as_ref().is_some_and(|seat| seat.phase != Phase::Removing)
-        && cluster.call(node, |groups, now| groups.remove(now, id).or_else(|_| groups.force_remove(now, id)))
-            == Some(Ok(()));
+    let is_done = cluster.judge.seat(group, node).is_some_and(|seat| seat.phase != Phase::Removing)
+        && cluster.command(node, group, &|groups, now, id| {
+            groups.remove(now, id).or_else(|_| groups.force_remove(now, id))
+        });
     if is_done {
         cluster.judge.groups[group].seats[node].iter_mut().for_each(|seat| seat.phase = Phase::Removing);
         cluster.env.note(group, node, "operator: removes a replica");

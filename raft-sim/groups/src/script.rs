@@ -37,11 +37,8 @@ pub fn run_recorded(plan: &Plan, service: Option<&mut dyn Service>, trace: bool)
     let service: &mut dyn Service = if let Some(service) = service { service } else { &mut keys };
     let report = Report { trace: Trace::new(trace), ..Report::default() };
     let env = Env { now: 0, dice: Dice(plan.seed).split().split(), report, running: (None, None) };
-    let mut run = Run {
-        cluster: Cluster::new(plan, env, service),
-        load: Load::default(),
-        operator: Operator::default(),
-    };
+    let cluster = Cluster::new(plan, env, service);
+    let mut run = Run { cluster, load: Load::default(), operator: Operator::default() };
     if let Err(panic) = catch_unwind(AssertUnwindSafe(|| run.all_stages())) {
         let ((group, node), what) = (run.cluster.env.running, panic_message(panic.as_ref()));
         run.cluster.env.fail(group, Breach { node, ..Breach::new(FailureKind::Panic, "panic", what) });
@@ -137,13 +134,8 @@ impl Run<'_> {
         let victim = self.cluster.env.dice.place(self.cluster.plan.nodes());
         let (all, deaf) =
             (Trouble::Cut { to: u8::MAX, from: u8::MAX }, Trouble::Cut { to: 0, from: u8::MAX });
-        match self.cluster.env.dice.pick(&[
-            None,
-            Some(Trouble::Down),
-            Some(Trouble::HungDisk),
-            Some(all),
-            Some(deaf),
-        ]) {
+        let troubles = [None, Some(Trouble::Down), Some(Trouble::HungDisk), Some(all), Some(deaf)];
+        match self.cluster.env.dice.pick(&troubles) {
             Some(trouble) => self.outage(victim, trouble),
             None => self.drain(Some(victim)),
         }
@@ -181,10 +173,8 @@ impl Run<'_> {
     fn repair_beside_faults(&mut self) -> Option<()> {
         self.stage("replicas of healthy groups are replaced");
         self.operator.forget_restarts();
-        let groups = progress::viable(&self.cluster)
-            .into_iter()
-            .filter(|group| self.operator.replace_healthy(&mut self.cluster, *group));
-        let groups: Vec<usize> = groups.collect();
+        let mut groups = progress::viable(&self.cluster);
+        groups.retain(|group| self.operator.replace_healthy(&mut self.cluster, *group));
         self.wait(REST_TIMEOUTS, &|run| progress::placed(&run.cluster, &run.operator, &groups))
     }
 
@@ -251,10 +241,7 @@ impl Run<'_> {
         self.wait(REST_TIMEOUTS, &|run| progress::at_rest(&run.cluster))?;
         // Balancing may have tried a handover, and then the node has missed a round of heartbeats.
         let has_balanced = |group: usize| {
-            let leader = self
-                .cluster
-                .leader(group)
-                .and_then(|node| self.cluster.judge.groups[group].seats[node].as_ref());
+            let leader = self.cluster.leader(group).and_then(|node| self.cluster.judge.seat(group, node));
             self.cluster.plan.settings.balances_leaders && leader.is_some_and(|seat| seat.spoke > failed)
         };
         before.retain(|(group, _)| {
@@ -285,9 +272,7 @@ impl Run<'_> {
     }
 
     fn standing(&self, group: usize) -> Standing {
-        let rafts = (0..self.cluster.plan.nodes())
-            .filter_map(|node| self.cluster.replica(node, group))
-            .map(|replica| replica.raft());
+        let rafts = (0..self.cluster.plan.nodes()).filter_map(|node| self.cluster.raft(node, group));
         rafts
             .map(|raft| (raft.boot().0, raft.term(), raft.standing().last.index, raft.snapshot_last().index))
             .collect()

@@ -12,15 +12,14 @@ impl Cluster<'_> {
     pub(super) fn check_lease(&mut self, leader: usize, group: usize) {
         let view = |node: usize| {
             let now = self.machines[node].process.as_ref()?.clock.at(self.env.now);
-            Some((self.replica(node, group)?.raft(), now))
+            Some((self.raft(node, group)?, now))
         };
         let Some((raft, _)) = view(leader).filter(|(raft, now)| raft.has_lease(*now)) else { return };
         let deserts = |voter: Member| {
-            let (node, seats) = (node_of(voter), &self.judge.groups[group].seats);
+            let node = node_of(voter);
             // A disk that was rolled back may have lost any promise.
-            seats[node]
-                .as_ref()
-                .is_some_and(|seat| node != leader && seat.member == voter && !seat.is_suspect)
+            node != leader
+                && self.judge.seat(group, node).is_some_and(|seat| seat.member == voter && !seat.is_suspect)
                 && view(node).is_some_and(|(follower, now)| would_vote(follower, raft, now, now))
         };
         let holds = is_quorum(raft.configuration(), |voter| !deserts(voter));

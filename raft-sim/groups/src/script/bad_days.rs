@@ -90,7 +90,7 @@ impl Run<'_> {
         self.pass(10 * TIMEOUT)?;
         self.cluster.env.count("judged: a newcomer with another state");
         // After a snapshot, the newcomer does not use its own state.
-        let founder = self.cluster.replica(0, group).map(|replica| replica.raft());
+        let founder = self.cluster.raft(0, group);
         if founder.is_some_and(|it| it.id_at(Index(1)).is_some() && it.configuration().voters.len() > 1) {
             self.cluster.env.breach("moves", group, 1, "enters with another initial state");
         }

@@ -3,12 +3,14 @@
 //! Both ways rewrite the history, so the usual rules no longer judge that group. The rule `recovery` takes their place: each replica ends
 //! with the state from before the loss, and with indexes that were never used. All rules still hold for the other groups of those nodes.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::mpsc::channel;
 use std::time::Duration;
 
 use raft_core::Index;
 use raft_core::replica::Applier;
-use raft_core::snapshot::{Sink, Source, SourceError};
+use raft_core::snapshot::{Source, SourceError};
+use raft_groups::Groups;
+use raft_sim_world::machine::Written;
 
 use super::{REST_TIMEOUTS, Run};
 use crate::cluster::{Fuse, Mishap, Work};
@@ -21,14 +23,8 @@ use crate::progress;
 const TIME_OF_DAY: Duration = Duration::from_secs(1_800_000_000);
 
 /// A backup in memory, which is read from the front.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 struct Pipe(Vec<u8>);
-
-impl Sink for Pipe {
-    fn write(&mut self, bytes: &[u8]) {
-        self.0.extend(bytes);
-    }
-}
 
 impl Source for Pipe {
     fn read(&mut self, buffer: &mut [u8]) -> Result<usize, SourceError> {
@@ -46,11 +42,11 @@ impl Run<'_> {
         let groups = Vec::from_iter(progress::viable(&self.cluster).into_iter().filter(is_shared));
         let Some(&old) = groups.get(self.cluster.env.dice.place(groups.len())) else { return Some(()) };
         let holders = Vec::from_iter((0..nodes).filter(|node| self.cluster.replica(*node, old).is_some()));
-        let (survivor, id) = (self.cluster.env.dice.pick(&holders), self.cluster.judge.groups[old].id);
+        let survivor = self.cluster.env.dice.pick(&holders);
         let (digest, backup) = self.look_at_state(survivor, old)?;
         (self.operator.is_away, self.cluster.judge.groups[old].is_void) = (true, true);
         for node in (0..nodes).filter(|node| *node != survivor) {
-            self.cluster.call(node, |groups, now| _ = groups.force_remove(now, id));
+            self.cluster.command(node, old, &Groups::force_remove);
         }
         let backup = Some(backup).filter(|_| self.cluster.env.dice.one_in(2));
         let group = self.bring_back(survivor, old, backup)?;
@@ -63,9 +59,8 @@ impl Run<'_> {
             }
         }
         let has_all = |run: &Self, node| {
-            run.cluster.replica(node, group).is_some_and(|replica| {
-                replica.raft().configuration().voters.len() == nodes && replica.raft().is_quiet()
-            })
+            let raft = run.cluster.raft(node, group);
+            raft.is_some_and(|raft| raft.configuration().voters.len() == nodes && raft.is_quiet())
         };
         self.until("does not get its voters back", survivor, &mut |run| {
             (0..nodes).all(|node| has_all(run, node))
@@ -89,14 +84,11 @@ impl Run<'_> {
             {
                 return true;
             }
-            let (id, tag) = (cluster.judge.groups[group].id, cluster.judge.groups.len());
+            let tag = cluster.judge.groups.len();
             let is_begun = match &backup {
-                None => {
-                    let forced = cluster.call(node, |groups, now| {
-                        groups.force_bootstrap(now, id, TIME_OF_DAY, Duration::ZERO)
-                    });
-                    forced == Some(Ok(()))
-                }
+                None => cluster.command(node, group, &|groups, now, id| {
+                    groups.force_bootstrap(now, id, TIME_OF_DAY, Duration::ZERO)
+                }),
                 Some(_) if group != old && cluster.judge.groups[group].seats[node].is_some() => false,
                 Some(backup) => {
                     let backup = Box::new(backup.clone());
@@ -123,19 +115,16 @@ impl Run<'_> {
 
     /// The digest and a backup of a replica's state.
     fn look_at_state(&mut self, node: usize, group: usize) -> Option<(Option<u64>, Pipe)> {
-        let (id, seen) = (self.cluster.judge.groups[group].id, Arc::new(Mutex::new(None)));
+        let (id, (sender, receiver)) = (self.cluster.judge.groups[group].id, channel());
         let mut found = None;
         self.until("does not show its state", node, &mut |run| {
-            found = seen.lock().unwrap_or_else(PoisonError::into_inner).take();
-            let seen = Arc::clone(&seen);
+            found = receiver.try_iter().last();
+            let sender = sender.clone();
             let look = move |applier: &mut Applier<Hosted>| {
-                let mut backup = Pipe::default();
-                applier
-                    .backup()
-                    .and_then(|it| it.write(TIME_OF_DAY, &mut backup))
-                    .expect("no store fails at rest");
-                *seen.lock().unwrap_or_else(PoisonError::into_inner) =
-                    Some((applier.state().state.borrow().digest(), backup));
+                let mut backup = Written(Vec::new());
+                let written = applier.backup().and_then(|it| it.write(TIME_OF_DAY, &mut backup));
+                written.expect("no store fails at rest");
+                _ = sender.send((applier.state().state.borrow().digest(), Pipe(backup.0)));
             };
             if found.is_none() {
                 run.cluster.call(node, |groups, now| _ = groups.inspect(now, id, look));

@@ -58,7 +58,7 @@ impl Run<'_> {
     /// A further copy may overtake those that have not advanced for three election timeouts, so only the new ones count.
     fn count_copies(&mut self, groups: &[usize]) {
         let is_new_copy = |group: &&usize| {
-            let seat = self.cluster.judge.groups[**group].seats[0].as_ref();
+            let seat = self.cluster.judge.seat(**group, 0);
             self.cluster.replica(0, **group).is_some_and(|replica| replica.has_copy())
                 && seat.is_some_and(|seat| self.cluster.env.now < seat.frozen_at + 2 * TIMEOUT)
         };
