@@ -357,10 +357,8 @@ impl GroupRecord {
     pub(crate) fn stepped(&mut self, env: &mut Env, node: usize, index: Index, command: Option<u64>) {
         if let Some(hash) = command {
             self.commands.entry(index).or_insert(Given { hash, at: env.now });
-            env.record(self.number, node, || What::Applied {
-                index: index.0,
-                command: format!("{hash:016x}"),
-            });
+            let what = || What::Applied { index: index.0, command: format!("{hash:016x}") };
+            env.record(self.number, node, what);
         }
         if let Some(first) = command.and_then(|hash| Some(*self.once.get_mut(&hash)?.get_or_insert(index))) {
             self.demand(env, first == index, "exactly-once", node, || {

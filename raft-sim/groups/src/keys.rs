@@ -50,10 +50,8 @@ impl Keys {
 impl Service for Keys {
     fn open(&mut self, group: usize, member: Member) -> Hosted {
         if group as u64 % 3 != self.seed % 3 {
-            return Hosted::new(Register {
-                time: self.has_deadlines.then(Time::default),
-                ..Register::default()
-            });
+            let time = self.has_deadlines.then(Time::default);
+            return Hosted::new(Register { time, ..Register::default() });
         }
         let synced = Rc::clone(self.stores.entry(member).or_default());
         let (register, stored) = synced.borrow().clone();
@@ -90,10 +88,8 @@ impl Service for Keys {
     }
 
     fn end(&mut self, _: u64, group: usize, id: u64, how: Ended) {
-        let (history, (operation, client, _)) = (
-            self.histories.entry(group).or_default(),
-            self.open.remove(&id).expect("each request ends once"),
-        );
+        let history = self.histories.entry(group).or_default();
+        let (operation, client, _) = self.open.remove(&id).expect("each request ends once");
         self.busy.remove(&(group, client));
         let noted = match how {
             Ended::Response(_) => history.ok_next(operation, Answer::done()),

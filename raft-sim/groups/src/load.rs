@@ -91,9 +91,8 @@ impl Load {
 
     /// Whether a demand from this time or before is still to be met.
     pub(crate) fn owes(&self, cluster: &Cluster<'_>, time: u64) -> bool {
-        self.demands
-            .iter()
-            .enumerate()
+        let mut demands = self.demands.iter().enumerate();
+        demands
             .any(|(group, demand)| demand.is_some_and(|it| it.began <= time) && cluster.has_majority(group))
     }
 
@@ -109,11 +108,8 @@ impl Load {
             if !cluster.has_majority(group) {
                 demand.since = now;
             } else if now > demand.since + AVAILABILITY_TIMEOUTS * TIMEOUT {
-                let what = format!(
-                    "it has had a healthy majority since {} ms, and no {:?} is done",
-                    demand.since / 1_000,
-                    demand.wish
-                );
+                let (since, wish) = (demand.since / 1_000, demand.wish);
+                let what = format!("it has had a healthy majority since {since} ms, and no {wish:?} is done");
                 cluster.judge.groups[group]
                     .fail(&mut cluster.env, Breach::new(FailureKind::Liveness, "availability", what));
             } else if demand.again <= now {
@@ -157,12 +153,8 @@ impl Load {
         cluster.env.report.requests.extend((!self.is_closing).then_some((number, (group, seed))));
         if cluster.env.is_tracing() {
             let (client, asks) = cluster.service.words(group, number, None);
-            cluster.env.record(group, None, || What::Called {
-                client,
-                operation,
-                key: None,
-                asks: asks.clone(),
-            });
+            let called = || What::Called { client, operation, key: None, asks: asks.clone() };
+            cluster.env.record(group, None, called);
             cluster.env.record(group, node, || What::Requested { client, asks });
         }
         if let Request::Command(bytes) = &mut request {

@@ -143,10 +143,8 @@ impl Medium {
                 for index in (previous.index.0 + 1..=last.index.0).map(Index) {
                     let entry = Entry { term: last.term, index, payload: next(body) };
                     let previous = std::mem::replace(&mut previous, entry.id());
-                    self.entries.insert(
-                        (slot, entry.id()),
-                        Kept { entry, previous, run, place: (self.log.0, record.sector) },
-                    );
+                    let kept = Kept { entry, previous, run, place: (self.log.0, record.sector) };
+                    self.entries.insert((slot, kept.entry.id()), kept);
                 }
             }
             _ => {}
@@ -175,11 +173,8 @@ impl Medium {
                 at = kept.previous;
             }
             if at != row.base {
-                runs.extend(
-                    self.entries
-                        .range((*slot, row.base)..(*slot, at.max(row.base)))
-                        .map(|(_, kept)| (slot, kept.run)),
-                );
+                let left = self.entries.range((*slot, row.base)..(*slot, at.max(row.base)));
+                runs.extend(left.map(|(_, kept)| (slot, kept.run)));
             }
         }
         runs.iter().map(|(_, (_, bytes))| *bytes as u64).sum()
@@ -238,12 +233,8 @@ impl Medium {
             }
         }
         // Damage to a sector that a crash has left unwritten makes a torn batch look like a damaged one.
-        for (sector, _) in before
-            .chunks(SECTOR)
-            .enumerate()
-            .skip(tail)
-            .filter(|(at, old)| *old == [0; SECTOR] && !is_blank(*at))
-        {
+        let sectors = before.chunks(SECTOR).enumerate().skip(tail);
+        for (sector, _) in sectors.filter(|(at, old)| *old == [0; SECTOR] && !is_blank(*at)) {
             match new.iter().find(|it| it.kind == SLOTS && it.batch.contains(&sector)) {
                 Some(list) => harm.hit.extend(next::<Vec<u64>>(&mut &list.body[..])),
                 None => hits_all = true,

@@ -69,7 +69,7 @@ pub(crate) fn at_rest(cluster: &Cluster<'_>) -> Result<(), Lack> {
         for (node, seat) in
             record.seats.iter().enumerate().filter(|(node, _)| cluster.machines[*node].troubles.is_empty())
         {
-            let (Some(seat), replica) = (seat, cluster.replica(node, group)) else { continue };
+            let Some(seat) = seat else { continue };
             let need = |holds, rule, what| need(holds, rule, Some(group), Some(node), what);
             need(seat.tickets.is_empty(), "tickets", "does not end a request")?;
             need(seat.phase != Phase::Removing, "removed", "is not removed")?;
@@ -77,11 +77,8 @@ pub(crate) fn at_rest(cluster: &Cluster<'_>) -> Result<(), Lack> {
             if is_viable {
                 need(!seat.abstains, "repair", "still abstains")?;
                 caught_up(cluster, group, node)?;
-                need(
-                    replica.is_some_and(|it| it.raft().is_quiet()) && is_long_ago(seat.spoke),
-                    "quiet",
-                    "does not stay quiet",
-                )?;
+                let is_quiet = cluster.raft(node, group).is_some_and(|raft| raft.is_quiet());
+                need(is_quiet && is_long_ago(seat.spoke), "quiet", "does not stay quiet")?;
             }
         }
     }
@@ -96,13 +93,8 @@ pub(crate) fn at_rest(cluster: &Cluster<'_>) -> Result<(), Lack> {
 
 pub(crate) fn placed(cluster: &Cluster<'_>, operator: &Operator, groups: &[usize]) -> Result<(), Lack> {
     groups.iter().copied().filter(|group| cluster.has_majority(*group)).try_for_each(|group| {
-        need(
-            operator.is_placed(cluster, group),
-            "moves",
-            Some(group),
-            None,
-            "does not get the members that the operator wants",
-        )
+        let is_placed = operator.is_placed(cluster, group);
+        need(is_placed, "moves", Some(group), None, "does not get the members that the operator wants")
     })
 }
 
@@ -112,12 +104,8 @@ pub(crate) fn spread(cluster: &Cluster<'_>, drained: Option<usize>) -> Result<()
     let count = |node| leaders.iter().filter(|leader| **leader == Some(node)).count();
     for group in viable(cluster) {
         let Some(leader) = leaders[group] else { continue };
-        for other in cluster.judge.groups[group]
-            .members()
-            .into_iter()
-            .map(node_of)
-            .filter(|node| Some(*node) != drained)
-        {
+        let nodes = cluster.judge.groups[group].members().into_iter().map(node_of);
+        for other in nodes.filter(|node| Some(*node) != drained) {
             let is_even = !cluster.plan.settings.balances_leaders || count(leader) <= count(other) + 1;
             need(Some(leader) != drained, "drain", Some(group), Some(leader), "still leads")?;
             need(is_even, "spread", Some(group), Some(leader), "leads two groups more than another voter")?;

@@ -52,12 +52,8 @@ impl Report {
         };
         let line = |(record, owner): (&Record, &Option<usize>)| {
             let group = owner.map(|group| format!("g{group}")).unwrap_or_default();
-            format!(
-                "{:>6}.{:03} ms {group:>4}  {}",
-                record.time / 1_000,
-                record.time % 1_000,
-                self.trace.sentence(record)
-            )
+            let (millis, micros) = (record.time / 1_000, record.time % 1_000);
+            format!("{millis:>6}.{micros:03} ms {group:>4}  {}", self.trace.sentence(record))
         };
         self.trace.records.iter().zip(&self.owners).filter(is_told).map(line).collect()
     }

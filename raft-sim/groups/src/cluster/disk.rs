@@ -102,23 +102,16 @@ impl Disk {
     /// The operation has a part of its effect.
     fn interrupt(&mut self, env: &mut Env, node: usize, fuse: Fuse, op: &DiskOp) {
         self.has_failed = true;
-        env.note(
-            None,
-            node,
-            match fuse.work {
-                Work::Batch => "fault: a batch is interrupted",
-                Work::Collection => "fault: a batch is interrupted after a removal",
-                Work::Job => "fault: a job is interrupted",
-                Work::Recovery => "fault: a recovery is interrupted",
-            },
-        );
+        let fault = match fuse.work {
+            Work::Batch => "fault: a batch is interrupted",
+            Work::Collection => "fault: a batch is interrupted after a removal",
+            Work::Job => "fault: a job is interrupted",
+            Work::Recovery => "fault: a recovery is interrupted",
+        };
+        env.note(None, node, fault);
         if let DiskOp::Write { file, offset, bytes } = op {
-            _ = self.files.write_prefix(
-                file,
-                *offset,
-                bytes,
-                env.dice.below((bytes.len() / SECTOR) as u64 + 1),
-            );
+            let sectors = env.dice.below((bytes.len() / SECTOR) as u64 + 1);
+            _ = self.files.write_prefix(file, *offset, bytes, sectors);
         } else if let (DiskOp::Sync { file }, Mishap::Error) = (op, fuse.mishap) {
             env.note(None, node, "fault: a sync fails");
             _ = self.files.fail_sync(file, &mut || env.dice.one_in(2));

@@ -83,13 +83,8 @@ impl Cluster<'_> {
     pub(super) fn run_job(&mut self, node: usize, mut job: Job<Hosted>, since: u64) {
         let group = job.group().map(|id| self.judge.numbers[&id]);
         self.begin_visit(node, group);
-        let mut hand = Hand {
-            is_hurried: self.env.dice.one_in(8),
-            cluster: self,
-            node,
-            has_refused: Cell::new(false),
-            mishap: None,
-        };
+        let is_hurried = self.env.dice.one_in(8);
+        let mut hand = Hand { cluster: self, node, is_hurried, has_refused: Cell::new(false), mishap: None };
         let panic = catch_unwind(AssertUnwindSafe(|| job.run(&mut hand))).err();
         let (mishap, has_refused, mut visit) = (hand.mishap, hand.has_refused.get(), VISIT.take());
         let may_stop = has_refused || panic.is_some();

@@ -20,10 +20,8 @@ impl Cluster<'_> {
         (machine.disk.has_failed, machine.disk.has_lost_file) = (false, false);
         // The node's member of the root cluster may be replaced while its groups are kept.
         let is_replaced = self.env.dice.one_in(16);
-        let owner = Member {
-            id: id_of(node),
-            incarnation: Incarnation(2 * machine.disk.number + u64::from(is_replaced)),
-        };
+        let incarnation = Incarnation(2 * machine.disk.number + u64::from(is_replaced));
+        let owner = Member { id: id_of(node), incarnation };
         let mut options = self.plan.settings.options();
         // As while a rolling restart turns leases on or off.
         options.replica.raft.lease_drift_ppm.take_if(|_| self.env.dice.one_in(2));
@@ -97,10 +95,8 @@ impl Cluster<'_> {
             return (0..self.judge.groups.len()).for_each(|group| self.record_changes(node, group));
         };
         self.env.count("seen: a node has recovered");
-        self.env.record(None, node, || What::Note {
-            about: "has recovered its shared log",
-            detail: String::new(),
-        });
+        let what = || What::Note { about: "has recovered its shared log", detail: String::new() };
+        self.env.record(None, node, what);
         self.judge.recovered(&mut self.env, node, &machine.disk.files);
         let (due, clock) =
             (self.env.now, Clock { offset: self.env.dice.octaves(40), rate: self.plan.clock_rates[node] });

@@ -72,13 +72,9 @@ impl Trouble {
 
 impl Cluster<'_> {
     pub(crate) fn afflict(&mut self, node: usize, trouble: Trouble, until: u64) {
-        let (name, nodes) = (|| trouble.words(self.plan.nodes()), vec![node as u8 + 1]);
-        self.env.record(trouble.group(), None, || What::Fault {
-            name: name(),
-            nodes,
-            until,
-            operator: false,
-        });
+        let nodes = vec![node as u8 + 1];
+        let what = || What::Fault { name: trouble.words(self.plan.nodes()), nodes, until, operator: false };
+        self.env.record(trouble.group(), None, what);
         self.machines[node].troubles.push((trouble, until));
         if trouble == Trouble::Down {
             self.crash(node, Mishap::Kill);

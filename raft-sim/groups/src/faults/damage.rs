@@ -1,5 +1,7 @@
 //! Changes bytes that were durable.
 
+use std::ops::Range;
+
 use raft_sim_world::disk::SECTOR;
 use raft_sim_world::trace::What;
 
@@ -53,13 +55,7 @@ pub(crate) fn uncover(cluster: &mut Cluster<'_>) {
     }
 }
 
-fn change(
-    cluster: &mut Cluster<'_>,
-    node: usize,
-    file: &str,
-    damage: Damage,
-    sectors: std::ops::Range<usize>,
-) {
+fn change(cluster: &mut Cluster<'_>, node: usize, file: &str, damage: Damage, sectors: Range<usize>) {
     let (machine, env) = (&mut cluster.machines[node], &mut cluster.env);
     let files = &mut machine.disk.files;
     let Some(before) = files.read(file).map(<[u8]>::to_vec) else { return };

@@ -91,11 +91,8 @@ impl Judge {
         let is_intact = group.seat_of(row.identity.member).is_some_and(|seat| seat.hit.is_none());
         let Some((serial, named)) = row.snapshot.as_ref().filter(|_| is_intact) else { return };
         let name = snapshot_name(*serial);
-        let view: View<'_> = disk
-            .durable(&format!("group-{slot:020}-{name}"))
-            .map(|bytes| (&*name, bytes))
-            .into_iter()
-            .collect();
+        let bytes = disk.durable(&format!("group-{slot:020}-{name}"));
+        let view: View<'_> = bytes.map(|bytes| (&*name, bytes)).into_iter().collect();
         let is_durable = snapshot(&view, row.identity, *serial).is_ok_and(|found| found == *named);
         group.demand(env, is_durable, "snapshot", node, || {
             format!("rests on a snapshot of {} that is not durable", named.last)
@@ -114,12 +111,8 @@ impl Judge {
         (record.has_blank_table, record.all_hit, record.originals) = Default::default();
         (record.medium, record.recovered, record.hit_tables) = (medium, env.now, [false; 2]);
         record.trusted = record.medium.rows.values().map(|row| row.identity.member).collect();
-        if let Some(row) = record
-            .medium
-            .rows
-            .values()
-            .find(|row| !row.is_removed && record.gone.contains(&row.identity.member))
-        {
+        let has_returned = |row: &&Row| !row.is_removed && record.gone.contains(&row.identity.member);
+        if let Some(row) = record.medium.rows.values().find(has_returned) {
             env.breach("removed", row.group, node, "has its replica again, which was removed");
         }
         let mut kept = Vec::new();

@@ -106,10 +106,8 @@ impl GroupRecord {
             Some(exemption) => {
                 self.is_void = true;
                 env.count(exemption);
-                env.record(self.number, failure.node, || What::Note {
-                    about: exemption,
-                    detail: failure.what,
-                });
+                let what = || What::Note { about: exemption, detail: failure.what };
+                env.record(self.number, failure.node, what);
             }
         }
     }

@@ -41,11 +41,8 @@ impl Sessions {
         record.once.insert(xxh3_64(command), None);
         let sequence = *self.sequences.entry(group).and_modify(|last| *last += 1).or_insert(1);
         let oldest = self.open.range((group, 0)..(group + 1, 0)).next();
-        let request = SessionRequest {
-            session,
-            sequence,
-            unanswered: oldest.map_or(sequence, |(_, it)| it.0.sequence),
-        };
+        let unanswered = oldest.map_or(sequence, |(_, it)| it.0.sequence);
+        let request = SessionRequest { session, sequence, unanswered };
         self.open.insert((group, number), (request, Bytes::copy_from_slice(command), 0));
         Some(request)
     }
