@@ -45,6 +45,13 @@ pub struct Readings<'a> {
     pub operations: &'a [Option<u64>],
 }
 
+/// The sizes of the transport, as [`Config`] describes them.
+#[derive(Clone, Copy)]
+struct Transport {
+    payload_bytes_max: usize,
+    seal_bytes: usize,
+}
+
 /// A replica with all that decides around it. After each event, poll until there is no action, and then until there is no payload.
 pub struct Node {
     replica: Recorder<Erased>,
@@ -61,8 +68,7 @@ pub struct Node {
     links: Links,
     wire: WireConfig,
     out: VecDeque<Action>,
-    payload_bytes_max: usize,
-    seal_bytes: usize,
+    transport: Transport,
     /// When the last batch ended, if no record marks it as durable yet.
     seal_from: Option<Instant>,
     /// When this node next tells its peers how it is reached.
@@ -79,13 +85,13 @@ impl Node {
     /// Returns the node, and the peers that the transport begins with.
     #[must_use]
     pub fn new(config: Config, replica: Recorder<Erased>, now: Instant) -> (Node, Vec<Peer>) {
-        let Config { raft, wire, limits, .. } = &config;
+        let Config { ref raft, ref wire, ref limits, payload_bytes_max, seal_bytes, .. } = config;
         let mut peers = Peers::new(&config, replica.raft());
         let table = peers.update(now, replica.raft()).unwrap_or_default();
         let node = Node {
             service: Service::new(raft, 0),
             peers,
-            reach: Reach::new(raft.election_timeout, config.payload_bytes_max),
+            reach: Reach::new(raft.election_timeout, payload_bytes_max),
             silence: Silence::new(raft.election_timeout),
             skipped: Skipped::after(replica.applied()),
             pings: Pings::new(raft),
@@ -96,8 +102,7 @@ impl Node {
             links: Links::new(wire.clone(), replica.raft()),
             wire: wire.clone(),
             out: VecDeque::new(),
-            payload_bytes_max: config.payload_bytes_max,
-            seal_bytes: config.seal_bytes,
+            transport: Transport { payload_bytes_max, seal_bytes },
             seal_from: None,
             introduce_at: Instant(0),
             complain_at: Instant(0),
@@ -111,7 +116,7 @@ impl Node {
 
     /// The transport is open, and carries payloads of at most so many bytes. Nothing was sent yet.
     pub fn set_payload_bytes_max(&mut self, bytes: usize) {
-        self.payload_bytes_max = bytes;
+        self.transport.payload_bytes_max = bytes;
         self.reach.set_payload_bytes_max(bytes);
         self.links =
             Links::new(WireConfig { datagram_bytes_max: bytes, ..self.wire.clone() }, self.replica.raft());

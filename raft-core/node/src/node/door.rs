@@ -10,9 +10,9 @@ use raft_core::replica::recording::Recorder;
 use raft_core::replica::{SessionId, SessionRequest, Ticket};
 use raft_core::{ChangeId, Instant, Limit, Member, MembershipRefused, Refused, Span, Target};
 
-use super::Node;
 use super::payloads::payload;
 use super::reach::Reach;
+use super::{Node, Transport};
 use crate::action::Action;
 use crate::amendment::Unamended;
 use crate::feed::Skipped;
@@ -29,8 +29,7 @@ pub(super) struct Door<'a> {
     reach: &'a Reach,
     skipped: &'a Skipped,
     out: &'a mut VecDeque<Action>,
-    payload_bytes_max: usize,
-    seal_bytes: usize,
+    transport: Transport,
     is_removed: bool,
 }
 
@@ -38,21 +37,8 @@ impl Node {
     #[inline]
     pub(super) fn serve<T>(&mut self, now: Instant, act: impl FnOnce(&mut Service, &mut Door<'_>) -> T) -> T {
         let Node { service, replica, room, peers, reach, skipped, out, .. } = self;
-        let (payload_bytes_max, seal_bytes, is_removed) =
-            (self.payload_bytes_max, self.seal_bytes, self.is_removed);
-        let mut door = Door {
-            now,
-            replica,
-            room,
-            peers,
-            reach,
-            skipped,
-            out,
-            payload_bytes_max,
-            seal_bytes,
-            is_removed,
-        };
-        act(service, &mut door)
+        let (transport, is_removed) = (self.transport, self.is_removed);
+        act(service, &mut Door { now, replica, room, peers, reach, skipped, out, transport, is_removed })
     }
 }
 
@@ -115,8 +101,8 @@ impl Server for Door<'_> {
 
     fn send_note(&mut self, to: Member, note: Vec<u8>) -> Result<(), Unamended> {
         let payload = payload(&note);
-        if payload.len() > self.payload_bytes_max {
-            let bytes = payload.len() + self.seal_bytes;
+        if payload.len() > self.transport.payload_bytes_max {
+            let bytes = payload.len() + self.transport.seal_bytes;
             return Err(Unamended::Refused(format!(
                 "the request needs a datagram of {bytes} bytes; ask the leader, or raise datagram_bytes_max"
             )));
@@ -126,6 +112,6 @@ impl Server for Door<'_> {
     }
 
     fn payload_bytes_max(&self) -> usize {
-        self.payload_bytes_max
+        self.transport.payload_bytes_max
     }
 }

@@ -148,7 +148,7 @@ impl Node {
     fn pass_on(&mut self, echo: Echo) {
         let echo = Echo { hops: echo.hops + 1, ..echo };
         let note = encode_note(ECHO, &echo);
-        if let Some(next) = echo.holder(echo.hops).filter(|_| note.len() < self.payload_bytes_max) {
+        if let Some(next) = echo.holder(echo.hops).filter(|_| note.len() < self.transport.payload_bytes_max) {
             self.send_note(next, &note);
         }
     }
