@@ -78,26 +78,22 @@ pub struct Log {
 
 impl Log {
     fn new(manifest: Manifest, table: Table, segment_bytes: u64, batch_bytes_max: u64) -> Log {
-        let (streams, unsaved, draft, staged, dead, kept, collection) = Default::default();
-        let reserve = Reserve::new(segment_bytes, batch_bytes_max);
-        let (segment_sectors, batch_bytes_max) =
-            ((segment_bytes / SECTOR_BYTES) as u32, batch_bytes_max as usize);
         Log {
-            segment_sectors,
-            batch_bytes_max,
+            segment_sectors: (segment_bytes / SECTOR_BYTES) as u32,
+            batch_bytes_max: batch_bytes_max as usize,
             manifest,
             table,
-            streams,
-            unsaved,
+            streams: Map::default(),
+            unsaved: Vec::new(),
             is_table_due: false,
             is_sealed: true,
-            draft,
-            staged,
+            draft: Draft::default(),
+            staged: Staged::default(),
             under_way: None,
-            dead,
-            kept,
-            collection,
-            reserve,
+            dead: Vec::new(),
+            kept: Vec::new(),
+            collection: Collection::default(),
+            reserve: Reserve::new(segment_bytes, batch_bytes_max),
         }
     }
 
@@ -112,10 +108,7 @@ impl Log {
     pub fn create(&mut self, identity: Identity, tag: u64, founded_at: Option<FeatureLevel>) -> Slot {
         self.manifest.last_slot.0 += 1;
         let (slot, base) = (self.manifest.last_slot, LogId::default());
-        let head = Head {
-            last: base,
-            knowledge: Knowledge { has_other_voters: founded_at.is_none(), ..Knowledge::default() },
-        };
+        let knowledge = Knowledge { has_other_voters: founded_at.is_none(), ..Knowledge::default() };
         let row = Row {
             identity,
             tag,
@@ -126,7 +119,7 @@ impl Log {
             grant: Span(0),
             snapshot: None,
             base,
-            head,
+            head: Head { last: base, knowledge },
         };
         self.streams.insert(slot, Box::new(Stream::new(row)));
         self.change(slot, Unsaved::Row);

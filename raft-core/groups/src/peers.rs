@@ -173,18 +173,18 @@ impl Peers {
                 let longest = self.message_bytes_max;
                 let link =
                     SharedLink::new(draw(), self.datagram_bytes_max, longest, LINK_BYTES + 4 * longest);
-                let (bundles, heard, ping_at, said, told, is_present, pushed, mark) = Default::default();
+
                 self.peers.push(Peer {
                     id,
                     link,
-                    bundles,
-                    heard,
-                    ping_at,
-                    said,
-                    told,
-                    is_present,
-                    pushed,
-                    mark,
+                    bundles: Default::default(),
+                    heard: None,
+                    ping_at: Instant(0),
+                    said: Ping::default(),
+                    told: Ping::default(),
+                    is_present: false,
+                    pushed: 0,
+                    mark: (Instant(0), 0),
                     backlog: Backlog::default(),
                     released: 0,
                 });

@@ -292,9 +292,8 @@ impl<'a> Cluster<'a> {
     /// The fit node that leads a group in the newest term.
     pub(crate) fn leader(&self, group: usize) -> Option<usize> {
         let fit = (0..self.machines.len()).filter(|node| self.machines[*node].is_fit_for(group));
-        let leaders = fit
-            .filter_map(|node| Some((self.raft(node, group).filter(|raft| raft.is_leader())?.term(), node)));
-        leaders.max().map(|(_, node)| node)
+        let term_led = |node| self.raft(node, group).filter(|raft| raft.is_leader()).map(Raft::term);
+        fit.filter_map(|node| Some((term_led(node)?, node))).max().map(|(_, node)| node)
     }
 
     /// Tells the judge that a group has come to rest.

@@ -91,9 +91,8 @@ impl Load {
 
     /// Whether a demand from this time or before is still to be met.
     pub(crate) fn owes(&self, cluster: &Cluster<'_>, time: u64) -> bool {
-        let mut demands = self.demands.iter().enumerate();
-        demands
-            .any(|(group, demand)| demand.is_some_and(|it| it.began <= time) && cluster.has_majority(group))
+        let is_owed = |demand: &Option<Demand>| demand.is_some_and(|it| it.began <= time);
+        self.demands.iter().enumerate().any(|(group, demand)| is_owed(demand) && cluster.has_majority(group))
     }
 
     pub(crate) fn forget_demands(&mut self) {

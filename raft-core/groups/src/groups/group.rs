@@ -131,22 +131,20 @@ impl<S: StateMachine> Running<S> {
 
 impl<S: StateMachine> Group<S> {
     pub(super) fn new(seat: Seat, slot: Slot, phase: Phase<S>) -> Group<S> {
-        let (pending, files, held, loading, moves, is_from_disk, writing, is_ready, is_leader, timer) =
-            Default::default();
         Group {
             seat,
             slot,
             phase,
-            pending,
-            files,
-            held,
-            loading,
-            moves,
-            is_from_disk,
-            writing,
-            is_ready,
-            is_leader,
-            timer,
+            pending: 0,
+            files: Vec::new(),
+            held: 0,
+            loading: 0,
+            moves: Moves::default(),
+            is_from_disk: false,
+            writing: Writing::default(),
+            is_ready: false,
+            is_leader: false,
+            timer: None,
             has_failed_restore: false,
             inbox: Inbox::default(),
             reads: Reads::default(),

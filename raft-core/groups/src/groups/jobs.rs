@@ -142,10 +142,8 @@ impl<S: StateMachine> Group<S> {
             }
             (Phase::Starting, Done::StoreAhead) => {
                 if !node.log.abstain(self.slot) {
-                    self.stop(
-                        node,
-                        Stop::Failed("its store is ahead of its log, and it has no other voter".into()),
-                    );
+                    let what = "its store is ahead of its log, and it has no other voter";
+                    self.stop(node, Stop::Failed(what.into()));
                 }
                 self.handle_rollback(node, "a store has entries that it lacks");
             }

@@ -10,7 +10,7 @@ use alloc::format;
 use alloc::string::String;
 use core::mem;
 
-use raft_core::replica::{StateMachine, StopReason};
+use raft_core::replica::{Replica, StateMachine, StopReason};
 use raft_core::{ClusterId, Epoch, FeatureLevel, Identity, Incarnation, Instant, Limit, Member, Refused};
 
 use super::Groups;
@@ -121,9 +121,7 @@ impl<S: StateMachine> Groups<S> {
         match self.call(now, group, |replica, _| replica.raft().is_outside()) {
             Ok(true) | Err(GroupError::Removing(_)) => self.force_remove(now, group),
             // A quiet replica may have missed its removal. It finds that out when it wakes.
-            Ok(false) => self
-                .call(now, group, |replica, now| replica.wake(now))
-                .and(Err(GroupError::StillMember(group))),
+            Ok(false) => self.call(now, group, Replica::wake).and(Err(GroupError::StillMember(group))),
             Err(error) => Err(error),
         }
     }
@@ -172,10 +170,8 @@ impl<S: StateMachine> Groups<S> {
         for group in self.groups.values_mut() {
             if mem::take(&mut group.is_from_disk) && !group.is_removed() && self.node.log.abstain(group.slot)
             {
-                group.handle_damage(
-                    &mut self.node,
-                    "another group has found that the directory was rolled back".into(),
-                );
+                let what = "another group has found that the directory was rolled back";
+                group.handle_damage(&mut self.node, what.into());
             }
         }
     }
@@ -282,10 +278,8 @@ impl<S: StateMachine> Group<S> {
     /// The log lacks something of this replica that was durable, and shows no damage. It may lack more.
     pub(super) fn handle_rollback(&mut self, node: &mut Node<S>, proof: &str) {
         node.is_set_back |= mem::take(&mut self.is_from_disk);
-        self.handle_damage(
-            node,
-            format!("the directory was rolled back, or has lost its last writes: {proof}"),
-        );
+        let what = format!("the directory was rolled back, or has lost its last writes: {proof}");
+        self.handle_damage(node, what);
     }
 
     /// The replica has stopped itself.

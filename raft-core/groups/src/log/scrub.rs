@@ -56,10 +56,8 @@ impl Check {
         match self {
             Check::Table { generation, sectors, is_damaged } => {
                 *is_damaged = table_files(*generation).iter().any(|file| {
-                    match directory
-                        .read(file, 0, bytes_of(*sectors))
-                        .map(|bytes| Frames::read(*generation, 0, &bytes))
-                    {
+                    let bytes = directory.read(file, 0, bytes_of(*sectors));
+                    match bytes.map(|bytes| Frames::read(*generation, 0, &bytes)) {
                         Ok(frames) => (0..*sectors).any(|sector| frames.sector(sector).batch().is_none()),
                         Err(error) => error == ReadFailed::Missing,
                     }
