@@ -128,11 +128,11 @@ impl fmt::Display for GroupError {
             ),
             GroupError::Refused(refused) => refused.fmt(f),
             GroupError::TooManyGroups(most) => {
-                write!(f, "this node has {most} replicas; raise groups_max, or take another node")
+                write!(f, "this node has {most} replicas; raise groups_max, or use another node")
             }
             GroupError::DiskFailed => f.write_str("the disk has failed; restart the node to recover from it"),
             GroupError::NoData(group) => {
-                write!(f, "this node has no entry of the group {group}; take another survivor, or a backup")
+                write!(f, "this node has no log entries of the group {group}; use another node or a backup")
             }
             GroupError::HasMajority(group) => write!(
                 f,

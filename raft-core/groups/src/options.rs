@@ -178,7 +178,7 @@ impl Options {
             (
                 write_bytes <= 1 << 28,
                 "replica",
-                "must have at most 2^28 bytes in a command, an append, unsynced and uncommitted",
+                "must limit commands, appends, chunks, unsynced and uncommitted entries to 2^28 bytes",
             ),
             ((1..=1 << 17).contains(&self.groups_max), "groups_max", "must be from 1 to 2^17"),
             (self.segment_bytes.is_multiple_of(SECTOR_BYTES), "segment_bytes", "must be a multiple of 512"),
@@ -191,7 +191,7 @@ impl Options {
             (
                 self.memory_bytes_max / 8 >= self.message_bytes(),
                 "memory_bytes_max",
-                "must hold eight of the longest commands, appends or chunks",
+                "must be at least 8 times the size of the largest command, append or chunk",
             ),
             (self.copies_max > 0, "copies_max", "must be above zero"),
             (self.wakes_max > 0, "wakes_max", "must be above zero"),

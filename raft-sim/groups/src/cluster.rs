@@ -314,7 +314,7 @@ impl<'a> Cluster<'a> {
         self.tick_services(node);
         for actions in 0.. {
             if actions == ACTIONS_MAX || self.events > EVENTS_MAX + self.plan.storm / 10 {
-                return self.env.breach("busy-loop", None, node, "has work without end");
+                return self.env.breach("busy-loop", None, node, "is stuck in a busy loop");
             }
             let Some(action) = self.poll_action(node) else { break };
             if let Some(action) = self.intercept(node, action) {

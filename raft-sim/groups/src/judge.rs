@@ -184,7 +184,7 @@ impl Judge {
             let has_witness = what.starts_with("the directory was rolled back");
             seat.unaware.take_if(|_| has_witness);
             group.demand(env, is_hit, "only-the-hit", node, || {
-                format!("reports damage, and none has hit it: {what}")
+                format!("reports damage, although no fault has damaged its data: {what}")
             });
             if has_witness {
                 self.rollback_found(env, node);
@@ -192,7 +192,7 @@ impl Judge {
         } else if let Event::Decayed(what) = event {
             env.count("seen: scrubbing finds damage");
             group.demand(env, is_hit, "only-the-hit", node, || {
-                format!("finds damage, and none has hit it: {what}")
+                format!("finds damage by scrubbing, although no fault has damaged its data: {what}")
             });
         } else if let Event::Stopped(why) = event {
             env.count("seen: a replica stops");
@@ -229,7 +229,9 @@ impl Judge {
             disk.gone.insert(seat.member);
             let is_clean = seat.phase == Phase::Removing && !seat.has_store;
             group.seats[node] = None;
-            group.demand(env, is_clean, "removed", node, || "is removed unasked, or leaves its store".into());
+            group.demand(env, is_clean, "removed", node, || {
+                "removes its replica unasked, or leaves its store behind".into()
+            });
         }
     }
 
@@ -239,7 +241,7 @@ impl Judge {
         if let Some(group) =
             self.groups.iter().position(|it| it.seats[node].as_ref().is_some_and(has_orphans))
         {
-            env.breach("tickets", group, node, "has ended a replica, and not its requests");
+            env.breach("tickets", group, node, "has stopped a replica without answering its requests");
         }
     }
 }

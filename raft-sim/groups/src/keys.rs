@@ -110,7 +110,7 @@ impl Service for Keys {
         if *self.chains.entry((group, last)).or_insert(chain) == chain {
             return Ok(());
         }
-        let what = format!("n{} has another state after {last} than a replica had before", node + 1);
+        let what = format!("n{} has a state at {last} that differs from an earlier replica's", node + 1);
         Err(Failure::new(FailureKind::Invariant, "state-digest", what))
     }
 
@@ -119,7 +119,7 @@ impl Service for Keys {
         let (kind, what) = match raft_check::check(KvModel::new(), history, Budget::default()).verdict {
             Verdict::Linearizable { .. } => return Ok(()),
             Verdict::Violation(counterexample) => (FailureKind::Linearizability, counterexample.to_string()),
-            Verdict::Unknown { .. } => (FailureKind::Undecided, "the history is too hard".into()),
+            Verdict::Unknown { .. } => (FailureKind::Undecided, "the checker ran out of budget".into()),
         };
         Err(Failure::new(kind, "linearizability", what))
     }

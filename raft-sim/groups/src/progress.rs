@@ -78,7 +78,7 @@ pub(crate) fn at_rest(cluster: &Cluster<'_>) -> Result<(), Lack> {
                 need(!seat.abstains, "repair", "still abstains")?;
                 caught_up(cluster, group, node)?;
                 let is_quiet = cluster.raft(node, group).is_some_and(|raft| raft.is_quiet());
-                need(is_quiet && is_long_ago(seat.spoke), "quiet", "does not stay quiet")?;
+                need(is_quiet && is_long_ago(seat.spoke), "quiet", "is still not idle")?;
             }
         }
     }

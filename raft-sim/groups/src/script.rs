@@ -154,7 +154,7 @@ impl Run<'_> {
     }
 
     fn lasting(&mut self) -> Option<()> {
-        self.stage("the faults end, but for some that last");
+        self.stage("the random faults end, and some long-lasting faults begin");
         faults::heal(&mut self.cluster);
         faults::begin_lasting(&mut self.cluster);
         self.load.is_flood_due = self.cluster.env.dice.one_in(4);
@@ -318,7 +318,7 @@ impl Run<'_> {
 
     /// More groups wake than the links have heartbeats for. The requests end, and the links stay as they are.
     fn overload(&mut self) -> Option<()> {
-        self.stage("a crowd of groups is founded");
+        self.stage("many more groups are created");
         let (nodes, crowd) = (self.cluster.plan.nodes(), 150 + self.cluster.env.dice.place(100));
         self.cluster.rate = None;
         (0..crowd).for_each(|_| self.operator.found(&mut self.cluster, 0, 3));

@@ -145,7 +145,7 @@ impl<S: StateMachine> Group<S> {
                     let what = "its store is ahead of its log, and it has no other voter";
                     self.stop(node, Stop::Failed(what.into()));
                 }
-                self.handle_rollback(node, "a store has entries that it lacks");
+                self.handle_rollback(node, "a store has applied entries that the log lacks");
             }
             (Phase::Starting, Done::SnapshotDamaged(what)) => {
                 if !node.log.lose_snapshot(self.slot) {

@@ -285,7 +285,7 @@ impl<S: StateMachine> Group<S> {
     /// The replica has stopped itself.
     pub(super) fn handle_stop(&mut self, node: &mut Node<S>, reason: StopReason) {
         if let StopReason::SetBack { witness } = reason {
-            self.handle_rollback(node, &format!("{witness} has heard more than it holds"));
+            self.handle_rollback(node, &format!("{witness} has seen a later state of this replica"));
         } else if reason == StopReason::Damaged {
             self.restart(node, false); // The start checks the snapshot.
         } else {

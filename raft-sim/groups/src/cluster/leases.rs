@@ -23,7 +23,7 @@ impl Cluster<'_> {
                 && view(node).is_some_and(|(follower, now)| would_vote(follower, raft, now, now))
         };
         let holds = is_quorum(raft.configuration(), |voter| !deserts(voter));
-        let what = || "has a lease, and no majority would wait for its end".to_owned();
+        let what = || "holds a lease, but no majority would refuse to vote until it expires".to_owned();
         self.judge.groups[group].demand(&mut self.env, holds, "lease", leader, what);
     }
 }

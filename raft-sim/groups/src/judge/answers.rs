@@ -42,7 +42,7 @@ impl GroupRecord {
         env.count(count);
         let is_fresh = self.commands.range(reached.next()..).next().is_none_or(|(next, _)| *next > promised);
         self.demand(env, is_fresh, "freshness", node, || {
-            format!("answers from a state at {reached}, and has promised the commands through {promised}")
+            format!("answers from a state at {reached}, but must include the commands through {promised}")
         });
     }
 
@@ -52,7 +52,7 @@ impl GroupRecord {
         let given = self.commands.range(from..page.next).map(|(index, given)| (*index, Some(given.hash)));
         let is_exact = given.eq(page.commands.iter().map(|(index, body)| (*index, hash(body))));
         self.demand(env, is_exact, "feed", node, || {
-            format!("feeds other commands from {from} up to {} than were applied", page.next)
+            format!("returns a feed page from {from} up to {} that differs from what was applied", page.next)
         });
     }
 }

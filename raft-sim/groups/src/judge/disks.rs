@@ -80,7 +80,7 @@ impl Judge {
         seat.must_abstain &= !state.abstaining;
         seat.unaware.take_if(|unaware| unaware.is_told && state.abstaining);
         self.groups[group].demand(env, may || !state.abstaining, "only-the-hit", node, || {
-            "abstains, and no damage has hit it".into()
+            "abstains, although no fault has damaged its data".into()
         });
     }
 
@@ -95,7 +95,7 @@ impl Judge {
         let view: View<'_> = bytes.map(|bytes| (&*name, bytes)).into_iter().collect();
         let is_durable = snapshot(&view, row.identity, *serial).is_ok_and(|found| found == *named);
         group.demand(env, is_durable, "snapshot", node, || {
-            format!("rests on a snapshot of {} that is not durable", named.last)
+            format!("relies on a snapshot at {} that is not durable", named.last)
         });
     }
 
@@ -124,7 +124,7 @@ impl Judge {
                 kept.push(slot);
             } else if (seat.is_durable && seat.phase != Phase::Removing) || (row.is_none() && seat.has_store)
             {
-                let what = "has lost its row: unasked, or before its store is gone";
+                let what = "has lost a replica that nobody removed, or whose store still exists";
                 env.breach("removed", group.number, node, what);
             } else if row.is_none() {
                 group.seats[node] = None;

@@ -71,7 +71,7 @@ impl GroupRecord {
         } else if unaware.is_told {
             let goes_on = matches!(message, Message::AppendAcknowledgement(_) | Message::RequestVote(_));
             self.demand(env, !goes_on, "set-back", node, || {
-                "was told of a promise that it lacks, and goes on".into()
+                "has learned that its disk lost a term or an entry, but does not abstain".into()
             });
         } else if message.promised_term().is_some() || matches!(message, Message::Forward(_)) {
             unaware.has_gone_on = true;
@@ -85,7 +85,7 @@ impl GroupRecord {
         let mut ids = (1..=self.oracles.committed().0).filter_map(|index| leader.id_at(Index(index)));
         let has_all = ids.all(|id| self.oracles.committed_term(id.index) == Some(id.term));
         self.demand(env, has_all, "committed-never-lost", node, || {
-            "leads at rest, with other entries than were committed".into()
+            "leads an idle group, but its log differs from the committed entries".into()
         });
         self.has_rested = true;
         self.seats.iter_mut().flatten().for_each(|seat| seat.unaware = None);

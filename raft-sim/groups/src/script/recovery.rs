@@ -67,7 +67,7 @@ impl Run<'_> {
         })?;
         for node in 0..nodes {
             if self.look_at_state(node, group)?.0 != digest {
-                self.cluster.env.breach("recovery", group, node, "has another state than before the loss");
+                self.cluster.env.breach("recovery", group, node, "has a different state after the recovery");
             }
         }
         self.cluster.env.count("judged: a group is recovered");
