@@ -12,14 +12,20 @@
 //! ```text
 //!  base  <=  applied  <=  handed out  <=  commit  <=  last
 //!
-//! base the entry before the first entry of the log snapshot the last entry that the current snapshot covers; above
-//! `applied` only until the state is restored applied the state machine has applied everything through here handed out
-//! given to the state machine; committed, and durable on this node commit durable on a majority, as far as this node
-//! knows durable this node's disk has the log through here; may be below or above `commit` cached_from from here on,
-//! entries are in memory
+//!  base          the entry before the first entry of the log
+//!  snapshot      the last entry that the current snapshot covers; above `applied` only until the state is restored
+//!  applied       the state machine has applied everything through here
+//!  handed out    given to the state machine; committed, and durable on this node
+//!  commit        durable on a majority, as far as this node knows
+//!  durable       this node's disk has the log through here; may be below or above `commit`
+//!  cached_from   from here on, entries are in memory
 //!
-//! at a leader, for each follower: matched < next the follower has the log through `matched`, durably at a follower:
-//! confirmed the log agrees with the leader's through here ```
+//!  at a leader, for each follower:
+//!  matched < next   the follower has the log through `matched`, durably
+//!
+//!  at a follower:
+//!  confirmed     the log agrees with the leader's through here
+//! ```
 //!
 //! Entries stay in memory until they are durable and applied, and after that for as long as `cache_bytes_max` allows. A
 //! follower also evicts uncommitted entries beyond `uncommitted_bytes_max`, because after a restart of all members it
