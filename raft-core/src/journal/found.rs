@@ -7,15 +7,18 @@ use alloc::vec::Vec;
 use super::hard_state::{self, HardStateRecord};
 use super::layout::Layout;
 use super::log_builder::Built;
+use super::record::Record;
 use super::replay::{self, Damage, Reading, Segments};
 use super::sector::{SECTOR, identity_digest};
+use super::segment::{self, HEADER_BYTES, Parsed, Place};
 use super::snapshot::{self, Home, Unread};
-use super::{Directory, DiskOp, Files, ReadFailed, View, directory, identity, migration, segment};
+use super::{Directory, DiskOp, Files, ReadFailed, View, directory, identity, migration};
 use crate::collections::inserted;
+use crate::entry::Payload;
 use crate::error::RestoreError;
 use crate::membership::Configuration;
 use crate::snapshot::SnapshotMeta;
-use crate::types::{LogId, Span};
+use crate::types::{LogId, Member, Span};
 use crate::write::Identity;
 
 /// An empty file that exists while a recovery repairs a copy of a record in place. If the sync of that repair fails, the copy looks intact
@@ -24,7 +27,8 @@ use crate::write::Identity;
 pub(super) const UNFINISHED_REPAIR: &str = "unfinished-repair";
 
 /// The content of a data directory.
-pub(super) struct Found {
+pub(super) struct Found<'a> {
+    pub(super) directory: &'a dyn Directory,
     /// The names of all files.
     pub(super) names: Vec<String>,
     pub(super) identity: Identity,
@@ -52,14 +56,14 @@ pub(super) struct Found {
     pub(super) hard_state_copies_damaged: u64,
 }
 
-impl Found {
+impl<'a> Found<'a> {
     /// Reads a directory, with no more than one segment in memory at a time. Of the log's entries, the newest `entry_bytes_max`
     /// bytes are kept.
     ///
     /// # Errors
     /// Damage that neither a repair nor another member can cure. Damage to the log or to its snapshot is no error: see
     /// [`Found::damage`].
-    pub(super) fn read(directory: &dyn Directory, entry_bytes_max: u64) -> Result<Found, RestoreError> {
+    pub(super) fn read(directory: &'a dyn Directory, entry_bytes_max: u64) -> Result<Self, RestoreError> {
         match Found::read_as(Layout::Current, directory, entry_bytes_max) {
             // Both layouts have the version number 1, so only their content tells them apart.
             Err(unknown @ RestoreError::Unsupported { .. }) => {
@@ -72,9 +76,9 @@ impl Found {
 
     fn read_as(
         layout: Layout,
-        directory: &dyn Directory,
+        directory: &'a dyn Directory,
         entry_bytes_max: u64,
-    ) -> Result<Found, RestoreError> {
+    ) -> Result<Self, RestoreError> {
         let names =
             directory.names().map_err(|failed| directory::unreadable("the data directory", &failed))?;
         let (mut small, hard_states) = read_small(directory, &names)?;
@@ -106,6 +110,7 @@ impl Found {
             reading.tail = None;
         }
         Ok(Found {
+            directory,
             names,
             identity,
             founding,
@@ -225,4 +230,48 @@ fn read_current(
             return Err(directory::unreadable(&snapshot::file_name(serial), &ReadFailed::Failed(what)));
         }
     })
+}
+
+/// Whether another member votes too, by the newest intact batch that tells, even if the log ends before it.
+pub(super) fn has_other_voters(found: &Found<'_>) -> Option<bool> {
+    let Found { directory, segments, identity, reading, .. } = found;
+    let mut newest: Option<(u64, bool)> = None;
+    let mut scratch = Vec::new();
+    for (number, segment) in segments {
+        let Some(header) = segment.header() else { continue };
+        let Ok(file) = directory.read(&segment::file_name(*number), 0, header.bytes) else { continue };
+        let place = Place { identity_digest: identity_digest(*identity), segment: *number };
+        for offset in (HEADER_BYTES..file.len()).step_by(super::sector::SECTOR) {
+            let Some(sector) = super::sector::sector(&file, offset) else { break };
+            let Some(batch) = segment::batch_header(sector, place, offset) else { continue };
+            let Parsed::Batch(batch, bytes) =
+                segment::parse(&file, header.bytes, place, offset, batch.number)
+            else {
+                continue;
+            };
+            let records =
+                reading.layout.records(segment::payload(batch, bytes, &mut scratch)).unwrap_or_default();
+            let told = records.iter().rev().find_map(|record| tells_of_others(record, identity.member));
+            if let Some(told) = told
+                && newest.is_none_or(|(number, _)| number <= batch.number)
+            {
+                newest = Some((batch.number, told));
+            }
+        }
+    }
+    newest.map(|(_, told)| told)
+}
+
+fn tells_of_others(record: &Record, me: Member) -> Option<bool> {
+    let has_others = |configuration: &Configuration| !configuration.is_quorum(|member| member == me);
+    match record {
+        Record::Append { entries } => entries.iter().rev().find_map(|entry| match &entry.payload {
+            Payload::Configuration(configuration) => Some(has_others(configuration)),
+            Payload::Noop | Payload::Command(_) => None,
+        }),
+        Record::Install { snapshot, .. } => Some(has_others(&snapshot.configuration)),
+        Record::Discard { discard, .. } => Some(has_others(&discard.snapshot.configuration)),
+        Record::Knowledge { knowledge } => Some(knowledge.has_other_voters),
+        Record::Truncate { .. } | Record::Seal => None,
+    }
 }

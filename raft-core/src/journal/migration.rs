@@ -41,7 +41,7 @@ use super::replay::Tail;
 use super::sector::{SECTOR, identity_digest};
 use super::segment::{self, Base, HEADER_BYTES, HeaderState, Place, SegmentHeader};
 use super::snapshot::{self, Home, RestorePlan, SnapshotPlan};
-use super::{Directory, DiskOp, Files, JournalConfig, perform};
+use super::{DiskOp, Files, JournalConfig, perform};
 use crate::compat::Translate;
 use crate::entry::{Entry, Payload};
 use crate::error::RestoreError;
@@ -60,20 +60,20 @@ const BATCH_BYTES: u64 = 64 << 10;
 /// that write the snapshot among its repairs. A directory of the current layout stays as it is.
 ///
 /// The snapshot and the whole log are in memory then, since operations carry their bytes.
-pub(super) fn begin(
-    found: Found,
-    directory: &dyn Directory,
+pub(super) fn begin<'a>(
+    found: Found<'a>,
     config: &JournalConfig,
     translate: Option<Translate>,
-) -> Result<Found, RestoreError> {
+) -> Result<Found<'a>, RestoreError> {
     // Only records of snapshots differ. So a log without a snapshot, which may be of any length, can stay.
     if found.reading.layout == Layout::Current || (found.snapshot.is_none() && translate.is_none()) {
         return Ok(found);
     }
+    let directory = found.directory;
     drop(found);
     let mut found = Found::read(directory, u64::MAX)?;
     remove_leftovers(&mut found);
-    let base = copy_snapshot(&mut found, directory)?;
+    let base = copy_snapshot(&mut found)?;
     let mut entries = mem::take(&mut found.log.entries);
     for entry in &mut entries {
         if let Payload::Command(command) = &mut entry.payload
@@ -89,7 +89,7 @@ pub(super) fn begin(
 /// Removes the copies of attempts that failed, as on a full disk: each further attempt would add its own.
 ///
 /// Older files stay. After a failed sync, the disk may still need those that the cache no longer names.
-fn remove_leftovers(found: &mut Found) {
+fn remove_leftovers(found: &mut Found<'_>) {
     if found.damage.is_some() {
         return;
     }
@@ -110,14 +110,14 @@ fn remove_leftovers(found: &mut Found) {
 }
 
 /// Step 1. Returns where the new log begins.
-fn copy_snapshot(found: &mut Found, directory: &dyn Directory) -> Result<Base, RestoreError> {
+fn copy_snapshot(found: &mut Found<'_>) -> Result<Base, RestoreError> {
     let Some((old, meta)) = found.snapshot.take() else { return Ok(Base::default()) };
     let serials = found.names.iter().filter_map(|name| snapshot::parse_name(name));
     let new = serials.max().unwrap_or(old) + 1;
     let plan = RestorePlan { home: Home::new(found.identity, old), snapshot: meta.clone() };
     let failure = RefCell::new(None);
     let content = |out: &mut dyn Sink| {
-        let mut read = |file: &str, offset, bytes| directory.read(file, offset, bytes);
+        let mut read = |file: &str, offset, bytes| found.directory.read(file, offset, bytes);
         let (mut source, mut buffer) = (plan.open(&mut read), vec![0; 64 << 10]);
         let copied = loop {
             match source.read(&mut buffer) {
@@ -147,7 +147,7 @@ fn copy_snapshot(found: &mut Found, directory: &dyn Directory) -> Result<Base, R
 }
 
 /// Step 2: the log becomes one segment, which recovery copies as it would the last one.
-pub(super) fn copy_log(found: &mut Found, entries: &[Entry], base: Base, config: &JournalConfig) {
+pub(super) fn copy_log(found: &mut Found<'_>, entries: &[Entry], base: Base, config: &JournalConfig) {
     let Found { identity, hard_state, reading, .. } = found;
     let before = reading.last_batch.max(reading.synced_to).max(hard_state.mark.synced_to);
     // No file has the number 0.
@@ -188,7 +188,7 @@ pub(super) fn copy_log(found: &mut Found, entries: &[Entry], base: Base, config:
 }
 
 /// Adds steps 4 and 5 to the operations of a recovery.
-pub(super) fn finish(found: &Found, mut ops: Vec<DiskOp>) -> Vec<DiskOp> {
+pub(super) fn finish(found: &Found<'_>, mut ops: Vec<DiskOp>) -> Vec<DiskOp> {
     // Without a founding configuration, the identity is the same in both layouts.
     if found.reading.layout == Layout::Current || found.founding == Configuration::default() {
         return ops;

@@ -24,7 +24,7 @@ pub(super) fn refusal(file: &str, part: &str) -> RestoreError {
     RestoreError::Unsupported { file: file.into(), what }
 }
 
-impl Found {
+impl Found<'_> {
     /// A recovery numbers new batches and reads them back, so it must begin far below the bound.
     pub(super) fn check_batches_left(&self) -> Result<(), RestoreError> {
         if self.reading.last_batch.max(self.reading.synced_to) > 1 << 62 {

@@ -78,11 +78,11 @@ use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::found::{Found, UNFINISHED_REPAIR};
+use super::found::{Found, UNFINISHED_REPAIR, has_other_voters};
 use super::hard_state::{HardStateRecord, LogMark};
 use super::layout::Layout;
 use super::queue::{Journal, LiveSegment, LogFiles, Position};
-use super::replay::{self, Damage, Segment, Tail};
+use super::replay::{Damage, Segment, Tail};
 use super::sector::{SECTOR, identity_digest};
 use super::segment::{self, Base, HEADER_BYTES, HEADER_COPIES, HeaderState, Place, SegmentHeader};
 use super::snapshot::{Home, Incoming};
@@ -162,11 +162,11 @@ impl Recovery {
         if let Some(work) = Unfinished::among(&found.names) {
             return Err(work.refusal());
         }
-        let mut found = migration::begin(found, directory, &config, translate)?;
+        let mut found = migration::begin(found, &config, translate)?;
         if let Some(damage) = &found.damage {
-            check_may_abstain(&found, damage, directory, on_damage)?;
+            check_may_abstain(&found, damage, on_damage)?;
             if found.reading.layout == Layout::Current {
-                match salvage::keep_more(&mut found, directory, &config, salvage::Purpose::Start) {
+                match salvage::keep_more(&mut found, &config, salvage::Purpose::Start) {
                     Ok(is_salvaged) => found.is_salvaged = is_salvaged,
                     // The others have what is behind the damage, and this disk may never read it again.
                     Err(RestoreError::Unreadable { .. }) => {}
@@ -174,8 +174,8 @@ impl Recovery {
                 }
             }
         }
-        found.set_aside = salvage::set_aside(&found, directory);
-        let resumed = find_transfer(&found, directory, &config);
+        found.set_aside = salvage::set_aside(&found);
+        let resumed = find_transfer(&found, &config);
         Recovery::of(config, found, None, resumed)
     }
 
@@ -206,11 +206,11 @@ impl Recovery {
         // Without the hard state, nothing shows that the last segments are missing.
         let may_lack = found.damage.is_some() || found.hard_state.hard_state.abstaining;
         if found.reading.layout == Layout::Current && (may_lack || store.is_some()) {
-            salvage::keep_what_is_whole(&mut found, directory, &config, store)?;
+            salvage::keep_what_is_whole(&mut found, &config, store)?;
         } else if found.reading.layout == Layout::Current {
-            salvage::keep_void_end(&mut found, directory, &config)?;
+            salvage::keep_void_end(&mut found, &config)?;
         }
-        let found = migration::begin(found, directory, &config, translate)?;
+        let found = migration::begin(found, &config, translate)?;
         Recovery::of(config, found, Some(Unfinished::Bootstrap), None)
     }
 
@@ -232,7 +232,7 @@ impl Recovery {
 
     fn of(
         config: JournalConfig,
-        mut found: Found,
+        mut found: Found<'_>,
         work: Option<Unfinished>,
         resumed: Option<(Incoming, Resumed)>,
     ) -> Result<Recovery, RestoreError> {
@@ -324,21 +324,14 @@ impl Recovery {
 }
 
 /// Whether a damaged member may start: `on_damage` must allow it, and other members must be able to repair it.
-fn check_may_abstain(
-    found: &Found,
-    damage: &Damage,
-    directory: &dyn Directory,
-    on_damage: OnDamage,
-) -> Result<(), RestoreError> {
+fn check_may_abstain(found: &Found<'_>, damage: &Damage, on_damage: OnDamage) -> Result<(), RestoreError> {
     if on_damage == OnDamage::Refuse {
         return Err(damage.clone().into());
     }
-    let has_others =
-        replay::has_other_voters(directory, &found.segments, found.identity, found.reading.layout)
-            .unwrap_or_else(|| {
-                let snapshot = found.snapshot.as_ref().map(|(_, snapshot)| &snapshot.configuration);
-                !snapshot.unwrap_or(&found.founding).is_quorum(|member| member == found.identity.member)
-            });
+    let has_others = has_other_voters(found).unwrap_or_else(|| {
+        let snapshot = found.snapshot.as_ref().map(|(_, snapshot)| &snapshot.configuration);
+        !snapshot.unwrap_or(&found.founding).is_quorum(|member| member == found.identity.member)
+    });
     if !has_others {
         return Err(RestoreError::SoleVoterDamaged { file: damage.file.clone(), offset: damage.offset });
     }
@@ -346,12 +339,8 @@ fn check_may_abstain(
 }
 
 /// The newest snapshot that has arrived in part, if it can stay beside the fresh segment.
-fn find_transfer(
-    found: &Found,
-    directory: &dyn Directory,
-    config: &JournalConfig,
-) -> Option<(Incoming, Resumed)> {
-    let Found { names, identity, reading, damage, .. } = found;
+fn find_transfer(found: &Found<'_>, config: &JournalConfig) -> Option<(Incoming, Resumed)> {
+    let Found { directory, names, identity, reading, damage, .. } = found;
     let copied = reading.tail.as_ref().map_or(0, |tail| tail.batches.len() as u64);
     if damage.is_some()
         || reading.layout != Layout::Current
@@ -360,13 +349,13 @@ fn find_transfer(
         return None;
     }
     let unnamed = serials(names).filter(|serial| !reading.log.has_named(*serial));
-    let resume = |serial| Incoming::resume(Home::new(*identity, serial), directory, base(found).last.index);
+    let resume = |serial| Incoming::resume(Home::new(*identity, serial), *directory, base(found).last.index);
     unnamed.filter_map(resume).max_by_key(|(incoming, _)| incoming.serial)
 }
 
 /// The operations that make a directory safe to build on, in the order of the steps in [`Recovery`].
 struct Plan<'a> {
-    found: &'a Found,
+    found: &'a Found<'a>,
     ops: Vec<DiskOp>,
     report: RecoveryReport,
     /// The files that were removed to make room.
@@ -377,9 +366,9 @@ struct Plan<'a> {
     hard_state: HardStateRecord,
 }
 
-impl Plan<'_> {
+impl<'a> Plan<'a> {
     /// Begins with the repair of damaged copies.
-    fn new(found: &Found, repairs: Vec<DiskOp>, resumed: Option<u64>) -> Plan<'_> {
+    fn new(found: &'a Found<'a>, repairs: Vec<DiskOp>, resumed: Option<u64>) -> Plan<'a> {
         let reading = &found.reading;
         let report = RecoveryReport {
             torn: u64::from(reading.is_torn),
@@ -553,7 +542,7 @@ fn next_hard_state(newest: HardStateRecord, last: LogId) -> HardStateRecord {
 }
 
 /// All segments of the log but the last, which its copy supersedes.
-fn staying(found: &Found) -> &[u64] {
+fn staying<'a>(found: &'a Found<'_>) -> &'a [u64] {
     found.reading.live.split_last().map_or(&[], |(_, staying)| staying)
 }
 
@@ -563,7 +552,7 @@ fn serials(names: &[String]) -> impl Iterator<Item = u64> {
 }
 
 /// The snapshot before the log, and where the log begins after it.
-fn base(found: &Found) -> Base {
+fn base(found: &Found<'_>) -> Base {
     found.snapshot.as_ref().map_or(Base::default(), |(file, snapshot)| Base {
         file: *file,
         last: snapshot.last,
@@ -572,7 +561,7 @@ fn base(found: &Found) -> Base {
 }
 
 /// The files with which the journal continues.
-fn log_files(found: &Found, position: &Position, incoming: Option<Incoming>) -> LogFiles {
+fn log_files(found: &Found<'_>, position: &Position, incoming: Option<Incoming>) -> LogFiles {
     let Found { names, segments, reading, log, snapshot, .. } = found;
     let live = |number: &u64| segments.get(number).and_then(Segment::header).as_ref().map(LiveSegment::of);
     let mut live: VecDeque<LiveSegment> = staying(found).iter().filter_map(live).collect();

@@ -15,13 +15,10 @@ use super::hard_state::LogMark;
 use super::index::Sample;
 use super::layout::Layout;
 use super::log_builder::LogBuilder;
-use super::record::Record;
 use super::sector::{describe, identity_digest, is_zero};
 use super::segment::{self, HEADER_BYTES, HeaderState, Parsed, Place, SegmentHeader};
-use crate::entry::Payload;
 use crate::error::RestoreError;
-use crate::membership::Configuration;
-use crate::types::{Index, Member};
+use crate::types::Index;
 use crate::write::Identity;
 
 /// Data that was synced, or written whole, is damaged or missing.
@@ -293,52 +290,5 @@ fn read_end(reading: &mut Reading, header: &SegmentHeader, file: &[u8], place: P
         reading.damage = Some(Damage::at(header.number, file.len(), "the file is cut short"));
     } else {
         reading.is_torn = !is_blank;
-    }
-}
-
-/// Whether another member votes too, by the newest intact batch that tells, even if the log ends before it.
-pub(super) fn has_other_voters(
-    directory: &dyn Directory,
-    segments: &Segments,
-    identity: Identity,
-    layout: Layout,
-) -> Option<bool> {
-    let mut newest: Option<(u64, bool)> = None;
-    let mut scratch = Vec::new();
-    for (number, segment) in segments {
-        let Some(header) = segment.header() else { continue };
-        let Ok(file) = directory.read(&segment::file_name(*number), 0, header.bytes) else { continue };
-        let place = Place { identity_digest: identity_digest(identity), segment: *number };
-        for offset in (HEADER_BYTES..file.len()).step_by(super::sector::SECTOR) {
-            let Some(sector) = super::sector::sector(&file, offset) else { break };
-            let Some(batch) = segment::batch_header(sector, place, offset) else { continue };
-            let Parsed::Batch(batch, bytes) =
-                segment::parse(&file, header.bytes, place, offset, batch.number)
-            else {
-                continue;
-            };
-            let records = layout.records(segment::payload(batch, bytes, &mut scratch)).unwrap_or_default();
-            let told = records.iter().rev().find_map(|record| tells_of_others(record, identity.member));
-            if let Some(told) = told
-                && newest.is_none_or(|(number, _)| number <= batch.number)
-            {
-                newest = Some((batch.number, told));
-            }
-        }
-    }
-    newest.map(|(_, told)| told)
-}
-
-fn tells_of_others(record: &Record, me: Member) -> Option<bool> {
-    let has_others = |configuration: &Configuration| !configuration.is_quorum(|member| member == me);
-    match record {
-        Record::Append { entries } => entries.iter().rev().find_map(|entry| match &entry.payload {
-            Payload::Configuration(configuration) => Some(has_others(configuration)),
-            Payload::Noop | Payload::Command(_) => None,
-        }),
-        Record::Install { snapshot, .. } => Some(has_others(&snapshot.configuration)),
-        Record::Discard { discard, .. } => Some(has_others(&discard.snapshot.configuration)),
-        Record::Knowledge { knowledge } => Some(knowledge.has_other_voters),
-        Record::Truncate { .. } | Record::Seal => None,
     }
 }

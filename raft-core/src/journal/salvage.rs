@@ -59,7 +59,10 @@ pub(super) enum Purpose {
 }
 
 /// As [`Found::read`]. A lost term or vote is no error, since those of the old epoch count no more.
-pub(super) fn read(directory: &dyn Directory, config: &JournalConfig) -> Result<Found, RestoreError> {
+pub(super) fn read<'a>(
+    directory: &'a dyn Directory,
+    config: &JournalConfig,
+) -> Result<Found<'a>, RestoreError> {
     match Found::read(directory, config.recovered_bytes_max) {
         Err(RestoreError::HardStateLost { .. }) => {}
         result => return result,
@@ -67,9 +70,10 @@ pub(super) fn read(directory: &dyn Directory, config: &JournalConfig) -> Result<
     let ops = replace_hard_state(directory)?;
     let mut files = Files::new();
     perform(&mut files, &ops);
-    let mut found = Found::read(&Overlay { files, directory }, config.recovered_bytes_max)?;
+    let overlay = Overlay { files, directory };
+    let mut found = Found::read(&overlay, config.recovered_bytes_max)?;
     found.repairs.splice(..0, ops);
-    Ok(found)
+    Ok(Found { directory, ..found })
 }
 
 /// The operations that write both hard-state files anew, with one abstaining record.
@@ -126,14 +130,13 @@ impl Directory for Overlay<'_> {
 /// Replaces the snapshot and the log of `found` by all that is whole. `store` is the last entry of a state on disk that does not fit
 /// the log. The entries are in memory meanwhile.
 pub(super) fn keep_what_is_whole(
-    found: &mut Found,
-    directory: &dyn Directory,
+    found: &mut Found<'_>,
     config: &JournalConfig,
     store: Option<LogId>,
 ) -> Result<(), RestoreError> {
-    let remains = read_remains(found, directory, Purpose::Bootstrap)?;
-    let start = Start::find(found, directory, &remains, store)?;
-    let commit = begin_anew(found, directory, start, &remains, config)?;
+    let remains = read_remains(found, Purpose::Bootstrap)?;
+    let start = Start::find(found, &remains, store)?;
+    let commit = begin_anew(found, start, &remains, config)?;
     set_knowledge(found, Knowledge { commit, ..Knowledge::default() });
     found
         .damage
@@ -143,8 +146,7 @@ pub(super) fn keep_what_is_whole(
 
 /// The same without a store, and only if that keeps more than a cut at the damage. Returns whether it does.
 pub(super) fn keep_more(
-    found: &mut Found,
-    directory: &dyn Directory,
+    found: &mut Found<'_>,
     config: &JournalConfig,
     purpose: Purpose,
 ) -> Result<bool, RestoreError> {
@@ -152,17 +154,17 @@ pub(super) fn keep_more(
     let fits = headers.fold(0, |bytes: u64, header| bytes.saturating_add(header.bytes)) <= START_BYTES_MAX;
     // If the damage has taken no entry, the member could take a snapshot on its own, which would remove the segments that are set aside.
     let is_next = |entry: &Entry| entry.index == found.last().index.next();
-    let has_next = |number: &u64| has_entry(found, directory, *number, &is_next) == Ok(true);
+    let has_next = |number: &u64| has_entry(found, *number, &is_next) == Ok(true);
     let reads_all = fits
         || purpose == Purpose::Bootstrap
         || (found.reading.tail.is_some() && found.segments.keys().any(has_next));
-    let remains = if reads_all { read_remains(found, directory, purpose)? } else { Remains::default() };
-    let start = Start::find(found, directory, &remains, None)?;
+    let remains = if reads_all { read_remains(found, purpose)? } else { Remains::default() };
+    let start = Start::find(found, &remains, None)?;
     let last = remains.after(start.last()).0.last().map_or(start.last(), Entry::id);
     if is_beyond(last, found) {
         let knowledge = found.reading.log.knowledge().clone();
         // The entries may be older than that knowledge, and a snapshot that is lost may have replaced some.
-        let commit = begin_anew(found, directory, start, &remains, config)?;
+        let commit = begin_anew(found, start, &remains, config)?;
         set_knowledge(found, Knowledge { commit, ..knowledge });
         return Ok(true);
     }
@@ -170,18 +172,14 @@ pub(super) fn keep_more(
 }
 
 /// A log without damage may still go on in a segment that has no header: the copy of a batch that has never reached the disk in its own place.
-pub(super) fn keep_void_end(
-    found: &mut Found,
-    directory: &dyn Directory,
-    config: &JournalConfig,
-) -> Result<(), RestoreError> {
+pub(super) fn keep_void_end(found: &mut Found<'_>, config: &JournalConfig) -> Result<(), RestoreError> {
     let last = found.segments.last_key_value().filter(|(_, segment)| segment.state == HeaderState::Void);
     let Some((&number, _)) = last else { return Ok(()) };
-    if has_entry(found, directory, number, &|entry| is_beyond(entry.id(), found)) != Ok(true) {
+    if has_entry(found, number, &|entry| is_beyond(entry.id(), found)) != Ok(true) {
         // No record names the segment, so none of its entries was acknowledged unless the undamaged log has it too.
         return Ok(());
     }
-    match keep_more(found, directory, config, Purpose::Bootstrap) {
+    match keep_more(found, config, Purpose::Bootstrap) {
         Ok(true) => found.damage = Some(Damage::at(number, 0, "the segment has no header")),
         // The log needs no file that can't be read.
         Ok(false) | Err(RestoreError::Unreadable { .. }) => {}
@@ -192,7 +190,7 @@ pub(super) fn keep_void_end(
 
 /// The superseded segments that a start leaves on the disk, because they may hold entries that its log lacks. If the other members
 /// turn out to be lost, a forced bootstrap reads them. The journal removes them when the abstention ends, or with the next snapshot.
-pub(super) fn set_aside(found: &Found, directory: &dyn Directory) -> Vec<u64> {
+pub(super) fn set_aside(found: &Found<'_>) -> Vec<u64> {
     let is_damaged = found.damage.is_some();
     if found.reading.layout != Layout::Current || !(is_damaged || found.hard_state.hard_state.abstaining) {
         return Vec::new();
@@ -209,7 +207,7 @@ pub(super) fn set_aside(found: &Found, directory: &dyn Directory) -> Vec<u64> {
         let is_missing = |entry: &Entry| {
             is_beyond(entry.id(), found) || (needs_older && entry.index <= found.log.base.index)
         };
-        has_entry(found, directory, *number, &is_missing) != Ok(false)
+        has_entry(found, *number, &is_missing) != Ok(false)
     };
     let mut superseded: Vec<u64> = found.segments.keys().copied().filter(is_superseded).collect();
     superseded.retain(|number| found.segments[number].state != HeaderState::Void || may_add(number));
@@ -218,20 +216,19 @@ pub(super) fn set_aside(found: &Found, directory: &dyn Directory) -> Vec<u64> {
 }
 
 fn has_entry(
-    found: &Found,
-    directory: &dyn Directory,
+    found: &Found<'_>,
     segment: u64,
     is_wanted: &dyn Fn(&Entry) -> bool,
 ) -> Result<bool, RestoreError> {
-    let mut records = intact_batches(found, directory, segment)?.into_iter().flat_map(|(_, records)| records);
+    let mut records = intact_batches(found, segment)?.into_iter().flat_map(|(_, records)| records);
     Ok(records.any(|record| matches!(record, Record::Append { entries } if entries.iter().any(is_wanted))))
 }
 
-fn is_beyond(entry: LogId, found: &Found) -> bool {
+fn is_beyond(entry: LogId, found: &Found<'_>) -> bool {
     entry.index > found.last().index || entry > found.last()
 }
 
-fn set_knowledge(found: &mut Found, knowledge: Knowledge) {
+fn set_knowledge(found: &mut Found<'_>, knowledge: Knowledge) {
     let nowhere = Sample { first: Index(0), segment: 0, offset: 0, batch: 0 };
     found.reading.log.apply(vec![Record::Knowledge { knowledge }], nowhere);
 }
@@ -246,14 +243,9 @@ enum Start {
 
 impl Start {
     /// The newest one that is whole.
-    fn find(
-        found: &Found,
-        directory: &dyn Directory,
-        remains: &Remains,
-        store: Option<LogId>,
-    ) -> Result<Start, RestoreError> {
+    fn find(found: &Found<'_>, remains: &Remains, store: Option<LogId>) -> Result<Start, RestoreError> {
         let mut newest = Start::Empty;
-        for (serial, snapshot) in whole_snapshots(found, directory)? {
+        for (serial, snapshot) in whole_snapshots(found)? {
             // A store goes on from its own state, or installs a later one.
             let is_of_use =
                 store.is_none_or(|store| snapshot.length > 0 && snapshot.last.index > store.index);
@@ -277,8 +269,7 @@ impl Start {
 
 /// Replaces the snapshot and the log. Returns through which index the entries are known to be committed.
 fn begin_anew(
-    found: &mut Found,
-    directory: &dyn Directory,
+    found: &mut Found<'_>,
     start: Start,
     remains: &Remains,
     config: &JournalConfig,
@@ -287,7 +278,7 @@ fn begin_anew(
     found.snapshot = match start {
         Start::Empty => None,
         Start::Snapshot(serial, snapshot) => {
-            write_again(found, directory, serial, &snapshot)?;
+            write_again(found, serial, &snapshot)?;
             Some((serial, snapshot))
         }
         Start::Checkpoint(last) => {
@@ -310,15 +301,10 @@ fn begin_anew(
 
 /// Makes a snapshot durable. Its sync may have failed, and then it is only in a cache that no later sync writes. A record that names its
 /// file proves nothing: it may be of an earlier file with that number.
-fn write_again(
-    found: &mut Found,
-    directory: &dyn Directory,
-    serial: u64,
-    snapshot: &SnapshotMeta,
-) -> Result<(), RestoreError> {
+fn write_again(found: &mut Found<'_>, serial: u64, snapshot: &SnapshotMeta) -> Result<(), RestoreError> {
     let (file, length) = (snapshot::file_name(serial), snapshot::file_bytes(snapshot.length));
     if length <= START_BYTES_MAX {
-        let bytes = directory::read(directory, &file, 0, length)?.into_owned();
+        let bytes = directory::read(found.directory, &file, 0, length)?.into_owned();
         found.repairs.push(DiskOp::Write { file: file.clone(), offset: 0, bytes });
     }
     found.repairs.extend([DiskOp::Sync { file }, DiskOp::SyncDirectory]);
@@ -326,14 +312,11 @@ fn write_again(
 }
 
 /// Every snapshot holds a committed state, whether or not a record that names it is left.
-fn whole_snapshots(
-    found: &Found,
-    directory: &dyn Directory,
-) -> Result<Vec<(u64, SnapshotMeta)>, RestoreError> {
+fn whole_snapshots(found: &Found<'_>) -> Result<Vec<(u64, SnapshotMeta)>, RestoreError> {
     let mut whole = Vec::new();
     for serial in found.names.iter().filter_map(|name| snapshot::parse_name(name)) {
         let file = snapshot::file_name(serial);
-        match snapshot::verify(Home::new(found.identity, serial), directory, Layout::Current) {
+        match snapshot::verify(Home::new(found.identity, serial), found.directory, Layout::Current) {
             Ok(snapshot) => whole.push((serial, snapshot)),
             Err(Unread::Missing | Unread::Damaged(..)) => {}
             Err(Unread::Unknown(what)) => return Err(super::unknown_format(&file, &what)),
@@ -347,7 +330,7 @@ fn whole_snapshots(
 
 /// Adds the operations to the repairs.
 fn write_checkpoint(
-    found: &mut Found,
+    found: &mut Found<'_>,
     last: LogId,
     configuration: &Configuration,
 ) -> Result<(u64, SnapshotMeta), RestoreError> {

@@ -11,7 +11,7 @@ use crate::journal::layout::Layout;
 use crate::journal::record::Record;
 use crate::journal::sector::{self, SECTOR, identity_digest};
 use crate::journal::segment::{self, HEADER_BYTES, HeaderState, Parsed, Place};
-use crate::journal::{Directory, DiskOp, directory, unknown_format};
+use crate::journal::{DiskOp, directory, unknown_format};
 use crate::membership::Configuration;
 use crate::snapshot::SnapshotMeta;
 use crate::types::{Index, LogId};
@@ -20,20 +20,16 @@ use crate::types::{Index, LogId};
 type Batches = Vec<(u64, Vec<Record>)>;
 
 /// Reads all intact batches that count. A forced bootstrap also reads the superseded segments, as spares.
-pub(super) fn read_remains(
-    found: &mut Found,
-    directory: &dyn Directory,
-    purpose: Purpose,
-) -> Result<Remains, RestoreError> {
+pub(super) fn read_remains(found: &mut Found<'_>, purpose: Purpose) -> Result<Remains, RestoreError> {
     let mut unread: Vec<u64> = found.segments.keys().copied().collect();
-    let mut remains = Chain::read(found, directory, &mut unread, found.hard_state.mark.segment, purpose)?
-        .into_remains(found);
+    let mut remains =
+        Chain::read(found, &mut unread, found.hard_state.mark.segment, purpose)?.into_remains(found);
     if purpose == Purpose::Start {
         remains.spares.clear();
         return Ok(remains);
     }
     while !unread.is_empty() {
-        let older = Chain::read(found, directory, &mut unread, 0, purpose)?.into_remains(found);
+        let older = Chain::read(found, &mut unread, 0, purpose)?.into_remains(found);
         remains.spares.extend(older.runs.into_iter().chain(older.spares));
         remains.spare_snapshots.extend(older.snapshots);
     }
@@ -57,8 +53,7 @@ impl Chain {
     /// Reads the newest chain among `unread`, and leaves the segments there that it supersedes. `named` is the last segment that is known
     /// to have been in use, or 0.
     fn read(
-        found: &Found,
-        directory: &dyn Directory,
+        found: &Found<'_>,
         unread: &mut Vec<u64>,
         named: u64,
         purpose: Purpose,
@@ -78,7 +73,7 @@ impl Chain {
             let segment = &found.segments[&number];
             let may_be_copy = segment.state == HeaderState::Void || (segment.header().is_none() && named > 0);
             let is_unproven = may_be_copy && through == u64::MAX && number > named;
-            let mut intact = match intact_batches(found, directory, number) {
+            let mut intact = match intact_batches(found, number) {
                 Err(RestoreError::Unreadable { .. }) if is_unproven && purpose == Purpose::Start => continue,
                 Err(RestoreError::Unreadable { .. }) if purpose == Purpose::Start => Vec::new(),
                 read => read?,
@@ -116,7 +111,7 @@ impl Chain {
     }
 
     /// Removes each void segment that adds nothing: an earlier attempt has left it, and it may be what fills the disk.
-    fn into_remains(self, found: &mut Found) -> Remains {
+    fn into_remains(self, found: &mut Found<'_>) -> Remains {
         let mut remains = Remains::of(self.batches, &self.breaks);
         for (number, batches) in self.unproven {
             let adds = remains.take_unproven(batches) || self.fillers.contains(&number);
@@ -149,14 +144,10 @@ fn fill_holes(segment: &mut Batches, copy: &Batches) -> bool {
 }
 
 /// The intact batches of a segment. Their checksums need no header of the segment.
-pub(super) fn intact_batches(
-    found: &Found,
-    directory: &dyn Directory,
-    segment: u64,
-) -> Result<Batches, RestoreError> {
+pub(super) fn intact_batches(found: &Found<'_>, segment: u64) -> Result<Batches, RestoreError> {
     let place = Place { identity_digest: identity_digest(found.identity), segment };
     let name = segment::file_name(place.segment);
-    let file = directory::read(directory, &name, 0, u64::MAX)?;
+    let file = directory::read(found.directory, &name, 0, u64::MAX)?;
     let (mut batches, mut scratch) = (Vec::new(), Vec::new());
     for offset in (HEADER_BYTES..file.len()).step_by(SECTOR) {
         let header =
