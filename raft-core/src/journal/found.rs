@@ -10,7 +10,7 @@ use super::log_builder::Built;
 use super::record::Record;
 use super::replay::{self, Damage, Reading, Segments};
 use super::sector::{SECTOR, identity_digest};
-use super::segment::{self, HEADER_BYTES, Parsed, Place};
+use super::segment::{self, Place};
 use super::snapshot::{self, Home, Unread};
 use super::{Directory, DiskOp, Files, ReadFailed, View, directory, identity, migration};
 use crate::collections::inserted;
@@ -241,14 +241,7 @@ pub(super) fn has_other_voters(found: &Found<'_>) -> Option<bool> {
         let Some(header) = segment.header() else { continue };
         let Ok(file) = directory.read(&segment::file_name(*number), 0, header.bytes) else { continue };
         let place = Place { identity_digest: identity_digest(*identity), segment: *number };
-        for offset in (HEADER_BYTES..file.len()).step_by(super::sector::SECTOR) {
-            let Some(sector) = super::sector::sector(&file, offset) else { break };
-            let Some(batch) = segment::batch_header(sector, place, offset) else { continue };
-            let Parsed::Batch(batch, bytes) =
-                segment::parse(&file, header.bytes, place, offset, batch.number)
-            else {
-                continue;
-            };
+        for (batch, bytes) in segment::scan(&file, header.bytes, place) {
             let records =
                 reading.layout.records(segment::payload(batch, bytes, &mut scratch)).unwrap_or_default();
             let told = records.iter().rev().find_map(|record| tells_of_others(record, identity.member));

@@ -294,6 +294,15 @@ pub(super) fn parse(file: &[u8], bytes: u64, place: Place, offset: usize, number
     Parsed::Damaged { at: offset + at * SECTOR, what: "a batch is not what was written" }
 }
 
+/// All intact batches of a segment that is `bytes` long, also those after damage.
+pub(super) fn scan(file: &[u8], bytes: u64, place: Place) -> impl Iterator<Item = (BatchHeader, &[u8])> {
+    (HEADER_BYTES..file.len()).step_by(SECTOR).filter_map(move |offset| {
+        let number = batch_header(sector::sector(file, offset)?, place, offset)?.number;
+        let Parsed::Batch(header, batch) = parse(file, bytes, place, offset, number) else { return None };
+        Some((header, batch))
+    })
+}
+
 /// The records of a batch that was written at an offset.
 pub(super) fn written(batch: &[u8], place: Place, offset: usize) -> Option<Vec<Record>> {
     let header = batch_header(sector::sector(batch, 0)?, place, offset)?;

@@ -9,8 +9,8 @@ use crate::error::RestoreError;
 use crate::journal::found::Found;
 use crate::journal::layout::Layout;
 use crate::journal::record::Record;
-use crate::journal::sector::{self, SECTOR, identity_digest};
-use crate::journal::segment::{self, HEADER_BYTES, HeaderState, Parsed, Place};
+use crate::journal::sector::identity_digest;
+use crate::journal::segment::{self, HeaderState, Place};
 use crate::journal::{DiskOp, directory, unknown_format};
 use crate::membership::Configuration;
 use crate::snapshot::SnapshotMeta;
@@ -149,15 +149,9 @@ pub(super) fn intact_batches(found: &Found<'_>, segment: u64) -> Result<Batches,
     let name = segment::file_name(place.segment);
     let file = directory::read(found.directory, &name, 0, u64::MAX)?;
     let (mut batches, mut scratch) = (Vec::new(), Vec::new());
-    for offset in (HEADER_BYTES..file.len()).step_by(SECTOR) {
-        let header =
-            sector::sector(&file, offset).and_then(|first| segment::batch_header(first, place, offset));
-        let parsed =
-            header.map(|header| segment::parse(&file, file.len() as u64, place, offset, header.number));
-        if let Some(Parsed::Batch(header, bytes)) = parsed {
-            let records = Layout::Current.records(segment::payload(header, bytes, &mut scratch));
-            batches.push((header.number, records.ok_or_else(|| unknown_format(&name, "a record"))?));
-        }
+    for (header, bytes) in segment::scan(&file, file.len() as u64, place) {
+        let records = Layout::Current.records(segment::payload(header, bytes, &mut scratch));
+        batches.push((header.number, records.ok_or_else(|| unknown_format(&name, "a record"))?));
     }
     Ok(batches)
 }
