@@ -10,9 +10,8 @@ use super::log_builder::Built;
 use super::record::Record;
 use super::replay::{self, Damage, Reading, Segments};
 use super::sector::{SECTOR, identity_digest};
-use super::segment::{self, Place};
 use super::snapshot::{self, Home, Unread};
-use super::{Directory, DiskOp, Files, ReadFailed, View, directory, identity, migration};
+use super::{Directory, DiskOp, Files, ReadFailed, View, directory, identity, migration, segment};
 use crate::collections::inserted;
 use crate::entry::Payload;
 use crate::error::RestoreError;
@@ -101,8 +100,7 @@ impl<'a> Found<'a> {
         repairs.splice(..0, resumed);
 
         let segments = replay::segments(directory, &names, identity)?;
-        let mut reading =
-            replay::read(directory, &segments, identity, both.newest.mark, entry_bytes_max, layout)?;
+        let mut reading = replay::read(directory, &segments, both.newest.mark, entry_bytes_max, layout)?;
         let (log, snapshot, hole) = build_log(directory, &mut reading, identity)?;
         if log.is_overtaken || hole.is_some() {
             // The log begins anew, after the snapshot or at index 1: no segment holds a part of it.
@@ -240,8 +238,7 @@ pub(super) fn has_other_voters(found: &Found<'_>) -> Option<bool> {
     for (number, segment) in segments {
         let Some(header) = segment.header() else { continue };
         let Ok(file) = directory.read(&segment::file_name(*number), 0, header.bytes) else { continue };
-        let place = Place { identity_digest: identity_digest(*identity), segment: *number };
-        for (batch, bytes) in segment::scan(&file, header.bytes, place) {
+        for (batch, bytes) in segment::scan(&file, header.bytes, header.place()) {
             let records =
                 reading.layout.records(segment::payload(batch, bytes, &mut scratch)).unwrap_or_default();
             let told = records.iter().rev().find_map(|record| tells_of_others(record, identity.member));

@@ -94,7 +94,7 @@ fn remove_leftovers(found: &mut Found<'_>) {
         return;
     }
     let current = found.reading.log.base().file;
-    let is_void = |number| found.segments.get(&number).is_some_and(|file| file.state == HeaderState::Void);
+    let is_void = |number| found.segments.get(&number).is_some_and(HeaderState::is_void);
     let is_leftover = |name: &String| {
         snapshot::parse_name(name).is_some_and(|serial| serial > current)
             || segment::parse_name(name).is_some_and(is_void)
@@ -102,7 +102,7 @@ fn remove_leftovers(found: &mut Found<'_>) {
     let (leftovers, others): (Vec<String>, _) =
         mem::take(&mut found.names).into_iter().partition(is_leftover);
     found.names = others;
-    found.segments.retain(|_, file| file.state != HeaderState::Void);
+    found.segments.retain(|_, file| !file.is_void());
     if !leftovers.is_empty() {
         found.repairs.extend(leftovers.into_iter().map(|file| DiskOp::Remove { file }));
         found.repairs.push(DiskOp::SyncDirectory);

@@ -72,9 +72,13 @@ impl SegmentReader {
     /// damaged.
     #[must_use]
     pub fn open(bytes: &[u8]) -> Option<SegmentReader> {
-        let HeaderState::Valid { header, .. } = segment::read_header(bytes) else { return None };
-        let place = Place { identity_digest: identity_digest(header.identity), segment: header.number };
-        Some(SegmentReader { header, place, offset: HEADER_BYTES, next_batch: header.first_batch })
+        let header = segment::read_header(bytes).header()?;
+        Some(SegmentReader {
+            header,
+            place: header.place(),
+            offset: HEADER_BYTES,
+            next_batch: header.first_batch,
+        })
     }
 
     /// The segment's header. A segment supersedes all segments with numbers between `previous` and its own.
@@ -304,7 +308,7 @@ fn dump_segment(out: &mut String, name: &str, file: &[u8]) {
             header
         }
     };
-    let place = Place { identity_digest: identity_digest(header.identity), segment: header.number };
+    let place = header.place();
     let (mut offset, mut number, mut scratch) = (HEADER_BYTES, header.first_batch, Vec::new());
     loop {
         match segment::parse(file, header.bytes, place, offset, number) {

@@ -82,8 +82,8 @@ use super::found::{Found, UNFINISHED_REPAIR, has_other_voters};
 use super::hard_state::{HardStateRecord, LogMark};
 use super::layout::Layout;
 use super::queue::{Journal, LiveSegment, LogFiles, Position};
-use super::replay::{Damage, Segment, Tail};
-use super::sector::{SECTOR, identity_digest};
+use super::replay::{Damage, Tail};
+use super::sector::SECTOR;
 use super::segment::{self, Base, HEADER_BYTES, HEADER_COPIES, HeaderState, Place, SegmentHeader};
 use super::snapshot::{Home, Incoming};
 use super::snapshot_files::SnapshotFiles;
@@ -398,7 +398,7 @@ impl<'a> Plan<'a> {
         if damage.is_some() || reading.layout != Layout::Current {
             return;
         }
-        let void = segments.iter().filter(|(_, segment)| matches!(segment.state, HeaderState::Void));
+        let void = segments.iter().filter(|(_, segment)| segment.is_void());
         let void = void.filter(|(number, _)| !self.found.set_aside.contains(number));
         self.removed.extend(void.map(|(number, _)| segment::file_name(*number)));
         let is_orphan = |serial: &u64| !reading.log.has_named(*serial) && Some(*serial) != self.resumed;
@@ -415,9 +415,7 @@ impl<'a> Plan<'a> {
     /// Repairs the damaged header copies of the segments that stay.
     fn repair_headers(&mut self) {
         for number in staying(self.found) {
-            let Some(HeaderState::Valid { header, bad_copy }) =
-                self.found.segments.get(number).map(|segment| &segment.state)
-            else {
+            let Some(HeaderState::Valid { header, bad_copy }) = self.found.segments.get(number) else {
                 continue;
             };
             let file = segment::file_name(*number);
@@ -445,14 +443,13 @@ impl<'a> Plan<'a> {
 
     /// Copies the segment in which the log ends to a fresh one, or begins an empty one. Returns where the next batch goes.
     fn copy_last_segment(&mut self, config: &JournalConfig) -> Position {
-        let Found { identity, segments, reading, hard_state, .. } = self.found;
+        let Found { segments, reading, hard_state, .. } = self.found;
         let highest = segments.last_key_value().map_or(0, |(number, _)| *number);
         let number = highest.max(hard_state.mark.segment) + 1;
-        let identity_digest = identity_digest(*identity);
         let (header, batches) = match &reading.tail {
             Some(Tail { header, batches }) => {
-                let from = Place { identity_digest, segment: header.number };
-                let to = Place { identity_digest, segment: number };
+                let from = header.place();
+                let to = Place { segment: number, ..from };
                 let header = SegmentHeader { synced_to: reading.last_batch, ..*header };
                 (header, segment::copy_batches(batches, from, to))
             }
@@ -563,7 +560,8 @@ fn base(found: &Found<'_>) -> Base {
 /// The files with which the journal continues.
 fn log_files(found: &Found<'_>, position: &Position, incoming: Option<Incoming>) -> LogFiles {
     let Found { names, segments, reading, log, snapshot, .. } = found;
-    let live = |number: &u64| segments.get(number).and_then(Segment::header).as_ref().map(LiveSegment::of);
+    let live =
+        |number: &u64| segments.get(number).and_then(HeaderState::header).as_ref().map(LiveSegment::of);
     let mut live: VecDeque<LiveSegment> = staying(found).iter().filter_map(live).collect();
     let mut index = log.index.clone();
     let (first_index, first_batch) = match &reading.tail {

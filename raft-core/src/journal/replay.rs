@@ -15,7 +15,7 @@ use super::hard_state::LogMark;
 use super::index::Sample;
 use super::layout::Layout;
 use super::log_builder::LogBuilder;
-use super::sector::{describe, identity_digest, is_zero};
+use super::sector::{describe, is_zero};
 use super::segment::{self, HEADER_BYTES, HeaderState, Parsed, Place, SegmentHeader};
 use crate::error::RestoreError;
 use crate::types::Index;
@@ -41,22 +41,8 @@ impl From<Damage> for RestoreError {
     }
 }
 
-/// A segment file, of which only the header has been read.
-pub(super) struct Segment {
-    pub(super) state: HeaderState,
-}
-
-impl Segment {
-    pub(super) fn header(&self) -> Option<SegmentHeader> {
-        match self.state {
-            HeaderState::Valid { header, .. } => Some(header),
-            HeaderState::Void | HeaderState::Damaged | HeaderState::Unsupported(_) => None,
-        }
-    }
-}
-
-/// Segments by number.
-pub(super) type Segments = BTreeMap<u64, Segment>;
+/// The headers of the segment files, by number.
+pub(super) type Segments = BTreeMap<u64, HeaderState>;
 
 /// The segment in which the log ends.
 pub(super) struct Tail {
@@ -112,7 +98,7 @@ pub(super) fn segments(
             }
             HeaderState::Valid { .. } | HeaderState::Void | HeaderState::Damaged => {}
         }
-        segments.insert(number, Segment { state });
+        segments.insert(number, state);
     }
     Ok(segments)
 }
@@ -121,13 +107,12 @@ pub(super) fn segments(
 pub(super) fn read(
     directory: &dyn Directory,
     segments: &Segments,
-    identity: Identity,
     mark: LogMark,
     bytes_max: u64,
     layout: Layout,
 ) -> Result<Reading, RestoreError> {
     const LOST: &str = "the segment's header is lost, or the whole file";
-    let begun = segments.iter().rev().find(|(_, segment)| segment.state != HeaderState::Void);
+    let begun = segments.iter().rev().find(|(_, segment)| !segment.is_void());
     let top = begun.map_or(0, |(number, _)| *number);
     let mut damage = (mark.segment > top).then(|| Damage::at(mark.segment, 0, LOST));
     if let Some((number, segment)) = begun
@@ -139,7 +124,7 @@ pub(super) fn read(
     let mut below = u64::MAX;
     loop {
         let (chain, lost) = chain(segments, below);
-        let mut reading = read_chain(directory, &chain, identity, mark, bytes_max, layout)?;
+        let mut reading = read_chain(directory, &chain, mark, bytes_max, layout)?;
         let starts_at = chain.first().map_or(Index(1), |header| header.first_index);
         match lost {
             // The segments of discarded entries are removed, the oldest first: that is no loss.
@@ -181,7 +166,6 @@ fn chain(segments: &Segments, below: u64) -> (Vec<SegmentHeader>, Option<u64>) {
 fn read_chain(
     directory: &dyn Directory,
     chain: &[SegmentHeader],
-    identity: Identity,
     mark: LogMark,
     bytes_max: u64,
     layout: Layout,
@@ -206,9 +190,8 @@ fn read_chain(
         }
         reading.log.note_base(header.base);
         let file = directory::read(directory, &name, 0, header.bytes)?;
-        let place = Place { identity_digest: identity_digest(identity), segment: header.number };
         let next = chain.get(position + 1).map(|next| next.first_batch);
-        let end = read_segment(&mut reading, header, &file, place, next)?;
+        let end = read_segment(&mut reading, header, &file, next)?;
         reading.live.push(header.number);
         if next.is_none() || reading.damage.is_some() {
             let batches = file.get(HEADER_BYTES..end).unwrap_or_default().to_vec();
@@ -224,9 +207,9 @@ fn read_segment(
     reading: &mut Reading,
     header: &SegmentHeader,
     file: &[u8],
-    place: Place,
     next_segment: Option<u64>,
 ) -> Result<usize, RestoreError> {
+    let place = header.place();
     let mut scratch = Vec::new();
     let mut offset = HEADER_BYTES;
     while next_segment.is_none_or(|first| reading.last_batch + 1 < first) {

@@ -29,7 +29,7 @@ use super::hard_state::{self, HardStateRecord, LogMark};
 use super::index::Sample;
 use super::layout::Layout;
 use super::record::Record;
-use super::replay::{Damage, Segment};
+use super::replay::Damage;
 use super::sector::identity_digest;
 use super::segment::{Base, HeaderState};
 use super::snapshot::{self, Home, SnapshotPlan, Unread};
@@ -150,7 +150,7 @@ pub(super) fn keep_more(
     config: &JournalConfig,
     purpose: Purpose,
 ) -> Result<bool, RestoreError> {
-    let headers = found.segments.values().filter_map(Segment::header);
+    let headers = found.segments.values().filter_map(HeaderState::header);
     let fits = headers.fold(0, |bytes: u64, header| bytes.saturating_add(header.bytes)) <= START_BYTES_MAX;
     // If the damage has taken no entry, the member could take a snapshot on its own, which would remove the segments that are set aside.
     let is_next = |entry: &Entry| entry.index == found.last().index.next();
@@ -173,7 +173,7 @@ pub(super) fn keep_more(
 
 /// A log without damage may still go on in a segment that has no header: the copy of a batch that has never reached the disk in its own place.
 pub(super) fn keep_void_end(found: &mut Found<'_>, config: &JournalConfig) -> Result<(), RestoreError> {
-    let last = found.segments.last_key_value().filter(|(_, segment)| segment.state == HeaderState::Void);
+    let last = found.segments.last_key_value().filter(|(_, segment)| segment.is_void());
     let Some((&number, _)) = last else { return Ok(()) };
     if has_entry(found, number, &|entry| is_beyond(entry.id(), found)) != Ok(true) {
         // No record names the segment, so none of its entries was acknowledged unless the undamaged log has it too.
@@ -210,7 +210,7 @@ pub(super) fn set_aside(found: &Found<'_>) -> Vec<u64> {
         has_entry(found, *number, &is_missing) != Ok(false)
     };
     let mut superseded: Vec<u64> = found.segments.keys().copied().filter(is_superseded).collect();
-    superseded.retain(|number| found.segments[number].state != HeaderState::Void || may_add(number));
+    superseded.retain(|number| !found.segments[number].is_void() || may_add(number));
     // They stay together, since one of them may truncate the entries of another.
     if superseded.iter().any(may_add) { superseded } else { Vec::new() }
 }

@@ -67,6 +67,10 @@ pub struct Base {
 }
 
 impl SegmentHeader {
+    pub(super) fn place(&self) -> Place {
+        Place { identity_digest: sector::identity_digest(self.identity), segment: self.number }
+    }
+
     /// Both copies.
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut writer = Writer::new(MAGIC);
@@ -118,6 +122,16 @@ pub(super) enum HeaderState {
         /// The damaged copy, if there is one.
         bad_copy: Option<usize>,
     },
+}
+
+impl HeaderState {
+    pub(super) fn header(&self) -> Option<SegmentHeader> {
+        if let HeaderState::Valid { header, .. } = self { Some(*header) } else { None }
+    }
+
+    pub(super) fn is_void(&self) -> bool {
+        *self == HeaderState::Void
+    }
 }
 
 pub(super) fn read_header(file: &[u8]) -> HeaderState {

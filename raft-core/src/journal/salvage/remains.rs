@@ -10,7 +10,7 @@ use crate::journal::found::Found;
 use crate::journal::layout::Layout;
 use crate::journal::record::Record;
 use crate::journal::sector::identity_digest;
-use crate::journal::segment::{self, HeaderState, Place};
+use crate::journal::segment::{self, Place};
 use crate::journal::{DiskOp, directory, unknown_format};
 use crate::membership::Configuration;
 use crate::snapshot::SnapshotMeta;
@@ -71,7 +71,7 @@ impl Chain {
                 continue;
             }
             let segment = &found.segments[&number];
-            let may_be_copy = segment.state == HeaderState::Void || (segment.header().is_none() && named > 0);
+            let may_be_copy = segment.is_void() || (segment.header().is_none() && named > 0);
             let is_unproven = may_be_copy && through == u64::MAX && number > named;
             let mut intact = match intact_batches(found, number) {
                 Err(RestoreError::Unreadable { .. }) if is_unproven && purpose == Purpose::Start => continue,
@@ -115,7 +115,7 @@ impl Chain {
         let mut remains = Remains::of(self.batches, &self.breaks);
         for (number, batches) in self.unproven {
             let adds = remains.take_unproven(batches) || self.fillers.contains(&number);
-            if !adds && found.segments[&number].state == HeaderState::Void {
+            if !adds && found.segments[&number].is_void() {
                 found.segments.remove(&number);
                 found
                     .repairs
