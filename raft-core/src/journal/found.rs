@@ -10,8 +10,8 @@ use super::log_builder::Built;
 use super::record::Record;
 use super::replay::{self, Damage, Reading, Segments};
 use super::sector::{SECTOR, identity_digest};
-use super::snapshot::{self, Home, Unread};
-use super::{Directory, DiskOp, Files, ReadFailed, View, directory, identity, migration, segment};
+use super::snapshot::{self, Home};
+use super::{Directory, DiskOp, Files, View, directory, identity, migration, segment};
 use crate::collections::inserted;
 use crate::entry::Payload;
 use crate::error::RestoreError;
@@ -213,20 +213,15 @@ fn read_current(
     if serial == 0 {
         return Ok(Ok(None));
     }
-    let damage = |offset, what| Damage { file: snapshot::file_name(serial), offset, what };
+    let file = snapshot::file_name(serial);
     Ok(match snapshot::verify(Home::new(identity, serial), directory, reading.layout) {
         Ok(snapshot) if reading.log.agrees_with(&snapshot) => Ok(Some((serial, snapshot))),
-        Ok(snapshot) => Err(damage(
-            0,
-            alloc::format!("it is a snapshot of {}, not the one that the log names", snapshot.last),
-        )),
-        Err(Unread::Missing) => Err(damage(0, "the file is missing".to_owned())),
-        Err(Unread::Damaged(offset, what)) => Err(damage(offset, what)),
-        Err(Unread::Unknown(what)) => return Err(super::unknown_format(&snapshot::file_name(serial), &what)),
-        // The disk may be able to read the file another time, so it does not count as damaged.
-        Err(Unread::Refused(what)) => {
-            return Err(directory::unreadable(&snapshot::file_name(serial), &ReadFailed::Failed(what)));
+        Ok(snapshot) => {
+            let what =
+                alloc::format!("it is a snapshot of {}, not the one that the log names", snapshot.last);
+            Err(Damage { file, offset: 0, what })
         }
+        Err(unread) => Err(unread.into_damage(file)?),
     })
 }
 

@@ -32,7 +32,7 @@ use super::record::Record;
 use super::replay::Damage;
 use super::sector::identity_digest;
 use super::segment::{Base, HeaderState};
-use super::snapshot::{self, Home, SnapshotPlan, Unread};
+use super::snapshot::{self, Home, SnapshotPlan};
 use super::{Directory, DiskOp, Files, JournalConfig, ReadFailed, directory, identity, migration, perform};
 use crate::entry::Entry;
 use crate::error::RestoreError;
@@ -315,14 +315,10 @@ fn write_again(found: &mut Found<'_>, serial: u64, snapshot: &SnapshotMeta) -> R
 fn whole_snapshots(found: &Found<'_>) -> Result<Vec<(u64, SnapshotMeta)>, RestoreError> {
     let mut whole = Vec::new();
     for serial in found.names.iter().filter_map(|name| snapshot::parse_name(name)) {
-        let file = snapshot::file_name(serial);
         match snapshot::verify(Home::new(found.identity, serial), found.directory, Layout::Current) {
             Ok(snapshot) => whole.push((serial, snapshot)),
-            Err(Unread::Missing | Unread::Damaged(..)) => {}
-            Err(Unread::Unknown(what)) => return Err(super::unknown_format(&file, &what)),
-            Err(Unread::Refused(what)) => {
-                return Err(directory::unreadable(&file, &ReadFailed::Failed(what)));
-            }
+            // A damaged snapshot is left out.
+            Err(unread) => drop(unread.into_damage(snapshot::file_name(serial))?),
         }
     }
     Ok(whole)

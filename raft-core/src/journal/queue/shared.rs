@@ -11,9 +11,9 @@ use crate::heard::Knowledge;
 use crate::journal::hard_state::{HardStateRecord, LogMark};
 use crate::journal::layout::Layout;
 use crate::journal::segment::Base;
-use crate::journal::snapshot::{self, Home, Unread};
+use crate::journal::snapshot::{self, Home};
 use crate::journal::snapshot_files::SnapshotFiles;
-use crate::journal::{Directory, JournalConfig, unknown_format};
+use crate::journal::{Directory, JournalConfig};
 use crate::membership::Configuration;
 use crate::snapshot::SnapshotMeta;
 use crate::types::{Boot, Index, LogId, Span};
@@ -113,15 +113,14 @@ impl SharedStart {
 
 fn check_snapshot(home: Home, named: &SnapshotMeta, directory: &dyn Directory) -> Result<(), RestoreError> {
     let file = snapshot::file_name(home.serial);
-    let (offset, what) = match snapshot::verify(home, directory, Layout::Current) {
-        Ok(found) if found == *named => return Ok(()),
-        Ok(_) => (0, "it is another snapshot than the table names".into()),
-        Err(Unread::Missing) => (0, "the file is missing".into()),
-        Err(Unread::Damaged(offset, what)) => (offset, what),
-        Err(Unread::Unknown(what)) => return Err(unknown_format(&file, &what)),
-        Err(Unread::Refused(what)) => return Err(RestoreError::Unreadable { file, what }),
-    };
-    Err(RestoreError::Damaged { file, offset, what })
+    match snapshot::verify(home, directory, Layout::Current) {
+        Ok(found) if found == *named => Ok(()),
+        Ok(_) => {
+            let what = "it is another snapshot than the table names".into();
+            Err(RestoreError::Damaged { file, offset: 0, what })
+        }
+        Err(unread) => Err(unread.into_damage(file)?.into()),
+    }
 }
 
 impl Journal {

@@ -8,8 +8,10 @@ use alloc::vec::Vec;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::{BLOCK, BLOCKS_AT_ONCE, BODY, Home, file_name};
-use crate::journal::directory::{Directory, ReadBytes, ReadFailed};
+use crate::error::RestoreError;
 use crate::journal::layout::Layout;
+use crate::journal::replay::Damage;
+use crate::journal::{Directory, ReadBytes, ReadFailed, unknown_format};
 use crate::snapshot::{SnapshotMeta, Source, SourceError};
 
 /// Why content could not be read.
@@ -23,6 +25,19 @@ pub(in crate::journal) enum Unread {
     Refused(String),
     /// The head is intact, and this version does not know the part that is named.
     Unknown(String),
+}
+
+impl Unread {
+    /// The damage of a snapshot's file, or else the error that ends a start.
+    pub(in crate::journal) fn into_damage(self, file: String) -> Result<Damage, RestoreError> {
+        match self {
+            Unread::Missing => Ok(Damage { file, offset: 0, what: "the file is missing".into() }),
+            Unread::Damaged(offset, what) => Ok(Damage { file, offset, what }),
+            Unread::Unknown(what) => Err(unknown_format(&file, &what)),
+            // The disk may be able to read the file another time, so it does not count as damaged.
+            Unread::Refused(what) => Err(RestoreError::Unreadable { file, what }),
+        }
+    }
 }
 
 /// Reads `length` bytes of content from `offset` on. The snapshot must have as many.
@@ -156,16 +171,14 @@ impl SnapshotSource<'_> {
     fn fill(&mut self) -> Result<(), SourceError> {
         let length = (self.plan.snapshot.length - self.next).min((BLOCKS_AT_ONCE * BODY) as u64);
         let content = read_content(self.plan.home, self.next, length, self.read);
-        self.buffer = content.map_err(|unread| match unread {
-            Unread::Missing => {
-                SourceError { what: format!("{} is missing", file_name(self.plan.home.serial)) }
-            }
-            Unread::Damaged(at, what) => {
-                SourceError { what: format!("{} at byte {at}: {what}", file_name(self.plan.home.serial)) }
-            }
-            Unread::Refused(what) | Unread::Unknown(what) => {
-                SourceError { what: format!("{} can't be read: {what}", file_name(self.plan.home.serial)) }
-            }
+        self.buffer = content.map_err(|unread| {
+            let file = file_name(self.plan.home.serial);
+            let what = match unread {
+                Unread::Missing => format!("{file} is missing"),
+                Unread::Damaged(at, what) => format!("{file} at byte {at}: {what}"),
+                Unread::Refused(what) | Unread::Unknown(what) => format!("{file} can't be read: {what}"),
+            };
+            SourceError { what }
         })?;
         self.digest.update(&self.buffer);
         self.taken = 0;
