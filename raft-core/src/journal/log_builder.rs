@@ -13,7 +13,7 @@ use crate::snapshot::SnapshotMeta;
 use crate::types::{Index, LogId};
 
 /// A log that grows record by record.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct LogBuilder {
     /// There are no records of the entries through this index.
     start: Index,
@@ -29,7 +29,8 @@ pub(super) struct LogBuilder {
     /// The files of all snapshots that a header or a record has named. After a power loss, any of them may be the current one.
     named: BTreeSet<u64>,
     index: LogIndex,
-    knowledge: Knowledge,
+    /// What the node knew beyond its log when it wrote the last batch.
+    pub(super) knowledge: Knowledge,
 }
 
 /// A finished log.
@@ -53,20 +54,7 @@ impl Built {
 
 impl LogBuilder {
     pub(super) fn new(start: Index, bytes_max: u64) -> LogBuilder {
-        LogBuilder {
-            start,
-            end: start,
-            term_starts: Vec::new(),
-            configurations: Vec::new(),
-            newest: VecDeque::new(),
-            bytes: 0,
-            bytes_max,
-            base: Base::default(),
-            snapshot: None,
-            named: BTreeSet::new(),
-            index: LogIndex::default(),
-            knowledge: Knowledge::default(),
-        }
+        LogBuilder { start, end: start, bytes_max, ..LogBuilder::default() }
     }
 
     /// Takes the log's beginning from a segment's header.
@@ -76,11 +64,6 @@ impl LogBuilder {
             self.base = base;
             self.snapshot = None;
         }
-    }
-
-    /// What the node knew beyond its log when it wrote the last batch.
-    pub(super) fn knowledge(&self) -> &Knowledge {
-        &self.knowledge
     }
 
     /// Whether the log has ever named this snapshot.

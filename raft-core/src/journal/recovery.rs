@@ -263,7 +263,7 @@ impl Recovery {
         }
         let (log, files) = (&found.log, log_files(&found, &position, incoming));
         let ops = migration::finish(&found, ops);
-        let knowledge = found.reading.log.knowledge().clone();
+        let knowledge = found.reading.log.knowledge.clone();
         let mut journal =
             Journal::new(config, found.identity, hard_state, position, log.last.index, files, &knowledge);
         journal.unfinished = work;

@@ -19,14 +19,12 @@ mod remains;
 
 use alloc::borrow::ToOwned;
 use alloc::string::{String, ToString};
-use alloc::vec;
 use alloc::vec::Vec;
 use core::convert::Infallible;
 
 use self::remains::{Remains, intact_batches, read_remains};
 use super::found::Found;
 use super::hard_state::{self, HardStateRecord, LogMark};
-use super::index::Sample;
 use super::layout::Layout;
 use super::record::Record;
 use super::replay::Damage;
@@ -137,7 +135,7 @@ pub(super) fn keep_what_is_whole(
     let remains = read_remains(found, Purpose::Bootstrap)?;
     let start = Start::find(found, &remains, store)?;
     let commit = begin_anew(found, start, &remains, config)?;
-    set_knowledge(found, Knowledge { commit, ..Knowledge::default() });
+    found.reading.log.knowledge = Knowledge { commit, ..Knowledge::default() };
     found
         .damage
         .get_or_insert_with(|| Damage::at(found.hard_state.mark.segment, 0, "it does not fit the store"));
@@ -162,10 +160,10 @@ pub(super) fn keep_more(
     let start = Start::find(found, &remains, None)?;
     let last = remains.after(start.last()).0.last().map_or(start.last(), Entry::id);
     if is_beyond(last, found) {
-        let knowledge = found.reading.log.knowledge().clone();
+        let knowledge = found.reading.log.knowledge.clone();
         // The entries may be older than that knowledge, and a snapshot that is lost may have replaced some.
         let commit = begin_anew(found, start, &remains, config)?;
-        set_knowledge(found, Knowledge { commit, ..knowledge });
+        found.reading.log.knowledge = Knowledge { commit, ..knowledge };
         return Ok(true);
     }
     Ok(false)
@@ -226,11 +224,6 @@ fn has_entry(
 
 fn is_beyond(entry: LogId, found: &Found<'_>) -> bool {
     entry.index > found.last().index || entry > found.last()
-}
-
-fn set_knowledge(found: &mut Found<'_>, knowledge: Knowledge) {
-    let nowhere = Sample { first: Index(0), segment: 0, offset: 0, batch: 0 };
-    found.reading.log.apply(vec![Record::Knowledge { knowledge }], nowhere);
 }
 
 /// The state at which a log begins anew.
