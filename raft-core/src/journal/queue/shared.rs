@@ -66,21 +66,9 @@ impl SharedStart {
         directory: &dyn Directory,
         last_serial: u64,
     ) -> Result<(Journal, Restored), RestoreError> {
-        let SharedStart {
-            identity,
-            boot,
-            hard_state,
-            grant,
-            founding,
-            snapshot,
-            base,
-            term_starts,
-            last,
-            configurations,
-            knowledge,
-        } = self;
+        let SharedStart { identity, boot, hard_state, base, last, .. } = self;
         let mut files = LogFiles { snapshots: SnapshotFiles::new(last_serial, None), ..LogFiles::default() };
-        if let Some((serial, snapshot)) = &snapshot {
+        if let Some((serial, snapshot)) = &self.snapshot {
             check_snapshot(Home::new(identity, *serial), snapshot, directory)?;
             files.snapshots.complete.insert(*serial, snapshot.clone().into());
             files.base = Base { file: *serial, last: snapshot.last, through: base };
@@ -88,23 +76,22 @@ impl SharedStart {
         let newest =
             HardStateRecord { identity_digest: 0, sequence: 0, boot, hard_state, mark: LogMark::default() };
         let nowhere = Position { segment: 0, file: String::new(), offset: 0, bytes: 0, last_batch: 0 };
-        let journal =
-            Journal::new(JournalConfig::default(), identity, newest, nowhere, last.index, files, &knowledge);
-        let (epoch, snapshot) = (identity.epoch, snapshot.map(|(_, snapshot)| snapshot));
+        let config = JournalConfig::default();
+        let journal = Journal::new(config, identity, newest, nowhere, last.index, files, &self.knowledge);
         let restored = Restored {
             identity,
-            epoch,
+            epoch: identity.epoch,
             boot,
             hard_state,
-            grant,
-            founding,
-            snapshot,
+            grant: self.grant,
+            founding: self.founding,
+            snapshot: self.snapshot.map(|(_, snapshot)| snapshot),
             base,
-            term_starts,
+            term_starts: self.term_starts,
             last,
-            configurations,
+            configurations: self.configurations,
             entries: Vec::new(),
-            knowledge,
+            knowledge: self.knowledge,
             resumed: None,
         };
         Ok((journal, restored))
