@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use postcard::ser_flavors::Flavor;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// Writes the value to the end of the vector, so that many values share one allocation.
 ///
@@ -20,6 +20,13 @@ pub(crate) fn append<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> pos
 pub(crate) fn to_vec<T: Serialize + ?Sized>(value: &T) -> postcard::Result<Vec<u8>> {
     let mut out = Vec::with_capacity(64);
     append(value, &mut out).map(|()| out)
+}
+
+/// Decodes one value, which must take up all of the bytes. Any bytes left over would be a part that this
+/// version does not understand.
+pub(crate) fn decode_all<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, postcard::Error> {
+    let (value, rest) = postcard::take_from_bytes(bytes)?;
+    if rest.is_empty() { Ok(value) } else { Err(postcard::Error::DeserializeBadEncoding) }
 }
 
 /// Adds a number as postcard writes it, for the few values that each command passes through.

@@ -5,9 +5,9 @@ mod early;
 
 use alloc::vec::Vec;
 
-use serde::de::DeserializeOwned;
-
+use self::early::{EarlyConfiguration, EarlyRecord, EarlySnapshot};
 use super::record::{self, Record};
+use crate::encode::decode_all;
 use crate::membership::Configuration;
 use crate::snapshot::SnapshotMeta;
 
@@ -24,8 +24,8 @@ impl Layout {
     /// The founding configuration; none if the bytes hold anything else.
     pub(super) fn founding(self, bytes: &[u8]) -> Option<Configuration> {
         match self {
-            Layout::Current => decode_whole(bytes),
-            Layout::Early => early::configuration(bytes),
+            Layout::Current => decode_all(bytes).ok(),
+            Layout::Early => decode_all::<EarlyConfiguration>(bytes).map(Into::into).ok(),
         }
     }
 
@@ -33,27 +33,21 @@ impl Layout {
     pub(super) fn records(self, payload: &[u8]) -> Option<Vec<Record>> {
         let records = match self {
             Layout::Current => record::decode(payload),
-            Layout::Early => early::records(payload),
+            Layout::Early => record::decode_as::<EarlyRecord>(payload),
         };
         records.filter(|records| records.iter().all(Record::is_possible))
     }
 
     /// The metadata in the head of a snapshot; none if the bytes hold anything else.
     pub(super) fn snapshot(self, bytes: &[u8]) -> Option<SnapshotMeta> {
-        let snapshot = match self {
-            Layout::Current => decode_whole(bytes),
+        let snapshot: Option<SnapshotMeta> = match self {
+            Layout::Current => decode_all(bytes).ok(),
             // A migration that was interrupted may have replaced the snapshot. The current layout has two
             // more numbers, so no bytes are whole in both.
-            Layout::Early => early::snapshot(bytes).or_else(|| decode_whole(bytes)),
+            Layout::Early => {
+                decode_all::<EarlySnapshot>(bytes).map(Into::into).or_else(|_| decode_all(bytes)).ok()
+            }
         };
         snapshot.filter(|snapshot| snapshot.last.is_possible())
-    }
-}
-
-/// A value that takes all of the bytes.
-fn decode_whole<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
-    match postcard::take_from_bytes(bytes) {
-        Ok((value, [])) => Some(value),
-        Ok(_) | Err(_) => None,
     }
 }

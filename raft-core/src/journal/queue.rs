@@ -15,11 +15,12 @@ use serde::{Deserialize, Serialize};
 
 use super::hard_state::{HardStateRecord, LogMark};
 use super::index::{LoadPlan, LoadSource, LogIndex, Sample};
+use super::record::{self, Borrowed};
 use super::sector::identity_digest;
 use super::segment::{self, Base, HEADER_BYTES, Place, SegmentHeader};
 use super::snapshot::{Home, RestorePlan, SnapshotPlan, WrittenSnapshot};
 use super::snapshot_files::SnapshotFiles;
-use super::{Batch, DiskOp, JournalConfig, ReceiveJob, Unfinished, record};
+use super::{Batch, DiskOp, JournalConfig, ReceiveJob, Unfinished};
 use crate::entry::entries_size;
 use crate::heard::Knowledge;
 use crate::load::{LoadRequest, Wanted};
@@ -442,7 +443,7 @@ impl Journal {
             }
             self.newest.boot = self.newest.boot.max(write.used_boot.unwrap_or_default());
             if let Some(from) = write.truncate_from {
-                record::encode_truncate(from, payload);
+                record::encode(&Borrowed::Truncate { from }, payload);
                 drained.note(from);
                 drained.last = from.previous();
             }
@@ -453,7 +454,7 @@ impl Journal {
             }
             if let Some(snapshot) = &write.install {
                 let file = file.expect("it was complete when the write was submitted");
-                record::encode_install(file, snapshot, payload);
+                record::encode(&Borrowed::Install { file, snapshot }, payload);
                 drained.base = Some(Base { file, last: snapshot.last, through: snapshot.last });
                 drained.last = snapshot.last.index;
                 self.index.clear();
@@ -461,7 +462,7 @@ impl Journal {
             }
             if let Some(discard) = &write.discard_through {
                 let file = file.expect("it was complete when the write was submitted");
-                record::encode_discard(file, discard, payload);
+                record::encode(&Borrowed::Discard { file, discard }, payload);
                 drained.base = Some(Base { file, last: discard.snapshot.last, through: discard.through });
             }
             let is_closed = write.install.is_some();
@@ -471,7 +472,7 @@ impl Journal {
             }
         }
         if !payload.is_empty() && self.knowledge != Knowledge::default() {
-            record::encode_knowledge(&self.knowledge, payload);
+            record::encode(&Borrowed::Knowledge { knowledge: &self.knowledge }, payload);
         }
         drained
     }

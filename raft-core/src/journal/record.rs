@@ -3,6 +3,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::encode;
@@ -53,7 +54,7 @@ pub enum Record {
 
 /// [`Record`] without owning the entries; the same bytes.
 #[derive(Serialize)]
-enum Borrowed<'a> {
+pub(super) enum Borrowed<'a> {
     Truncate {
         from: Index,
     },
@@ -76,10 +77,6 @@ enum Borrowed<'a> {
     },
 }
 
-pub(super) fn encode_truncate(from: Index, out: &mut Vec<u8>) {
-    encode(&Borrowed::Truncate { from }, out);
-}
-
 pub(super) fn encode_append(entries: &[Entry], out: &mut Vec<u8>) {
     encode(&Borrowed::Append { count: entries.len() }, out);
     for entry in entries {
@@ -96,28 +93,21 @@ pub(super) fn encode_append(entries: &[Entry], out: &mut Vec<u8>) {
     }
 }
 
-pub(super) fn encode_install(file: u64, snapshot: &SnapshotMeta, out: &mut Vec<u8>) {
-    encode(&Borrowed::Install { file, snapshot }, out);
-}
-
-pub(super) fn encode_discard(file: u64, discard: &Discard, out: &mut Vec<u8>) {
-    encode(&Borrowed::Discard { file, discard }, out);
-}
-
-pub(super) fn encode_knowledge(knowledge: &Knowledge, out: &mut Vec<u8>) {
-    encode(&Borrowed::Knowledge { knowledge }, out);
-}
-
-fn encode(record: &impl Serialize, out: &mut Vec<u8>) {
+pub(super) fn encode(record: &impl Serialize, out: &mut Vec<u8>) {
     encode::append(record, out).expect("a vector grows, and the types have only shapes that postcard knows");
 }
 
 /// All records of a payload; none if it holds anything else.
-pub(super) fn decode(mut payload: &[u8]) -> Option<Vec<Record>> {
+pub(super) fn decode(payload: &[u8]) -> Option<Vec<Record>> {
+    decode_as::<Record>(payload)
+}
+
+/// The same for the layout in which a record is a `T`.
+pub(super) fn decode_as<T: DeserializeOwned + Into<Record>>(mut payload: &[u8]) -> Option<Vec<Record>> {
     let mut records = Vec::new();
     while !payload.is_empty() {
-        let (record, rest) = postcard::take_from_bytes(payload).ok()?;
-        records.push(record);
+        let (record, rest) = postcard::take_from_bytes::<T>(payload).ok()?;
+        records.push(record.into());
         payload = rest;
     }
     Some(records)

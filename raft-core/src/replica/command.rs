@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize, Serializer};
 
 pub use super::time::split_stamp;
 use super::{SessionId, SessionRequest};
+use crate::encode::decode_all;
 use crate::types::{Boot, FeatureLevel, Member};
 
 /// The origin of a forwarded command. The replica that forwarded the command recognises it by its origin when
@@ -216,13 +217,6 @@ fn decode_any(bytes: &[u8]) -> Result<ReplicaCommand<'_>, postcard::Error> {
 /// As a slice, they would be written one by one. The result is the same.
 pub(super) fn as_bytes<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_bytes(bytes)
-}
-
-/// Decodes one value, which must take up all of the bytes. Any bytes left over would be a part that this
-/// version does not understand.
-pub(super) fn decode_all<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, postcard::Error> {
-    let (value, rest) = postcard::take_from_bytes(bytes)?;
-    if rest.is_empty() { Ok(value) } else { Err(postcard::Error::DeserializeBadEncoding) }
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use core::fmt;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::command::decode_all;
+use crate::encode::decode_all;
 use crate::snapshot::{Sink, Source, SourceError, read_to_end, read_value, write_value};
 
 /// The first byte of all versions but the first. Few values of version 1 begin with it, so its reader gives up at once.

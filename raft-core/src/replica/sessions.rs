@@ -218,7 +218,7 @@ impl Sessions {
     /// Decodes the bytes of [`encode`](Sessions::encode). None if they are not a table, or break its invariant: two sessions
     /// with the same last use, or one that was used before it was opened.
     pub(super) fn decode(bytes: &[u8], sessions_max: usize, bytes_max: u64) -> Option<Sessions> {
-        let table: Vec<(SessionId, Session)> = super::command::decode_all(bytes).ok()?;
+        let table: Vec<(SessionId, Session)> = crate::encode::decode_all(bytes).ok()?;
         Sessions::from_table(table, sessions_max, bytes_max)
     }
 

@@ -8,33 +8,14 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::Deserialize;
 
-use super::decode_whole;
 use crate::entry::{Entry, Payload};
 use crate::journal::record::Record;
 use crate::membership::{Configuration, MemberSet};
 use crate::snapshot::{Discard, SnapshotMeta};
 use crate::types::{Epoch, FeatureLevel, Index, LogId, Member, Term};
 
-pub(super) fn configuration(bytes: &[u8]) -> Option<Configuration> {
-    decode_whole::<EarlyConfiguration>(bytes).map(Configuration::from)
-}
-
-pub(super) fn snapshot(bytes: &[u8]) -> Option<SnapshotMeta> {
-    decode_whole::<EarlySnapshot>(bytes).map(SnapshotMeta::from)
-}
-
-pub(super) fn records(mut payload: &[u8]) -> Option<Vec<Record>> {
-    let mut records = Vec::new();
-    while !payload.is_empty() {
-        let (record, rest) = postcard::take_from_bytes::<EarlyRecord>(payload).ok()?;
-        records.push(record.into());
-        payload = rest;
-    }
-    Some(records)
-}
-
 #[derive(Deserialize)]
-struct EarlyConfiguration {
+pub(super) struct EarlyConfiguration {
     voters: MemberSet,
     outgoing: MemberSet,
     learners: MemberSet,
@@ -42,7 +23,7 @@ struct EarlyConfiguration {
 }
 
 #[derive(Deserialize)]
-struct EarlySnapshot {
+pub(super) struct EarlySnapshot {
     last: LogId,
     configuration: EarlyConfiguration,
     length: u64,
@@ -50,7 +31,7 @@ struct EarlySnapshot {
 }
 
 #[derive(Deserialize)]
-enum EarlyRecord {
+pub(super) enum EarlyRecord {
     Truncate { from: Index },
     Append { entries: Vec<(Term, Index, EarlyPayload)> },
     Seal,
@@ -60,7 +41,7 @@ enum EarlyRecord {
 
 /// The members of a cluster could not change, so no log has a configuration.
 #[derive(Deserialize)]
-enum EarlyPayload {
+pub(super) enum EarlyPayload {
     Noop,
     Command(Bytes),
 }

@@ -12,7 +12,7 @@ use super::disk::{Disk, Node, SECTOR, config, entry, identity, lived_in, member,
 use crate::entry::{Entry, Payload};
 use crate::error::RestoreError;
 use crate::journal::hard_state::SLOTS;
-use crate::journal::{DiskOp, Files, OnDamage, Recovery, found_anew, initialise, read};
+use crate::journal::{DiskOp, Files, OnDamage, Recovery, found_anew, initialise, read, record};
 use crate::membership::Configuration;
 use crate::types::{ClusterId, FeatureLevel, Index};
 use crate::write::{HardState, Identity, Write};
@@ -432,7 +432,7 @@ fn a_batch_that_does_not_follow_is_damage_and_an_unknown_record_stops_the_node()
         matches!(&error, Some(RestoreError::Damaged { file, offset, .. }) if *file == name && *offset == at)
     );
     payload.clear();
-    crate::journal::record::encode_truncate(Index(70), &mut payload);
+    record::encode(&record::Borrowed::Truncate { from: Index(70) }, &mut payload);
     assert!(matches!(forge(&payload).2, Some(RestoreError::Damaged { .. })));
     for unknown in [&[99][..], &[1], &[1, 1, 1, 1, 77], &[3, 0, 0, 0, 0]] {
         let error = forge(unknown).2;

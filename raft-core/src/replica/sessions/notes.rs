@@ -12,7 +12,7 @@ use bytes::Bytes;
 
 use super::{Session, SessionId, Sessions};
 use crate::collections::inserted;
-use crate::replica::command::decode_all;
+use crate::encode::decode_all;
 
 /// A session, or its response with this sequence.
 pub(super) type Place = (SessionId, Option<u64>);

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::collections::inserted;
-use crate::replica::command::decode_all;
+use crate::encode::decode_all;
 use crate::types::{ClusterId, Index, LogId, Member};
 
 const HEAD: &[u8] = b"h";
