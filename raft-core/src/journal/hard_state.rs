@@ -116,12 +116,15 @@ pub(super) enum Slot {
     Valid(HardStateRecord),
 }
 
+impl Slot {
+    fn record(self) -> Option<HardStateRecord> {
+        if let Slot::Valid(record) = self { Some(record) } else { None }
+    }
+}
+
 /// The record that was written to a slot.
 pub(super) fn written(sector: &[u8], slot: u64) -> Option<HardStateRecord> {
-    match read_slot(sector, 0, slot) {
-        Slot::Valid(record) => Some(record),
-        Slot::Zero | Slot::Damaged | Slot::Unsupported => None,
-    }
+    read_slot(sector, 0, slot).record()
 }
 
 /// Reads one slot of a file.
@@ -171,16 +174,18 @@ pub(super) fn newest(a: Option<&[u8]>, b: Option<&[u8]>) -> Option<HardStateReco
             }
         }
         let sequence = best?;
-        for file in [a, b].into_iter().flatten() {
-            // A damaged sector may claim any sequence from any slot. A valid record is in its own slot.
-            if let Slot::Valid(record) = slot(file, sequence % SLOTS)
-                && record.sequence == sequence
-            {
-                return Some(record);
-            }
+        if let Some(record) = find(a, b, sequence) {
+            return Some(record);
         }
         below = Some(sequence);
     }
+}
+
+/// The record with this sequence, if one of two copies has it intact.
+pub(super) fn find(a: Option<&[u8]>, b: Option<&[u8]>, sequence: u64) -> Option<HardStateRecord> {
+    // A damaged sector may claim any sequence from any slot. A valid record is in its own slot.
+    let mut records = [a, b].into_iter().flatten().filter_map(|file| slot(file, sequence % SLOTS).record());
+    records.find(|record| record.sequence == sequence)
 }
 
 /// Both copies, read for recovery.

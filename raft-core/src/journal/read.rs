@@ -43,19 +43,10 @@ pub fn hard_state_of(a: Option<&[u8]>, b: Option<&[u8]>) -> Option<HardStateReco
 #[must_use]
 pub fn hard_state_since(known: HardStateRecord, a: Option<&[u8]>, b: Option<&[u8]>) -> HardStateRecord {
     let mut newest = known;
-    loop {
-        let next = newest.sequence.wrapping_add(1);
-        let found = [a, b].into_iter().flatten().find_map(|file| {
-            match hard_state::slot(file, next % hard_state::SLOTS) {
-                Slot::Valid(record) => (record.sequence == next).then_some(record),
-                Slot::Zero | Slot::Damaged | Slot::Unsupported => None,
-            }
-        });
-        match found {
-            Some(record) => newest = record,
-            None => return newest,
-        }
+    while let Some(record) = hard_state::find(a, b, newest.sequence.wrapping_add(1)) {
+        newest = record;
     }
+    newest
 }
 
 /// Reads one segment as it grows, each batch once.

@@ -23,15 +23,6 @@ pub(crate) enum LogFile {
     Segment(u64),
 }
 
-impl LogFile {
-    fn name(self) -> String {
-        match self {
-            LogFile::Snapshot(serial) => snapshot::file_name(serial),
-            LogFile::Segment(number) => segment::file_name(number),
-        }
-    }
-}
-
 /// Where a round goes on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Cursor {
@@ -162,7 +153,10 @@ impl DamagedFile {
     /// Its name in the data directory.
     #[must_use]
     pub fn name(&self) -> String {
-        self.file.name()
+        match self.file {
+            LogFile::Snapshot(serial) => snapshot::file_name(serial),
+            LogFile::Segment(number) => segment::file_name(number),
+        }
     }
 }
 

@@ -34,6 +34,13 @@ pub(super) fn numbered(prefix: &str, mut number: u64) -> String {
     String::from_utf8(name).expect("digits are text")
 }
 
+/// The reverse of [`numbered`]. None if no file can have that number.
+pub(super) fn parse_numbered(prefix: &str, name: &str) -> Option<u64> {
+    let digits = name.strip_prefix(prefix)?;
+    let all_digits = digits.len() == 20 && digits.bytes().all(|byte| byte.is_ascii_digit());
+    all_digits.then(|| digits.parse().ok())?.filter(|number| (1..=FILE_NUMBER_MAX).contains(number))
+}
+
 /// Whether nothing was ever written here: files are created full of zeros, and no written sector is all zeros.
 pub(super) fn is_zero(bytes: &[u8]) -> bool {
     let (words, rest) = bytes.as_chunks::<8>();

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::record::{self, Record};
-use super::sector::{self, FILE_NUMBER_MAX, Reader, SECTOR, Sealed, Writer, is_zero, u32_at, u64_at};
+use super::sector::{self, Reader, SECTOR, Sealed, Writer, is_zero, u32_at, u64_at};
 use crate::types::{Index, LogId, Term};
 use crate::write::Identity;
 
@@ -15,7 +15,6 @@ const MAGIC: &[u8; 8] = b"RAFTsegm";
 
 /// A segment's name is this and 20 digits, so that names sort as numbers do.
 pub(super) const PREFIX: &str = "segment-";
-const DIGITS: usize = 20;
 
 /// Copies of the header: one lost sector must not make a segment look as if it had never been begun.
 pub(super) const HEADER_COPIES: usize = 2;
@@ -28,9 +27,7 @@ pub(super) fn file_name(number: u64) -> String {
 
 /// The number in a name that starts with [`PREFIX`].
 pub(super) fn parse_name(name: &str) -> Option<u64> {
-    let digits = name.strip_prefix(PREFIX)?;
-    let all_digits = digits.len() == DIGITS && digits.bytes().all(|byte| byte.is_ascii_digit());
-    all_digits.then(|| digits.parse().ok())?.filter(|number| (1..=FILE_NUMBER_MAX).contains(number))
+    sector::parse_numbered(PREFIX, name)
 }
 
 /// A segment's header. It is written and synced before the first batch that is not a copy.

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::layout::Layout;
-use super::sector::{FILE_NUMBER_MAX, SECTOR, VERSION, identity_digest, u32_at, u64_at};
+use super::sector::{SECTOR, VERSION, identity_digest, u32_at, u64_at};
 use crate::snapshot::SnapshotMeta;
 use crate::write::Identity;
 
@@ -29,7 +29,6 @@ const PART_MAGIC: &[u8; 8] = b"RAFTpart";
 
 /// A snapshot's name is this and 20 digits.
 pub(super) const PREFIX: &str = "snapshot-";
-const DIGITS: usize = 20;
 
 /// Bytes of a block: a checksum of 8, and the body.
 pub(super) const BLOCK: usize = 8 * SECTOR;
@@ -45,9 +44,7 @@ pub(super) fn file_name(serial: u64) -> String {
 
 /// The serial in a name that starts with [`PREFIX`].
 pub(super) fn parse_name(name: &str) -> Option<u64> {
-    let digits = name.strip_prefix(PREFIX)?;
-    let all_digits = digits.len() == DIGITS && digits.bytes().all(|byte| byte.is_ascii_digit());
-    all_digits.then(|| digits.parse().ok())?.filter(|number| (1..=FILE_NUMBER_MAX).contains(number))
+    super::sector::parse_numbered(PREFIX, name)
 }
 
 /// The file of a block. The block's checksum covers it, so that a block in the wrong place is not accepted.
