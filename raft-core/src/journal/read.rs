@@ -5,7 +5,7 @@
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
-use core::fmt::Write as _;
+use core::fmt::{self, Write as _};
 
 use super::found::Found;
 use super::hard_state::{self, HardStateRecord, Slot};
@@ -216,86 +216,75 @@ pub fn durable_log(files: &View<'_>) -> Result<Vec<LogId>, RestoreError> {
 #[inline] // So only a crate that calls it compiles it.
 pub fn dump(files: &View<'_>) -> String {
     let mut out = String::new();
+    dump_files(&mut out, files).expect("a string grows");
+    out
+}
+
+#[inline]
+fn dump_files(out: &mut String, files: &View<'_>) -> fmt::Result {
     let verdict = contents(files);
     if let Ok(contents) = &verdict {
-        line(&mut out, format_args!("identity  {}", describe(contents.identity)));
-        line(&mut out, format_args!("founding  {:?}", contents.founding.voters));
+        writeln!(out, "identity  {}", describe(contents.identity))?;
+        writeln!(out, "founding  {:?}", contents.founding.voters)?;
     }
     for name in HARD_STATE_FILES {
-        dump_hard_state(&mut out, name, files.get(name).copied());
+        dump_hard_state(out, name, files.get(name).copied())?;
     }
     for (name, file) in files.range(segment::PREFIX..).filter(|(name, _)| name.starts_with(segment::PREFIX)) {
-        dump_segment(&mut out, name, file);
+        dump_segment(out, name, file)?;
     }
     match verdict {
         Ok(Contents { damage: None, base, snapshot, entries, last_batch, synced_to, is_torn, .. }) => {
             if let Some((file, snapshot)) = snapshot {
-                line(
-                    &mut out,
-                    format_args!(
-                        "snapshot  {file}, of {}, {} bytes; the log starts after {base}",
-                        snapshot.last, snapshot.length
-                    ),
-                );
+                writeln!(
+                    out,
+                    "snapshot  {file}, of {}, {} bytes; the log starts after {base}",
+                    snapshot.last, snapshot.length
+                )?;
             }
             let torn = if is_torn { ", then a torn batch" } else { "" };
             let entries = entries.len();
-            line(
-                &mut out,
-                format_args!(
-                    "verdict   {entries} entries in {last_batch} batches{torn}; synced to {synced_to}"
-                ),
-            );
+            writeln!(out, "verdict   {entries} entries in {last_batch} batches{torn}; synced to {synced_to}")
         }
-        Ok(Contents { damage: Some(error), .. }) | Err(error) => {
-            line(&mut out, format_args!("verdict   {error}"));
-        }
+        Ok(Contents { damage: Some(error), .. }) | Err(error) => writeln!(out, "verdict   {error}"),
     }
-    out
 }
 
-fn line(out: &mut String, text: core::fmt::Arguments<'_>) {
-    writeln!(out, "{text}").expect("a string grows");
-}
-
-fn dump_hard_state(out: &mut String, name: &str, file: Option<&[u8]>) {
-    let Some(file) = file else { return line(out, format_args!("{name}  missing")) };
+fn dump_hard_state(out: &mut String, name: &str, file: Option<&[u8]>) -> fmt::Result {
+    let Some(file) = file else { return writeln!(out, "{name}  missing") };
     for number in 0..hard_state::SLOTS {
         match hard_state::slot(file, number) {
             Slot::Zero => {}
-            Slot::Damaged => line(out, format_args!("{name}  slot {number}: damaged")),
-            Slot::Unsupported => line(out, format_args!("{name}  slot {number}: of an unknown version")),
+            Slot::Damaged => writeln!(out, "{name}  slot {number}: damaged")?,
+            Slot::Unsupported => writeln!(out, "{name}  slot {number}: of an unknown version")?,
             Slot::Valid(record) => {
                 let HardStateRecord { sequence, boot, hard_state, mark, .. } = record;
                 let vote = hard_state.vote.map_or("nobody".to_string(), |vote| vote.to_string());
                 let abstaining = if hard_state.abstaining { ", abstaining" } else { "" };
-                line(
+                writeln!(
                     out,
-                    format_args!(
-                        "{name}  slot {number}: record {sequence}, boot {boot}, term {}, vote {vote}{abstaining}; \
-                         segment {}, synced to {}",
-                        hard_state.term, mark.segment, mark.synced_to
-                    ),
-                );
+                    "{name}  slot {number}: record {sequence}, boot {boot}, term {}, vote {vote}{abstaining}; \
+                     segment {}, synced to {}",
+                    hard_state.term, mark.segment, mark.synced_to
+                )?;
             }
         }
     }
+    Ok(())
 }
 
-fn dump_segment(out: &mut String, name: &str, file: &[u8]) {
+fn dump_segment(out: &mut String, name: &str, file: &[u8]) -> fmt::Result {
     let header = match segment::read_header(file) {
-        HeaderState::Void => return line(out, format_args!("{name}  void")),
-        HeaderState::Damaged => return line(out, format_args!("{name}  header damaged")),
-        HeaderState::Unsupported(version) => return line(out, format_args!("{name}  version {version}")),
+        HeaderState::Void => return writeln!(out, "{name}  void"),
+        HeaderState::Damaged => return writeln!(out, "{name}  header damaged"),
+        HeaderState::Unsupported(version) => return writeln!(out, "{name}  version {version}"),
         HeaderState::Valid { header, bad_copy } => {
             let copy = bad_copy.map_or(String::new(), |copy| format!(", copy {copy} damaged"));
-            line(
+            writeln!(
                 out,
-                format_args!(
-                    "{name}  after segment {}, from batch {}, synced to {}, {} bytes{copy}",
-                    header.previous, header.first_batch, header.synced_to, header.bytes
-                ),
-            );
+                "{name}  after segment {}, from batch {}, synced to {}, {} bytes{copy}",
+                header.previous, header.first_batch, header.synced_to, header.bytes
+            )?;
             header
         }
     };
@@ -308,56 +297,41 @@ fn dump_segment(out: &mut String, name: &str, file: &[u8]) {
                 let records = Layout::Current.records(payload).or_else(|| Layout::Early.records(payload));
                 let records =
                     records.map_or("unknown records".to_string(), |records| describe_records(&records));
-                line(
-                    out,
-                    format_args!("  {offset:>10}  batch {number}, synced to {}: {records}", batch.synced_to),
-                );
+                writeln!(out, "  {offset:>10}  batch {number}, synced to {}: {records}", batch.synced_to)?;
                 offset += bytes.len();
                 number += 1;
             }
-            Parsed::Torn => return line(out, format_args!("  {offset:>10}  batch {number}: not all there")),
-            Parsed::Damaged { at, what } => return line(out, format_args!("  {at:>10}  {what}")),
+            Parsed::Torn => return writeln!(out, "  {offset:>10}  batch {number}: not all there"),
+            Parsed::Damaged { at, what } => return writeln!(out, "  {at:>10}  {what}"),
             Parsed::Unwritten => {
                 let later = segment::highest_synced_to(file, place, offset);
                 if later > 0 {
-                    line(
-                        out,
-                        format_args!("  {offset:>10}  unwritten, with later batches: synced to {later}"),
-                    );
+                    writeln!(out, "  {offset:>10}  unwritten, with later batches: synced to {later}")?;
                 } else if sector(file, offset).is_some() && !super::sector::is_zero(&file[offset + SECTOR..])
                 {
-                    line(out, format_args!("  {offset:>10}  unwritten, with written sectors after it"));
+                    writeln!(out, "  {offset:>10}  unwritten, with written sectors after it")?;
                 }
-                return;
+                return Ok(());
             }
         }
     }
 }
 
 fn describe_records(records: &[Record]) -> String {
-    let mut out = String::new();
-    for record in records {
-        let separator = if out.is_empty() { "" } else { "; " };
-        let text = match record {
-            Record::Truncate { from } => format!("truncate from {from}"),
-            Record::Append { entries } => match (entries.first(), entries.last()) {
-                (Some(first), Some(last)) => format!("append {} to {}", first.id(), last.id()),
-                _ => "append nothing".to_string(),
-            },
-            Record::Seal => "seal".to_string(),
-            Record::Knowledge { knowledge } => {
-                format!("commit {}, heard {:?}", knowledge.commit, knowledge.heard)
-            }
-            Record::Install { file, snapshot } => format!("install snapshot {file} of {}", snapshot.last),
-            Record::Discard { file, discard } => {
-                format!(
-                    "discard through {} under snapshot {file} of {}",
-                    discard.through, discard.snapshot.last
-                )
-            }
-        };
-        out.push_str(separator);
-        out.push_str(&text);
-    }
-    out
+    let describe = |record: &Record| match record {
+        Record::Truncate { from } => format!("truncate from {from}"),
+        Record::Append { entries } => match (entries.first(), entries.last()) {
+            (Some(first), Some(last)) => format!("append {} to {}", first.id(), last.id()),
+            _ => "append nothing".to_string(),
+        },
+        Record::Seal => "seal".to_string(),
+        Record::Knowledge { knowledge } => {
+            format!("commit {}, heard {:?}", knowledge.commit, knowledge.heard)
+        }
+        Record::Install { file, snapshot } => format!("install snapshot {file} of {}", snapshot.last),
+        Record::Discard { file, discard } => {
+            format!("discard through {} under snapshot {file} of {}", discard.through, discard.snapshot.last)
+        }
+    };
+    records.iter().map(describe).collect::<Vec<_>>().join("; ")
 }
