@@ -1,7 +1,5 @@
 //! Applies committed entries, and answers the clients that wait for them.
 
-use alloc::vec::Vec;
-
 use super::applier::{Applied, Rules};
 use super::command::Origin;
 use super::tickets::{ForwardState, Waiting};
@@ -74,18 +72,10 @@ impl<S: StateMachine> Replica<S> {
 
     /// Ends the forwards that were accepted at this entry's index. If another entry has taken their place, they can never commit.
     fn end_displaced(&mut self, id: LogId) {
-        let displaced: Vec<_> = self.tickets.accepted_at(id.index);
-        for ticket in displaced {
-            let lost = match self.tickets.get(ticket) {
-                Some(Waiting::Forwarded(forwarded)) => forwarded.progress != ForwardState::Accepted(id),
-                Some(
-                    Waiting::Held { .. }
-                    | Waiting::Logged(_)
-                    | Waiting::Reading { .. }
-                    | Waiting::Ready { .. },
-                )
-                | None => false,
-            };
+        for ticket in self.tickets.accepted_at(id.index) {
+            let accepted = ForwardState::Accepted(id);
+            let lost =
+                matches!(self.tickets.get(ticket), Some(Waiting::Forwarded(it)) if it.progress != accepted);
             // Term and index match, but the command is not ours: the leader's answer named a wrong entry.
             self.end(ticket, if lost { Outcome::Lost } else { Outcome::Unknown });
         }

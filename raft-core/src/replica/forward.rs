@@ -129,13 +129,9 @@ impl<S: StateMachine> Replica<S> {
     pub(super) fn handle_forward_answer(&mut self, from: Member, answer: &ForwardAnswer) {
         self.tickets.note_answer(self.now);
         let Some((ticket, forwarded)) = self.tickets.forwarded(answer.request) else { return };
-        if forwarded.to != from {
+        // The answer may be a second one, or to a forward that was never sent.
+        if forwarded.to != from || forwarded.progress != ForwardState::Sent {
             return;
-        }
-        match forwarded.progress {
-            ForwardState::Sent => {}
-            // A second answer, or an answer to a forward that was never sent.
-            ForwardState::Accepted(_) | ForwardState::Queued => return,
         }
         match &answer.outcome {
             ForwardOutcome::Accepted(id) => {

@@ -311,21 +311,11 @@ impl<Q> Tickets<Q> {
 
     /// Changes an open forward in place. Nothing happens if the ticket is not an open forward.
     fn update(&mut self, ticket: Ticket, change: impl FnOnce(&mut Forwarded)) {
-        match self.close(ticket) {
-            Some(Waiting::Forwarded(mut forwarded)) => {
-                change(&mut forwarded);
-                self.insert(ticket, Waiting::Forwarded(forwarded));
-            }
-            Some(
-                other @ (Waiting::Held { .. }
-                | Waiting::Logged(_)
-                | Waiting::Reading { .. }
-                | Waiting::Ready { .. }),
-            ) => {
-                self.insert(ticket, other);
-            }
-            None => {}
+        let Some(mut waiting) = self.close(ticket) else { return };
+        if let Waiting::Forwarded(forwarded) = &mut waiting {
+            change(forwarded);
         }
+        self.insert(ticket, waiting);
     }
 
     pub(super) fn by_log(&self, id: LogId) -> Option<Ticket> {
@@ -339,12 +329,8 @@ impl<Q> Tickets<Q> {
     /// The open forward with this number.
     pub(super) fn forwarded(&self, request: u64) -> Option<(Ticket, &Forwarded)> {
         let ticket = *self.by_request.get(&request)?;
-        match self.open.get(&ticket)? {
-            Waiting::Forwarded(forwarded) => Some((ticket, forwarded)),
-            Waiting::Held { .. } | Waiting::Logged(_) | Waiting::Reading { .. } | Waiting::Ready { .. } => {
-                None
-            }
-        }
+        let Waiting::Forwarded(forwarded) = self.open.get(&ticket)? else { return None };
+        Some((ticket, forwarded))
     }
 
     /// The leader that got a forward is deposed, and has until this moment to say whether it took the command. Returns false if the forward was
@@ -439,12 +425,8 @@ impl<Q> Tickets<Q> {
         if index > applied {
             return None;
         }
-        match self.close(ticket)? {
-            Waiting::Ready { query, basis, .. } => Some((ticket, query, basis)),
-            Waiting::Held { .. } | Waiting::Logged(_) | Waiting::Forwarded(_) | Waiting::Reading { .. } => {
-                None
-            }
-        }
+        let Waiting::Ready { query, basis, .. } = self.close(ticket)? else { return None };
+        Some((ticket, query, basis))
     }
 
     /// Copies of the first queries whose index is at most `applied`. They stay open, and their timers run on.
@@ -461,23 +443,17 @@ impl<Q> Tickets<Q> {
         let is_old =
             |(_, ticket): &&(Index, Ticket)| self.open.get(ticket).and_then(Waiting::timer) < Some(young);
         let ready = ready().skip_while(is_old).chain(ready().take_while(is_old)).take(most);
-        let copy = |(index, ticket): &(Index, Ticket)| match self.open.get(ticket)? {
-            Waiting::Ready { query, .. } => Some((*index, *ticket, query.clone())),
-            Waiting::Held { .. } | Waiting::Logged(_) | Waiting::Forwarded(_) | Waiting::Reading { .. } => {
-                None
-            }
+        let copy = |(index, ticket): &(Index, Ticket)| {
+            let Waiting::Ready { query, .. } = self.open.get(ticket)? else { return None };
+            Some((*index, *ticket, query.clone()))
         };
         ready.filter_map(copy).collect()
     }
 
     /// What a query rests on, if it still waits for its answer.
     pub(super) fn basis_of(&self, ticket: Ticket) -> Option<ReadBasis> {
-        match self.open.get(&ticket)? {
-            Waiting::Ready { basis, .. } => Some(*basis),
-            Waiting::Held { .. } | Waiting::Logged(_) | Waiting::Forwarded(_) | Waiting::Reading { .. } => {
-                None
-            }
-        }
+        let Waiting::Ready { basis, .. } = self.open.get(&ticket)? else { return None };
+        Some(*basis)
     }
 
     /// The moment of the next timer.
