@@ -8,7 +8,7 @@ pub(super) mod dedup;
 
 use bytes::Bytes;
 
-use self::dedup::{Decision, Known, Request};
+use self::dedup::{Known, Request};
 use super::command::{Origin, ReplicaCommand, for_level, session_limit};
 use super::tickets::{ForwardState, Forwarded, Waiting};
 use super::{Outcome, OutcomeOf, Replica, ReplicaAction, StateMachine, Ticket};
@@ -195,18 +195,14 @@ impl<S: StateMachine> Replica<S> {
 
     /// `admitted_after` is how long the request was held. If it was not admitted, and is not decided yet, it is refused.
     pub(super) fn answer_forward(&mut self, request: Request, command: &Bytes, admitted_after: Option<Span>) {
-        let decision = match self.dedup.lookup(request) {
+        let outcome = match self.dedup.lookup(request) {
             Known::Forgotten => return,
             Known::Decided(decision) => decision,
             Known::New => {
                 let Some(decision) = self.decide(request, command, admitted_after) else { return };
-                self.dedup.record(request, decision);
+                self.dedup.record(request, decision.clone());
                 decision
             }
-        };
-        let outcome = match decision {
-            Decision::Accepted(id) => ForwardOutcome::Accepted(id),
-            Decision::Refused(refusal) => ForwardOutcome::Refused(refusal),
         };
         let answer = ForwardAnswer { term: self.raft.term(), request: request.number, outcome };
         let answer = self.envelope(request.from, request.boot, Message::ForwardAnswer(answer));
@@ -220,26 +216,26 @@ impl<S: StateMachine> Replica<S> {
         request: Request,
         command: &Bytes,
         admitted_after: Option<Span>,
-    ) -> Option<Decision> {
+    ) -> Option<ForwardOutcome> {
         if !self.raft.is_leader() || self.raft.term() != request.term {
             // The sender followed this member in that term. If this boot did not lead it, an earlier one did, and may have accepted
             // the request. The term on the disk does not tell: the disk may have been set back.
             let led_before = self.first_led.is_none_or(|first| request.term < first);
-            return if led_before { None } else { Some(Decision::Refused(ForwardRefusal::NotLeader)) };
+            return if led_before { None } else { Some(ForwardOutcome::Refused(ForwardRefusal::NotLeader)) };
         }
         if let Err(refusal) = self.check_forwarded(request, command) {
-            return Some(Decision::Refused(refusal));
+            return Some(ForwardOutcome::Refused(refusal));
         }
-        let Some(held) = admitted_after else { return Some(Decision::Refused(ForwardRefusal::Busy)) };
+        let Some(held) = admitted_after else { return Some(ForwardOutcome::Refused(ForwardRefusal::Busy)) };
         let pace = self.check_pace(Some((request.from, held)));
         let (bytes, command) = (command.len() as u64, for_level(command, self.raft.feature_level()));
         Some(match pace.and_then(|()| self.propose_to_core(self.reading, command)) {
             Ok(id) => {
                 assert!(id.term == request.term, "a forward enters the log only in the term that it names");
                 self.note_accepted(id.index, bytes);
-                Decision::Accepted(id)
+                ForwardOutcome::Accepted(id)
             }
-            Err(refused) => Decision::Refused(match refused {
+            Err(refused) => ForwardOutcome::Refused(match refused {
                 Refused::NotLeader(_) | Refused::LeaderChanged => ForwardRefusal::NotLeader,
                 Refused::TooLarge { .. } => ForwardRefusal::TooLarge,
                 Refused::Busy(_) | Refused::TimedOut | Refused::Membership(_) | Refused::NoSuccessor => {

@@ -15,8 +15,8 @@ use alloc::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::invariant::{Checked, check};
-use crate::message::ForwardRefusal;
-use crate::types::{Boot, LogId, Member, Term};
+use crate::message::ForwardOutcome;
+use crate::types::{Boot, Member, Term};
 
 /// The number of requests that a leader remembers for each peer. A follower has no unanswered request that is older than
 /// this, so a request below the window is a late copy of a finished one.
@@ -25,22 +25,13 @@ pub(in crate::replica) const FORWARD_WINDOW: u64 = 4_096;
 /// The number of peers that a leader remembers in one term. It does not answer other peers. No cluster is that large.
 const FORWARD_PEERS_MAX: usize = 256;
 
-/// The leader's final decision about a request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::replica) enum Decision {
-    /// The command is in the log.
-    Accepted(LogId),
-    /// The command is not in the log, and this request will never put it there.
-    Refused(ForwardRefusal),
-}
-
 /// The leader's record of a request that arrives.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::replica) enum Known {
     /// The first copy in this boot: decide, and record the decision.
     New,
     /// A later copy: repeat the answer.
-    Decided(Decision),
+    Decided(ForwardOutcome),
     /// The record may be discarded already: send no answer.
     Forgotten,
 }
@@ -70,7 +61,7 @@ struct Peer {
     boot: Boot,
     /// Requests below this number are out of the window. Invariant: no decision is stored below it.
     floor: u64,
-    decisions: BTreeMap<u64, Decision>,
+    decisions: BTreeMap<u64, ForwardOutcome>,
 }
 
 impl ForwardDedup {
@@ -89,11 +80,11 @@ impl ForwardDedup {
         if request.number < peer.floor {
             return Known::Forgotten;
         }
-        peer.decisions.get(&request.number).map_or(Known::New, |decision| Known::Decided(*decision))
+        peer.decisions.get(&request.number).cloned().map_or(Known::New, Known::Decided)
     }
 
     /// Records the decision about a request whose lookup returned [`Known::New`].
-    pub(in crate::replica) fn record(&mut self, request: Request, decision: Decision) {
+    pub(in crate::replica) fn record(&mut self, request: Request, decision: ForwardOutcome) {
         assert!(self.lookup(request) == Known::New, "a request is decided once");
         if request.term > self.term {
             self.term = request.term;
@@ -140,8 +131,7 @@ impl ForwardDedup {
             let is_in_window =
                 |number: &u64| number.checked_sub(peer.floor).is_some_and(|place| place < FORWARD_WINDOW);
             check(peer.decisions.keys().all(is_in_window), "each decision is in the window of its peer")?;
-            let is_of_term =
-                |decision: &Decision| !matches!(decision, Decision::Accepted(id) if id.term != self.term);
+            let is_of_term = |decision: &ForwardOutcome| !matches!(decision, ForwardOutcome::Accepted(id) if id.term != self.term);
             check(
                 peer.decisions.values().all(is_of_term),
                 "a forward is accepted in the term that it names",
@@ -154,15 +144,16 @@ impl ForwardDedup {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::{Incarnation, Index, NodeId};
+    use crate::message::ForwardRefusal;
+    use crate::types::{Incarnation, Index, LogId, NodeId};
 
     fn request(term: u64, from: u64, boot: u64, number: u64) -> Request {
         let from = Member { id: NodeId(from), incarnation: Incarnation(1) };
         Request { term: Term(term), from, boot: Boot(boot), number }
     }
 
-    fn accepted(index: u64) -> Decision {
-        Decision::Accepted(LogId { term: Term(5), index: Index(index) })
+    fn accepted(index: u64) -> ForwardOutcome {
+        ForwardOutcome::Accepted(LogId { term: Term(5), index: Index(index) })
     }
 
     #[test]
@@ -170,11 +161,11 @@ mod tests {
         let mut dedup = ForwardDedup::default();
         assert_eq!(dedup.lookup(request(5, 2, 1, 1)), Known::New);
         dedup.record(request(5, 2, 1, 1), accepted(10));
-        dedup.record(request(5, 2, 1, 2), Decision::Refused(ForwardRefusal::Busy));
+        dedup.record(request(5, 2, 1, 2), ForwardOutcome::Refused(ForwardRefusal::Busy));
         assert_eq!(dedup.lookup(request(5, 2, 1, 1)), Known::Decided(accepted(10)));
         assert_eq!(
             dedup.lookup(request(5, 2, 1, 2)),
-            Known::Decided(Decision::Refused(ForwardRefusal::Busy))
+            Known::Decided(ForwardOutcome::Refused(ForwardRefusal::Busy))
         );
         // Another peer's request of the same number is another request.
         assert_eq!(dedup.lookup(request(5, 3, 1, 1)), Known::New);
