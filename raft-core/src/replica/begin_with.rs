@@ -59,7 +59,7 @@ mod tests {
 
     use super::*;
     use crate::journal::{self, Directory, Files, JournalConfig, OnDamage, Recovery};
-    use crate::replica::snapshots::read_content;
+    use crate::replica::snapshots::read_sessions;
     use crate::replica::{ReplicaConfig, found_anew_ahead, replay_directory};
     use crate::snapshot::{Sink, Source, SourceError, read_value, write_value};
     use crate::types::{ClusterId, Epoch, Incarnation, Member, NodeId, Term};
@@ -154,7 +154,7 @@ mod tests {
                 Ok(buffer.len())
             }
         }
-        let error = read_content::<Sum>(&mut Ones, 100, (1, 1)).err().map(|error| error.what);
+        let error = read_sessions(&mut Ones, 100, (1, 1)).err().map(|error| error.what);
         assert_eq!(error.as_deref(), Some("a session table of 18446744073709551615 bytes"));
     }
 }

@@ -9,7 +9,7 @@ use alloc::string::ToString;
 use serde::{Deserialize, Serialize};
 
 pub use self::jobs::{LoadJob, LoadOutcome, RestoreJob, RestoredState, SnapshotJob};
-pub(super) use self::jobs::{read_content, write_content};
+pub(super) use self::jobs::{read_sessions, write_content};
 use super::applier::Rules;
 use super::sessions::Sessions;
 use super::{ActionOf, Outcome, Replica, ReplicaAction, StateMachine, StopReason};

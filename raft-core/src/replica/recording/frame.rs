@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::MAGIC;
+use super::{Ending, MAGIC};
 use crate::snapshot::Sink;
 
 /// The version of the format. It changes with the layout of an image or an event. The opening and the frame
@@ -54,25 +54,13 @@ pub(super) fn body() -> Vec<u8> {
     alloc::vec![0]
 }
 
-/// The next frame in a file's bytes, and the bytes after it.
-pub(super) fn read(bytes: &[u8]) -> Frame<'_> {
-    let Some((length, rest)) = bytes.split_first_chunk::<4>() else { return Frame::Cut };
-    let Some((checksum, rest)) = rest.split_first_chunk::<8>() else { return Frame::Cut };
-    let length = u32::from_le_bytes(*length) as usize;
-    let Some((body, rest)) = rest.split_at_checked(length) else { return Frame::Cut };
-    let [kind, content @ ..] = body else { return Frame::Damaged };
-    match Kind::of(*kind) {
-        Some(kind) if u64::from_le_bytes(*checksum) == xxh3_64(body) => Frame::Whole(kind, content, rest),
-        Some(_) | None => Frame::Damaged,
-    }
-}
-
-/// What is at a place of a file.
-pub(super) enum Frame<'a> {
-    /// A frame with this content, and the bytes after it.
-    Whole(Kind, &'a [u8], &'a [u8]),
-    /// The file ends before the frame does.
-    Cut,
-    /// The bytes are not those that were written.
-    Damaged,
+/// The frame at an offset of a file: its kind, its content, and the offset after it.
+pub(super) fn read(file: &[u8], offset: usize) -> Result<(Kind, &[u8], usize), Ending> {
+    let (length, rest) = file[offset..].split_first_chunk::<4>().ok_or(Ending::Cut)?;
+    let (checksum, rest) = rest.split_first_chunk::<8>().ok_or(Ending::Cut)?;
+    let (body, rest) = rest.split_at_checked(u32::from_le_bytes(*length) as usize).ok_or(Ending::Cut)?;
+    let damaged = Ending::Damaged(offset as u64);
+    let (kind, content) = body.split_first().ok_or(damaged)?;
+    let kind = Kind::of(*kind).filter(|_| u64::from_le_bytes(*checksum) == xxh3_64(body)).ok_or(damaged)?;
+    Ok((kind, content, file.len() - rest.len()))
 }

@@ -5,17 +5,16 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::{fmt, mem};
 
-use serde::de::DeserializeOwned;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::event::Event;
-use super::frame::{self, FORMAT, Frame, Kind, OPENING_BYTES};
+use super::frame::{self, FORMAT, Kind, OPENING_BYTES};
 use super::image::Image;
 use super::player::Player;
 use super::{Head, MAGIC};
 use crate::replica::StateMachine;
-use crate::replica::snapshots::{RestoredState, read_content};
-use crate::snapshot::{Source, SourceError};
+use crate::replica::snapshots::{RestoredState, read_sessions};
+use crate::snapshot::{Source, SourceError, read_value};
 use crate::types::Instant;
 
 /// Reads a recording.
@@ -23,8 +22,8 @@ use crate::types::Instant;
 pub struct Reader<'a> {
     file: &'a [u8],
     format: u32,
-    /// The bytes after the last frame.
-    rest: &'a [u8],
+    /// Where the next frame begins.
+    offset: usize,
     head: Head,
     /// The rest of the present frame of events.
     events: &'a [u8],
@@ -121,7 +120,7 @@ impl<'a> Reader<'a> {
         if file.is_empty() {
             return Err(FormatError::Empty);
         }
-        let Some((opening, rest)) = file.split_first_chunk::<OPENING_BYTES>() else {
+        let Some(opening) = file.first_chunk::<OPENING_BYTES>() else {
             let is_ours = MAGIC.starts_with(file) || file.starts_with(MAGIC);
             return Err(if is_ours { FormatError::NoImage(Ending::Cut) } else { FormatError::Foreign });
         };
@@ -130,13 +129,13 @@ impl<'a> Reader<'a> {
             return Err(FormatError::Foreign);
         }
         let format = format.iter().rev().fold(0, |number, byte| number << 8 | u32::from(*byte));
-        let (head, rest) = read_head(rest)
+        let (head, offset) = read_head(file)
             .map_err(|error| if format == FORMAT { error } else { FormatError::Format(format) })?;
         let (events, now) = (&file[..0], Instant(0));
         Ok(Reader {
             file,
             format,
-            rest,
+            offset,
             head,
             events,
             now,
@@ -181,7 +180,7 @@ impl<'a> Reader<'a> {
             }
         };
         self.image_digest = xxh3_64(image);
-        let image: Image = decode(image).map_err(|what| self.unreadable(&what))?;
+        let image: Image = read_value(&mut Bytes(image)).map_err(|error| self.unreadable(&error.what))?;
         self.session_limits = image.session_limits();
         let content = self.restore(&state).map_err(|error| self.unreadable(&error.what))?;
         Ok(Player::new(image.into_replica(content)))
@@ -228,22 +227,18 @@ impl<'a> Reader<'a> {
     }
 
     fn next_frame(&mut self) -> Result<(Kind, &'a [u8]), Ending> {
-        if self.rest.is_empty() {
+        if self.offset == self.file.len() {
             return Err(Ending::Whole);
         }
-        match frame::read(self.rest) {
-            Frame::Whole(kind, content, rest) => {
-                self.rest = rest;
-                Ok((kind, content))
-            }
-            Frame::Cut => Err(Ending::Cut),
-            Frame::Damaged => Err(Ending::Damaged((self.file.len() - self.rest.len()) as u64)),
-        }
+        let (kind, content, next) = frame::read(self.file, self.offset)?;
+        self.offset = next;
+        Ok((kind, content))
     }
 
     fn restore<S: StateMachine>(&self, state: &[u8]) -> Result<RestoredState<S>, SourceError> {
-        let bytes = state.len() as u64;
-        read_content(&mut Bytes(state), bytes, self.session_limits)
+        let mut source = Bytes(state);
+        let sessions = read_sessions(&mut source, state.len() as u64, self.session_limits)?;
+        Ok(RestoredState { state: S::restore(&mut source)?, sessions })
     }
 
     fn unreadable(&self, what: &(impl fmt::Display + ?Sized)) -> FormatError {
@@ -251,26 +246,16 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// The head in the first frame, and the bytes after it.
-fn read_head(frames: &[u8]) -> Result<(Head, &[u8]), FormatError> {
-    match frame::read(frames) {
-        Frame::Whole(Kind::Head, head, rest) => {
-            Ok((decode(head).map_err(|what| FormatError::Unreadable { head: None, what })?, rest))
-        }
-        Frame::Cut => Err(FormatError::NoImage(Ending::Cut)),
-        Frame::Whole(..) | Frame::Damaged => Err(FormatError::NoImage(Ending::Damaged(OPENING_BYTES as u64))),
-    }
+/// The head in the first frame, and the offset after it.
+fn read_head(file: &[u8]) -> Result<(Head, usize), FormatError> {
+    let (Kind::Head, head, next) = frame::read(file, OPENING_BYTES).map_err(FormatError::NoImage)? else {
+        return Err(FormatError::NoImage(Ending::Damaged(OPENING_BYTES as u64)));
+    };
+    let unreadable = |SourceError { what }| FormatError::Unreadable { head: None, what };
+    Ok((read_value(&mut Bytes(head)).map_err(unreadable)?, next))
 }
 
-fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    match postcard::take_from_bytes(bytes) {
-        Ok((value, [])) => Ok(value),
-        Ok((_, rest)) => Err(format!("{} bytes are left over", rest.len())),
-        Err(error) => Err(format!("{error}")),
-    }
-}
-
-/// The bytes of a state.
+/// A source in memory.
 struct Bytes<'a>(&'a [u8]);
 
 impl Source for Bytes<'_> {

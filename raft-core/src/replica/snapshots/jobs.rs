@@ -99,18 +99,8 @@ pub(in crate::replica) fn write_content(
     state(out);
 }
 
-/// Reads the content of a snapshot with so many bytes.
-pub(in crate::replica) fn read_content<S: StateMachine>(
-    source: &mut dyn Source,
-    bytes: u64,
-    limits: (usize, u64),
-) -> Result<RestoredState<S>, SourceError> {
-    let sessions = read_sessions(source, bytes, limits)?;
-    Ok(RestoredState { state: S::restore(source)?, sessions })
-}
-
-/// Reads the beginning of such a content.
-fn read_sessions(
+/// Reads the beginning of a content with so many bytes.
+pub(in crate::replica) fn read_sessions(
     source: &mut dyn Source,
     bytes: u64,
     (sessions_max, session_bytes_max): (usize, u64),
