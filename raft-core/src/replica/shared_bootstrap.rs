@@ -23,7 +23,7 @@ use crate::write::Restored;
 pub type FirstSnapshot = (u64, SnapshotMeta);
 
 fn first(written: WrittenSnapshot) -> FirstSnapshot {
-    (written.serial(), written.meta().clone())
+    (written.serial, written.snapshot)
 }
 
 /// The epoch that a forced bootstrap begins.

@@ -24,21 +24,12 @@ pub struct SnapshotPlan {
 /// A snapshot that is complete and synced, and so is its directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WrittenSnapshot {
-    pub(in crate::journal) serial: u64,
-    pub(in crate::journal) snapshot: SnapshotMeta,
+    /// The number of its file.
+    pub(crate) serial: u64,
+    pub(crate) snapshot: SnapshotMeta,
 }
 
 impl WrittenSnapshot {
-    /// The snapshot of a recording, whose disk had it.
-    pub(crate) fn recorded(serial: u64, snapshot: SnapshotMeta) -> WrittenSnapshot {
-        WrittenSnapshot { serial, snapshot }
-    }
-
-    /// The number of its file.
-    pub(crate) fn serial(&self) -> u64 {
-        self.serial
-    }
-
     /// The snapshot's metadata.
     #[must_use]
     pub fn meta(&self) -> &SnapshotMeta {

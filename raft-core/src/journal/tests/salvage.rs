@@ -245,7 +245,7 @@ fn a_restart_does_not_take_the_number_of_a_removed_snapshot_again() {
     }
     assert_eq!(node.disk.cache.keys().filter(|name| name.starts_with("snapshot-")).count(), 1);
     let next = write(&mut Node::start(node.disk), log[2].id());
-    assert!(next.serial() > newer.serial());
+    assert!(next.serial > newer.serial);
 }
 
 /// A failed sync has left it in the cache alone, and a record behind the damage has its number.

@@ -7,8 +7,8 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::event::{Event, Further};
-use super::part::Content;
-use super::recorder::{Recorder, freeze};
+use super::part::{Content, State};
+use super::recorder::Recorder;
 use crate::config::{Config, ConfigError};
 use crate::error::{Refused, Violation};
 use crate::journal::{DamagedFile, LogFile, WrittenSnapshot};
@@ -222,7 +222,7 @@ impl<S: StateMachine> Recorder<S> {
 
     /// See [`Replica::handle_snapshot_written`](crate::replica::Replica::handle_snapshot_written).
     pub fn handle_snapshot_written(&mut self, now: Instant, written: &WrittenSnapshot) {
-        self.note(now, || Event::SnapshotWritten(written.serial(), Cow::Borrowed(written.meta())));
+        self.note(now, || Event::SnapshotWritten(written.serial, Cow::Borrowed(written.meta())));
         self.replica.handle_snapshot_written(now, written);
     }
 
@@ -247,7 +247,8 @@ impl<S: StateMachine> Recorder<S> {
     ) {
         if let (Some(recording), Ok(restored)) = (&mut self.recording, &result) {
             recording.hand_over();
-            recording.hand_out(Content::Restored(freeze(&restored.state, &restored.sessions)));
+            let (sessions, image) = (restored.sessions.clone(), restored.state.freeze());
+            recording.hand_out(Content::Restored(State { sessions, image, write: S::write }));
         }
         let what = result.as_ref().err().map(|error| Cow::Borrowed(error.what.as_str()));
         self.note(now, || Event::Restored(job.last, what));

@@ -1,6 +1,7 @@
 //! The calls of a replica's methods.
 
 use alloc::borrow::Cow;
+use alloc::format;
 use core::fmt;
 
 use bytes::Bytes;
@@ -187,17 +188,10 @@ pub struct Checkpoint {
 impl fmt::Display for Checkpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Checkpoint { role, term, vote, last, durable, commit, applied, state, sessions, actions } = self;
-        write!(f, "{role:?} in {term}, vote ")?;
-        match vote {
-            Some(vote) => write!(f, "{vote}")?,
-            None => write!(f, "none")?,
-        }
-        write!(f, ", log to {last}, durable {durable}, commit {commit}, applied {applied}, state ")?;
-        match state {
-            Some(state) => write!(f, "{state:016x}")?,
-            None => write!(f, "without a digest")?,
-        }
-        write!(f, ", sessions {sessions:016x}, actions {actions:016x}")
+        let vote = vote.map_or("none".into(), |vote| format!("{vote}"));
+        let state = state.map_or("without a digest".into(), |state| format!("{state:016x}"));
+        write!(f, "{role:?} in {term}, vote {vote}, log to {last}, durable {durable}, commit {commit}, ")?;
+        write!(f, "applied {applied}, state {state}, sessions {sessions:016x}, actions {actions:016x}")
     }
 }
 

@@ -54,14 +54,10 @@ impl Outputs {
     fn add_ops(&mut self, kind: u8, ops: &[DiskOp]) {
         self.add(kind, &(ops.len() as u64));
         for op in ops {
-            match op {
-                DiskOp::Write { file, offset, bytes } => self.add(1, &(file, offset, xxh3_64(bytes))),
-                DiskOp::Create { .. }
-                | DiskOp::Sync { .. }
-                | DiskOp::Remove { .. }
-                | DiskOp::SyncDirectory => {
-                    self.add(2, op);
-                }
+            if let DiskOp::Write { file, offset, bytes } = op {
+                self.add(1, &(file, offset, xxh3_64(bytes)));
+            } else {
+                self.add(2, op);
             }
         }
     }

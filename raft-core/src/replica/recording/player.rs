@@ -95,7 +95,8 @@ impl<S: StateMachine<Query = ()>> Player<S> {
             Event::CancelChange(id) => drop(replica.cancel_change(now, id)),
             Event::Transfer(to) => drop(replica.transfer_leadership(now, to)),
             Event::SnapshotWritten(serial, meta) => {
-                replica.handle_snapshot_written(now, &WrittenSnapshot::recorded(serial, meta.into_owned()));
+                replica
+                    .handle_snapshot_written(now, &WrittenSnapshot { serial, snapshot: meta.into_owned() });
             }
             Event::SnapshotFailed(what) => replica.handle_snapshot_failed(now, &what),
             Event::Restored(last, what) => {

@@ -11,7 +11,6 @@ use super::outputs::Outputs;
 use super::part::{Content, Part, State};
 use super::{Head, frame};
 use crate::encode;
-use crate::replica::sessions::Sessions;
 use crate::replica::work::{Look, Seen};
 use crate::replica::{ActionOf, Replica, StateMachine};
 use crate::types::{Instant, Span};
@@ -209,10 +208,6 @@ impl<S: StateMachine> Recorder<S> {
             self.recording = None;
         }
     }
-}
-
-pub(super) fn freeze<S: StateMachine>(state: &S, sessions: &Sessions) -> State<S::Image> {
-    State { sessions: sessions.clone(), image: state.freeze(), write: S::write }
 }
 
 impl<I> Recording<I> {
