@@ -75,17 +75,8 @@ pub fn replay_directory<S: StateMachine>(
         Recovery::start(journal, &files, OnDamage::Refuse).map_err(|error| ReplayError(error.to_string()))?;
     perform(&mut files, recovery.ops());
     let (journal, restored) = recovery.finish();
-    replay(&journal, &restored, state, config, &mut |file, offset, bytes| files.read(file, offset, bytes))
-}
+    let read: &mut ReadBytes<'_> = &mut |file, offset, bytes| files.read(file, offset, bytes);
 
-/// The operations of the recovery are performed, and `read` reads the directory.
-fn replay<S: StateMachine>(
-    journal: &Journal,
-    restored: &Restored,
-    state: S,
-    config: &ReplicaConfig,
-    read: &mut ReadBytes<'_>,
-) -> Result<Replayed<S>, ReplayError> {
     let (sessions_max, session_bytes_max) = (config.sessions_max, config.session_bytes_max);
     let snapshot = restored.snapshot().map(|snapshot| snapshot.last);
     let last = snapshot.unwrap_or_default();
@@ -103,7 +94,7 @@ fn replay<S: StateMachine>(
     }
     let mut from = last.index.next();
     while from <= restored.last().index {
-        for entry in load_entries(journal, restored, from, read)? {
+        for entry in load_entries(&journal, &restored, from, read)? {
             commands += u64::from(apply(&mut content, &entry)?);
             from = entry.index.next();
         }
