@@ -280,7 +280,8 @@ impl<S: StateMachine> Replica<S> {
         now: Instant,
         seed: u64,
     ) -> Result<Replica<S>, RestoreError> {
-        let (replica, mut applier) = Replica::with_applier(config, journal, disk, state, now, seed)?;
+        let replica = Replica::without_applier(config, journal, disk, CommandChecks::of::<S>(), now, seed)?;
+        let mut applier = Applier::empty(state, &replica.config, replica.owner());
         if applier.state.store().is_some() {
             let rule = "must be started by Replica::detached";
             return Err(RestoreError::Config(ConfigError { setting: "a state on disk", rule }));
@@ -288,21 +289,6 @@ impl<S: StateMachine> Replica<S> {
         Ok(Replica { glance: applier.glance(), applier: Some(applier), ..replica })
     }
 
-    fn with_applier(
-        config: ReplicaConfig,
-        journal: Journal,
-        disk: Restored,
-        state: S,
-        now: Instant,
-        seed: u64,
-    ) -> Result<(Replica<S>, Applier<S>), RestoreError> {
-        let (replica, sessions) =
-            Replica::without_applier(config, journal, disk, CommandChecks::of::<S>(), now, seed)?;
-        let applier = Applier::new(RestoredState { state, sessions }, LogId::default(), replica.owner());
-        Ok((replica, applier))
-    }
-
-    /// Returns the empty session table too, with which an applier begins.
     fn without_applier(
         config: ReplicaConfig,
         journal: Journal,
@@ -310,12 +296,12 @@ impl<S: StateMachine> Replica<S> {
         checks: CommandChecks,
         now: Instant,
         seed: u64,
-    ) -> Result<(Replica<S>, Sessions), RestoreError> {
+    ) -> Result<Replica<S>, RestoreError> {
         config.validate().map_err(RestoreError::Config)?;
         let raft = Raft::new(config.raft.clone(), disk, now, seed)?;
-        let (term, sessions) = (raft.term(), Sessions::new(config.sessions_max, config.session_bytes_max));
+        let term = raft.term();
         let digests = Digests::new(raft.snapshot_last().index);
-        let replica = Replica {
+        Ok(Replica {
             applier: None,
             backlog: None,
             checks,
@@ -344,8 +330,7 @@ impl<S: StateMachine> Replica<S> {
             is_damaged: false,
             stopped: None,
             config: Arc::new(config),
-        };
-        Ok((replica, sessions))
+        })
     }
 
     /// Takes a message from the network.

@@ -78,6 +78,12 @@ impl<S: StateMachine> Applier<S> {
         Applier { state: content.state, sessions, last, owner, is_in_batch: false }
     }
 
+    /// An applier that has applied nothing.
+    pub(super) fn empty(state: S, config: &ReplicaConfig, owner: Owner) -> Applier<S> {
+        let sessions = Sessions::new(config.sessions_max, config.session_bytes_max);
+        Applier::new(RestoredState { state, sessions }, LogId::default(), owner)
+    }
+
     /// A table that an earlier release of the user's program may have written. A member that applies those entries again stores the
     /// responses in the present version of their type, so this one does too.
     pub(super) fn adopt(mut sessions: Sessions) -> Sessions {

@@ -15,6 +15,7 @@ use core::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::applier::{Applied, Applier, Glance, Rules};
+use super::clients::CommandChecks;
 use super::sessions::Sessions;
 use super::store::{Misfit, StoreError, Stored};
 use super::work::{Done, Task, Work, Worked};
@@ -189,8 +190,10 @@ impl<S: StateMachine> Replica<S> {
         now: Instant,
         seed: u64,
     ) -> Result<(Replica<S>, Applier<S>), DetachError> {
-        let (mut replica, mut applier) =
-            Replica::with_applier(config, journal, disk, state, now, seed).map_err(DetachError::Restore)?;
+        let mut replica =
+            Replica::without_applier(config, journal, disk, CommandChecks::of::<S>(), now, seed)
+                .map_err(DetachError::Restore)?;
+        let mut applier = Applier::empty(state, &replica.config, replica.owner());
         replica.detach(|take| applier.open(take))?;
         Ok((replica, applier))
     }

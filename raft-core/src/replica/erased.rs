@@ -21,17 +21,15 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 use super::applier::{Applied, Glance};
 use super::clients::{CommandChecks, encode_command};
 use super::detached::TakeStore;
-use super::sessions::Sessions;
 use super::store::{Misfit, Owner, StoreError};
 use super::work::{Done, Look, Seen, Task};
 use super::{
-    Applier, Backup, DetachError, LoadJob, Outcome, Replica, ReplicaConfig, RestoredState, StateMachine,
-    Work, Worked,
+    Applier, Backup, DetachError, LoadJob, Outcome, Replica, ReplicaConfig, StateMachine, Work, Worked,
 };
 use crate::error::Refused;
 use crate::journal::{Journal, ReadBytes};
 use crate::snapshot::{Sink, Source, SourceError};
-use crate::types::{Index, Instant, LogId};
+use crate::types::{Index, Instant};
 use crate::write::Restored;
 
 /// Takes the place of any state machine in the type of a detached replica. It has no value, since such a replica has no state.
@@ -73,10 +71,12 @@ impl StateMachine for Erased {
 
 /// A state machine whose replica has not started yet.
 pub struct AnyMachine {
-    into_applier: Box<dyn FnOnce(Sessions, Owner) -> AnyApplier + Send>,
+    into_applier: Box<IntoApplier>,
     checks: CommandChecks,
     is_quick: bool,
 }
+
+type IntoApplier = dyn FnOnce(&ReplicaConfig, Owner) -> AnyApplier + Send;
 
 impl AnyMachine {
     #[must_use]
@@ -84,9 +84,8 @@ impl AnyMachine {
     where
         S: StateMachine<Response: Send, Answer: Send> + Send + 'static,
     {
-        let into_applier = Box::new(|sessions, owner| {
-            AnyApplier(Box::new(Applier::new(RestoredState { state, sessions }, LogId::default(), owner)))
-        });
+        let into_applier: Box<IntoApplier> =
+            Box::new(|config, owner| AnyApplier(Box::new(Applier::empty(state, config, owner))));
         AnyMachine { into_applier, checks: CommandChecks::of::<S>(), is_quick: S::IS_QUICK }
     }
 
@@ -109,9 +108,9 @@ impl AnyMachine {
         now: Instant,
         seed: u64,
     ) -> Result<(Replica<Erased>, AnyApplier), DetachError> {
-        let (mut replica, sessions) = Replica::without_applier(config, journal, disk, self.checks, now, seed)
+        let mut replica = Replica::without_applier(config, journal, disk, self.checks, now, seed)
             .map_err(DetachError::Restore)?;
-        let mut applier = (self.into_applier)(sessions, replica.owner());
+        let mut applier = (self.into_applier)(&replica.config, replica.owner());
         replica.detach(|take| applier.0.open(take))?;
         Ok((replica, applier))
     }
