@@ -75,34 +75,28 @@ impl fmt::Display for StopReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             StopReason::DiskFailed => write!(f, "the disk failed; restart the node to recover from it"),
-            StopReason::Damaged => {
-                write!(
-                    f,
-                    "the disk does not hold what was written to it; restart the node to have it repaired"
-                )
-            }
-            StopReason::SetBack { witness } => {
-                write!(
-                    f,
-                    "the data directory was rolled back to an older state, or another process runs on a copy of it: {witness} has heard \
-                     more of this node than the directory holds; make sure that no other process uses a copy, then restart the node \
-                     to have it repaired; if most directories were restored from copies, they can't repair each other: keep the newest \
-                     one, and force a bootstrap from it (raft-kv recover, or directory::recover)"
-                )
-            }
+            StopReason::Damaged => write!(
+                f,
+                "the disk does not hold what was written to it; restart the node to have it repaired"
+            ),
+            StopReason::SetBack { witness } => write!(
+                f,
+                "the data directory was rolled back to an older state, or another process runs on a copy of it: {witness} has heard \
+                 more of this node than the directory holds; make sure that no other process uses a copy, then restart the node \
+                 to have it repaired; if most directories were restored from copies, they can't repair each other: keep the newest \
+                 one, and force a bootstrap from it (raft-kv recover, or directory::recover)"
+            ),
             StopReason::EpochOver { epoch } => write!(
                 f,
                 "a forced bootstrap has begun epoch {}, without this member; move the data directory aside, since it may have writes \
                  that were lost, and add the server as a new member; a node of many groups keeps its groups: see docs/how-to/multi-raft-operations.md",
                 epoch.0
             ),
-            StopReason::OldVersion { needed } => {
-                write!(
-                    f,
-                    "the cluster uses feature level {}, which this version does not know; start a newer one",
-                    needed.0
-                )
-            }
+            StopReason::OldVersion { needed } => write!(
+                f,
+                "the cluster uses feature level {}, which this version does not know; start a newer one",
+                needed.0
+            ),
             StopReason::Contradicted { ours, theirs } => {
                 let other: &dyn fmt::Display =
                     if ours == theirs { &"another one with the same term and index" } else { theirs };
@@ -113,21 +107,17 @@ impl fmt::Display for StopReason {
                      member or restore the others"
                 )
             }
-            StopReason::Snapshot { what } => {
-                write!(
-                    f,
-                    "the state or its snapshot can't be used ({what}); check the state machine and its disk, then restart the node"
-                )
-            }
+            StopReason::Snapshot { what } => write!(
+                f,
+                "the state or its snapshot can't be used ({what}); check the state machine and its disk, then restart the node"
+            ),
             StopReason::Undecodable { at, what } => {
                 write!(f, "the command of the entry {at} can't be read ({what}); start a version that can")
             }
-            StopReason::Response { at, what } => {
-                write!(
-                    f,
-                    "the response to the entry {at} can't be encoded and read back ({what}); fix its serde"
-                )
-            }
+            StopReason::Response { at, what } => write!(
+                f,
+                "the response to the entry {at} can't be encoded and read back ({what}); fix its serde"
+            ),
             StopReason::Differs { ours, theirs } => write!(
                 f,
                 "the state differs from that of most members (entry/state/sessions: {ours} here, {theirs} there); copy the node's data \
