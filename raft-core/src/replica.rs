@@ -606,16 +606,8 @@ impl<S: StateMachine> Replica<S> {
                     self.end(ticket, Outcome::Refused(refused));
                 }
             }
-            Action::Lost(id) => {
-                if let Some(ticket) = self.tickets.by_log(id) {
-                    self.end(ticket, Outcome::Lost);
-                }
-            }
-            Action::Unknown(id) => {
-                if let Some(ticket) = self.tickets.by_log(id) {
-                    self.end(ticket, Outcome::Unknown);
-                }
-            }
+            Action::Lost(id) => self.end_logged(id, Outcome::Lost),
+            Action::Unknown(id) => self.end_logged(id, Outcome::Unknown),
             Action::ChangeEnded(id, outcome) => {
                 self.out.push_back(ReplicaAction::ChangeEnded(id, outcome));
             }
@@ -631,6 +623,13 @@ impl<S: StateMachine> Replica<S> {
         let waiting = self.tickets.close(ticket).expect("each ticket ends once");
         assert!(waiting.may_end_in(&outcome, self.applied), "a client is told only what is certain");
         self.reply(ticket, outcome);
+    }
+
+    /// Ends the request that has proposed this entry here, if it is open.
+    fn end_logged(&mut self, id: LogId, outcome: OutcomeOf<S>) {
+        if let Some(ticket) = self.tickets.by_log(id) {
+            self.end(ticket, outcome);
+        }
     }
 
     fn reply(&mut self, ticket: Ticket, outcome: OutcomeOf<S>) {

@@ -340,9 +340,7 @@ impl<S: StateMachine> Replica<S> {
         }
         self.note_rest();
         while let Some(entry) = self.backlog.as_mut().and_then(Backlog::pop) {
-            if let Some(ticket) = self.tickets.by_log(entry.id()) {
-                self.end(ticket, Outcome::Unknown);
-            }
+            self.end_logged(entry.id(), Outcome::Unknown);
             self.raft.handle_applied(entry.index);
         }
     }
