@@ -68,7 +68,7 @@ pub(crate) fn open(builder: &Builder, file: Arc<dyn StorageBackend>) -> Result<O
 fn claimed_length(file: &dyn StorageBackend, length: u64) -> Result<u64, StoreError> {
     let header = file.read(0, length.min(32) as usize)?;
     if !header.starts_with(MAGIC) {
-        return Err(StoreError::new("the file is no database of redb; check its path"));
+        return Err(StoreError::new("the file is not a redb database; check its path"));
     }
     if length < PAGE_BYTES {
         return Err(damaged(format_args!("it has only {length} bytes")));
@@ -95,12 +95,12 @@ fn check_end_is_unused(file: &Arc<dyn StorageBackend>, claimed: u64) -> Result<(
 
 /// redb asserts much of what it reads from a file.
 fn without_panic<R>(open: impl FnOnce() -> Result<R, StoreError>) -> Result<R, StoreError> {
-    catch_unwind(AssertUnwindSafe(open)).unwrap_or_else(|_| Err(damaged("redb has panicked at it")))
+    catch_unwind(AssertUnwindSafe(open)).unwrap_or_else(|_| Err(damaged("redb panicked while opening it")))
 }
 
 fn damaged(how: impl std::fmt::Display) -> StoreError {
     StoreError::new(format_args!(
-        "the file is damaged: {how}; move it away, so that the other members send a state, or restore a backup"
+        "the file is damaged: {how}; move it away, so that the other members send a snapshot, or restore a backup"
     ))
 }
 

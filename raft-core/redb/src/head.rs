@@ -67,7 +67,7 @@ pub(crate) fn open(state: &WriteTransaction) -> Result<(Stored, Time), StoreErro
 fn number(head: &impl ReadableTable<&'static str, u64>, key: &str) -> Result<u64, StoreError> {
     head.get(key)?.map(|number| number.value()).ok_or_else(|| {
         StoreError::new(format_args!(
-            "the table {HEAD} lacks `{key}`; remove the store, so that the other members send a state"
+            "the table {HEAD} lacks `{key}`; remove the store, so that the other members send a snapshot"
         ))
     })
 }

@@ -125,7 +125,7 @@ pub trait RedbMachine {
     /// snapshots. You cannot roll back.
     fn import(&self, _state: &WriteTransaction, _snapshot: &mut dyn Source) -> Result<Time, StoreError> {
         Err(StoreError::new(
-            "the snapshot is no copy of redb tables; if a state machine in memory wrote it, implement `RedbMachine::import`",
+            "the snapshot is not a copy of redb tables; if an in-memory state machine wrote it, implement `RedbMachine::import`",
         ))
     }
 }

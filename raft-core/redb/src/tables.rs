@@ -190,7 +190,7 @@ fn decode<'a, V: Value + 'a>(bytes: &'a [u8], table: &dyn Display) -> Result<V::
     let fits = V::fixed_width().is_none_or(|width| width == bytes.len());
     fits.then(|| catch_unwind(AssertUnwindSafe(|| V::from_bytes(bytes))).ok()).flatten().ok_or_else(|| {
         StoreError::new(format_args!(
-            "the copy has {} bytes that are no key or value of the table {table}; all members must encode its types alike",
+            "the copy has {} bytes that are not a valid key or value of the table {table}; all members must encode its types alike",
             bytes.len()
         ))
     })

@@ -47,7 +47,7 @@ impl fmt::Display for FoundedAnew {
         let FoundedAnew { epoch, before, last, known_commit, abstained, ops: _ } = self;
         writeln!(f, "a forced bootstrap begins epoch {}, from what this member has", epoch.0)?;
         if self.has_lost_all() {
-            writeln!(f, "kept: NOTHING, since no state and no beginning of the log is whole")?;
+            writeln!(f, "kept: NOTHING, since no state and no beginning of the log is intact")?;
         } else {
             writeln!(
                 f,
@@ -81,7 +81,7 @@ impl fmt::Display for FoundAnewError {
         f.write_str(match self {
             FoundAnewError::OnlyVoter => "the member is the only voter already: start it",
             FoundAnewError::NoMember => {
-                "the directory is not of a member of the cluster: take the directory of a member"
+                "the directory does not belong to a member of the cluster; use a member's directory"
             }
         })
     }

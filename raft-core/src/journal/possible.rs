@@ -18,9 +18,8 @@ pub fn are_possible(numbers: &[u64]) -> bool {
 
 /// The error for a part of a file that has a number beyond the bound.
 pub(super) fn refusal(file: &str, part: &str) -> RestoreError {
-    let what = alloc::format!(
-        "{part} counts beyond what any disk lives to see; replace this member, or restore a backup"
-    );
+    let what =
+        alloc::format!("{part} holds an impossibly large number; replace this member, or restore a backup");
     RestoreError::Unsupported { file: file.into(), what }
 }
 

@@ -261,7 +261,7 @@ impl<'a> Reader<'a> {
         (self.taken, self.is_at_last_block) = (LENGTH_BYTES, length & LAST_BLOCK != 0);
         if self.is_at_last_block && self.input.read(&mut [0])? > 0 {
             let what = format!(
-                "it goes on after its end at byte {}; give each backup a file of its own",
+                "it has extra data after its end at byte {}; give each backup a file of its own",
                 self.offset
             );
             return Err(SourceError { what });
@@ -277,7 +277,7 @@ impl<'a> Reader<'a> {
         self.offset += count as u64;
         if count < bytes {
             return Err(SourceError {
-                what: format!("it is cut off at byte {}; take another one", self.offset),
+                what: format!("it is cut off at byte {}; use another backup", self.offset),
             });
         }
         Ok(())
@@ -295,7 +295,7 @@ impl<'a> Reader<'a> {
 
     fn damaged(&self) -> SourceError {
         SourceError {
-            what: format!("it is damaged in the block before byte {}; take another one", self.offset),
+            what: format!("it is damaged in the block before byte {}; use another backup", self.offset),
         }
     }
 

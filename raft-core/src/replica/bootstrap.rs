@@ -99,7 +99,7 @@ impl fmt::Display for BootstrapError {
             ),
             BootstrapError::State(what) => f.write_str(what),
             BootstrapError::Disk(what) => {
-                write!(f, "{what}; make room on the disk or mend it, then repeat this")
+                write!(f, "{what}; free up disk space or repair the disk, then try again")
             }
         }
     }
@@ -110,7 +110,7 @@ impl core::error::Error for BootstrapError {}
 impl From<StoreError> for BootstrapError {
     fn from(error: StoreError) -> BootstrapError {
         BootstrapError::State(format!(
-            "the store has failed ({error}); check its disk and its room, then repeat this"
+            "the store has failed ({error}); check its disk and free space, then try again"
         ))
     }
 }
@@ -280,7 +280,7 @@ pub(super) fn check_fit(store: Option<LogId>, restored: &Restored) -> Result<(),
         restored.snapshot().filter(|snapshot| snapshot.length == 0).map(|snapshot| snapshot.last.index);
     let Some(state) = store else {
         let what =
-            "the state of this directory is in a store on disk; give the state machine with that store";
+            "the state of this directory is in a store on disk; pass a state machine that uses that store";
         return checkpoint.map_or(Ok(()), |_| Err(BootstrapError::State(what.into())));
     };
     let mut ids = [restored.base()].into_iter().chain(restored.term_starts().iter().copied());
@@ -354,7 +354,7 @@ pub(super) fn catch_up_from<S: StateMachine>(
 
 fn unusable(what: impl fmt::Display) -> BootstrapError {
     BootstrapError::State(format!(
-        "the log can't be applied ({what}); repeat this with the state machine and the session limits of a start"
+        "the log can't be applied ({what}); try again with the state machine and the session limits that the node normally starts with"
     ))
 }
 

@@ -89,7 +89,7 @@ impl fmt::Display for StopReason {
             StopReason::EpochOver { epoch } => write!(
                 f,
                 "a forced bootstrap has begun epoch {}, without this member; move the data directory aside, since it may have writes \
-                 that were lost, and add the server as a new member; a node of many groups keeps its groups: see docs/how-to/multi-raft-operations.md",
+                 that were lost, and add the server as a new member; a multi-Raft node keeps its groups: see docs/how-to/multi-raft-operations.md",
                 epoch.0
             ),
             StopReason::OldVersion { needed } => write!(
@@ -116,7 +116,7 @@ impl fmt::Display for StopReason {
             }
             StopReason::Response { at, what } => write!(
                 f,
-                "the response to the entry {at} can't be encoded and read back ({what}); fix its serde"
+                "the response to the entry {at} can't be encoded and read back ({what}); fix its serde implementation"
             ),
             StopReason::Differs { ours, theirs } => write!(
                 f,

@@ -123,9 +123,9 @@ fn a_copy_that_fails_or_is_malformed_leaves_the_old_state() {
         (golden_with(b"\x01\0\0\0a", b"\xff\xff\xff\xffa"), "it ends too early"),
         (
             golden_with(b"\x01\0\0\0a", b"\x01\0\0\0\xff"),
-            "1 bytes that are no key or value of the table titles",
+            "1 bytes that are not a valid key or value of the table titles",
         ),
-        (golden_with(b"\x02\0\0\0\x02\x01", b"\x01\0\0\0\x02"), "1 bytes that are no key or value"),
+        (golden_with(b"\x02\0\0\0\x02\x01", b"\x01\0\0\0\x02"), "1 bytes that are not a valid key or value"),
         (golden_with(b"\0", b"\x03"), "the tag 3 is not expected"),
         (golden_with(b"\0", b"\0\0"), "bytes follow its end"),
     ];

@@ -98,7 +98,7 @@ fn a_file_that_lacks_data_or_has_a_wrong_layout_is_refused_and_left_as_it_is() {
         let with = |at: usize, bytes: &[u8]| [&whole[..at], bytes, &whole[at + bytes.len()..]].concat();
         let cases = [
             (Vec::new(), "the file is empty"),
-            (whole[..5].to_vec(), "no database of redb"),
+            (whole[..5].to_vec(), "not a redb database"),
             (whole[..20].to_vec(), "it has only 20 bytes"),
             (whole[..4_096].to_vec(), "it has 4096 of its"),
             (whole[..whole.len() / 3].to_vec(), "lacks data"),

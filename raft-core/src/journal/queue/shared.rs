@@ -103,7 +103,7 @@ fn check_snapshot(home: Home, named: &SnapshotMeta, directory: &dyn Directory) -
     match snapshot::verify(home, directory, Layout::Current) {
         Ok(found) if found == *named => Ok(()),
         Ok(_) => {
-            let what = "it is another snapshot than the table names".into();
+            let what = "it is not the snapshot that the shared log names".into();
             Err(RestoreError::Damaged { file, offset: 0, what })
         }
         Err(unread) => Err(unread.into_damage(file)?.into()),

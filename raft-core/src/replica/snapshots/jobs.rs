@@ -106,7 +106,7 @@ pub(in crate::replica) fn read_sessions(
     (sessions_max, session_bytes_max): (usize, u64),
 ) -> Result<Sessions, SourceError> {
     if bytes == 0 {
-        let what = "it is a checkpoint: the state is in a store on disk, and only that state machine can go on from it";
+        let what = "it is a checkpoint: the state is in a store on disk, and only the state machine of that store can use it";
         return Err(SourceError { what: String::from(what) });
     }
     let mut length = [0; 8];

@@ -57,7 +57,7 @@ impl fmt::Display for Misfit {
             Misfit::Unreadable(what) => write!(
                 f,
                 "the store's notes can't be read ({what}): it must keep each mark atomically with its batch; use the version and the \
-                 session limits that wrote it, or remove the store, so that the other members send a state"
+                 session limits that wrote it, or remove the store, so that the other members send a snapshot"
             ),
             Misfit::Foreign { cluster, member } => write!(
                 f,
