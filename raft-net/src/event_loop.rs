@@ -50,7 +50,8 @@ use crate::transport::{Endpoint, Inbox, Opening};
 
 use applying::{Applying, State};
 pub(crate) use applying::{Stale, StaleAsker};
-use engine::{Engine, Parts};
+pub(crate) use engine::Engine;
+use engine::Parts;
 use gathering::Gathering;
 use network::Network;
 pub(crate) use request::{Proposal, Request};

@@ -21,7 +21,7 @@ use crate::client::{Backend, GRACE};
 use crate::config::NodeConfig;
 use crate::contact::Contact;
 use crate::error::{ChangeError, ProposeError, QueryError, StartError, StopReason, Stopped};
-use crate::event_loop::{self, OpenTransport, Proposal, Request, Stale, StaleAsker};
+use crate::event_loop::{self, Engine, OpenTransport, Proposal, Request, Stale, StaleAsker};
 use crate::positions::Positions;
 use crate::sequence::Sequence;
 use crate::status::NodeStatus;
@@ -188,10 +188,23 @@ impl Handle {
         self.ask(request).await.unwrap_or(Err(ChangeError::Stopped))
     }
 
-    pub(crate) async fn ask<T>(
+    /// Runs a task in the event loop, and returns its result.
+    pub(crate) async fn run<T: Send + 'static>(
         &self,
-        request: impl FnOnce(oneshot::Sender<T>) -> Request,
+        task: impl FnOnce(&mut Engine, raft_core::Instant) -> T + Send + 'static,
     ) -> Result<T, Stopped> {
+        self.ask(|reply| Request::Run(Box::new(|engine, now| _ = reply.send(task(engine, now))))).await
+    }
+
+    /// Queues a task for the event loop, and does not wait until it has run.
+    pub(crate) fn queue(
+        &self,
+        task: impl FnOnce(&mut Engine, raft_core::Instant) + Send + 'static,
+    ) -> Boxed<'_, Result<(), Stopped>> {
+        self.send(Request::Run(Box::new(task)))
+    }
+
+    async fn ask<T>(&self, request: impl FnOnce(oneshot::Sender<T>) -> Request) -> Result<T, Stopped> {
         let (reply, answer) = oneshot::channel();
         self.send(request(reply)).await?;
         answer.await.map_err(|_| Stopped)

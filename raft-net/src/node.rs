@@ -8,18 +8,18 @@ use raft_core::compat::Translate;
 use raft_core::replica::erased::{AnyAnswer, AnyCommand, AnyMachine, AnyQuery, AnyResponse};
 use raft_core::replica::{SessionId, SessionRequest, StateMachine};
 use raft_core::{Advice, ChangeOutcome, Configuration, FeatureLevel, Index, Member, NodeId, Target};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 
 use crate::config::NodeConfig;
 use crate::contact::Contact;
 use crate::directory::FoundingRecord;
 use crate::error::{ChangeError, ProposeError, QueryError, StartError, StopReason, Stopped};
-use crate::event_loop::Request;
+use crate::event_loop::{Engine, Request};
 use crate::handle::Handle;
 use crate::leaders::Leaders;
 use crate::secure::Connection;
 use crate::sequence::Sequence;
-use crate::status::{LogLine, NodeStatus};
+use crate::status::{LogLine, NodeStatus, ScrubFigures};
 use crate::transport::{Noise, Transport};
 
 /// How fresh the answer to a query is.
@@ -310,7 +310,8 @@ where
     /// # Errors
     /// [`ChangeError`]: there is no such change, or it is too late.
     pub async fn cancel_change(&self, newcomer: NodeId) -> Result<(), ChangeError> {
-        self.handle.change(|reply| Request::CancelChange { newcomer, reply }).await
+        let cancelled = self.handle.run(move |engine, now| engine.node.cancel_change(now, newcomer)).await;
+        cancelled.map_err(|Stopped| ChangeError::Stopped)?.map_err(ChangeError::Refused)
     }
 
     /// Raises or lowers the feature level of the cluster, if this node leads, and waits for the end of the
@@ -331,8 +332,12 @@ where
     /// # Errors
     /// The node has stopped.
     pub async fn feature_levels(&self) -> Result<FeatureLevels, Stopped> {
-        let [in_force, known, needed] = self.handle.ask(|reply| Request::FeatureLevels { reply }).await?;
-        Ok(FeatureLevels { in_force, known, needed })
+        let levels = self.handle.run(|engine, _| {
+            let raft = engine.node.replica().raft();
+            let (in_force, needed) = (raft.feature_level(), raft.needed_feature_level());
+            FeatureLevels { in_force, known: engine.known_level, needed }
+        });
+        levels.await
     }
 
     /// Returns advice about a setting that does not fit the delays or sizes that this node has recently observed, if
@@ -344,7 +349,7 @@ where
     /// # Errors
     /// The node has stopped.
     pub async fn advice(&self) -> Result<Option<Advice>, Stopped> {
-        self.handle.ask(|reply| Request::Advice { reply }).await
+        self.handle.run(|engine, _| engine.node.replica().advice()).await
     }
 
     /// Why this node last stopped leading. None if it has not since it started. Only the former leader knows the reason, so ask each
@@ -353,7 +358,7 @@ where
     /// # Errors
     /// The node has stopped.
     pub async fn last_leadership_end(&self) -> Result<Option<raft_core::LeadershipEnd>, Stopped> {
-        self.handle.ask(|reply| Request::LeadershipEnd { reply }).await
+        self.handle.run(|engine, _| engine.node.replica().raft().last_leadership_end()).await
     }
 
     /// Lists the current members, with their public keys and addresses.
@@ -363,7 +368,7 @@ where
     /// # Errors
     /// The node has stopped.
     pub async fn record(&self) -> Result<FoundingRecord, Stopped> {
-        self.handle.ask(|reply| Request::Record { reply }).await
+        self.handle.run(|engine, _| engine.record()).await
     }
 
     /// Hands the leadership over to the given voter, or with `None` to the most suitable voter.
@@ -374,7 +379,8 @@ where
     /// # Errors
     /// Returns a [`ChangeError`], for example if this node is not the leader.
     pub async fn transfer_leadership(&self, to: Option<NodeId>) -> Result<(), ChangeError> {
-        self.handle.change(|reply| Request::Transfer { to, reply }).await
+        let begun = self.handle.run(move |engine, now| engine.node.transfer_leadership(now, to)).await;
+        begun.map_err(|Stopped| ChangeError::Stopped)?.map_err(ChangeError::Refused)
     }
 
     /// Changes the address at which this node reaches a member, for example after a new DNS answer.
@@ -384,7 +390,7 @@ where
     /// # Errors
     /// The node has stopped.
     pub async fn set_address(&self, id: NodeId, address: SocketAddr) -> Result<(), Stopped> {
-        self.handle.send(Request::SetAddress { id, address }).await
+        self.handle.queue(move |engine, _| engine.node.set_address(id, address)).await
     }
 
     /// Tells that the paths lose so many percent of their datagrams by chance, until the node stops. That matters only above 15 %, and
@@ -394,9 +400,7 @@ where
     /// # Errors
     /// The loss is above [`LOSS_PERCENT_MAX`](raft_core::wire::LOSS_PERCENT_MAX).
     pub async fn expect_loss(&self, percent: u8) -> Result<(), raft_core::ConfigError> {
-        let (reply, answer) = oneshot::channel();
-        let _ = self.handle.send(Request::ExpectLoss { percent, reply }).await;
-        answer.await.unwrap_or(Ok(()))
+        self.handle.run(move |engine, _| engine.node.expect_loss(percent)).await.unwrap_or(Ok(()))
     }
 
     /// Scrubs from now on at this rate, with this pause between two rounds, until the node stops. A rate of 0 turns it off.
@@ -408,15 +412,19 @@ where
     /// The node has stopped.
     pub async fn scrub(&self, bytes_per_second: u64, pause: std::time::Duration) -> Result<(), Stopped> {
         let pause = raft_core::Span(crate::clock::micros(pause));
-        self.handle.send(Request::Scrub { bytes_per_second, pause }).await
+        self.handle
+            .queue(move |engine, now| engine.node.scrubber().set_pace(now, bytes_per_second, pause))
+            .await
     }
 
     /// What [scrubbing](Node::scrub) has read and found since the start.
     ///
     /// # Errors
     /// The node has stopped.
-    pub async fn scrubbed(&self) -> Result<crate::ScrubFigures, Stopped> {
-        self.handle.ask(|reply| Request::Scrubbed { reply }).await
+    pub async fn scrubbed(&self) -> Result<ScrubFigures, Stopped> {
+        self.handle
+            .run(|engine, _| ScrubFigures { rounds: engine.node.scrubber().rounds(), ..engine.scrubbed })
+            .await
     }
 
     /// Takes a snapshot at this node now, and compacts the log. Returns the last entry of a snapshot that covers all that was applied
@@ -430,7 +438,7 @@ where
     pub async fn take_snapshot(&self) -> Result<Index, Stopped> {
         let (applied, mut status) = (self.applied(), self.watch_status());
         if status.borrow().raft.snapshot.index < applied {
-            self.handle.send(Request::TakeSnapshot).await?;
+            self.handle.queue(|engine, _| engine.node.replica_mut().take_snapshot()).await?;
         }
         let has_ended = |now: &NodeStatus| now.raft.snapshot.index >= applied || now.stopped.is_some();
         let last = status.wait_for(has_ended).await.map_err(|_| Stopped)?.raft.snapshot.index;
@@ -445,13 +453,13 @@ where
     /// # Errors
     /// The node has stopped.
     pub async fn ignore(&self, id: NodeId) -> Result<(), Stopped> {
-        self.handle.send(Request::Ignore { id }).await
+        self.handle.queue(move |engine, _| engine.node.ignore(id)).await
     }
 
     /// The current status. Waits for the event loop.
     pub async fn fresh_status(&self) -> NodeStatus {
         // A stopped node has published its last status.
-        let _ = self.handle.ask(|reply| Request::Publish { reply }).await;
+        let _ = self.handle.run(Engine::publish).await;
         self.status()
     }
 
@@ -516,18 +524,18 @@ where
 
     /// The peers and the sessions with them. Empty after the node has stopped.
     pub async fn connections(&self) -> Vec<Connection> {
-        self.handle.ask(|reply| Request::Connections { reply }).await.unwrap_or_default()
+        self.handle.run(|engine, _| engine.network.connections()).await.unwrap_or_default()
     }
 
     /// The round trip, the losses, the window and the queue of the link to each peer that this node has talked to. Empty after the node has
     /// stopped.
     pub async fn links(&self) -> Vec<(Member, crate::LinkFigures)> {
-        self.handle.ask(|reply| Request::Links { reply }).await.unwrap_or_default()
+        self.handle.run(|engine, _| engine.node.links().collect()).await.unwrap_or_default()
     }
 
     /// The number of dropped datagrams and messages, by reason. Empty after the node has stopped.
     pub async fn dropped(&self) -> Vec<(&'static str, u64)> {
-        self.handle.ask(|reply| Request::Dropped { reply }).await.unwrap_or_default()
+        self.handle.run(|engine, _| engine.figures().dropped).await.unwrap_or_default()
     }
 
     /// At most `limit` entries of the log from index `from` on, committed or not. Only entries in memory are returned: applied
@@ -536,7 +544,7 @@ where
     /// # Errors
     /// The node has stopped.
     pub async fn log(&self, from: Index, limit: usize) -> Result<Vec<LogLine>, Stopped> {
-        self.handle.ask(|reply| Request::Log { from, limit, reply }).await
+        self.handle.run(move |engine, _| engine.log(from, limit)).await
     }
 
     /// Stops the node gracefully, and returns when its data directory is unlocked.

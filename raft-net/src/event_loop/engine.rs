@@ -53,11 +53,11 @@ pub(super) struct Parts {
 }
 
 /// Gives the node its events, and performs its actions. It decides nothing.
-pub(super) struct Engine {
-    node: Node,
-    network: Network,
+pub(crate) struct Engine {
+    pub(crate) node: Node,
+    pub(crate) network: Network,
     /// The highest feature level that this node knows.
-    known_level: FeatureLevel,
+    pub(crate) known_level: FeatureLevel,
     clock: Clock,
     counters: Counters,
     /// The threads that work on the data directory.
@@ -88,7 +88,7 @@ pub(super) struct Engine {
     dropped: BTreeMap<&'static str, u64>,
     violations: Violations,
     advising: Advising,
-    scrubbed: ScrubFigures,
+    pub(crate) scrubbed: ScrubFigures,
     status: watch::Sender<NodeStatus>,
     published: Instant,
     is_published: bool,

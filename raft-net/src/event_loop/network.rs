@@ -12,7 +12,7 @@ use crate::error::StartError;
 use crate::secure::{Connection, Peer};
 use crate::transport::{Endpoint, Figures, Inbox, Opening};
 
-pub(super) struct Network {
+pub(crate) struct Network {
     state: State,
     /// The members of the last table that the endpoint took.
     peers: BTreeSet<Member>,
@@ -105,7 +105,7 @@ impl Network {
         Ok(())
     }
 
-    pub(super) fn connections(&self) -> Vec<Connection> {
+    pub(crate) fn connections(&self) -> Vec<Connection> {
         match &self.state {
             State::Open(endpoint) => endpoint.connections(),
             State::Closed(_) => Vec::new(),

@@ -1,29 +1,28 @@
 //! The requests of handles to the event loop.
 
-use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use raft_core::replica::erased::{AnyAnswer, AnyCommand, AnyQuery, AnyResponse, Erased};
 use raft_core::replica::{Outcome, OutcomeOf, SessionId, SessionRequest};
-use raft_core::{
-    Advice, ChangeOutcome, Configuration, FeatureLevel, Index, LeadershipEnd, NodeId, Refused, Target,
-};
+use raft_core::{ChangeOutcome, Configuration, FeatureLevel, Refused, Target};
 use raft_node::{Ask, ClientId, Unanswered};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use super::applying::Stale;
-use crate::directory::FoundingRecord;
+use super::engine::Engine;
 use crate::disk::CallReply;
 use crate::error::{ChangeError, ProposeError, QueryError};
-use crate::secure::Connection;
 use crate::sequence::Sequence;
-use crate::status::LogLine;
 
 /// The channel for an answer. Its receiver may be dropped by then, which is not an error.
 type Reply<T> = oneshot::Sender<T>;
 
 /// Makes the members that a cluster should have from those that it has.
 pub(crate) type Edit = Box<dyn FnOnce(&Configuration) -> Target + Send>;
+
+/// What an administrative call does in the event loop, given the current time. Each one is boxed, so commands and queries have
+/// requests of their own.
+type Task = Box<dyn FnOnce(&mut Engine, raft_core::Instant) + Send>;
 
 /// A command of a handle.
 pub(crate) struct Proposal {
@@ -65,74 +64,10 @@ pub(crate) enum Request {
         level: FeatureLevel,
         reply: Reply<Result<ChangeOutcome, ChangeError>>,
     },
-    /// The level in force, the known one and the needed one.
-    FeatureLevels {
-        reply: Reply<[FeatureLevel; 3]>,
-    },
-    Advice {
-        reply: Reply<Option<Advice>>,
-    },
-    LeadershipEnd {
-        reply: Reply<Option<LeadershipEnd>>,
-    },
-    CancelChange {
-        newcomer: NodeId,
-        reply: Reply<Result<(), ChangeError>>,
-    },
-    Transfer {
-        to: Option<NodeId>,
-        reply: Reply<Result<(), ChangeError>>,
-    },
-    Record {
-        reply: Reply<FoundingRecord>,
-    },
-    TakeSnapshot,
-    Ignore {
-        id: NodeId,
-    },
-    SetAddress {
-        id: NodeId,
-        address: SocketAddr,
-    },
-    ExpectLoss {
-        percent: u8,
-        reply: Reply<Result<(), raft_core::ConfigError>>,
-    },
-    Links {
-        reply: Reply<Vec<(raft_core::Member, raft_core::wire::LinkFigures)>>,
-    },
-    /// Sets the pace of the scrubber.
-    Scrub {
-        bytes_per_second: u64,
-        pause: raft_core::Span,
-    },
-    /// Asks what it has done.
-    Scrubbed {
-        reply: Reply<crate::status::ScrubFigures>,
-    },
-    Publish {
-        reply: Reply<()>,
-    },
-    Connections {
-        reply: Reply<Vec<Connection>>,
-    },
-    Dropped {
-        reply: Reply<Vec<(&'static str, u64)>>,
-    },
-    Log {
-        from: Index,
-        limit: usize,
-        reply: Reply<Vec<LogLine>>,
-    },
+    Run(Task),
     Shutdown {
         hands_over: bool,
     },
-}
-
-impl std::fmt::Debug for Request {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Request")
-    }
 }
 
 impl Request {
@@ -144,32 +79,14 @@ impl Request {
             }
             Request::Open { reply } => drop(reply.send(Err(ProposeError::Stopped))),
             Request::Close { reply, .. } => drop(reply.send(Err(ProposeError::Stopped))),
-            Request::Query { reply, .. } => {
-                drop(reply.send(Err(QueryError::Stopped)));
-            }
-            Request::ChangeMembership { reply, .. } | Request::ChangeFeatureLevel { reply, .. } => {
-                drop(reply.send(Err(ChangeError::Stopped)));
-            }
-            Request::CancelChange { reply, .. } => drop(reply.send(Err(ChangeError::Stopped))),
-            Request::Transfer { reply, .. } => drop(reply.send(Err(ChangeError::Stopped))),
             Request::Call { reply, .. } => drop(reply.send(Err(Unanswered::Refused(Refused::Stopped)))),
-            Request::CloseClients(_)
-            | Request::Record { .. }
-            | Request::FeatureLevels { .. }
-            | Request::Advice { .. }
-            | Request::LeadershipEnd { .. }
-            | Request::TakeSnapshot
-            | Request::Ignore { .. }
-            | Request::SetAddress { .. }
-            | Request::ExpectLoss { .. }
-            | Request::Scrub { .. }
-            | Request::Scrubbed { .. }
+            // The callers of these take a closed channel for that answer.
+            Request::Query { .. }
             | Request::Stale(_)
-            | Request::Publish { .. }
-            | Request::Connections { .. }
-            | Request::Links { .. }
-            | Request::Dropped { .. }
-            | Request::Log { .. }
+            | Request::CloseClients(_)
+            | Request::ChangeMembership { .. }
+            | Request::ChangeFeatureLevel { .. }
+            | Request::Run(_)
             | Request::Shutdown { .. } => {}
         }
     }

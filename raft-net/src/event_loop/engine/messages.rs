@@ -94,7 +94,7 @@ impl Engine {
     }
 
     /// The figures of the transport, with the messages that were dropped here.
-    pub(super) fn figures(&self) -> Figures {
+    pub(crate) fn figures(&self) -> Figures {
         let mut figures = self.network.figures();
         figures.dropped.extend(self.dropped.iter().map(|(reason, count)| (*reason, *count)));
         figures

@@ -15,7 +15,7 @@ impl Engine {
         *self.status.borrow().configuration != *self.node.replica().raft().configuration()
     }
 
-    pub(super) fn publish(&mut self, now: Instant) {
+    pub(crate) fn publish(&mut self, now: Instant) {
         self.published = now;
         self.is_published = true;
         let mut raft = self.node.replica().status();

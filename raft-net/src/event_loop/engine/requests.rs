@@ -9,10 +9,9 @@ use raft_node::Ask;
 use super::Engine;
 use crate::clock::micros;
 use crate::directory::{FoundingRecord, MemberRecord};
-use crate::error::ChangeError;
 use crate::event_loop::Stale;
 use crate::event_loop::request::{Caller, Proposal, Request, Waiter};
-use crate::status::{LogLine, ScrubFigures};
+use crate::status::LogLine;
 
 /// The most entries of the log in one answer.
 const LOG_LINES_MAX: usize = 10_000;
@@ -61,54 +60,25 @@ impl Engine {
             Request::ChangeFeatureLevel { level, reply } => {
                 self.callers.insert(self.node.change_feature_level(now, level), Caller::Change(reply));
             }
-            Request::FeatureLevels { reply } => {
-                let raft = self.node.replica().raft();
-                let (in_force, needed) = (raft.feature_level(), raft.needed_feature_level());
-                let _ = reply.send([in_force, self.known_level, needed]);
-            }
-            Request::LeadershipEnd { reply } => {
-                _ = reply.send(self.node.replica().raft().last_leadership_end());
-            }
-            Request::Advice { reply } => drop(reply.send(self.node.replica().advice())),
-            Request::CancelChange { newcomer, reply } => {
-                drop(reply.send(self.node.cancel_change(now, newcomer).map_err(ChangeError::Refused)))
-            }
-            Request::Transfer { to, reply } => {
-                let begun = self.node.transfer_leadership(now, to);
-                drop(reply.send(begun.map_err(ChangeError::Refused)));
-            }
-            Request::Record { reply } => {
-                let raft = self.node.replica().raft();
-                let (Identity { cluster, epoch, .. }, feature_level) =
-                    (raft.identity(), raft.feature_level());
-                let members = self.node.records().into_iter().map(MemberRecord::of_node).collect();
-                drop(reply.send(FoundingRecord { cluster, epoch, feature_level, members }));
-            }
-            Request::TakeSnapshot => self.node.replica_mut().take_snapshot(),
-            Request::Ignore { id } => self.node.ignore(id),
-            Request::SetAddress { id, address } => self.node.set_address(id, address),
-            Request::ExpectLoss { percent, reply } => _ = reply.send(self.node.expect_loss(percent)),
-            Request::Scrub { bytes_per_second, pause } => {
-                self.node.scrubber().set_pace(now, bytes_per_second, pause)
-            }
-            Request::Scrubbed { reply } => {
-                _ = reply.send(ScrubFigures { rounds: self.node.scrubber().rounds(), ..self.scrubbed })
-            }
-            Request::Publish { reply } => {
-                self.publish(now);
-                let _ = reply.send(());
-            }
-            Request::Connections { reply } => drop(reply.send(self.network.connections())),
-            Request::Links { reply } => drop(reply.send(self.node.links().collect())),
-            Request::Dropped { reply } => drop(reply.send(self.figures().dropped)),
-            Request::Log { from, limit, reply } => {
-                let entries = self.node.replica().raft().entries(from.max(Index(1)));
-                drop(reply.send(entries.take(limit.min(LOG_LINES_MAX)).map(LogLine::of).collect()));
-            }
+            Request::Run(task) => task(self, now),
             Request::Stale(stale) => return Some(stale),
             Request::Shutdown { hands_over } => self.node.leave(now, hands_over),
         }
         None
+    }
+
+    /// The cluster and its members, as this node knows them.
+    pub(crate) fn record(&self) -> FoundingRecord {
+        let raft = self.node.replica().raft();
+        let Identity { cluster, epoch, .. } = raft.identity();
+        let members = self.node.records().into_iter().map(MemberRecord::of_node).collect();
+        FoundingRecord { cluster, epoch, feature_level: raft.feature_level(), members }
+    }
+
+    /// At most `limit` entries of the log, beginning at `from`.
+    pub(crate) fn log(&self, from: Index, limit: usize) -> Vec<LogLine> {
+        let entries = self.node.replica().raft().entries(from.max(Index(1)));
+        entries.take(limit.min(LOG_LINES_MAX)).map(LogLine::of).collect()
     }
 
     fn wait(&mut self, ticket: Result<Ticket, Refused>, waiter: Waiter) {
