@@ -278,7 +278,7 @@ impl EventLoop {
         drop(held);
         tracing::info!(%reason, "the node stops");
         refuse_all(&mut requests);
-        engine.close_network();
+        engine.network.close();
         engine.fail_waiters();
         // A thread may hang in a system call for ever. It still holds the directory's lock then.
         let timeout = engine.close_timeout(&reason);
@@ -292,7 +292,8 @@ impl EventLoop {
         if tokio::time::timeout(timeout, applying.close(reason == StopReason::Shutdown)).await.is_err() {
             tracing::warn!("the state machine does not return; it is dropped when it does");
         }
-        engine.end_recording();
+        // The thread of the recording ends only after this.
+        engine.node.replica_mut().end();
         if tokio::time::timeout(timeout, recording.close()).await.is_err() {
             tracing::warn!("the disk of the recording hangs; its last events may be missing");
         }
@@ -305,11 +306,11 @@ impl EventLoop {
         let (mut shutting_down, mut has_left) = (false, false);
         loop {
             self.engine.drain(&self.disk, &self.jobs, &mut self.held);
-            self.engine.follow(&self.recording);
+            self.recording.follow(self.engine.node.replica_mut());
             if let Some(reason) = self.engine.reason() {
                 return reason;
             }
-            if !self.held.is_empty() && !self.engine.is_damaged() {
+            if !self.held.is_empty() && !self.engine.node.replica().is_damaged() {
                 std::mem::take(&mut self.held).into_iter().for_each(|stale| self.ask(stale));
                 continue;
             }
@@ -317,11 +318,11 @@ impl EventLoop {
                 has_left = true;
                 // The successor may need this node's last answer.
                 self.engine.flush();
-                self.engine.close_network();
-                self.engine.seal();
+                self.engine.network.close();
+                self.engine.node.seal();
                 continue;
             }
-            if has_left && self.engine.is_settled() {
+            if has_left && self.engine.node.replica().is_disk_idle() {
                 return StopReason::Shutdown;
             }
             // The state machine comes before the system calls of the transport, since a client waits for it.
@@ -346,7 +347,7 @@ impl EventLoop {
                     Some(done) => self.engine.handle_job(done),
                     None => return StopReason::Broken,
                 },
-                received = poll_fn(|context| self.engine.poll_receive(context, &mut self.inbox)) => {
+                received = poll_fn(|context| self.engine.network.poll_receive(context, &mut self.inbox)) => {
                     if let Err(error) = received {
                         tracing::error!(%error, "the transport has failed");
                         return StopReason::Broken;
@@ -373,7 +374,7 @@ impl EventLoop {
             });
             self.engine.handle_time();
             if has_left {
-                self.engine.seal();
+                self.engine.node.seal();
             }
         }
     }
@@ -403,7 +404,7 @@ impl EventLoop {
     }
 
     fn ask(&mut self, stale: Stale) {
-        if self.engine.is_damaged() {
+        if self.engine.node.replica().is_damaged() {
             match stale.asker {
                 StaleAsker::Call(Inspection::Backup, reply) => _ = reply.send(Err(Unanswered::NoState)),
                 StaleAsker::Query(..) | StaleAsker::Call(..) | StaleAsker::Inspect(..) => {

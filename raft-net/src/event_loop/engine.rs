@@ -32,7 +32,6 @@ use crate::disk::scrubbing::ScrubReport;
 use crate::disk::{Activity, Answer, BatchReport, Disk, JobDone, Jobs};
 use crate::error::{ChangeError, StopReason};
 use crate::positions::Positions;
-use crate::recording::Recording;
 use crate::status::{DiskFigures, NetworkFigures, NodeStatus, ScrubFigures};
 
 /// The shortest time between two publications of the status. A change of role, term, leader or members is published at once.
@@ -234,11 +233,6 @@ impl Engine {
         }
     }
 
-    /// Makes the journal write a record that marks its last batch as durable.
-    pub(super) fn seal(&mut self) {
-        self.node.seal();
-    }
-
     /// Performs all actions of the node. Queries for the state as it is go to `stale`.
     pub(super) fn drain(&mut self, disk: &Disk, jobs: &Jobs, stale: &mut Vec<Stale>) {
         if self.stopped.is_some() || self.node.replica().stopped().is_some() {
@@ -282,16 +276,6 @@ impl Engine {
         if !self.is_published && (self.published.plus(PUBLISH_EVERY) <= now || self.has_other_members()) {
             self.publish(now);
         }
-    }
-
-    /// Begins the next file of the recording if the present one is full. All actions were polled.
-    pub(super) fn follow(&mut self, recording: &Recording) {
-        recording.follow(self.node.replica_mut());
-    }
-
-    /// Ends the recording, so that its thread can end, too.
-    pub(super) fn end_recording(&mut self) {
-        self.node.replica_mut().end();
     }
 
     fn perform(&mut self, now: Instant, action: ActionOf<Erased>, disk: &Disk, jobs: &Jobs) {
@@ -393,11 +377,6 @@ impl Engine {
     /// Says yes once after a shutdown was asked for: when nobody needs this node any more.
     pub(super) fn poll_left(&mut self) -> bool {
         self.node.poll_left(self.clock.now())
-    }
-
-    /// Whether no write is queued or under way.
-    pub(super) fn is_settled(&self) -> bool {
-        self.node.replica().is_disk_idle()
     }
 
     /// Drops the channels of all open requests. A caller that waits for a command gets an unknown outcome. The status shows no

@@ -18,10 +18,6 @@ impl Engine {
         (work.is_some() || is_urgent).then_some(Turn { work, is_urgent })
     }
 
-    pub(in crate::event_loop) fn is_damaged(&self) -> bool {
-        self.node.replica().is_damaged()
-    }
-
     /// Whether the apply queue is full, or long.
     fn is_behind(&self) -> bool {
         let Status { commit, durable, applying, applied, .. } = self.node.replica().status();

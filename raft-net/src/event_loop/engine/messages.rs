@@ -1,7 +1,6 @@
 //! Payloads from and to the transport.
 
 use std::io;
-use std::task::{Context, Poll};
 
 use raft_core::message::{Envelope, Message};
 use raft_core::{Boot, Instant, Member, Violation};
@@ -14,14 +13,6 @@ use crate::status::{Proven, SafetyProof};
 use crate::transport::{Figures, Inbox};
 
 impl Engine {
-    pub(in crate::event_loop) fn poll_receive(
-        &mut self,
-        context: &mut Context<'_>,
-        inbox: &mut Inbox,
-    ) -> Poll<io::Result<()>> {
-        self.network.poll_receive(context, inbox)
-    }
-
     /// Handles all that the transport has put into the inbox, and empties it.
     pub(in crate::event_loop) fn handle_inbox(&mut self, inbox: &mut Inbox) {
         for (from, boot, payload) in inbox.iter_with_boots() {
@@ -128,10 +119,5 @@ impl Engine {
             self.network.send(to, payload);
         }
         self.network.flush();
-    }
-
-    /// Closes the transport, with all that it has not sent yet.
-    pub(in crate::event_loop) fn close_network(&mut self) {
-        self.network.close();
     }
 }
