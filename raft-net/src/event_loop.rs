@@ -38,9 +38,8 @@ use crate::alarm::Alarm;
 use crate::clock::Clock;
 use crate::config::{NodeConfig, RecordConfig};
 use crate::contact::{Contact, peers_of, read_key};
-use crate::counters::Counters;
 use crate::directory::{self, FoundingRecord, MemberRecord, Opened};
-use crate::disk::{self, DataFiles, DataReader, Disk, Jobs};
+use crate::disk::{DataFiles, DataReader, Disk, Jobs};
 use crate::error::{StartError, StopReason};
 use crate::positions::Positions;
 use crate::recording::Recording;
@@ -51,7 +50,6 @@ use crate::transport::{Endpoint, Inbox, Opening};
 use applying::{Applying, State};
 pub(crate) use applying::{Stale, StaleAsker};
 pub(crate) use engine::Engine;
-use engine::Parts;
 use gathering::Gathering;
 use network::Network;
 pub(crate) use request::{Proposal, Request};
@@ -111,7 +109,7 @@ pub(crate) fn start(
     let contact = raft_node::Contact {
         key: key.public().to_string(),
         address: config.addresses.get(&identity.member.id).copied().unwrap_or(config.listen),
-        note: config.note,
+        note: config.note.clone(),
     };
     let (limits, segment_bytes) = (config.disk.limits(), config.journal.segment_bytes);
     let settings = raft_node::Config {
@@ -124,7 +122,7 @@ pub(crate) fn start(
         contact,
         read_key,
         founding: (founding.members.iter().map(MemberRecord::for_node).collect(), founding.epoch),
-        addresses: config.addresses,
+        addresses: config.addresses.clone(),
     };
     let (mut node, table) = raft_node::Node::new(settings, Recorder::new(replica), clock.now());
     if let Some(member) = node.unreachable() {
@@ -142,7 +140,7 @@ pub(crate) fn start(
         peers: peers_of(&table),
         message_bytes_max: config.wire.message_bytes_max,
         key,
-        secrets: config.secrets,
+        secrets: config.secrets.clone(),
         datagram_bytes_max: config.wire.datagram_bytes_max,
         socket_buffer_bytes: config.socket_buffer_bytes,
     };
@@ -155,32 +153,12 @@ pub(crate) fn start(
     let [snapshots, incoming, reads] = jobs.activities();
     let threads = [files.activity(), restoring.activity(), snapshots, incoming, reads];
     let disk = Disk::start(files).map_err(no_thread)?;
-    let space = (limits.reserve_bytes > 0)
-        .then(|| disk::room::watch(config.directory))
-        .transpose()
+    let mut engine = Engine::new(node, network, &config, clock, threads, contacts, Arc::clone(&positions))
         .map_err(no_thread)?;
-    let recording =
-        Recording::start(config.record.map(|record| (record, build)), node.replica_mut(), &applier, clock);
-    positions.applied.store(node.replica().applied());
-    positions.known_commit.store(node.replica().raft().known_commit());
-    let counters = Counters::new(identity.cluster, identity.member.id);
-    if node.replica().raft().standing().abstaining {
-        counters.damaged_at_start();
-    }
-    let state = State::new(applier, Arc::clone(&positions), counters.of_state());
-    let parts = Parts {
-        node,
-        network,
-        known_level: config.replica.raft.feature_level,
-        clock,
-        counters,
-        threads,
-        space,
-        disk_timeouts: config.disk,
-        contacts,
-        positions,
-    };
-    let (engine, status) = Engine::new(parts);
+    let record = config.record.map(|record| (record, build));
+    let recording = Recording::start(record, engine.node.replica_mut(), &applier, clock);
+    let state = State::new(applier, positions, engine.counters.of_state());
+    let status = engine.status.subscribe();
     let span = tracing::info_span!("raft", node = identity.member.id.0);
     let applying = Applying::start(state, is_quick, restoring, span.clone())
         .map_err(|error| StartError::System(format!("no thread for the state machine: {error}")))?;

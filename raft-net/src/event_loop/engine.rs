@@ -7,6 +7,7 @@ mod publishing;
 mod requests;
 
 use std::collections::BTreeMap;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,31 +26,17 @@ use super::request::{Caller, Waiter};
 use super::violations::Violations;
 use super::votes::Votes;
 use crate::clock::{Clock, micros};
-use crate::config::DiskConfig;
+use crate::config::{DiskConfig, NodeConfig};
 use crate::contact::{Contact, peers_of};
 use crate::counters::Counters;
 use crate::disk::scrubbing::ScrubReport;
-use crate::disk::{Activity, Answer, BatchReport, Disk, JobDone, Jobs};
+use crate::disk::{Activity, Answer, BatchReport, Disk, JobDone, Jobs, room};
 use crate::error::{ChangeError, StopReason};
 use crate::positions::Positions;
 use crate::status::{DiskFigures, NetworkFigures, NodeStatus, ScrubFigures};
 
 /// The shortest time between two publications of the status. A change of role, term, leader or members is published at once.
 const PUBLISH_EVERY: Span = Span(10_000);
-
-/// The parts of an engine.
-pub(super) struct Parts {
-    pub(super) node: Node,
-    pub(super) network: Network,
-    pub(super) known_level: FeatureLevel,
-    pub(super) clock: Clock,
-    pub(super) counters: Counters,
-    pub(super) threads: [Activity; 5],
-    pub(super) space: Option<watch::Receiver<Space>>,
-    pub(super) disk_timeouts: DiskConfig,
-    pub(super) contacts: watch::Sender<BTreeMap<Member, Contact>>,
-    pub(super) positions: Arc<Positions>,
-}
 
 /// Gives the node its events, and performs its actions. It decides nothing.
 pub(crate) struct Engine {
@@ -58,7 +45,7 @@ pub(crate) struct Engine {
     /// The highest feature level that this node knows.
     pub(crate) known_level: FeatureLevel,
     clock: Clock,
-    counters: Counters,
+    pub(super) counters: Counters,
     /// The threads that work on the data directory.
     threads: [Activity; 5],
     /// None without a reserve.
@@ -88,7 +75,7 @@ pub(crate) struct Engine {
     violations: Violations,
     advising: Advising,
     pub(crate) scrubbed: ScrubFigures,
-    status: watch::Sender<NodeStatus>,
+    pub(super) status: watch::Sender<NodeStatus>,
     published: Instant,
     is_published: bool,
     stopped: Option<StopReason>,
@@ -97,14 +84,30 @@ pub(crate) struct Engine {
 }
 
 impl Engine {
-    pub(super) fn new(parts: Parts) -> (Engine, watch::Receiver<NodeStatus>) {
-        let Parts { node, network, known_level, clock, counters, threads, space, disk_timeouts, .. } = parts;
+    /// Fails if the thread that watches the free space can't be started.
+    pub(super) fn new(
+        node: Node,
+        network: Network,
+        config: &NodeConfig,
+        clock: Clock,
+        threads: [Activity; 5],
+        contacts: watch::Sender<BTreeMap<Member, Contact>>,
+        positions: Arc<Positions>,
+    ) -> io::Result<Engine> {
+        let has_reserve = config.disk.reserve_bytes > 0;
+        let space = has_reserve.then(|| room::watch(config.directory.clone())).transpose()?;
         let replica = node.replica();
         let raft = replica.status();
         let identity = replica.raft().identity();
         let durable = raft.durable;
+        positions.applied.store(replica.applied());
+        positions.known_commit.store(replica.raft().known_commit());
+        let counters = Counters::new(identity.cluster, identity.member.id);
+        if replica.raft().standing().abstaining {
+            counters.damaged_at_start();
+        }
         let configuration = Arc::new(replica.raft().configuration().clone());
-        let (status, receiver) = watch::channel(NodeStatus {
+        let status = watch::Sender::new(NodeStatus {
             raft,
             configuration,
             cluster: identity.cluster,
@@ -119,17 +122,17 @@ impl Engine {
             is_removed: false,
             stopped: None,
         });
-        let engine = Engine {
+        Ok(Engine {
             node,
             network,
-            known_level,
+            known_level: config.replica.raft.feature_level,
             clock,
             counters,
             threads,
             space,
-            disk_timeouts,
-            contacts: parts.contacts,
-            positions: parts.positions,
+            disk_timeouts: config.disk.clone(),
+            contacts,
+            positions,
             waiters: BTreeMap::new(),
             callers: BTreeMap::new(),
             feeds: BTreeMap::new(),
@@ -151,8 +154,7 @@ impl Engine {
             is_published: false,
             is_closed: false,
             stopped: None,
-        };
-        (engine, receiver)
+        })
     }
 
     /// Handles the end of a batch. After a failure this node sends nothing, not even messages that were ready.
