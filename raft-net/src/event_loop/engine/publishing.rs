@@ -38,32 +38,22 @@ impl Engine {
         for (kind, count) in self.violations.counts() {
             self.counters.violations(kind, count);
         }
-        let safety_broken = self.violations.proofs().to_vec();
         let is_current = self.votes.term == raft.term;
         let votes = |members: &Vec<Member>| if is_current { members.clone() } else { Vec::new() };
-        let (votes_for, votes_against) = (votes(&self.votes.granted), votes(&self.votes.refused));
-        let (elections, disk) = (self.elections, self.disk);
-        let stopped = self.stopped.clone().filter(|_| self.is_closed);
         let present = self.node.replica().raft().configuration();
         self.status.send_modify(|status| {
-            let is_same = *status.configuration == *present;
-            let configuration =
-                if is_same { Arc::clone(&status.configuration) } else { Arc::new(present.clone()) };
-            *status = NodeStatus {
-                raft,
-                configuration,
-                votes_for,
-                votes_against,
-                elections,
-                disk,
-                network,
-                safety_broken,
-                is_removed: self.node.is_removed(),
-                stopped,
-                cluster: status.cluster,
-                epoch: status.epoch,
-                boot: status.boot,
-            };
+            if *status.configuration != *present {
+                status.configuration = Arc::new(present.clone());
+            }
+            status.raft = raft;
+            status.votes_for = votes(&self.votes.granted);
+            status.votes_against = votes(&self.votes.refused);
+            status.elections = self.elections;
+            status.disk = self.disk;
+            status.network = network;
+            status.safety_broken = self.violations.proofs().to_vec();
+            status.is_removed = self.node.is_removed();
+            status.stopped = self.stopped.clone().filter(|_| self.is_closed);
             if status.stopped.is_some() {
                 end_office(status);
             }
