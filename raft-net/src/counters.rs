@@ -20,33 +20,46 @@ use crate::status::{NodeStatus, ScrubFigures};
 /// Their series begin at 0. A rate would miss the first requests of one that begins with them.
 const OUTCOMES: [&str; 8] = ["done", "opened", "closed", "answered", "lost", "unknown", "refused", "expired"];
 
+/// Reads the value of a metric from a status.
+type Reading = fn(&NodeStatus) -> u64;
+
+/// The gauges that show a value of the status.
+const GAUGES: [(&str, Reading); 8] = [
+    ("raft_term", |status| status.raft.term.0),
+    ("raft_commit_index", |status| status.raft.commit.0),
+    ("raft_applied_index", |status| status.raft.applied.0),
+    ("raft_is_leader", |status| (status.raft.role == RoleName::Leader).into()),
+    ("raft_has_leader", |status| status.raft.leader.is_some().into()),
+    ("raft_abstaining", |status| status.raft.abstaining.into()),
+    ("raft_safety_broken", |status| (!status.safety_broken.is_empty()).into()),
+    ("raft_disk_low", |status| status.disk.is_low.into()),
+];
+
+/// The counters that follow a value of the status.
+const TOTALS: [(&str, Reading); 10] = [
+    ("raft_snapshots_written_total", |status| status.disk.snapshots),
+    ("raft_elections_total", |status| status.elections),
+    ("raft_disk_batches_total", |status| status.disk.batches),
+    ("raft_disk_syncs_total", |status| status.disk.syncs),
+    ("raft_disk_bytes_total", |status| status.disk.bytes),
+    ("raft_disk_entries_total", |status| status.disk.entries),
+    ("raft_datagrams_in_total", |status| status.network.datagrams_in),
+    ("raft_datagrams_out_total", |status| status.network.datagrams_out),
+    ("raft_datagrams_unsent_total", |status| status.network.datagrams_unsent),
+    ("raft_receive_errors_total", |status| status.network.receive_errors),
+];
+
 /// The handles of the metrics, stored so that each is looked up only once.
 pub(crate) struct Counters {
     labels: Labels,
+    gauges: [(Gauge, Reading); GAUGES.len()],
+    totals: [(Total, Reading); TOTALS.len()],
     proposal_seconds: Histogram,
-    snapshots_written: Total,
     snapshot_bytes_sent: Counter,
-    term: Gauge,
-    commit: Gauge,
-    applied: Gauge,
-    is_leader: Gauge,
-    has_leader: Gauge,
-    abstaining: Gauge,
-    safety_broken: Gauge,
-    disk_low: Gauge,
-    elections: Total,
-    batches: Total,
-    syncs: Total,
-    bytes: Total,
-    entries: Total,
     scrubbed_bytes: Total,
     damaged_files: Total,
     batch_seconds: Histogram,
     sync_seconds: Histogram,
-    datagrams_in: Total,
-    datagrams_out: Total,
-    datagrams_unsent: Total,
-    receive_errors: Total,
     outcomes: BTreeMap<&'static str, Counter>,
     dropped: BTreeMap<&'static str, Total>,
     violations: BTreeMap<&'static str, Total>,
@@ -139,30 +152,14 @@ impl Counters {
         descriptions::describe();
         let labels = Labels::new(cluster, id);
         let mut counters = Counters {
+            gauges: GAUGES.map(|(name, read)| (gauge!(name, labels.common()), read)),
+            totals: TOTALS.map(|(name, read)| (Total::new(counter!(name, labels.common())), read)),
             proposal_seconds: histogram!("raft_proposal_seconds", labels.common()),
-            snapshots_written: Total::new(counter!("raft_snapshots_written_total", labels.common())),
             snapshot_bytes_sent: counter!("raft_snapshot_sent_bytes_total", labels.common()),
-            term: gauge!("raft_term", labels.common()),
-            commit: gauge!("raft_commit_index", labels.common()),
-            applied: gauge!("raft_applied_index", labels.common()),
-            is_leader: gauge!("raft_is_leader", labels.common()),
-            has_leader: gauge!("raft_has_leader", labels.common()),
-            abstaining: gauge!("raft_abstaining", labels.common()),
-            safety_broken: gauge!("raft_safety_broken", labels.common()),
-            disk_low: gauge!("raft_disk_low", labels.common()),
-            elections: Total::new(counter!("raft_elections_total", labels.common())),
-            batches: Total::new(counter!("raft_disk_batches_total", labels.common())),
-            syncs: Total::new(counter!("raft_disk_syncs_total", labels.common())),
-            bytes: Total::new(counter!("raft_disk_bytes_total", labels.common())),
-            entries: Total::new(counter!("raft_disk_entries_total", labels.common())),
             scrubbed_bytes: Total::new(counter!("raft_disk_scrubbed_bytes_total", labels.common())),
             damaged_files: Total::new(counter!("raft_disk_damaged_files_total", labels.common())),
             batch_seconds: histogram!("raft_disk_batch_seconds", labels.common()),
             sync_seconds: histogram!("raft_disk_sync_seconds", labels.common()),
-            datagrams_in: Total::new(counter!("raft_datagrams_in_total", labels.common())),
-            datagrams_out: Total::new(counter!("raft_datagrams_out_total", labels.common())),
-            datagrams_unsent: Total::new(counter!("raft_datagrams_unsent_total", labels.common())),
-            receive_errors: Total::new(counter!("raft_receive_errors_total", labels.common())),
             outcomes: BTreeMap::new(),
             dropped: BTreeMap::new(),
             violations: BTreeMap::new(),
@@ -223,22 +220,14 @@ impl Counters {
 
     /// Sets how many datagrams and messages were dropped for a reason.
     pub(crate) fn dropped(&mut self, reason: &'static str, total: u64) {
-        let labels = || self.labels.with("reason", reason);
-        let counter = self
-            .dropped
-            .entry(reason)
-            .or_insert_with(|| Total::new(counter!("raft_dropped_total", labels())));
-        counter.set(total);
+        let register = || Total::new(counter!("raft_dropped_total", self.labels.with("reason", reason)));
+        self.dropped.entry(reason).or_insert_with(register).set(total);
     }
 
     /// Sets how many violations of a kind there were.
     pub(crate) fn violations(&mut self, kind: &'static str, total: u64) {
-        let labels = || self.labels.with("kind", kind);
-        let counter = self
-            .violations
-            .entry(kind)
-            .or_insert_with(|| Total::new(counter!("raft_violations_total", labels())));
-        counter.set(total);
+        let register = || Total::new(counter!("raft_violations_total", self.labels.with("kind", kind)));
+        self.violations.entry(kind).or_insert_with(register).set(total);
     }
 
     /// Sets the figures of all links. Of two members with one number, the later one counts. A former peer has zeros.
@@ -267,15 +256,9 @@ impl Counters {
 
     /// Copies the figures of a status to the metrics.
     pub(crate) fn publish(&mut self, status: &NodeStatus) {
-        self.term.set(status.raft.term.0 as f64);
-        self.commit.set(status.raft.commit.0 as f64);
-        self.applied.set(status.raft.applied.0 as f64);
-        self.is_leader.set(if status.raft.role == RoleName::Leader { 1.0 } else { 0.0 });
-        self.has_leader.set(u8::from(status.raft.leader.is_some()));
-        self.abstaining.set(u8::from(status.raft.abstaining));
+        self.gauges.iter().for_each(|(gauge, read)| gauge.set(read(status) as f64));
+        self.totals.iter_mut().for_each(|(total, read)| total.set(read(status)));
         self.publish_members(&status.configuration);
-        self.safety_broken.set(if status.safety_broken.is_empty() { 0.0 } else { 1.0 });
-        self.disk_low.set(if status.disk.is_low { 1.0 } else { 0.0 });
         for (id, link) in &self.links {
             let matched = status
                 .raft
@@ -288,15 +271,5 @@ impl Counters {
             link.lag
                 .set(matched.map_or(0, |matched| status.raft.last.index.0.saturating_sub(matched.0)) as f64);
         }
-        self.snapshots_written.set(status.disk.snapshots);
-        self.elections.set(status.elections);
-        self.batches.set(status.disk.batches);
-        self.syncs.set(status.disk.syncs);
-        self.bytes.set(status.disk.bytes);
-        self.entries.set(status.disk.entries);
-        self.datagrams_in.set(status.network.datagrams_in);
-        self.datagrams_out.set(status.network.datagrams_out);
-        self.datagrams_unsent.set(status.network.datagrams_unsent);
-        self.receive_errors.set(status.network.receive_errors);
     }
 }
