@@ -80,44 +80,18 @@ impl Jobs {
         let mut files = journal.for_another_thread("raft-snapshots")?;
         let mut incoming_files = journal.for_another_thread(INCOMING)?;
         let activities = [files.activity(), incoming_files.activity(), reader.activity()];
-        let (snapshots, to_write) = mpsc::channel();
-        let (incoming, to_receive) = mpsc::channel();
-        let (reads, to_read) = mpsc::channel();
         let (outbox, done) = answers::unbounded_channel();
-        let (written, received) = (outbox.clone(), outbox.clone());
-        thread::Builder::new().name(String::from("raft-snapshots")).spawn(move || {
-            let _alarm = Alarm(written.clone());
-            while let Ok(job) = to_write.recv() {
-                let done = write(&mut files, &job, kept);
-                files.close_synced();
-                if written.send(done).is_err() {
-                    break;
-                }
-            }
-            // Release the lock before the channel closes: when it is closed, the directory can be opened again.
-            drop(files);
-            drop(written);
+        let snapshots = spawn("raft-snapshots", outbox.clone(), move |job| {
+            let done = write(&mut files, &job, kept);
+            files.close_synced();
+            Some(done)
         })?;
-        thread::Builder::new().name(String::from(INCOMING)).spawn(move || {
-            let _alarm = Alarm(received.clone());
-            while let Ok(job) = to_receive.recv() {
-                let done = receive(&mut incoming_files, &job);
-                incoming_files.close_synced();
-                if received.send(done).is_err() {
-                    break;
-                }
-            }
-            drop(incoming_files);
-            drop(received);
+        let incoming = spawn(INCOMING, outbox.clone(), move |job| {
+            let done = receive(&mut incoming_files, &job);
+            incoming_files.close_synced();
+            Some(done)
         })?;
-        thread::Builder::new().name(String::from("raft-reads")).spawn(move || {
-            let _alarm = Alarm(outbox.clone());
-            while let Ok(job) = to_read.recv() {
-                if read(&reader, job).is_some_and(|done| outbox.send(done).is_err()) {
-                    return;
-                }
-            }
-        })?;
+        let reads = spawn("raft-reads", outbox, move |job| read(&reader, job))?;
         Ok(Jobs { snapshots, incoming, reads, done, activities })
     }
 
@@ -167,6 +141,22 @@ impl Jobs {
         drop((snapshots, incoming, reads));
         while done.recv().await.is_some() {}
     }
+}
+
+/// Starts a thread that performs jobs and reports their results, until one of its two channels is closed.
+fn spawn<J: Send + 'static>(
+    name: &str,
+    outbox: answers::UnboundedSender<JobDone>,
+    perform: impl FnMut(J) -> Option<JobDone> + Send + 'static,
+) -> io::Result<mpsc::Sender<J>> {
+    let (jobs, inbox) = mpsc::channel();
+    thread::Builder::new().name(String::from(name)).spawn(move || {
+        let alarm = Alarm(outbox);
+        // This statement consumes `perform`, and so releases the directory's lock before the outbox closes. When it is closed,
+        // the directory can be opened again.
+        let _ = inbox.iter().filter_map(perform).try_for_each(|done| alarm.0.send(done).ok());
+    })?;
+    Ok(jobs)
 }
 
 /// Why a snapshot's file was not written.
