@@ -305,11 +305,8 @@ fn initialise(
     }
     write_twice(directory, MEMBERS, record.to_string().as_bytes())?;
     let identity = Identity { cluster: record.cluster, epoch: record.epoch, member };
-    let mut files = DataFiles::new(directory.to_path_buf(), lock, Faults::default())
-        .map_err(|error| failed(directory, "open", error))?;
-    disk::perform(&mut files, &journal::initialise(identity, configuration))
-        .map(|_| ())
-        .map_err(|what| failed(directory, "initialise", io::Error::other(what)))
+    let mut files = DataFiles::new(directory, lock, Faults::default())?;
+    perform_ops(&mut files, &journal::initialise(identity, configuration), "initialise")
 }
 
 /// Creates the data directories of all members of a new cluster, on one machine.
@@ -394,10 +391,8 @@ pub(crate) fn open(config: &NodeConfig, translate: Option<Translate>) -> Result<
         inspect(directory, &config.journal, config.on_damage, translate, |member, founding| {
             check(config, member, founding)
         })?;
-    let mut files = DataFiles::new(directory.to_path_buf(), lock, config.disk.faults.clone())
-        .map_err(|error| failed(directory, "open", error))?;
-    disk::perform(&mut files, recovery.ops())
-        .map_err(|what| failed(directory, "recover", io::Error::other(what)))?;
+    let mut files = DataFiles::new(directory, lock, config.disk.faults.clone())?;
+    perform_ops(&mut files, recovery.ops(), "recover")?;
     let own = (recovery.identity().member, &key);
     if migration::is_early(directory) {
         migration::finish(directory, own, &founding)?;
@@ -588,6 +583,12 @@ fn write_file(directory: &Path, name: &str, bytes: &[u8]) -> Result<(), Director
         File::open(directory)?.sync_all()
     };
     write().map_err(|error| failed(&path, "write", error))
+}
+
+/// Performs operations of the journal. `doing` names their purpose in an error.
+fn perform_ops(files: &mut DataFiles, ops: &[DiskOp], doing: &'static str) -> Result<(), DirectoryError> {
+    disk::perform(files, ops).map_err(|what| failed(files.directory(), doing, io::Error::other(what)))?;
+    Ok(())
 }
 
 fn random() -> Result<u64, DirectoryError> {

@@ -239,8 +239,7 @@ impl Survivor {
         }
         let lock = lock::take_to_plan(directory)?;
         let (reader, (member, _), founding) = identify(directory, check)?;
-        let files = DataFiles::new(directory.to_path_buf(), lock, faults)
-            .map_err(|error| failed(directory, "open", error))?;
+        let files = DataFiles::new(directory, lock, faults)?;
         Ok(Survivor {
             directory: directory.to_path_buf(),
             member,

@@ -99,10 +99,8 @@ fn begin(
     if !is_marked() && exists(directory, PRIVATE_KEY) {
         return Err(DirectoryError::NotEmpty(directory.to_path_buf()));
     }
-    let mut files = DataFiles::new(directory.to_path_buf(), lock, Faults::default())
-        .map_err(|error| failed(directory, "open", error))?;
-    disk::perform(&mut files, &Unfinished::Restore.begin())
-        .map_err(|what| failed(directory, "initialise", io::Error::other(what)))?;
+    let mut files = DataFiles::new(directory, lock, Faults::default())?;
+    perform_ops(&mut files, &Unfinished::Restore.begin(), "initialise")?;
     if !read::is_initialised(directory)? {
         let member = MemberRecord { address, ..write_new_key(directory, id)? };
         let founding = FoundingRecord::new(vec![member]).map_err(DirectoryError::Founding)?;
@@ -131,12 +129,10 @@ fn open_marked(
     config: &JournalConfig,
     faults: Faults,
 ) -> Result<(DataFiles, Journal, Restored), DirectoryError> {
-    let mut files = DataFiles::new(directory.to_path_buf(), lock::take(directory)?, faults)
-        .map_err(|error| failed(directory, "open", error))?;
+    let mut files = DataFiles::new(directory, lock::take(directory)?, faults)?;
     let recovery = Recovery::for_restore(config.clone(), &read::journal(directory)?.0)
         .map_err(|error| DirectoryError::Restore { directory: directory.to_path_buf(), error })?;
-    disk::perform(&mut files, recovery.ops())
-        .map_err(|what| failed(directory, "write the state", io::Error::other(what)))?;
+    perform_ops(&mut files, recovery.ops(), "write the state")?;
     let (journal, restored) = recovery.finish();
     Ok((files, journal, restored))
 }

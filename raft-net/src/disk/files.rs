@@ -17,6 +17,7 @@ use rustix::io::Errno;
 use super::inventory::{Inventory, check_same};
 use super::lock::Lock;
 use super::{Activity, Faults, descriptors, removal};
+use crate::error::{DirectoryError, failed};
 
 /// The most synced files that stay open. Files that are not synced yet always stay open. A batch uses two hard-state files and
 /// one or two segments.
@@ -68,13 +69,14 @@ struct Shared {
 }
 
 impl DataFiles {
-    pub(crate) fn new(path: PathBuf, lock: Lock, faults: Faults) -> io::Result<DataFiles> {
-        let directory = File::open(&path)?;
-        let inventory = Inventory::take(&path)?;
+    pub(crate) fn new(path: &Path, lock: Lock, faults: Faults) -> Result<DataFiles, DirectoryError> {
+        let unopened = |error| failed(path, "open", error);
+        let directory = File::open(path).map_err(unopened)?;
+        let inventory = Inventory::take(path).map_err(unopened)?;
         let shared = Arc::new(Shared { closed: AtomicBool::new(false), inventory, _lock: lock });
         let activity = Activity::new("raft-journal");
         Ok(DataFiles {
-            path,
+            path: path.to_path_buf(),
             directory,
             open: BTreeMap::new(),
             writes_zeros: true,
@@ -145,7 +147,7 @@ impl DataFiles {
             DiskOp::Create { file, .. } | DiskOp::Write { file, .. } | DiskOp::Sync { file } => Some(file),
             DiskOp::Remove { .. } | DiskOp::SyncDirectory => None,
         };
-        match (self.try_perform(op), grows) {
+        match (self.activity.clone().during(|| self.perform_now(op)), grows) {
             (Ok(()), _) => Ok(true),
             (Err(error), Some(file)) if is_no_room(&error) => {
                 self.open.remove(file);
@@ -182,11 +184,6 @@ impl DataFiles {
     /// Closes all synced files. Another thread may remove one, and the disk frees its room only after it is closed.
     pub(crate) fn close_synced(&mut self) {
         self.open.retain(|_, open| open.unsynced.is_some());
-    }
-
-    fn try_perform(&mut self, op: &DiskOp) -> io::Result<()> {
-        let activity = self.activity.clone();
-        activity.during(|| self.perform_now(op))
     }
 
     fn perform_now(&mut self, op: &DiskOp) -> io::Result<()> {
@@ -424,7 +421,7 @@ mod tests {
     fn files() -> (tempfile::TempDir, DataFiles) {
         let directory = tempfile::tempdir().unwrap();
         let lock = lock::take(directory.path()).unwrap();
-        let files = DataFiles::new(directory.path().to_path_buf(), lock, Faults::default()).unwrap();
+        let files = DataFiles::new(directory.path(), lock, Faults::default()).unwrap();
         (directory, files)
     }
 

@@ -34,9 +34,8 @@ impl Files {
             Ok(()) | Err(_) => File::open(path.join("..")).and_then(|parent| parent.sync_all()),
         };
         made.map_err(|error| failed(path, "create", error))?;
-        let unopened = |error| failed(path, "open", error);
-        let mut writer = DataFiles::new(path.to_path_buf(), lock::take(path)?, faults).map_err(unopened)?;
-        writer.remover = Some(removal::Remover::start().map_err(unopened)?);
+        let mut writer = DataFiles::new(path, lock::take(path)?, faults)?;
+        writer.remover = Some(removal::Remover::start().map_err(|error| failed(path, "open", error))?);
         let reader =
             DataReader { path: path.to_path_buf(), hidden: &[lock::NAME], activity: writer.activity() };
         Ok(Files::of(reader, Some(writer)))
