@@ -70,7 +70,9 @@ impl Disk {
         // One batch is under way at a time.
         let (outbox, answers) = answers::channel(1);
         thread::Builder::new().name(String::from("raft-journal")).spawn(move || {
-            run(&mut files, &inbox, &outbox);
+            if let Err(what) = perform_all(&mut files, &inbox, &outbox) {
+                let _ = outbox.blocking_send(Answer::Failed(what));
+            }
             // Release the lock before the channel closes: when it is closed, the directory can be opened again.
             drop(files);
             drop(outbox);
@@ -99,12 +101,6 @@ impl Disk {
         closer.close();
         drop(batches);
         while answers.recv().await.is_some() {}
-    }
-}
-
-fn run(files: &mut DataFiles, batches: &mpsc::Receiver<Batch>, answers: &answers::Sender<Answer>) {
-    if let Err(what) = perform_all(files, batches, answers) {
-        let _ = answers.blocking_send(Answer::Failed(what));
     }
 }
 

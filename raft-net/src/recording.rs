@@ -16,14 +16,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::thread;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use raft_core::replica::erased::{AnyApplier, AnyImage, Erased};
 use raft_core::replica::recording::{Head, MAGIC, Part, Recorder, Tape};
 use raft_core::snapshot::Sink;
 use tokio::sync::oneshot;
 
-use crate::clock::{Clock, micros};
+use crate::clock::{Clock, micros, since_1970};
 use crate::config::RecordConfig;
 
 /// The most parts that wait for the thread. A part of events has some 64 KiB.
@@ -57,7 +56,7 @@ impl Recording {
             member: recorder.raft().identity().member,
             boot: recorder.raft().boot(),
             number: 0,
-            clock_began_us: now_us().saturating_sub(clock.now().0),
+            clock_began_us: micros(since_1970()).saturating_sub(clock.now().0),
         };
         let is_full = Arc::new(AtomicBool::new(false));
         let (parts, inbox) = sync_channel(PARTS_MAX);
@@ -105,10 +104,6 @@ fn tape(parts: SyncSender<Part<AnyImage>>) -> Tape<AnyImage> {
         // The thread has said why it ended.
         Err(TrySendError::Disconnected(_)) => false,
     })
-}
-
-fn now_us() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, micros)
 }
 
 /// The files of a recording.

@@ -4,6 +4,8 @@ use std::mem::{Discriminant, discriminant};
 
 use raft_core::{Advice, Instant, Span};
 
+use crate::clock::is_due;
+
 /// The shortest time between two looks at the advice.
 const LOOK_EVERY: Span = Span::from_millis(250);
 /// Advice of a kind is news again after it was absent for so long.
@@ -24,10 +26,9 @@ impl Advising {
         now: Instant,
         look: impl FnOnce() -> Option<Advice>,
     ) -> Option<Advice> {
-        if now < self.look_at {
+        if !is_due(&mut self.look_at, now, LOOK_EVERY) {
             return None;
         }
-        self.look_at = now.plus(LOOK_EVERY);
         let advice = look()?;
         let kind = discriminant(&advice);
         let is_known = self.seen.iter().any(|(seen, at)| *seen == kind && now.since(*at) < FORGET_AFTER);
