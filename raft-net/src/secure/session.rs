@@ -19,7 +19,7 @@ use snow::StatelessTransportState;
 use super::config::SessionLimits;
 use super::datagram::{self, TAG_BYTES, TRANSPORT_AT};
 use super::dropped::Dropped;
-use super::window::{Stale, Window};
+use super::window::Window;
 
 /// A superseded session is discarded this long after its last datagram.
 const OVERLAP: Span = Span::from_millis(30_000);
@@ -138,10 +138,7 @@ impl Session {
         if counter >= self.reject_count {
             return Err(Dropped::TooOld);
         }
-        self.window.check(counter).map_err(|stale| match stale {
-            Stale::Seen => Dropped::Replayed,
-            Stale::TooOld => Dropped::TooOld,
-        })?;
+        self.window.check(counter)?;
         let bytes = self.transport.read_message(counter, sealed, opened).map_err(|_| Dropped::BadTag)?;
         Ok((bytes, self.window.accept(counter)))
     }

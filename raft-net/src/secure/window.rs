@@ -1,5 +1,7 @@
 //! The counters that a session has accepted. Each counter is accepted once.
 
+use super::dropped::Dropped;
+
 /// How far a counter may be below the greatest one and still be accepted. A leader sends a follower that is behind bursts of a
 /// few hundred datagrams.
 pub const WINDOW_COUNTERS: u64 = 2_048;
@@ -18,15 +20,6 @@ pub(crate) struct Window {
     words: [u64; WORDS],
 }
 
-/// Why a counter is not accepted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Stale {
-    /// It was accepted before.
-    Seen,
-    /// It is below the window, so it may have been accepted before.
-    TooOld,
-}
-
 impl Window {
     pub(crate) fn new() -> Window {
         Window { next: 0, words: [0; WORDS] }
@@ -38,14 +31,15 @@ impl Window {
     }
 
     /// Whether a counter may be accepted. Changes nothing, since the datagram's tag is not checked yet.
-    pub(crate) fn check(&self, counter: u64) -> Result<(), Stale> {
+    /// A counter below the window is too old, because it may have been accepted before.
+    pub(crate) fn check(&self, counter: u64) -> Result<(), Dropped> {
         if counter >= self.next {
             return Ok(());
         }
         if self.next - counter > WINDOW_COUNTERS {
-            return Err(Stale::TooOld);
+            return Err(Dropped::TooOld);
         }
-        if self.words[word(counter)] & bit(counter) == 0 { Ok(()) } else { Err(Stale::Seen) }
+        if self.words[word(counter)] & bit(counter) == 0 { Ok(()) } else { Err(Dropped::Replayed) }
     }
 
     /// Notes the counter of an authentic datagram. Returns whether it is the greatest so far.
@@ -92,13 +86,13 @@ mod tests {
     fn a_counter_is_accepted_once_and_not_from_below_the_window() {
         let mut window = Window::new();
         assert!(window.accept(0));
-        assert_eq!(window.check(0), Err(Stale::Seen));
+        assert_eq!(window.check(0), Err(Dropped::Replayed));
         assert!(window.accept(WINDOW_COUNTERS));
-        assert_eq!(window.check(0), Err(Stale::TooOld));
+        assert_eq!(window.check(0), Err(Dropped::TooOld));
         assert!(!window.accept(1));
-        assert_eq!(window.check(1), Err(Stale::Seen));
+        assert_eq!(window.check(1), Err(Dropped::Replayed));
         assert!(window.accept(u64::MAX - 1));
-        assert_eq!(window.check(WINDOW_COUNTERS), Err(Stale::TooOld));
+        assert_eq!(window.check(WINDOW_COUNTERS), Err(Dropped::TooOld));
     }
 
     proptest! {
@@ -111,9 +105,9 @@ mod tests {
             for step in steps {
                 let counter = if forward { next + step } else { (next + 200).saturating_sub(step) };
                 let expected = if counter < next && next - counter > WINDOW_COUNTERS {
-                    Err(Stale::TooOld)
+                    Err(Dropped::TooOld)
                 } else if seen.contains(&counter) {
-                    Err(Stale::Seen)
+                    Err(Dropped::Replayed)
                 } else {
                     Ok(())
                 };
