@@ -16,7 +16,6 @@ mod members;
 mod observe;
 mod pipeline;
 mod server;
-mod streams;
 
 use std::sync::Arc;
 

@@ -1,14 +1,17 @@
 //! Routes for many keys at once: lists, backups, and changes as they happen.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 
+use axum::body::Body;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Query, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
 use axum::response::{IntoResponse, Response};
+use futures_util::stream;
 use serde::{Deserialize, Serialize};
 
-use super::{json, streams};
+use super::json;
 use crate::backup;
 use crate::failure::{Failure, Kind};
 use crate::service::{Consistency, Service};
@@ -89,7 +92,9 @@ pub(super) async fn back_up(
         query.map_err(|rejection| Failure::new(Kind::BadRequest, rejection.body_text(), hint))?;
     let (head, store) = service.copy(query.consistency.unwrap_or(Consistency::Linearizable)).await?;
     let kind = HeaderValue::from_static("application/jsonl");
-    Ok(([(header::CONTENT_TYPE, kind)], streams::of_pieces(backup::pieces(&head, store))).into_response())
+    // Each piece is made when the client is ready for it.
+    let pieces = stream::iter(backup::pieces(&head, store).map(Ok::<_, Infallible>));
+    Ok(([(header::CONTENT_TYPE, kind)], Body::from_stream(pieces)).into_response())
 }
 
 /// The parameters of `GET /watch`.
@@ -117,7 +122,7 @@ pub(super) async fn watch(
         }
         None => from,
     };
-    let events = service.watch(prefix, last).await?;
+    let mut events = service.watch(prefix, last).await?;
     let kind = HeaderValue::from_static("text/event-stream");
     let headers = [
         (header::CONTENT_TYPE, kind),
@@ -125,5 +130,6 @@ pub(super) async fn watch(
         // nginx would hold the events back until its buffer is full.
         (HeaderName::from_static("x-accel-buffering"), HeaderValue::from_static("no")),
     ];
-    Ok((headers, streams::of_channel(events)).into_response())
+    Ok((headers, Body::from_stream(stream::poll_fn(move |context| events.poll_recv(context))))
+        .into_response())
 }
