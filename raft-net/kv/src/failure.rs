@@ -4,58 +4,43 @@ use serde::{Deserialize, Serialize};
 
 use crate::exit::Exit;
 
-/// The kinds of failures that a client can distinguish.
+/// The kinds of failures that a client can distinguish, each with its HTTP status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// The request is malformed.
-    BadRequest,
+    BadRequest = 400,
     /// The token is missing or wrong.
-    Unauthorized,
+    Unauthorized = 401,
     /// The request comes from a web page of another site.
-    Forbidden,
+    Forbidden = 403,
     /// The key or the route does not exist.
-    NotFound,
+    NotFound = 404,
     /// The route exists, but not for this method.
-    MethodNotAllowed,
+    MethodNotAllowed = 405,
     /// The body did not arrive in time.
-    TooSlow,
+    TooSlow = 408,
     /// The state does not allow the command.
-    Conflict,
+    Conflict = 409,
     /// `If-Match` or `If-None-Match` does not hold.
-    PreconditionFailed,
+    PreconditionFailed = 412,
     /// The changes that were asked for are not kept any more.
-    Gone,
+    Gone = 410,
     /// The command is too large.
-    TooLarge,
+    TooLarge = 413,
     /// Another node leads, and forwarding is off.
-    NotLeader,
+    NotLeader = 307,
     /// The disk has no room left beside its reserve. The request had no effect.
-    NoRoom,
+    NoRoom = 507,
     /// The request had no effect: there is no leader or no quorum, the node has too many requests, or it has stopped.
-    Unavailable,
+    Unavailable = 503,
     /// The command may or may not be applied, now or later.
-    Unknown,
+    Unknown = 504,
 }
 
 impl Kind {
     /// The HTTP status.
     pub(crate) fn status(self) -> u16 {
-        match self {
-            Kind::BadRequest => 400,
-            Kind::Unauthorized => 401,
-            Kind::Forbidden => 403,
-            Kind::NotFound => 404,
-            Kind::MethodNotAllowed => 405,
-            Kind::TooSlow => 408,
-            Kind::Conflict => 409,
-            Kind::Gone => 410,
-            Kind::PreconditionFailed => 412,
-            Kind::TooLarge => 413,
-            Kind::NotLeader => 307,
-            Kind::Unavailable => 503,
-            Kind::Unknown => 504,
-            Kind::NoRoom => 507,
-        }
+        self as u16
     }
 
     /// The exit code of a command-line client for an HTTP status.
