@@ -110,13 +110,9 @@ async fn close_session(
 
 /// `POST /shutdown`: without a body, this node stops. A body like that of `POST /setup` names all nodes that are to stop.
 async fn shutdown(State(service): State<Arc<Service>>, request: Request) -> Result<Response, Failure> {
-    #[derive(Serialize)]
-    struct Stopping {
-        stopping: Vec<u64>,
-    }
     let wanted = SetupRequest::parse(&body(request.into_body()).await?)?;
     let stopping = service.stop_nodes(&wanted).await?;
-    Ok(json(&Stopping { stopping }))
+    Ok(json(&serde_json::json!({"stopping": stopping})))
 }
 
 /// `POST /snapshot`.

@@ -4,43 +4,11 @@ use std::path::Path;
 
 use raft_core::journal::{JournalConfig, OnDamage};
 use raft_net::directory::{self, Verified};
-use serde::Serialize;
+use serde_json::{Value, json};
 
 use crate::exit::{Exit, Fatal};
 use crate::print::{is_json, say, say_indented};
 use crate::program;
-
-/// The result.
-#[derive(Debug, Serialize)]
-struct Verdict {
-    ok: bool,
-    error: Option<String>,
-    #[serde(flatten)]
-    found: Option<Found>,
-}
-
-/// The state that a node would start from.
-#[derive(Debug, Serialize)]
-struct Found {
-    cluster: String,
-    node: u64,
-    incarnation: String,
-    /// How often the node was started.
-    boot: u64,
-    term: u64,
-    /// The last entry that the snapshot covers, or `t0.i0` without a snapshot.
-    snapshot: String,
-    snapshot_bytes: u64,
-    /// Entries in the segments.
-    entries: u64,
-    last: String,
-    /// Copies of small records that a start would repair from the other copy.
-    copies_damaged: u64,
-    /// Whether the last batch was not completely written. Recovery cuts it: nothing in it was acknowledged.
-    torn: bool,
-    /// Files that a start would remove: a crash left them, or nothing names them.
-    orphans: u64,
-}
 
 /// Prints the result. Returns an error if the directory is damaged, or lacks data after an earlier damage.
 pub(crate) fn run(path: &Path) -> Result<(), Fatal> {
@@ -63,12 +31,9 @@ pub(crate) fn run(path: &Path) -> Result<(), Fatal> {
         Ok(_) => None,
         Err(error) => Some(error.to_string()),
     };
-    let verdict = Verdict {
-        ok: error.is_none(),
-        error: error.clone(),
-        found: result.ok().map(|found| Found::of(&found)),
-    };
-    let json = serde_json::json!(verdict);
+    let mut json = result.as_ref().map_or_else(|_| json!({}), describe);
+    json["ok"] = json!(error.is_none());
+    json["error"] = json!(error);
     if is_json() {
         say_indented(&json);
     } else {
@@ -79,24 +44,27 @@ pub(crate) fn run(path: &Path) -> Result<(), Fatal> {
     error.map_or(Ok(()), |error| Err(refused(error)))
 }
 
-impl Found {
-    fn of(found: &Verified) -> Found {
-        let (restored, report) = (&found.restored, &found.report);
-        let identity = restored.identity();
-        let snapshot = restored.snapshot();
-        Found {
-            cluster: format!("{:016x}", identity.cluster.0),
-            node: identity.member.id.0,
-            incarnation: format!("{:016x}", identity.member.incarnation.0),
-            boot: restored.boot().0 - 1,
-            term: restored.hard_state().term.0,
-            snapshot: snapshot.map(|snapshot| snapshot.last).unwrap_or_default().to_string(),
-            snapshot_bytes: snapshot.map_or(0, |snapshot| snapshot.length),
-            entries: restored.last().index.0 - restored.base().index.0,
-            last: restored.last().to_string(),
-            copies_damaged: report.hard_state_copies_damaged + report.copies_repaired,
-            torn: report.torn > 0,
-            orphans: report.orphans,
-        }
-    }
+/// The state that a node would start from.
+fn describe(Verified { restored, report, .. }: &Verified) -> Value {
+    let (identity, snapshot) = (restored.identity(), restored.snapshot());
+    json!({
+        "cluster": format!("{:016x}", identity.cluster.0),
+        "node": identity.member.id.0,
+        "incarnation": format!("{:016x}", identity.member.incarnation.0),
+        // How often the node was started.
+        "boot": restored.boot().0 - 1,
+        "term": restored.hard_state().term.0,
+        // The last entry that the snapshot covers, or `t0.i0` without a snapshot.
+        "snapshot": snapshot.map(|snapshot| snapshot.last).unwrap_or_default().to_string(),
+        "snapshot_bytes": snapshot.map_or(0, |snapshot| snapshot.length),
+        // Entries in the segments.
+        "entries": restored.last().index.0 - restored.base().index.0,
+        "last": restored.last().to_string(),
+        // Copies of small records that a start would repair from the other copy.
+        "copies_damaged": report.hard_state_copies_damaged + report.copies_repaired,
+        // Whether the last batch was not completely written. Recovery cuts it: nothing in it was acknowledged.
+        "torn": report.torn > 0,
+        // Files that a start would remove: a crash left them, or nothing names them.
+        "orphans": report.orphans,
+    })
 }

@@ -9,7 +9,7 @@ use axum::extract::{Path, Query, Request, State};
 use axum::http::request::Parts;
 use axum::response::Response;
 use serde::de::{MapAccess, Visitor};
-use serde::{Deserialize, Deserializer as _, Serialize};
+use serde::{Deserialize, Deserializer as _};
 use serde_json::value::RawValue;
 
 use super::conditions::{of_change, request_id};
@@ -63,14 +63,10 @@ pub(super) async fn delete(
     path: Result<Path<String>, PathRejection>,
     Parts { headers, extensions, .. }: Parts,
 ) -> Result<Response, Failure> {
-    #[derive(Serialize)]
-    struct Deleted {
-        deleted: Option<String>,
-    }
     let key = path_key(path)?;
     let command = Command::Delete { key, condition: of_change(&headers)? };
     let reply = service.change(request_id(&headers)?, command, extensions.get()).await?;
-    let mut response = json(&Deleted { deleted: reply.key });
+    let mut response = json(&serde_json::json!({"deleted": reply.key}));
     set_etag(&mut response, reply.version);
     Ok(response)
 }
