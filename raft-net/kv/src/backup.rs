@@ -26,7 +26,7 @@ use crate::client::{Question, download, read_token};
 use crate::commands::good;
 use crate::config::addresses::{is_loopback_host, resolve, without_port};
 use crate::exit::{Exit, Fatal};
-use crate::files::NewFile;
+use crate::files;
 use crate::print::{complain, formatted, say, show};
 use crate::program::{self, token_flag, word};
 use crate::store::{Held, Store};
@@ -195,7 +195,7 @@ pub(crate) async fn take(arguments: BackupArguments) -> Result<(), Fatal> {
             // From here on, a signal lets the file be finished or removed.
             let _signals = [SignalKind::interrupt(), SignalKind::terminate()].map(signal);
             // It has all keys and values.
-            NewFile::write(&file, 0o600, &bytes).map_err(io)?;
+            files::write_new(&file, 0o600, &bytes).map_err(io)?;
             say(summary);
             return Ok(());
         }

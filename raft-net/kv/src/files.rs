@@ -1,7 +1,7 @@
 //! The files of users: paths as people write them, texts as they save them, and new files that survive a crash.
 
 use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
@@ -41,49 +41,22 @@ pub(crate) fn is_same(one: &Path, other: &Path) -> bool {
     real(one).is_some_and(|one| Some(one) == real(other))
 }
 
-/// A new file. It gets its name when it is whole and durable, and is removed if it is dropped before.
-pub(crate) struct NewFile {
-    /// The file, open for writing.
-    file: File,
-    /// Its name until then.
-    part: PathBuf,
-    path: PathBuf,
-}
-
-impl NewFile {
-    /// Begins a file with these permissions.
-    fn begin(path: &Path, mode: u32) -> io::Result<NewFile> {
-        let part = folder_of(path)
-            .join(format!("raft-kv.{:08x}.part", getrandom::u32().unwrap_or(std::process::id())));
-        let file = File::options().write(true).create_new(true).mode(mode).open(&part)?;
-        Ok(NewFile { file, part, path: path.to_owned() })
-    }
-
-    /// Gives it its name, unless another file has that.
-    fn finish(self) -> io::Result<()> {
-        self.file.sync_all()?;
-        if self.path.symlink_metadata().is_ok() {
-            return Err(io::Error::new(
-                io::ErrorKind::AlreadyExists,
-                "it exists already; choose another name",
-            ));
+/// Writes a new file with these permissions. It gets its name only when it is complete and durable, and only if no other file has
+/// that name. A failure leaves no temporary file behind.
+pub(crate) fn write_new(path: &Path, mode: u32, bytes: &[u8]) -> io::Result<()> {
+    let folder = folder_of(path);
+    let part = folder.join(format!("raft-kv.{:08x}.part", getrandom::u32().unwrap_or(std::process::id())));
+    let mut file = File::options().write(true).create_new(true).mode(mode).open(&part)?;
+    let mut finish = || {
+        file.write_all(bytes)?;
+        file.sync_all()?;
+        if path.symlink_metadata().is_ok() {
+            return Err(io::Error::new(ErrorKind::AlreadyExists, "it exists already; choose another name"));
         }
-        fs::rename(&self.part, &self.path)?;
-        File::open(folder_of(&self.path))?.sync_all()
-    }
-
-    /// Writes a whole file.
-    pub(crate) fn write(path: &Path, mode: u32, bytes: &[u8]) -> io::Result<()> {
-        let mut new = NewFile::begin(path, mode)?;
-        new.file.write_all(bytes)?;
-        new.finish()
-    }
-}
-
-impl Drop for NewFile {
-    fn drop(&mut self) {
-        let _ = fs::remove_file(&self.part);
-    }
+        fs::rename(&part, path)?;
+        File::open(folder)?.sync_all()
+    };
+    finish().inspect_err(|_| _ = fs::remove_file(&part))
 }
 
 fn folder_of(path: &Path) -> &Path {

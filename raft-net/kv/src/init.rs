@@ -12,7 +12,7 @@ use zeroize::Zeroizing;
 use crate::args::InitAction;
 use crate::config::{FileConfig, NodeAddresses};
 use crate::exit::{Exit, Fatal};
-use crate::files::{self, NewFile};
+use crate::files;
 use crate::print::{formatted, show, try_say};
 use crate::program::{self, word};
 
@@ -115,7 +115,7 @@ pub(crate) fn cluster(directory: &Path, nodes: &[NodeAddresses]) -> Result<(), F
         let file = config_of(directory, node.id);
         // One that is there belongs to a directory that is gone. If it stays, the write says so.
         let _ = std::fs::remove_file(&file);
-        NewFile::write(&file, 0o644, text.as_bytes()).map_err(|error| Fatal::io(file.display(), &error))?;
+        files::write_new(&file, 0o644, text.as_bytes()).map_err(|error| Fatal::io(file.display(), &error))?;
     }
     Ok(())
 }
@@ -130,7 +130,7 @@ fn secret(file: &Path) -> Result<(), Fatal> {
     let secret = ClusterSecret::generate()
         .map_err(|error| Fatal::new(Exit::Other, format!("the system has no random numbers: {error}")))?;
     let text = Zeroizing::new(format!("{}\n", *secret.to_text()));
-    NewFile::write(file, 0o600, text.as_bytes())
+    files::write_new(file, 0o600, text.as_bytes())
         .map_err(|error| Fatal::io(format!("{}: a new secret can't be written", file.display()), &error))
 }
 
