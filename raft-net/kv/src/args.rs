@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::builder::{PathBufValueParser, StringValueParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand, ValueEnum};
+use serde::{Deserialize, Serialize};
 
 use crate::config::addresses::{host_of, node_id};
 use crate::config::{LogFormat, NodeAddresses};
@@ -196,19 +197,35 @@ pub(crate) struct DemoArguments {
 pub(crate) struct ServeArguments {
     /// Configuration file: TOML, or JSON if its name ends in .json. Flags override it.
     ///
-    /// Each flag from --id to --record-mib is also a field of the file, written with underscores: --heartbeat-ms 50 is
+    /// Each flag from --id to --no-forwarding is also a field of the file, written with underscores: --heartbeat-ms 50 is
     /// `heartbeat_ms = 50`. There are two exceptions. --no-forwarding is `forwarding = false`, and each --node is a `[[nodes]]` table with
     /// the fields id, raft, http and line. Paths are relative to the file, and ~ is the home directory.
     #[arg(long, value_name = "FILE", value_parser = path())]
     pub(crate) config: Option<PathBuf>,
-    /// The id of this node, from 1 up.
-    #[arg(long, value_parser = node_id)]
-    pub(crate) id: Option<u64>,
     /// The same as --data.
     #[arg(value_name = "DIR", conflicts_with = "data", value_parser = path())]
     pub(crate) directory: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) settings: FileConfig,
+    /// Don't forward commands to the leader: redirect clients to it.
+    #[arg(long)]
+    pub(crate) no_forwarding: bool,
+    /// Stop when standard input ends, so that the nodes of a demo stop with it.
+    #[arg(long, hide = true)]
+    pub(crate) until_stdin_ends: bool,
+}
+
+/// The settings of a node, which are both flags of `serve` and fields of a configuration file. All are optional here.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Args, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct FileConfig {
+    /// The id of this node, from 1 up.
+    #[arg(long, value_parser = node_id)]
+    #[serde(alias = "node_id")]
+    pub(crate) id: Option<u64>,
     /// The data directory.
     #[arg(long, value_name = "DIR", value_parser = path())]
+    #[serde(alias = "state_dir")]
     pub(crate) data: Option<PathBuf>,
     /// Address for HTTP clients. Default: this node's HTTP address in --node.
     #[arg(long, value_name = "HOST:PORT")]
@@ -222,6 +239,7 @@ pub(crate) struct ServeArguments {
     /// A node of the cluster. Repeat it for every node, including this one. Replaces the nodes of the file. Without any, the node
     /// waits until it is added to a cluster.
     #[arg(long = "node", value_name = "ID=RAFT[,HTTP[,LINE]]")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) nodes: Vec<NodeAddresses>,
     /// Log file, or - for standard output. SIGHUP reopens it. Default: standard error.
     #[arg(long, value_name = "FILE", value_parser = path())]
@@ -231,9 +249,11 @@ pub(crate) struct ServeArguments {
     pub(crate) log_level: Option<String>,
     /// A follower without a leader starts an election after 1 to 2 times this timeout. Default: 300.
     #[arg(long, value_name = "MS")]
+    #[serde(alias = "election_timeout_millis")]
     pub(crate) election_timeout_ms: Option<u64>,
     /// Time between two heartbeats of a leader. Keep it below a third of every node's election timeout. Default: 50.
     #[arg(long, value_name = "MS")]
+    #[serde(alias = "heartbeat_interval_millis")]
     pub(crate) heartbeat_ms: Option<u64>,
     /// Take a snapshot and compact the log when the log has grown by this size. Default: 16384.
     #[arg(long, value_name = "KIB")]
@@ -265,9 +285,6 @@ pub(crate) struct ServeArguments {
     /// at most this many parts per million. Default: off.
     #[arg(long, value_name = "PPM")]
     pub(crate) lease_drift_ppm: Option<u64>,
-    /// Don't forward commands to the leader: redirect clients to it.
-    #[arg(long)]
-    pub(crate) no_forwarding: bool,
     /// Free disk space to keep in addition to the next snapshot. Below it, the node refuses all writes but deletions. 0 turns this
     /// off. Default: 128.
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(..=1 << 30))]
@@ -294,9 +311,13 @@ pub(crate) struct ServeArguments {
     /// Total size of the recording's files. The oldest file is removed first. Default: 256.
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(8..=1 << 30))]
     pub(crate) record_mib: Option<u64>,
-    /// Stop when standard input ends, so that the nodes of a demo stop with it.
-    #[arg(long, hide = true)]
-    pub(crate) until_stdin_ends: bool,
+    /// Whether a follower forwards commands to the leader. Default: true.
+    #[arg(skip)]
+    pub(crate) forwarding: Option<bool>,
+    /// A field of ORaft that has no meaning here: raft-net/kv/README.md says how long requests wait.
+    #[arg(skip)]
+    #[serde(default, rename = "request_timeout_millis", skip_serializing)]
+    pub(crate) _request_timeout: Option<u64>,
 }
 
 /// `replay`.

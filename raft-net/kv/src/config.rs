@@ -43,6 +43,7 @@ use addresses::{port_of, preferred};
 use links::Links;
 pub(crate) use tokens::Tokens;
 
+use crate::args::FileConfig;
 use crate::print::complain;
 use crate::{files, program};
 
@@ -54,77 +55,6 @@ const DISK_RESERVE_MIB: u64 = 128;
 const RECORD_MIB: u64 = 256;
 /// The most nodes of a cluster.
 pub(crate) const NODES_MAX: usize = 64;
-
-/// The fields of a configuration file. All are optional here; [`resolve`](Source::resolve) reports missing ones.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct FileConfig {
-    /// The number of this node.
-    #[serde(alias = "node_id")]
-    pub(crate) id: Option<u64>,
-    /// The data directory, relative to the file.
-    #[serde(alias = "state_dir")]
-    pub(crate) data: Option<PathBuf>,
-    /// The address for HTTP clients. Default: this node's `http` in `nodes`.
-    pub(crate) http: Option<String>,
-    /// The address for the other nodes (UDP). Default: this node's `raft` in `nodes`.
-    pub(crate) raft: Option<String>,
-    /// The address for the line protocol. Default: this node's `line` in `nodes`. Without both, there is no line protocol.
-    pub(crate) line: Option<String>,
-    /// The log file, relative to this file, or `-` for standard output. Default: standard error.
-    pub(crate) log_file: Option<PathBuf>,
-    /// The log level: error, warn, info, debug or trace.
-    pub(crate) log_level: Option<String>,
-    /// The form of the log: text, or json with one object a line.
-    pub(crate) log_format: Option<LogFormat>,
-    /// A follower without a leader campaigns after one to two of these timeouts.
-    #[serde(alias = "election_timeout_millis")]
-    pub(crate) election_timeout_ms: Option<u64>,
-    /// The time between two heartbeats of a leader.
-    #[serde(alias = "heartbeat_interval_millis")]
-    pub(crate) heartbeat_ms: Option<u64>,
-    /// A snapshot is taken when the log has grown by this size. It covers that part of the log.
-    pub(crate) snapshot_after_kib: Option<u64>,
-    /// The largest snapshot that a node takes or accepts.
-    pub(crate) snapshot_max_mib: Option<u64>,
-    /// How far the log may grow while a node catches up, before a new snapshot makes it begin anew.
-    pub(crate) pinned_mib: Option<u64>,
-    /// The longest datagram that is sent.
-    pub(crate) datagram_bytes_max: Option<u64>,
-    /// What a leader sends to a follower before it waits for an answer.
-    pub(crate) window_kib: Option<u64>,
-    /// The share of datagrams that the links lose by chance.
-    pub(crate) loss_percent: Option<u64>,
-    /// A write whose outcome is not known after this time is answered as unknown.
-    pub(crate) write_timeout_ms: Option<u64>,
-    /// A read fails if no majority has confirmed it after this time.
-    pub(crate) read_timeout_ms: Option<u64>,
-    /// Turns leases on, with this bound for the clocks.
-    pub(crate) lease_drift_ppm: Option<u64>,
-    /// Room on the disk that is kept in reserve. With less, the node takes only deletions. 0 turns this off.
-    pub(crate) disk_reserve_mib: Option<u64>,
-    /// After a signal to stop, the node fails `/readyz` and goes on serving for this long. Default: 0.
-    pub(crate) drain_ms: Option<u64>,
-    /// The newest file of the flight recorder, relative to this file. Default: no recording.
-    pub(crate) record: Option<PathBuf>,
-    /// Room for the files of the flight recorder.
-    pub(crate) record_mib: Option<u64>,
-    /// Whether a follower forwards commands to the leader. Default: true.
-    pub(crate) forwarding: Option<bool>,
-    /// The file with the token that clients must send, relative to this file. Required for addresses other than loopback.
-    pub(crate) token_file: Option<PathBuf>,
-    /// The file with the secret that all nodes share, relative to this file. During a rotation it has a second line with another
-    /// secret.
-    pub(crate) secret_file: Option<PathBuf>,
-    /// The number of the cluster, as `init` wrote it. If set, the data directory must have the same one.
-    pub(crate) cluster: Option<String>,
-    /// A field of ORaft that has no meaning here: raft-net/kv/README.md says how long requests wait.
-    #[serde(default, rename = "request_timeout_millis", skip_serializing)]
-    pub(crate) _request_timeout: Option<u64>,
-    /// All nodes.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) nodes: Vec<NodeAddresses>,
-}
 
 /// The form of the log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]

@@ -20,10 +20,11 @@ impl Source {
     /// The file of `--config`, with the flags in place of its fields.
     pub(crate) fn of_arguments(arguments: ServeArguments) -> Result<Source, ConfigError> {
         let mut source = arguments.config.as_deref().map(Source::read).transpose()?.unwrap_or_default();
-        source.has_data_flag = arguments.data.is_some() || arguments.directory.is_some();
+        let flags = arguments.settings;
+        source.has_data_flag = flags.data.is_some() || arguments.directory.is_some();
         let config = &mut source.config;
         macro_rules! flags {
-            ($($field:ident),*) => { $(config.$field = arguments.$field.or(config.$field.take());)* };
+            ($($field:ident),*) => { $(config.$field = flags.$field.or(config.$field.take());)* };
         }
         flags!(
             id,
@@ -55,8 +56,8 @@ impl Source {
         if arguments.no_forwarding {
             config.forwarding = Some(false);
         }
-        if !arguments.nodes.is_empty() {
-            config.nodes = arguments.nodes;
+        if !flags.nodes.is_empty() {
+            config.nodes = flags.nodes;
         }
         if let (None, [], Ok(port)) = (&config.http, &config.nodes[..], std::env::var("HTTP_PORT")) {
             let not_a_port =
