@@ -27,7 +27,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 use crate::accept::{Busy, Door, Guest, has_unread, told};
-use crate::command::{Wants, quoted};
+use crate::command::{self, Wants, quoted};
 use crate::failure::{Failure, Kind};
 use crate::service::Service;
 use crate::service::turn::{Run, Turn};
@@ -43,7 +43,7 @@ const LINE_BYTES_MAX: u64 = 2 << 20;
 const TOKEN_BYTES_MAX: u64 = 4 << 10;
 /// The most bytes that are still read from a client after the last answer, and for how long. A connection that is closed with
 /// unread bytes is reset, and the reset may arrive before the last answer.
-const FAREWELL_BYTES_MAX: usize = 64 << 20;
+const FAREWELL_BYTES_MAX: u64 = 64 << 20;
 const FAREWELL_PATIENCE: Duration = Duration::from_secs(2);
 /// The same for a connection that is refused. These are served one at a time.
 const REFUSAL_PATIENCE: Duration = Duration::from_millis(100);
@@ -55,14 +55,7 @@ const HELP: &str =
 pub(crate) async fn serve(mut door: Door, service: Arc<Service>, stop: watch::Receiver<bool>) {
     while let Some((stream, guest)) = door.next().await {
         let (service, stop) = (Arc::clone(&service), stop.clone());
-        tokio::spawn(async move {
-            tokio::select! {
-                ended = converse(stream, &service, &guest, stop) => if let Err(error) = ended {
-                    tracing::debug!(%error, "a connection broke off");
-                },
-                () = guest.must_leave() => {}
-            }
-        });
+        tokio::spawn(async move { guest.attend(converse(stream, &service, &guest, stop)).await });
     }
     door.wait_empty().await;
 }
@@ -108,11 +101,6 @@ async fn converse(
         let turn = turns.next(read.buffer());
         let answer = match next {
             Line::End => return Ok(()),
-            Line::TooLong => {
-                let answer = "Error: the line is too long (at most 2 MiB; a command has at most 1 MiB)\n";
-                write.write_all(answer.as_bytes()).await?;
-                return hang_up(read, write, stop).await;
-            }
             // A web page of another site can send a form here. Its lines must not become commands.
             Line::Text(text) if is_http(text) => return hang_up(read, write, stop).await,
             Line::Text(text) => match (text.trim(), is_trusted) {
@@ -126,17 +114,12 @@ async fn converse(
                 (_, true) if has_unknown => Err(Failure::after_unknown()),
                 (text, true) => run(service, text, turn).await.inspect(|_| monitoring::count_request(200)),
             },
-            Line::HasNoEnd => {
-                let error = "the line has no end, so it may be a part of what was meant";
-                Err(Failure::new(Kind::BadRequest, error, "nothing happened; send a line break after it"))
-            }
-            Line::Late => return Ok(()),
             // What still comes of it must not become commands.
             Line::Refused(failure) => {
                 write.write_all(format!("Error: {}\n", failure.line()).as_bytes()).await?;
                 return hang_up(read, write, stop).await;
             }
-            Line::NotText => Err(Failure::new(Kind::BadRequest, "the line is not UTF-8", "send text")),
+            Line::Invalid(error, hint) => Err(Failure::new(Kind::BadRequest, error, hint)),
         };
         is_known = is_trusted;
         let has_more = || !read.buffer().is_empty() || has_unread(read.get_ref().as_ref());
@@ -182,26 +165,17 @@ impl Turns {
 
 /// Closes the sending side, and reads on for a while, so that all answers arrive.
 async fn hang_up(
-    mut read: impl AsyncBufRead + Unpin,
+    read: impl AsyncBufRead + Unpin,
     mut write: impl AsyncWrite + Unpin,
     mut stop: watch::Receiver<bool>,
 ) -> std::io::Result<()> {
     write.shutdown().await?;
-    let drain = async {
-        let mut left = FAREWELL_BYTES_MAX;
-        loop {
-            let bytes = read.fill_buf().await?.len();
-            if bytes == 0 || bytes > left {
-                return Ok(());
-            }
-            read.consume(bytes);
-            left -= bytes;
-        }
-    };
+    let (mut rest, mut sink) = (read.take(FAREWELL_BYTES_MAX), tokio::io::sink());
+    let drain = tokio::io::copy_buf(&mut rest, &mut sink);
     tokio::select! {
         () = told(&mut stop) => Ok(()),
         // The connection is closed even if the client still sends.
-        drained = tokio::time::timeout(FAREWELL_PATIENCE, drain) => drained.unwrap_or(Ok(())),
+        drained = tokio::time::timeout(FAREWELL_PATIENCE, drain) => drained.unwrap_or(Ok(0)).map(drop),
     }
 }
 
@@ -216,7 +190,7 @@ fn unauthorized() -> Failure {
 }
 
 async fn run(service: &Service, text: &str, turn: Option<Turn>) -> Result<String, Failure> {
-    let (wants, reply) = service.run(text, turn.as_ref()).await?;
+    let (wants, reply) = service.answer(command::parse(text)?, turn.as_ref()).await?;
     Ok(match wants {
         // The place of its entry in the log.
         Wants::Success => format!("Appended at {}", reply.version.unwrap_or_default()),
@@ -226,14 +200,11 @@ async fn run(service: &Service, text: &str, turn: Option<Turn>) -> Result<String
 
 enum Line<'a> {
     Text(&'a str),
-    NotText,
-    /// The connection ended within it.
-    HasNoEnd,
-    TooLong,
-    /// It is long, and its rest did not arrive in time.
-    Late,
-    /// It is long, and there are too many of these.
+    /// It is no command, and the connection goes on: the error and a hint.
+    Invalid(&'static str, &'static str),
+    /// It is too long, or too many long lines are arriving.
     Refused(Failure),
+    /// The connection has ended, or the rest of a long line did not arrive in time.
     End,
 }
 
@@ -256,12 +227,17 @@ async fn read_line<'a>(
         };
         let mut rest = read.take(bytes_max - short_max);
         let Ok(more) = tokio::time::timeout(long::ARRIVAL_MAX, rest.read_until(b'\n', line)).await else {
-            return Ok(Line::Late);
+            return Ok(Line::End);
         };
         bytes += more? as u64;
     }
-    if !line.ends_with(b"\n") {
-        return Ok(if bytes == bytes_max { Line::TooLong } else { Line::HasNoEnd });
-    }
-    Ok(std::str::from_utf8(line).map_or(Line::NotText, Line::Text))
+    Ok(if line.ends_with(b"\n") {
+        std::str::from_utf8(line).map_or(Line::Invalid("the line is not UTF-8", "send text"), Line::Text)
+    } else if bytes == bytes_max {
+        let hint = "at most 2 MiB; a command has at most 1 MiB";
+        Line::Refused(Failure::new(Kind::TooLarge, "the line is too long", hint))
+    } else {
+        let error = "the line has no end, so it may be a part of what was meant";
+        Line::Invalid(error, "nothing happened; send a line break after it")
+    })
 }

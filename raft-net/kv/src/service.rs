@@ -28,7 +28,7 @@ use tokio::time::{Instant, timeout_at};
 use self::elections::Elections;
 use self::many::PagedStates;
 use self::turn::Turn;
-use crate::command::{self, Ask, RequestId, Wants};
+use crate::command::{Ask, RequestId, Wants};
 use crate::config::Settings;
 use crate::failure::{Failure, Kind};
 use crate::monitoring::Metrics;
@@ -201,11 +201,6 @@ impl Service {
                 Err(error) => wait.or_fail(self.propose_failure(error)).await?,
             }
         }
-    }
-
-    /// Runs a command of one line.
-    pub(crate) async fn run(&self, line: &str, turn: Option<&Turn>) -> Result<(Wants, Reply), Failure> {
-        self.answer(command::parse(line)?, turn).await
     }
 
     /// Runs a parsed command.

@@ -2,6 +2,7 @@
 //! silent, dripping and forgotten connections keep nobody out.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -67,8 +68,18 @@ impl Guest {
         self.is_in_lobby
     }
 
+    /// Runs the conversation on this connection until it ends, or until the connection must make way for another one.
+    pub(crate) async fn attend(&self, conversation: impl Future<Output = Result<(), impl Display>>) {
+        tokio::select! {
+            ended = conversation => if let Err(error) = ended {
+                tracing::debug!(%error, "a connection broke off");
+            },
+            () = self.must_leave() => {}
+        }
+    }
+
     /// Waits until the connection must end. One that has just begun to work stays.
-    pub(crate) async fn must_leave(&self) {
+    async fn must_leave(&self) {
         loop {
             self.leave.notified().await;
             if !self.is_busy.load(Ordering::SeqCst) {

@@ -48,14 +48,7 @@ pub(crate) async fn serve(door: Door, router: Router) {
             Arc::clone(&guest),
             door.stop_flag(),
         );
-        tokio::spawn(async move {
-            tokio::select! {
-                ended = served => if let Err(error) = ended {
-                    tracing::debug!(%error, "a connection broke off");
-                },
-                () = guest.must_leave() => {}
-            }
-        });
+        tokio::spawn(async move { guest.attend(served).await });
     }
     door.wait_empty().await;
 }
