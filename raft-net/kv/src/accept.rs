@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rustix::io::Errno;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
@@ -40,20 +41,15 @@ const PAUSE: Duration = Duration::from_millis(50);
 pub(crate) async fn bind(what: &str, address: SocketAddr) -> Result<TcpListener, Fatal> {
     let widen = |listener| Ok(rustix::net::listen(&listener, BACKLOG).map(|()| listener)?);
     TcpListener::bind(address).await.and_then(widen).map_err(|error| {
-        let cure = match error.raw_os_error() {
-            Some(EADDRINUSE) => "another process has it: stop that one, or choose another port",
-            Some(EACCES) => "ports below 1024 need privileges: choose a higher one",
-            Some(EADDRNOTAVAIL) => "this machine has no such address: choose one that it has",
+        let cure = match Errno::from_io_error(&error) {
+            Some(Errno::ADDRINUSE) => "another process has it: stop that one, or choose another port",
+            Some(Errno::ACCESS) => "ports below 1024 need privileges: choose a higher one",
+            Some(Errno::ADDRNOTAVAIL) => "this machine has no such address: choose one that it has",
             Some(_) | None => "choose another address",
         };
         Fatal::new(Exit::Address, format!("can't serve {what} on {address}: {error}; {cure}"))
     })
 }
-
-// The error numbers of Linux. On other systems, the error contains the general cure.
-const EACCES: i32 = 13;
-const EADDRINUSE: i32 = 98;
-const EADDRNOTAVAIL: i32 = 99;
 
 /// Raises the process's limit of file descriptors as far as the system lets it. Returns how many connections each of the two listeners may
 /// have, so that strangers can't use up what the node needs to live.
