@@ -391,16 +391,12 @@ fn reply_to(command: Command, response: Response) -> Result<Reply, Failure> {
         Command::Increment { key, .. } => (key, None, false),
     };
     let conflict = |error: String, hint: &str| Err(Failure::new(Kind::Conflict, error, hint));
+    let changed = |key, version| Reply { key: Some(key), version: Some(version), ..Reply::default() };
     match response {
-        Response::Set { version } => {
-            Ok(Reply { key: Some(key), value, version: Some(version), ..Reply::default() })
-        }
-        Response::Deleted { version } => {
-            Ok(Reply { key: Some(key), deleted: true, version: Some(version), ..Reply::default() })
-        }
+        Response::Set { version } => Ok(Reply { value, ..changed(key, version) }),
+        Response::Deleted { version } => Ok(Reply { deleted: true, ..changed(key, version) }),
         Response::Number { value, version } => {
-            let value = Some(value.to_string());
-            Ok(Reply { key: Some(key), value, version: Some(version), ..Reply::default() })
+            Ok(Reply { value: Some(value.to_string()), ..changed(key, version) })
         }
         Response::NotFound => Err(Failure::absent()),
         Response::Mismatch(held) => {

@@ -16,18 +16,11 @@ impl Service {
             ProposeError::NotLeader(None) => (true, no_leader()),
             ProposeError::NotLeader(Some(leader)) if self.settings.forwarding => {
                 // The leader changed before the command was forwarded.
-                let hint = "nothing happened; try again";
-                (true, Failure::new(Kind::Unavailable, format!("node {} leads now", leader.id.0), hint))
+                try_again(format!("node {} leads now", leader.id.0))
             }
             ProposeError::NotLeader(Some(leader)) => (false, self.not_leader("forwarding is off", leader)),
             ProposeError::Refused(refused) => self.refusal(refused),
-            ProposeError::Lost => {
-                let hint = "nothing happened; try again";
-                (
-                    true,
-                    Failure::new(Kind::Unavailable, "the leader was replaced before it could commit", hint),
-                )
-            }
+            ProposeError::Lost => try_again("the leader was replaced before it could commit"),
             ProposeError::UnknownOutcome => {
                 let hint = "read the key before trying again, or use a request id: see POST /session";
                 (false, Failure::new(Kind::Unknown, "nobody knows whether it was or will be applied", hint))
@@ -70,10 +63,7 @@ impl Service {
                     "nothing happened; once all members run the new version: raft-kv feature-level latest";
                 (false, Failure::new(Kind::Unavailable, error, hint))
             }
-            Refused::Busy(Limit::Handover) => {
-                let hint = "nothing happened; try again";
-                (true, Failure::new(Kind::Unavailable, "another node is about to lead", hint))
-            }
+            Refused::Busy(Limit::Handover) => try_again("another node is about to lead"),
             // A forwarded command is not told which it is.
             Refused::Busy(Limit::OfLeader) => {
                 let error =
@@ -112,9 +102,7 @@ impl Service {
             | Refused::Membership(_)
             | Refused::NoSuccessor
             | Refused::Leads
-            | Refused::SoleVoter => {
-                (true, Failure::new(Kind::Unavailable, text, "nothing happened; try again"))
-            }
+            | Refused::SoleVoter => try_again(text),
             Refused::Stopped => (false, stopped()),
         }
     }
@@ -139,6 +127,11 @@ impl Service {
         failure.body.leader = Some(address);
         failure
     }
+}
+
+/// The request had no effect, and the next attempt may succeed.
+fn try_again(error: impl Into<String>) -> (bool, Failure) {
+    (true, Failure::new(Kind::Unavailable, error, "nothing happened; try again"))
 }
 
 pub(super) fn no_leader() -> Failure {
