@@ -1,6 +1,6 @@
 //! `demo`: runs a whole cluster. Each node is a child process that people can kill, with real sockets and files.
 
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::net::{TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -122,21 +122,15 @@ fn addresses(arguments: &DemoArguments, id: u64) -> Result<NodeAddresses, Fatal>
 
 /// Checks that all ports are free. Otherwise each node would report its port only in its own log.
 fn check_ports(nodes: &[NodeAddresses]) -> Result<(), Fatal> {
-    let taken = |port: &str, flag: &str, error: std::io::Error| {
-        let what = format!("127.0.0.1:{port} can't be used: {error}; choose other ports with {flag}");
-        Fatal::new(Exit::Address, what)
+    let taken = |address: &str, flag: &str, error: std::io::Error| {
+        Fatal::new(Exit::Address, format!("{address} can't be used: {error}; choose other ports with {flag}"))
     };
     for node in nodes {
         for (address, flag) in [(&node.http, "--http-port"), (&node.line, "--line-port")] {
-            let Some(port) = address.as_ref().and_then(|address| address.rsplit(':').next()) else {
-                continue;
-            };
-            let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port.parse().unwrap_or(0)));
-            TcpListener::bind(address).map_err(|error| taken(port, flag, error))?;
+            let Some(address) = address else { continue };
+            TcpListener::bind(address).map_err(|error| taken(address, flag, error))?;
         }
-        let port = node.raft.rsplit(':').next().unwrap_or("0");
-        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port.parse().unwrap_or(0)));
-        UdpSocket::bind(address).map_err(|error| taken(port, "--raft-port", error))?;
+        UdpSocket::bind(&node.raft).map_err(|error| taken(&node.raft, "--raft-port", error))?;
     }
     Ok(())
 }

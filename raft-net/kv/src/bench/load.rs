@@ -5,7 +5,7 @@ use std::sync::Arc;
 use http_body_util::{BodyExt, Full};
 use hyper::body::Bytes;
 use hyper::client::conn::http1::SendRequest;
-use hyper::{Method, Request, header};
+use hyper::{Request, header};
 use hyper_util::rt::TokioIo;
 use serde::Serialize;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -119,7 +119,7 @@ fn key(client: usize, number: usize) -> String {
     format!("bench-{client}-{number}")
 }
 
-fn micros(since: Instant) -> u64 {
+pub(super) fn micros(since: Instant) -> u64 {
     u64::try_from(since.elapsed().as_micros()).unwrap_or(u64::MAX)
 }
 
@@ -162,13 +162,9 @@ impl Connection {
                 Ok(answer.starts_with(b"Ok: "))
             }
             Connection::Http { sender, host } => {
-                let request = match kind {
-                    Kind::Put => Request::builder().method(Method::POST).uri("/command"),
-                    Kind::Get => Request::builder().uri(format!("/key/{key}")),
-                };
-                let body = match kind {
-                    Kind::Put => Bytes::from(command),
-                    Kind::Get => Bytes::new(),
+                let (request, body) = match kind {
+                    Kind::Put => (Request::post("/command"), Bytes::from(command)),
+                    Kind::Get => (Request::get(format!("/key/{key}")), Bytes::new()),
                 };
                 let request = request.header(header::HOST, host.as_str()).body(Full::new(body));
                 let request = request.map_err(std::io::Error::other)?;

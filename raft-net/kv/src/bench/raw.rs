@@ -7,6 +7,7 @@ use std::path::Path;
 use tokio::net::UdpSocket;
 use tokio::time::{Duration, Instant, timeout};
 
+use super::load::micros;
 use crate::exit::Fatal;
 
 /// Few, because a throttled disk allows only a limited number.
@@ -74,8 +75,4 @@ pub(super) fn file_system(directory: &Path) -> String {
         }
     }
     best.map_or(String::from("unknown"), |(_, kind)| String::from(kind))
-}
-
-fn micros(since: Instant) -> u64 {
-    u64::try_from(since.elapsed().as_micros()).unwrap_or(u64::MAX)
 }
