@@ -22,7 +22,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::extract::rejection::PathRejection;
-use axum::extract::{Path, Request, State};
+use axum::extract::{Path, Query, Request, State};
 use axum::http::{HeaderValue, Method, StatusCode, Uri, header};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
@@ -53,7 +53,7 @@ const ROUTES: &str = "routes: GET /, POST /command, POST /session, DELETE /sessi
 /// All routes.
 pub(crate) fn router(service: Arc<Service>) -> Router {
     let nodes = Arc::clone(&service);
-    let access = Access::new(service.settings().tokens.clone(), move || nodes.nodes());
+    let access = Access { tokens: service.settings().tokens.clone(), nodes: Box::new(move || nodes.nodes()) };
     Router::new()
         .route("/", get(observe::page))
         .route("/command", post(command::run))
@@ -101,10 +101,7 @@ async fn close_session(
     State(service): State<Arc<Service>>,
     session: Result<Path<u64>, PathRejection>,
 ) -> Result<Response, Failure> {
-    let Path(session) = session.map_err(|rejection| {
-        let hint = "the number of a session is what POST /session answered";
-        Failure::new(Kind::BadRequest, rejection.body_text(), hint)
-    })?;
+    let session = in_path(session, "the number of a session is what POST /session answered")?;
     Ok(answer(&service.close_session(session).await?))
 }
 
@@ -131,9 +128,18 @@ async fn wrong_method(method: Method, uri: Uri) -> Failure {
 
 /// A reply as JSON, with its version in the ETag.
 fn answer(reply: &Reply) -> Response {
-    let mut response = json(reply);
-    set_etag(&mut response, reply.version);
-    response
+    with_etag(json(reply), reply.version)
+}
+
+/// The parameter in the path of a request. If it is malformed, the failure has this hint.
+fn in_path<T>(path: Result<Path<T>, PathRejection>, hint: &str) -> Result<T, Failure> {
+    path.map(|Path(value)| value).map_err(|error| Failure::new(Kind::BadRequest, error.body_text(), hint))
+}
+
+/// The parameters in the query of a request. If they are malformed, the failure has this hint.
+fn in_query<T: DeserializeOwned>(uri: &Uri, hint: &str) -> Result<T, Failure> {
+    let query = Query::try_from_uri(uri);
+    query.map(|Query(value)| value).map_err(|error| Failure::new(Kind::BadRequest, error.body_text(), hint))
 }
 
 /// JSON with a line break at the end, so that a terminal stays readable.
@@ -146,12 +152,10 @@ pub(crate) fn json(value: &impl Serialize) -> Response {
 }
 
 /// A version as a strong entity tag.
-fn set_etag(response: &mut Response, version: Option<u64>) {
-    let Some(version) = version else { return };
-    // Digits in quotes are a valid header value.
-    if let Ok(value) = HeaderValue::from_str(&format!("\"{version}\"")) {
-        response.headers_mut().insert(header::ETAG, value);
-    }
+fn with_etag(mut response: Response, version: Option<u64>) -> Response {
+    let tag = version.and_then(|version| HeaderValue::from_str(&format!("\"{version}\"")).ok());
+    response.headers_mut().extend(tag.map(|tag| (header::ETAG, tag)));
+    response
 }
 
 /// Reads a request's body, with limits for bytes and time.

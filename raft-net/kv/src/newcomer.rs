@@ -126,7 +126,7 @@ impl Newcomer {
     }
 
     fn router(self: &Arc<Newcomer>) -> Router {
-        let access = Access::new(self.settings.tokens.clone(), Vec::new);
+        let access = Access { tokens: self.settings.tokens.clone(), nodes: Box::new(Vec::new) };
         let lone = Router::new()
             .route("/readyz", get(async || "ok\n"))
             .route("/key/{*key}", get(async || Failure::absent()).delete(async || Failure::absent()))

@@ -9,7 +9,7 @@ use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::{IntoResponse, Response};
 
 use super::conditions::{OfRead, of_change, request_id};
-use super::{answer, body, set_etag};
+use super::{answer, body, with_etag};
 use crate::command::{self, Ask, ParseError, Wants};
 use crate::failure::{Failure, Kind};
 use crate::service::turn::Turn;
@@ -36,9 +36,8 @@ pub(super) async fn run(State(service): State<Arc<Service>>, request: Request) -
 }
 
 fn as_text(wants: Wants, reply: &Reply) -> Response {
-    let mut response = if wants == Wants::Value { reply.text() } else { String::new() }.into_response();
-    set_etag(&mut response, reply.version);
-    response
+    let text = if wants == Wants::Value { reply.text() } else { String::new() };
+    with_etag(text.into_response(), reply.version)
 }
 
 async fn run_text(

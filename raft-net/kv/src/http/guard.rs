@@ -18,18 +18,9 @@ use crate::failure::{Failure, Kind, LeaderAddress};
 
 /// Who may ask.
 pub(crate) struct Access {
-    tokens: Tokens,
+    pub(crate) tokens: Tokens,
     /// The nodes of the cluster, whose status pages may ask.
-    nodes: Box<dyn Fn() -> Vec<NodeAddresses> + Send + Sync>,
-}
-
-impl Access {
-    pub(crate) fn new(
-        tokens: Tokens,
-        nodes: impl Fn() -> Vec<NodeAddresses> + Send + Sync + 'static,
-    ) -> Access {
-        Access { tokens, nodes: Box::new(nodes) }
-    }
+    pub(crate) nodes: Box<dyn Fn() -> Vec<NodeAddresses> + Send + Sync>,
 }
 
 /// The paths without access control: the page contains no data, and probes have no token.

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use axum::extract::rejection::{PathRejection, QueryRejection};
-use axum::extract::{Path, Query, Request, State};
+use axum::extract::rejection::PathRejection;
+use axum::extract::{Path, Request, State};
 use axum::http::request::Parts;
 use axum::response::Response;
 use serde::de::{MapAccess, Visitor};
@@ -13,7 +13,7 @@ use serde::{Deserialize, Deserializer as _};
 use serde_json::value::RawValue;
 
 use super::conditions::{of_change, request_id};
-use super::{body, json, set_etag};
+use super::{body, in_path, in_query, json, with_etag};
 use crate::command::checked;
 use crate::failure::{Failure, Kind};
 use crate::service::{Consistency, Service};
@@ -43,15 +43,11 @@ pub(super) struct ReadQuery {
 pub(super) async fn get(
     State(service): State<Arc<Service>>,
     path: Result<Path<String>, PathRejection>,
-    query: Result<Query<ReadQuery>, QueryRejection>,
-    request: Request,
+    parts: Parts,
 ) -> Result<Response, Failure> {
     let key = path_key(path)?;
-    let Query(query) = query.map_err(|rejection| {
-        let hint = "use ?consistency=linearizable (the default), ?consistency=stale, ?max_age_ms=NUMBER or ?min_version=NUMBER";
-        Failure::new(Kind::BadRequest, rejection.body_text(), hint)
-    })?;
-    let (parts, _) = request.into_parts();
+    let hint = "use ?consistency=linearizable (the default), ?consistency=stale, ?max_age_ms=NUMBER or ?min_version=NUMBER";
+    let query: ReadQuery = in_query(&parts.uri, hint)?;
     let consistency = Consistency::of(query.consistency, query.max_age_ms, query.min_version)?;
     let reply = service.get(key, consistency, parts.extensions.get()).await?;
     Ok(pair_answer(reply.key, reply.value, reply.version))
@@ -66,17 +62,13 @@ pub(super) async fn delete(
     let key = path_key(path)?;
     let command = Command::Delete { key, condition: of_change(&headers)? };
     let reply = service.change(request_id(&headers)?, command, extensions.get()).await?;
-    let mut response = json(&serde_json::json!({"deleted": reply.key}));
-    set_etag(&mut response, reply.version);
-    Ok(response)
+    Ok(with_etag(json(&serde_json::json!({"deleted": reply.key})), reply.version))
 }
 
 /// `{"k": "v"}` and its entity tag.
 fn pair_answer(key: Option<String>, value: Option<String>, version: Option<u64>) -> Response {
     let pair: BTreeMap<String, Option<String>> = key.into_iter().map(|key| (key, value.clone())).collect();
-    let mut response = json(&pair);
-    set_etag(&mut response, version);
-    response
+    with_etag(json(&pair), version)
 }
 
 /// The one key of a body, and its value. A number or a truth value counts as its text.
@@ -117,11 +109,7 @@ impl<'a> Visitor<'a> for Pairs {
 }
 
 fn path_key(path: Result<Path<String>, PathRejection>) -> Result<String, Failure> {
-    let Path(key) = path.map_err(|rejection| {
-        let hint = "write other letters than UTF-8 has in a key as %XX of UTF-8";
-        Failure::new(Kind::BadRequest, rejection.body_text(), hint)
-    })?;
-    Ok(checked(key)?)
+    Ok(checked(in_path(path, "write other letters than UTF-8 has in a key as %XX of UTF-8")?)?)
 }
 
 #[cfg(test)]

@@ -4,14 +4,13 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use axum::body::Body;
-use axum::extract::rejection::QueryRejection;
-use axum::extract::{Query, State};
-use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
+use axum::extract::State;
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::stream;
 use serde::{Deserialize, Serialize};
 
-use super::json;
+use super::{in_query, json};
 use crate::backup;
 use crate::failure::{Failure, Kind};
 use crate::service::{Consistency, Service};
@@ -44,10 +43,7 @@ struct Listed {
 
 /// `GET /keys?prefix=&after=&limit=`: keys in order. `more` says that there are others after the last one. `/watch` tells the
 /// changes since `index`. With that index as `at`, a further page is of the same state.
-pub(super) async fn list(
-    State(service): State<Arc<Service>>,
-    query: Result<Query<ListQuery>, QueryRejection>,
-) -> Result<Response, Failure> {
+pub(super) async fn list(State(service): State<Arc<Service>>, uri: Uri) -> Result<Response, Failure> {
     #[derive(Serialize)]
     struct List {
         keys: Vec<Listed>,
@@ -55,12 +51,10 @@ pub(super) async fn list(
         index: u64,
     }
     let hint = "use ?prefix=TEXT&after=KEY&limit=1..10000, and for further pages &at=INDEX";
-    let bad = |error: String| Failure::new(Kind::BadRequest, error, hint);
-    let Query(query) = query.map_err(|rejection| bad(rejection.body_text()))?;
-    let ListQuery { prefix, after, limit, consistency, max_age_ms, min_version, at } = query;
+    let ListQuery { prefix, after, limit, consistency, max_age_ms, min_version, at } = in_query(&uri, hint)?;
     let limit = limit.unwrap_or(LIMIT);
     if !(1..=LIMIT_MAX).contains(&limit) {
-        return Err(bad(format!("limit is {limit}")));
+        return Err(Failure::new(Kind::BadRequest, format!("limit is {limit}"), hint));
     }
     let consistency = Consistency::of(consistency, max_age_ms, min_version)?;
     let (store, index) = match at {
@@ -83,13 +77,9 @@ pub(super) struct BackupQuery {
 }
 
 /// `GET /backup`: all keys as of now. See [`backup`].
-pub(super) async fn back_up(
-    State(service): State<Arc<Service>>,
-    query: Result<Query<BackupQuery>, QueryRejection>,
-) -> Result<Response, Failure> {
+pub(super) async fn back_up(State(service): State<Arc<Service>>, uri: Uri) -> Result<Response, Failure> {
     let hint = "use ?consistency=linearizable (the default) or ?consistency=stale";
-    let Query(query) =
-        query.map_err(|rejection| Failure::new(Kind::BadRequest, rejection.body_text(), hint))?;
+    let query: BackupQuery = in_query(&uri, hint)?;
     let (head, store) = service.copy(query.consistency.unwrap_or(Consistency::Linearizable)).await?;
     let kind = HeaderValue::from_static("application/jsonl");
     // Each piece is made when the client is ready for it.
@@ -110,15 +100,14 @@ pub(super) struct WatchQuery {
 pub(super) async fn watch(
     State(service): State<Arc<Service>>,
     headers: HeaderMap,
-    query: Result<Query<WatchQuery>, QueryRejection>,
+    uri: Uri,
 ) -> Result<Response, Failure> {
     let hint = "use ?prefix=TEXT&from=VERSION";
-    let bad = |error: String| Failure::new(Kind::BadRequest, error, hint);
-    let Query(WatchQuery { prefix, from }) = query.map_err(|rejection| bad(rejection.body_text()))?;
+    let WatchQuery { prefix, from } = in_query(&uri, hint)?;
     let last = match headers.get("last-event-id") {
         Some(id) => {
             let id = id.to_str().ok().and_then(|id| id.parse().ok());
-            Some(id.ok_or_else(|| bad(String::from("Last-Event-ID is no version")))?)
+            Some(id.ok_or_else(|| Failure::new(Kind::BadRequest, "Last-Event-ID is no version", hint))?)
         }
         None => from,
     };

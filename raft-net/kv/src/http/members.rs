@@ -6,8 +6,8 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, Request, State};
 use axum::response::Response;
 
-use super::{body, json, read_json};
-use crate::failure::{Failure, Kind};
+use super::{body, in_path, json, read_json};
+use crate::failure::Failure;
 use crate::service::Service;
 use crate::service::members::Introduced;
 use crate::service::setup::SetupRequest;
@@ -86,8 +86,5 @@ pub(super) async fn set_up(
 }
 
 fn node(id: Result<Path<u64>, PathRejection>) -> Result<u64, Failure> {
-    let Path(id) = id.map_err(|rejection| {
-        Failure::new(Kind::BadRequest, rejection.body_text(), "a node's id is a number: see GET /members")
-    })?;
-    Ok(id)
+    in_path(id, "a node's id is a number: see GET /members")
 }

@@ -2,13 +2,12 @@
 
 use std::sync::Arc;
 
-use axum::extract::rejection::QueryRejection;
-use axum::extract::{Query, State};
-use axum::http::{HeaderValue, header};
+use axum::extract::State;
+use axum::http::{HeaderValue, Uri, header};
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
 
-use super::json;
+use super::{in_query, json};
 use crate::failure::{Failure, Kind};
 use crate::service::Service;
 
@@ -50,13 +49,9 @@ pub(super) struct LogQuery {
 }
 
 /// `GET /log?from=&limit=`: lines from an index on, or else the newest ones.
-pub(super) async fn log(
-    State(service): State<Arc<Service>>,
-    query: Result<Query<LogQuery>, QueryRejection>,
-) -> Result<Response, Failure> {
+pub(super) async fn log(State(service): State<Arc<Service>>, uri: Uri) -> Result<Response, Failure> {
     let hint = "use ?from=INDEX&limit=1..1000";
-    let Query(query) =
-        query.map_err(|rejection| Failure::new(Kind::BadRequest, rejection.body_text(), hint))?;
+    let query: LogQuery = in_query(&uri, hint)?;
     let limit = query.limit.unwrap_or(LOG_LIMIT);
     if !(1..=LOG_LIMIT_MAX).contains(&limit) {
         return Err(Failure::new(Kind::BadRequest, format!("limit is {limit}"), hint));
