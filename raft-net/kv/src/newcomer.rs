@@ -245,20 +245,19 @@ impl Newcomer {
 
     /// Introduces this node to another one. If neither belongs to a cluster, this one founds it.
     async fn connect(&self, url: &str) -> Result<Vec<MemberReport>, Failure> {
-        let token = self.settings.tokens.first();
-        let (token, deadline) = (token.as_deref(), Instant::now() + AGREE_PATIENCE);
+        let deadline = Instant::now() + AGREE_PATIENCE;
         loop {
             if *self.plans() == Plans::Member {
                 return self.service().await?.connect(url).await;
             }
-            let other = Service::ask_introduction(token, url).await?;
+            let other = Service::ask_introduction(&self.settings, url).await?;
             if other.cluster.is_some() {
-                return Service::ask_to_add(token, url, &self.settings.own).await;
+                return Service::ask_to_add(&self.settings, url, &self.settings.own).await;
             }
             check_cofounder(&self.settings, url, &other)?;
             let refused = match self.reserve() {
                 Err(refused) => refused,
-                Ok(()) => match Service::ask_to_reserve(token, url).await {
+                Ok(()) => match Service::ask_to_reserve(&self.settings, url).await {
                     Ok(()) => break,
                     Err(refused) => {
                         self.release();

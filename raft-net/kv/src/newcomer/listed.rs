@@ -53,8 +53,7 @@ impl Newcomer {
         self.expect_silence().await?;
         self.reserve()?;
         for url in &urls {
-            if let Err(refused) = Service::ask_to_reserve(self.settings.tokens.first().as_deref(), url).await
-            {
+            if let Err(refused) = Service::ask_to_reserve(&self.settings, url).await {
                 self.release();
                 return Err(refused);
             }
@@ -71,7 +70,7 @@ impl Newcomer {
             let hint = "give it one there, or connect the nodes: raft-kv connect OTHER-NODE";
             return conflict(format!("node {} has no HTTP address in the settings", node.id), hint);
         };
-        let found = Service::ask_introduction(self.settings.tokens.first().as_deref(), &url).await?;
+        let found = Service::ask_introduction(&self.settings, &url).await?;
         let id = found.member.parse::<MemberRecord>().map(|record| record.member.id.0);
         if id != Ok(node.id) {
             return conflict(
@@ -140,7 +139,7 @@ pub(crate) async fn watch_strangers(service: Arc<Service>) {
         unchecked.retain(|node| members.iter().all(|member| member.addresses.id != node.id));
         for node in std::mem::take(&mut unchecked) {
             let Some(url) = node.http.as_deref().filter(|_| node.id != settings.id) else { continue };
-            let found = Service::ask_introduction(settings.tokens.first().as_deref(), url).await;
+            let found = Service::ask_introduction(settings, url).await;
             match found
                 .ok()
                 .filter(|found| found.cluster.is_some())

@@ -127,17 +127,15 @@ impl Service {
             return self.add(url, false).await;
         }
         // It was invited, and the change did not end well.
-        Service::ask_to_add(self.settings.tokens.first().as_deref(), url, &self.settings.own).await
+        Service::ask_to_add(&self.settings, url, &self.settings.own).await
     }
 
     /// `POST /members`: brings a node in as a voter. With `replaces`, it takes the place of an earlier member with its number, whose disk is
     /// lost. Returns when the node votes.
     pub(crate) async fn add(&self, url: &str, replaces: bool) -> Result<Vec<MemberReport>, Failure> {
         self.expect_leader().await?;
-        let token = self.settings.tokens.first();
-        let token = token.as_deref();
-        check_trusted(token, url)?;
-        let introduction = Service::ask_introduction(token, url).await?;
+        check_trusted(&self.settings, url)?;
+        let introduction = Service::ask_introduction(&self.settings, url).await?;
         let foreign = self.foreign_cluster(&introduction);
         let record: MemberRecord =
             introduction.member.parse().map_err(|error: String| odd_answer(url, &error))?;
@@ -209,9 +207,7 @@ impl Service {
             Err(failure) => failure,
         };
         match failure.body.leader.as_ref().and_then(|leader| leader.http.clone()) {
-            Some(leader) => {
-                Service::ask_to_add(self.settings.tokens.first().as_deref(), &leader, node).await.map(|_| ())
-            }
+            Some(leader) => Service::ask_to_add(&self.settings, &leader, node).await.map(|_| ()),
             None => Err(failure),
         }
     }
@@ -290,20 +286,18 @@ impl Service {
     }
 
     /// Asks another node who it is.
-    pub(crate) async fn ask_introduction(token: Option<&str>, url: &str) -> Result<Introduction, Failure> {
-        let answer = ask(host_of(url), token, &Question::get("/member")).await;
-        read(url, answer.map_err(|error| unreachable(url, &error))?)
+    pub(crate) async fn ask_introduction(settings: &Settings, url: &str) -> Result<Introduction, Failure> {
+        ask_node(settings, url, &Question::get("/member")).await
     }
 
     /// Asks another newcomer to found no cluster of its own, and to wait for an invitation.
-    pub(crate) async fn ask_to_reserve(token: Option<&str>, url: &str) -> Result<(), Failure> {
-        let answer = ask(host_of(url), token, &post("/reserve", &())).await;
-        read::<Introduction>(url, answer.map_err(|error| unreachable(url, &error))?).map(|_| ())
+    pub(crate) async fn ask_to_reserve(settings: &Settings, url: &str) -> Result<(), Failure> {
+        ask_node(settings, url, &post("/reserve", &())).await.map(drop)
     }
 
     /// Asks a member of a cluster to bring this node in.
     pub(crate) async fn ask_to_add(
-        token: Option<&str>,
+        settings: &Settings,
         url: &str,
         own: &NodeAddresses,
     ) -> Result<Vec<MemberReport>, Failure> {
@@ -312,10 +306,12 @@ impl Service {
             Failure::new(Kind::Conflict, "this node does not know how others reach it", hint)
         })?;
         let question = post("/members", &Introduced { url: own, replaces: false }).for_long_work();
-        let answer = ask_any(&[host_of(url).to_owned()], token, &question).await.map_err(|fatal| {
-            let kind = if fatal.exit == Exit::Unknown { Kind::Unknown } else { Kind::Unavailable };
-            Failure::new(kind, fatal.what, "see GET /members at the other node, then ask again")
-        })?;
+        let token = settings.tokens.first();
+        let answer =
+            ask_any(&[host_of(url).to_owned()], token.as_deref(), &question).await.map_err(|fatal| {
+                let kind = if fatal.exit == Exit::Unknown { Kind::Unknown } else { Kind::Unavailable };
+                Failure::new(kind, fatal.what, "see GET /members at the other node, then ask again")
+            })?;
         read(url, answer)
     }
 
@@ -332,9 +328,7 @@ impl Service {
         let record = record.to_string();
         let secret: &ClusterSecret = &self.secrets.current;
         let question = post("/join", &Invitation { record, secret: secret.to_text().to_string() });
-        let answer = ask(host_of(url), self.settings.tokens.first().as_deref(), &question).await;
-        let _: Introduction = read(url, answer.map_err(|error| unreachable(url, &error))?)?;
-        Ok(())
+        ask_node(&self.settings, url, &question).await.map(drop)
     }
 
     async fn record(&self) -> Result<FoundingRecord, Failure> {
@@ -462,7 +456,7 @@ pub(crate) struct Wanted {
 
 /// Checks that a node could be brought into a cluster that this node is about to found, which can't be undone.
 pub(crate) fn check_cofounder(settings: &Settings, url: &str, other: &Introduction) -> Result<(), Failure> {
-    check_trusted(settings.tokens.first().as_deref(), url)?;
+    check_trusted(settings, url)?;
     if let Some(cluster) = &other.cluster {
         return Err(of_another_cluster(url, cluster));
     }
@@ -477,8 +471,8 @@ pub(super) fn same_id(url: &str, id: u64) -> Failure {
     Failure::new(Kind::Conflict, error, "start it with another --id, and a new directory as --data")
 }
 
-fn check_trusted(token: Option<&str>, url: &str) -> Result<(), Failure> {
-    if token.is_none() && !is_loopback_host(without_port(host_of(url))) {
+fn check_trusted(settings: &Settings, url: &str) -> Result<(), Failure> {
+    if settings.tokens.first().is_none() && !is_loopback_host(without_port(host_of(url))) {
         let error = format!("{} is not on this machine, and there is no token", host_of(url));
         let hint = "the other node gets the cluster's secret; start all nodes with --token-file first";
         return Err(Failure::new(Kind::Forbidden, error, hint));
@@ -546,11 +540,16 @@ fn odd_answer(url: &str, what: &str) -> Failure {
     Failure::new(Kind::Conflict, error, "give the address for HTTP clients, as 127.0.0.1:8002")
 }
 
-fn unreachable(url: &str, error: &NoAnswer) -> Failure {
-    let (NoAnswer::NotSent(what) | NoAnswer::Unknown(what)) = error;
-    let hint = format!(
-        "start it first: raft-kv serve; then ask again. Its address for HTTP clients is {}",
-        host_of(url)
-    );
-    Failure::new(Kind::Unavailable, format!("the other node can't be asked: {what}"), hint)
+/// Sends a request with the cluster's token to another node, which answers with its introduction.
+async fn ask_node(settings: &Settings, url: &str, question: &Question) -> Result<Introduction, Failure> {
+    let host = host_of(url);
+    match ask(host, settings.tokens.first().as_deref(), question).await {
+        Ok(answer) => read(url, answer),
+        Err(NoAnswer::NotSent(what) | NoAnswer::Unknown(what)) => {
+            let hint = format!(
+                "start it first: raft-kv serve; then ask again. Its address for HTTP clients is {host}"
+            );
+            Err(Failure::new(Kind::Unavailable, format!("the other node can't be asked: {what}"), hint))
+        }
+    }
 }

@@ -83,10 +83,8 @@ impl SetupRequest {
             ));
         }
         self.leader.check(&settings.own).await?;
-        let token = settings.tokens.first();
-        let token = token.as_deref();
         if let Some(http) = self.leader.http.as_ref().filter(|http| !is_at(&settings.own, http))
-            && let Ok(Introduction { addresses: other, .. }) = Service::ask_introduction(token, http).await
+            && let Ok(Introduction { addresses: other, .. }) = Service::ask_introduction(settings, http).await
             && other.id != own
         {
             return Err(Failure::new(
@@ -102,7 +100,7 @@ impl SetupRequest {
                 .http
                 .as_ref()
                 .ok_or_else(|| Failure::new(Kind::BadRequest, "the setup has no clientAddrs", hint))?;
-            let found = Service::ask_introduction(token, http).await?;
+            let found = Service::ask_introduction(settings, http).await?;
             client.check(&found.addresses).await?;
             check_cofounder(settings, http, &found)?;
             if others.iter().any(|other| other.id == found.addresses.id && *other != found.addresses) {
@@ -191,13 +189,7 @@ impl Service {
         self.expect_leader().await?;
         for client in &wanted.clients {
             if let Some(http) = &client.http {
-                client
-                    .check(
-                        &Service::ask_introduction(self.settings.tokens.first().as_deref(), http)
-                            .await?
-                            .addresses,
-                    )
-                    .await?;
+                client.check(&Service::ask_introduction(&self.settings, http).await?.addresses).await?;
             }
         }
         self.set_up(wanted).await.map_err(|failure| {
@@ -238,7 +230,7 @@ impl Service {
         let (token, host) = (token.as_deref(), node.http.as_deref().unwrap_or_default());
         // Another node may have its address by now. One of commit b2acc02 does not introduce itself.
         let cluster = Some(self.cluster());
-        let found = Service::ask_introduction(token, host).await;
+        let found = Service::ask_introduction(&self.settings, host).await;
         if found.is_ok_and(|found| found.addresses.id != node.id || found.cluster != cluster) {
             return Err(format!("another node answers at {host}"));
         }
