@@ -6,12 +6,13 @@ use std::os::unix::fs::FileTypeExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{SyncSender, sync_channel};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::thread;
 use std::time::Duration;
 
 use crate::config::{LogFormat, Settings};
 use crate::exit::{Exit, Fatal};
+use crate::lock::lock;
 use crate::print::complain;
 
 /// So many lines may wait. Further ones are lost.
@@ -38,7 +39,7 @@ impl LogFile {
     pub(crate) fn reopen(&self) {
         match append(&self.path) {
             Ok(file) => {
-                *self.file.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(file);
+                *lock(&self.file) = Arc::new(file);
                 tracing::info!("the log file was opened again");
             }
             Err(error) => {
@@ -51,7 +52,7 @@ impl LogFile {
 impl Write for LogFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         // The lock is not held during a write, which may hang.
-        let file = Arc::clone(&self.file.lock().unwrap_or_else(PoisonError::into_inner));
+        let file = Arc::clone(&lock(&self.file));
         (&*file).write(bytes)
     }
 

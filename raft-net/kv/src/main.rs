@@ -21,6 +21,7 @@ mod http;
 mod init;
 mod level;
 mod line;
+mod lock;
 mod log;
 mod long;
 mod membership;

@@ -10,7 +10,7 @@
 pub(crate) mod listed;
 
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use axum::Router;
@@ -33,6 +33,7 @@ use crate::config::addresses::resolve;
 use crate::exit::{Exit, Fatal};
 use crate::failure::{Failure, Kind};
 use crate::http::{self, Access, body, json};
+use crate::lock::lock;
 use crate::report::{Alone, Introduction, Invitation, MemberReport, Waiting};
 use crate::service::Service;
 use crate::service::members::{Introduced, check_cofounder};
@@ -158,7 +159,7 @@ impl Newcomer {
 
     /// Keeps this node free for one plan.
     fn reserve(&self) -> Result<(), Failure> {
-        let mut plans = self.plans();
+        let mut plans = lock(&self.plans);
         match *plans {
             Plans::Reserved(until) if Instant::now() < until => {
                 let error = "this node is about to found or join a cluster";
@@ -174,14 +175,10 @@ impl Newcomer {
 
     /// Gives a plan up.
     fn release(&self) {
-        let mut plans = self.plans();
+        let mut plans = lock(&self.plans);
         if *plans != Plans::Member {
             *plans = Plans::Free;
         }
-    }
-
-    fn plans(&self) -> MutexGuard<'_, Plans> {
-        self.plans.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Makes this node, which is reserved, the only member of a new cluster.
@@ -233,7 +230,7 @@ impl Newcomer {
         &self,
         initialise: impl FnOnce(&Path) -> Result<(), DirectoryError>,
     ) -> Result<(), Failure> {
-        let mut plans = self.plans();
+        let mut plans = lock(&self.plans);
         if *plans == Plans::Member {
             return Err(just_joined());
         }
@@ -247,7 +244,7 @@ impl Newcomer {
     async fn connect(&self, url: &str) -> Result<Vec<MemberReport>, Failure> {
         let deadline = Instant::now() + AGREE_PATIENCE;
         loop {
-            if *self.plans() == Plans::Member {
+            if *lock(&self.plans) == Plans::Member {
                 return self.service().await?.connect(url).await;
             }
             let other = Service::ask_introduction(&self.settings, url).await?;

@@ -14,7 +14,7 @@ pub(crate) mod turn;
 pub(crate) mod watch;
 
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use raft_core::replica::SessionId;
@@ -31,6 +31,7 @@ use self::turn::Turn;
 use crate::command::{Ask, RequestId, Wants};
 use crate::config::Settings;
 use crate::failure::{Failure, Kind};
+use crate::lock::lock;
 use crate::monitoring::Metrics;
 use crate::report::TimingReport;
 use crate::store::{Answer, Command, Condition, Held, Query, Response, Store};
@@ -176,7 +177,7 @@ impl Service {
             None if turn.is_some_and(Turn::is_after_unknown) => return Err(Failure::after_unknown()),
             None => self.propose(id, &command, turn).await?,
         };
-        let mut writes = self.writes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut writes = lock(&self.writes);
         writes.count += 1;
         writes.us += u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX);
         drop(writes);

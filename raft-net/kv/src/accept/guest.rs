@@ -4,9 +4,11 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use tokio::sync::{Notify, OwnedSemaphorePermit};
+
+use crate::lock::lock;
 
 /// The idle connections of a listener: first those that have never asked for anything, then those that have been idle for longest.
 #[derive(Clone, Default)]
@@ -24,12 +26,8 @@ type Place = (bool, u64);
 impl Idle {
     /// Asks the first one to leave. Returns false if all are busy.
     pub(super) fn ask_one_to_leave(&self) -> bool {
-        let oldest = self.queue().waiting.pop_first();
+        let oldest = lock(&self.0).waiting.pop_first();
         oldest.map(|(_, leave)| leave.notify_one()).is_some()
-    }
-
-    fn queue(&self) -> MutexGuard<'_, Queue> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -91,31 +89,27 @@ impl Guest {
     /// A request begins. The connection stays until what is returned is dropped.
     pub(crate) fn work(self: &Arc<Guest>) -> Busy {
         self.is_busy.store(true, Ordering::SeqCst);
-        if let Some(place) = self.place().take() {
-            self.idle.queue().waiting.remove(&place);
+        if let Some(place) = lock(&self.place).take() {
+            lock(&self.idle.0).waiting.remove(&place);
         }
         Busy(Arc::clone(self))
     }
 
     fn rest(&self, has_asked: bool) {
-        let mut queue = self.idle.queue();
+        let mut queue = lock(&self.idle.0);
         let place = (has_asked, queue.next);
         queue.next += 1;
         queue.waiting.insert(place, Arc::clone(&self.leave));
         drop(queue);
-        *self.place() = Some(place);
+        *lock(&self.place) = Some(place);
         self.is_busy.store(false, Ordering::SeqCst);
-    }
-
-    fn place(&self) -> MutexGuard<'_, Option<Place>> {
-        self.place.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Drop for Guest {
     fn drop(&mut self) {
-        if let Some(place) = self.place().take() {
-            self.idle.queue().waiting.remove(&place);
+        if let Some(place) = lock(&self.place).take() {
+            lock(&self.idle.0).waiting.remove(&place);
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -19,6 +19,7 @@ use tokio::sync::{Notify, watch};
 use super::pipeline::{Pipeline, Socket};
 use crate::accept::{Door, Guest, told};
 use crate::failure::{Failure, Kind};
+use crate::lock::lock;
 use crate::monitoring;
 
 /// A connection that is silent for this long is closed.
@@ -62,7 +63,7 @@ async fn converse(
     mut stop: watch::Receiver<bool>,
 ) -> Result<(), BoxError> {
     let (pipeline, asked) = (Mutex::new(Pipeline::new(socket.clone(), routes)), Notify::new());
-    let pipeline = || pipeline.lock().unwrap_or_else(PoisonError::into_inner);
+    let pipeline = || lock(&pipeline);
     let service = service_fn(|request: hyper::Request<_>| {
         asked.notify_one();
         let is_counted = COUNTED.iter().any(|start| request.uri().path().starts_with(start));

@@ -14,6 +14,7 @@ use tokio::net::UdpSocket;
 use super::{Newcomer, Plans, internal};
 use crate::config::NodeAddresses;
 use crate::failure::{Failure, Kind};
+use crate::lock::lock;
 use crate::report::ONE_CLUSTER;
 use crate::service::Service;
 
@@ -34,7 +35,7 @@ impl Newcomer {
             return;
         }
         let mut told = String::new();
-        while *self.plans() != Plans::Member {
+        while *lock(&self.plans) != Plans::Member {
             let Err(failure) = self.try_to_found_listed().await else { return };
             let why = format!("{}; {}", failure.body.error, settings.in_hint(&failure.body.hint));
             if why != told {

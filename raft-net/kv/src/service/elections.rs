@@ -1,12 +1,13 @@
 //! Stores the latest changes of leader, for the status only.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use raft_net::NodeStatus;
 use tokio::sync::watch;
 
+use crate::lock::lock;
 use crate::report::ElectionReport;
 
 /// The most changes that are stored.
@@ -34,14 +35,14 @@ impl Elections {
 
     /// The stored changes.
     pub(super) fn latest(&self) -> Vec<ElectionReport> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect()
+        lock(&self.0).iter().cloned().collect()
     }
 }
 
 fn note(seen: &Mutex<VecDeque<ElectionReport>>, now: &NodeStatus) {
     let Some(leader) = now.raft.leader else { return };
     let term = now.raft.term.0;
-    let mut seen = seen.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut seen = lock(seen);
     if seen.front().is_some_and(|newest| newest.term >= term) {
         return;
     }

@@ -6,7 +6,6 @@
 //! index would miss some.
 
 use std::collections::VecDeque;
-use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 
 use raft_core::{Index, LogId};
@@ -17,6 +16,7 @@ use super::failures::{odd, stopped};
 use super::{Consistency, Service};
 use crate::backup::Head;
 use crate::failure::{Failure, Kind};
+use crate::lock::lock;
 use crate::store::{Answer, Query, Store};
 
 /// A copy keeps the values that were overwritten since it was made, so only a few are kept, and not for long.
@@ -40,7 +40,7 @@ impl Service {
     /// A store whose keys with this prefix are as they were at `index`.
     pub(crate) async fn state_at(&self, index: u64, prefix: &str) -> Result<Store, Failure> {
         let list = (index, prefix.to_owned());
-        if let Some((_, store, _)) = self.paged_states().iter().find(|(kept, ..)| *kept == list) {
+        if let Some((_, store, _)) = lock(&self.paged_states).iter().find(|(kept, ..)| *kept == list) {
             return Ok(store.clone());
         }
         // Another node has served the first page, or that was long ago. The present state will do if none of these keys has changed.
@@ -64,7 +64,7 @@ impl Service {
 
     /// Keeps a state for the next page of its list.
     pub(crate) fn keep_for_pages(&self, list: (u64, String), store: Store) {
-        let mut states = self.paged_states();
+        let mut states = lock(&self.paged_states);
         states.retain(|(kept, ..)| *kept != list);
         states.push_back((list, store, Instant::now()));
         if states.len() > PAGED_STATES_MAX {
@@ -73,11 +73,7 @@ impl Service {
     }
 
     pub(super) fn drop_unused_states(&self) {
-        self.paged_states().retain(|(.., used)| used.elapsed() < PAGE_PATIENCE);
-    }
-
-    fn paged_states(&self) -> MutexGuard<'_, PagedStates> {
-        self.paged_states.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.paged_states).retain(|(.., used)| used.elapsed() < PAGE_PATIENCE);
     }
 
     /// The whole store, and the head of its backup.

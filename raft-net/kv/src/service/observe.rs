@@ -1,7 +1,5 @@
 //! The state of a node for clients.
 
-use std::sync::PoisonError;
-
 use raft_core::replica::command::ReplicaCommand;
 use raft_core::{Index, Member, RoleName};
 use raft_net::secure::{Connection, ConnectionState};
@@ -11,6 +9,7 @@ use super::Service;
 use super::elections::unix_ms;
 use super::failures::stopped;
 use crate::failure::Failure;
+use crate::lock::lock;
 use crate::report::{
     ConnectionReport, DiskReport, LeadershipReport, LogEntryReport, PeerReport, SafetyReport, StateReport,
 };
@@ -86,7 +85,7 @@ impl Service {
                 sync_us_max: node.disk.sync_us_max,
                 is_low: node.disk.is_low,
             },
-            writes: *self.writes.lock().unwrap_or_else(PoisonError::into_inner),
+            writes: *lock(&self.writes),
             keys,
             digest,
             safety_broken: node.safety_broken.iter().map(safety).collect(),

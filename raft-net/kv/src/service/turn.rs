@@ -8,7 +8,7 @@
 //! - If one has waited in vain for a leader, the later ones have waited as long, and wait no more.
 
 use std::future::poll_fn;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::Poll;
 
 use raft_core::RoleName;
@@ -18,6 +18,7 @@ use super::failures::odd;
 use super::{Consistency, Service};
 use crate::command::RequestId;
 use crate::failure::Failure;
+use crate::lock::lock;
 use crate::store::{Answer, Command, Held, Query, Response, Store};
 
 /// Requests that had all arrived before the first one began.
@@ -45,16 +46,12 @@ impl Run {
 
     /// All requests before this place are answered. The caller polls the one at this place next.
     pub(crate) fn advance_to(&self, place: usize) {
-        self.state().due = place;
+        lock(&self.0).due = place;
     }
 
     /// A request has ended with an unknown outcome. It may still take effect, so no later change is tried from now on.
     pub(crate) fn note_unknown(&self) {
-        self.state().has_unknown = true;
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0).has_unknown = true;
     }
 }
 
@@ -68,29 +65,29 @@ pub(crate) struct Turn {
 impl Turn {
     /// Whether the next request may begin before this one is answered.
     pub(crate) fn is_proposed(&self) -> bool {
-        self.run.state().proposed == Some(self.place)
+        lock(&self.run.0).proposed == Some(self.place)
     }
 
     pub(super) fn is_after_unknown(&self) -> bool {
-        self.run.state().has_unknown
+        lock(&self.run.0).has_unknown
     }
 
     pub(super) fn has_waited_in_vain(&self) -> bool {
-        self.run.state().has_waited_in_vain
+        lock(&self.run.0).has_waited_in_vain
     }
 
     pub(super) fn note_waited_in_vain(&self) {
-        self.run.state().has_waited_in_vain = true;
+        lock(&self.run.0).has_waited_in_vain = true;
     }
 
     /// Waits until all earlier requests are answered. It needs no waker: see [`Run::advance_to`].
     pub(super) async fn wait(&self) {
-        poll_fn(|_| if self.run.state().due < self.place { Poll::Pending } else { Poll::Ready(()) }).await;
+        poll_fn(|_| if lock(&self.run.0).due < self.place { Poll::Pending } else { Poll::Ready(()) }).await;
     }
 
     /// The sequence that this change joins. One that is due follows no open change, and so begins a new sequence.
     fn join_sequence(&self) -> Sequence {
-        let mut state = self.run.state();
+        let mut state = lock(&self.run.0);
         if state.due == self.place {
             state.sequence = Sequence::default();
         }
@@ -100,7 +97,7 @@ impl Turn {
 
     /// The copy of the request just before this one. After any other request, it may be too old.
     fn take_copy(&self) -> Option<Store> {
-        self.run.state().copy.take().filter(|(_, place)| place + 1 == self.place).map(|(copy, _)| copy)
+        lock(&self.run.0).copy.take().filter(|(_, place)| place + 1 == self.place).map(|(copy, _)| copy)
     }
 }
 
@@ -140,7 +137,7 @@ impl Service {
             }
         };
         let held = copy.get(key).cloned();
-        turn.run.state().copy = Some((copy, turn.place));
+        lock(&turn.run.0).copy = Some((copy, turn.place));
         Ok(held)
     }
 }

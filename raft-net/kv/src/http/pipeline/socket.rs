@@ -2,7 +2,7 @@
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 
 use axum::extract::Request;
@@ -11,6 +11,7 @@ use tokio::net::TcpStream;
 
 use super::arrivals::Arrivals;
 use crate::accept::has_unread;
+use crate::lock::lock;
 
 /// The most bytes of answers that are collected.
 const HELD_BYTES_MAX: usize = 32 << 10;
@@ -39,7 +40,7 @@ impl Socket {
 
     /// See [`Arrivals::next_run`].
     pub(super) fn next_run(&self) -> Vec<Request> {
-        let mut state = self.state();
+        let mut state = lock(&self.0);
         let run = state.arrivals.next_run();
         state.holds = !run.is_empty();
         run
@@ -47,17 +48,13 @@ impl Socket {
 
     /// As [`Arrivals::has_more`], with the bytes that hyper has not read yet.
     pub(super) fn has_more(&self) -> Option<bool> {
-        let state = self.state();
+        let state = lock(&self.0);
         state.arrivals.has_more().map(|has_more| has_more || has_unread(&state.stream))
     }
 
     /// Sends the collected answers.
     pub(in crate::http) fn poll_send(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.state().poll_send(context)
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0).poll_send(context)
     }
 }
 
@@ -79,7 +76,7 @@ impl AsyncRead for Socket {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let (mut state, before) = (self.state(), buffer.filled().len());
+        let (mut state, before) = (lock(&self.0), buffer.filled().len());
         ready!(Pin::new(&mut state.stream).poll_read(context, buffer))?;
         state.arrivals.push(&buffer.filled()[before..]);
         Poll::Ready(Ok(()))
@@ -96,7 +93,7 @@ impl AsyncWrite for Socket {
         context: &mut Context<'_>,
         pieces: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let mut state = self.state();
+        let mut state = lock(&self.0);
         let bytes: usize = pieces.iter().map(|piece| piece.len()).sum();
         if state.holds && state.held.len() + bytes <= HELD_BYTES_MAX {
             pieces.iter().for_each(|piece| state.held.extend_from_slice(piece));
@@ -116,7 +113,7 @@ impl AsyncWrite for Socket {
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let mut state = self.state();
+        let mut state = lock(&self.0);
         ready!(state.poll_send(context))?;
         Pin::new(&mut state.stream).poll_shutdown(context)
     }
