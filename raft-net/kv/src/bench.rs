@@ -137,7 +137,7 @@ fn record(config: &Path, directory: &Path) -> Result<(), Fatal> {
 }
 
 async fn measure(arguments: &BenchArguments, nodes: &mut Nodes, directory: &Path) -> Result<Report, Fatal> {
-    nodes.ready(Duration::from_secs(30)).await?;
+    nodes.ready().await?;
     let mut report = Report {
         nodes: arguments.nodes,
         value_bytes: arguments.value_bytes,

@@ -247,10 +247,8 @@ impl Source {
             self.missing("raft", "say where the other nodes reach this one: raft, or --raft 127.0.0.1:7001")
         })?;
         let raft = self.address("raft", raft_text)?;
-        let line = match config.line.as_ref().or(listed.and_then(|own| own.line.as_ref())) {
-            Some(line) => Some(self.address("line", line)?),
-            None => None,
-        };
+        let line_text = config.line.as_ref().or(listed.and_then(|own| own.line.as_ref()));
+        let line = line_text.map(|text| self.address("line", text)).transpose()?;
         let own = match listed {
             Some(own) => {
                 let http = Some(http).filter(|http| !http.ip().is_unspecified()).map(|http| http.to_string());

@@ -2,7 +2,6 @@
 
 use std::net::{TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
@@ -19,8 +18,6 @@ use crate::program;
 use crate::report::StateReport;
 
 const NODES: u64 = 5;
-/// The longest wait until the cluster is ready. It usually takes about a second.
-const READY_PATIENCE: Duration = Duration::from_secs(30);
 
 /// Runs the demo until Ctrl-C.
 pub(crate) async fn run(arguments: DemoArguments) -> Result<(), Fatal> {
@@ -37,7 +34,7 @@ pub(crate) async fn run(arguments: DemoArguments) -> Result<(), Fatal> {
     let mut ends = Ends::new()?;
     let mut nodes = Nodes::start(&configs)?;
     let result = tokio::select! {
-        ready = nodes.ready(READY_PATIENCE) => ready.map(|()| true),
+        ready = nodes.ready() => ready.map(|()| true),
         () = ends.next() => Ok(false),
     };
     let result = match result {
@@ -192,7 +189,7 @@ async fn watch(nodes: &mut Nodes, ends: &mut Ends) -> Result<(), Fatal> {
             exit = nodes.exited() => exit,
             () = ends.next() => return Ok(()),
         };
-        let (alive, all) = (nodes.alive(), nodes.running.len());
+        let (alive, all) = (nodes.alive, nodes.running.len());
         let is_quorum = alive > all / 2;
         let config =
             nodes.running.iter().find(|node| node.settings.id == id).map(|node| node.config.display());

@@ -1,7 +1,6 @@
 //! How the process ends.
 
 use std::io::ErrorKind;
-use std::process::ExitCode;
 
 use raft_core::RestoreError;
 use raft_net::DirectoryError;
@@ -55,12 +54,6 @@ impl Exit {
             Exit::Unhealthy => 10,
             Exit::Replay(kind) => kind.exit_code(),
         }
-    }
-}
-
-impl From<Exit> for ExitCode {
-    fn from(exit: Exit) -> ExitCode {
-        ExitCode::from(exit.number())
     }
 }
 

@@ -26,9 +26,10 @@ impl FromStr for Level {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Level, String> {
+        let no_level = |_| format!("{text} is no feature level: write a number from 0 up, or \"latest\"");
         match text {
             "latest" => Ok(Level::Latest),
-            number => number.parse().map(Level::Number).map_err(|_| no_level(text)),
+            number => number.parse().map(Level::Number).map_err(no_level),
         }
     }
 }
@@ -48,8 +49,4 @@ impl From<Level> for Value {
             Level::Latest => Value::from("latest"),
         }
     }
-}
-
-fn no_level(text: &str) -> String {
-    format!("{text} is no feature level: write a number from 0 up, or \"latest\"")
 }

@@ -66,20 +66,20 @@ fn main() -> ExitCode {
         Ok(runtime) => runtime,
         Err(error) => {
             complain(format!("raft-kv: the runtime can't start: {error}"));
-            return Exit::Other.into();
+            return Exit::Other.number().into();
         }
     };
     let result = runtime.block_on(run(arguments.action));
     // A read of standard input can't be interrupted, and must not delay the end of the process.
     runtime.shutdown_background();
     log::finish();
-    result.and_then(|()| check_said()).map_or_else(failed, |()| Exit::Ok.into())
+    result.and_then(|()| check_said()).map_or_else(failed, |()| ExitCode::SUCCESS)
 }
 
 fn failed(Fatal { exit, what }: Fatal) -> ExitCode {
     let json = serde_json::json!({"error": what, "exit_code": exit.number()});
     complain(formatted(&json, format!("raft-kv: {what}")).trim_end());
-    exit.into()
+    exit.number().into()
 }
 
 async fn run(action: Action) -> Result<(), Fatal> {

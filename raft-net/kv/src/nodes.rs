@@ -15,6 +15,8 @@ use crate::client::{Question, ask};
 use crate::config::{Settings, Source};
 use crate::exit::{Exit, Fatal};
 
+/// How long the nodes may take to become ready.
+const READY_PATIENCE: Duration = Duration::from_secs(30);
 /// How long a node may take to stop before it is killed.
 const STOP_PATIENCE: Duration = Duration::from_secs(5);
 /// How many bytes of its log are shown if a node does not start.
@@ -40,7 +42,7 @@ pub(crate) struct Nodes {
     pub(crate) running: Vec<Running>,
     exits: mpsc::Receiver<(u64, std::io::Result<ExitStatus>)>,
     /// The number of nodes that have not ended.
-    alive: usize,
+    pub(crate) alive: usize,
 }
 
 impl Nodes {
@@ -76,8 +78,8 @@ impl Nodes {
     }
 
     /// Waits until all nodes are ready. If a node ends instead, the error contains the end of its log.
-    pub(crate) async fn ready(&mut self, within: Duration) -> Result<(), Fatal> {
-        let deadline = Instant::now() + within;
+    pub(crate) async fn ready(&mut self) -> Result<(), Fatal> {
+        let deadline = Instant::now() + READY_PATIENCE;
         let question = Question::get("/readyz");
         for at in 0..self.running.len() {
             let http = self.running[at].settings.http.to_string();
@@ -108,11 +110,6 @@ impl Nodes {
         }
     }
 
-    /// The number of running nodes.
-    pub(crate) fn alive(&self) -> usize {
-        self.alive
-    }
-
     /// The end of a node's log.
     pub(crate) fn log_tail(&self, id: u64) -> String {
         let log = self.running.iter().find(|node| node.settings.id == id).map(|node| node.log.as_path());
@@ -128,19 +125,13 @@ impl Nodes {
             kept.extend(node.kill.take().map(|kill| (node.settings.id, kill)));
         }
         let deadline = Instant::now() + STOP_PATIENCE;
-        while self.alive > 0 {
-            match tokio::time::timeout_at(deadline, self.exited()).await {
-                Ok((id, _)) => kept.retain(|(other, _)| *other != id),
-                Err(_) => break,
-            }
+        while self.alive > 0
+            && let Ok((id, _)) = tokio::time::timeout_at(deadline, self.exited()).await
+        {
+            kept.retain(|(other, _)| *other != id);
         }
-        let mut killed = Vec::new();
-        for (id, kill) in kept {
-            // An error means that the node ended by itself meanwhile.
-            if kill.send(()).is_ok() {
-                killed.push(id);
-            }
-        }
+        // An error means that the node ended by itself meanwhile.
+        let killed = kept.into_iter().filter_map(|(id, kill)| kill.send(()).ok().map(|()| id)).collect();
         while self.alive > 0 {
             self.exited().await;
         }
