@@ -302,7 +302,7 @@ impl Secure {
     /// The time of the next tick that has an effect. `None` without peers.
     #[must_use]
     pub fn next_tick(&self) -> Option<Instant> {
-        let secret = self.secrets.current().mark();
+        let secret = self.secrets.current.mark;
         self.peers.iter().map(|peer| peer.due_at(self.now, secret)).min()
     }
 

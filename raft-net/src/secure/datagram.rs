@@ -110,12 +110,7 @@ fn u64_at(bytes: &[u8], at: usize) -> u64 {
 
 /// An initiation: a Noise message with a header and a mac.
 pub(crate) fn initiation(sender: u32, noise: &[u8; INITIATION_NOISE_BYTES], key: &MacKey) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(INITIATION_BYTES);
-    bytes.extend_from_slice(&[INITIATION, VERSION, 0, 0]);
-    bytes.extend_from_slice(&sender.to_le_bytes());
-    bytes.extend_from_slice(noise);
-    key.close(&mut bytes);
-    bytes
+    key.close(&[&[INITIATION, VERSION, 0, 0], &sender.to_le_bytes(), noise])
 }
 
 /// A response: a Noise message with a header and a mac.
@@ -125,13 +120,7 @@ pub(crate) fn response(
     noise: &[u8; RESPONSE_NOISE_BYTES],
     key: &MacKey,
 ) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(RESPONSE_BYTES);
-    bytes.extend_from_slice(&[RESPONSE, VERSION, 0, 0]);
-    bytes.extend_from_slice(&sender.to_le_bytes());
-    bytes.extend_from_slice(&receiver.to_le_bytes());
-    bytes.extend_from_slice(noise);
-    key.close(&mut bytes);
-    bytes
+    key.close(&[&[RESPONSE, VERSION, 0, 0], &sender.to_le_bytes(), &receiver.to_le_bytes(), noise])
 }
 
 /// A transport datagram with room for a sealed payload of `sealed_bytes` bytes, with its tag.
@@ -172,9 +161,11 @@ impl MacKey {
         mac
     }
 
-    fn close(&self, bytes: &mut Vec<u8>) {
-        let mac = self.mac(bytes).finalize().into_bytes();
-        bytes.extend_from_slice(&mac);
+    /// Joins the fields of a handshake, and appends their mac.
+    fn close(&self, fields: &[&[u8]]) -> Vec<u8> {
+        let mut bytes = fields.concat();
+        bytes.extend(self.mac(&bytes).finalize().into_bytes());
+        bytes
     }
 
     /// Whether a handshake's mac was made with this key. Takes constant time.

@@ -14,7 +14,7 @@ use super::{Secure, TRANSMITS_MAX, Transmit, WentBack};
 impl Secure {
     /// Begins a handshake with a peer, if one is due.
     pub(super) fn initiate_if_due(&mut self, place: usize) {
-        let due = self.peers[place].initiation_at(self.now, self.secrets.current().mark());
+        let due = self.peers[place].initiation_at(self.now, self.secrets.current.mark);
         if due > self.now || self.transmits.len() >= TRANSMITS_MAX {
             return;
         }
@@ -24,14 +24,14 @@ impl Secure {
         let Some(address) = address else { return };
         // If there are no random numbers now, a later attempt begins the handshake.
         let Some(local) = self.free_index() else { return };
-        let (secret, peer) = (self.secrets.current(), &mut self.peers[place]);
-        let (key, psk) = (self.config.key.clone(), (*secret.psk()).into());
+        let (secret, peer) = (&self.secrets.current, &mut self.peers[place]);
+        let (key, psk) = (self.config.key.clone(), secret.psk.clone());
         let own = Local { key, prologue: self.prologue, psk, randomness: self.randomness.fork() };
         self.initiations += 1;
         let (from, boot, public) = (self.config.own, self.config.boot, peer.peer.public);
         let hello = Hello { from, boot, number: self.initiations, to: peer.peer.member };
         let (mac_key, patience) = (secret.mac_key_of(&self.config, &public), peer.retry_at.since(self.now));
-        peer.pending = Some(Pending { local, initiating: None, secret: secret.mark(), known: peer.newest.0 });
+        peer.pending = Some(Pending { local, initiating: None, secret: secret.mark, known: peer.newest.0 });
         let begin = move || {
             let (initiating, noise) = Initiating::begin(&own, &public, hello).ok()?;
             Some((initiating, Transmit { address, datagram: datagram::initiation(local, &noise, &mac_key) }))
@@ -65,7 +65,7 @@ impl Secure {
         noise: &[u8],
     ) -> Result<(), Dropped> {
         let place = self.awaiting(receiver).ok_or(Dropped::WrongSession)?;
-        let secret = self.secrets.of_handshake(datagram).ok_or(Dropped::BadMac)?.mark();
+        let secret = self.secrets.of_handshake(datagram).ok_or(Dropped::BadMac)?.mark;
         let pending = self.peers[place].pending.as_mut().filter(|pending| pending.secret == secret);
         let pending = pending.ok_or(Dropped::BadHandshake)?;
         // Another copy of the answer is being read.

@@ -33,7 +33,7 @@ impl Secure {
         if !self.limit.allow(self.now, from, is_member) || !has_room {
             return Err(Dropped::RateLimited);
         }
-        let (key, psk) = (self.config.key.clone(), (*secret.psk()).into());
+        let (key, psk) = (self.config.key.clone(), secret.psk.clone());
         let own = Local { key, prologue: self.prologue, psk, randomness: self.randomness.fork() };
         let (noise, initiation) = (noise.to_vec(), Initiation { from, sender, datagram: datagram.to_vec() });
         self.compute(
@@ -62,7 +62,7 @@ impl Secure {
         // A copy or a later initiation may have been answered meanwhile.
         let place = self.admit(key, hello)?;
         let secret = self.secrets.of_handshake(&initiation.datagram).ok_or(Dropped::BadMac)?;
-        let (secret, mac_key) = (secret.mark(), secret.mac_key_of(&self.config, &key));
+        let (secret, mac_key) = (secret.mark, secret.mac_key_of(&self.config, &key));
         let has_room = self.transmits.len() < TRANSMITS_MAX;
         let local = self.free_index().filter(|_| has_room).ok_or(Dropped::RateLimited)?;
         let remote = initiation.sender;

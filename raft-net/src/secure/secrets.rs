@@ -10,10 +10,11 @@ use super::keys::{ClusterSecret, PublicKey};
 /// One cluster secret with its derived keys.
 pub(crate) struct Prepared {
     secret: ClusterSecret,
-    psk: Zeroizing<[u8; 32]>,
+    pub(crate) psk: Zeroizing<[u8; 32]>,
     /// Checks the macs of handshakes for this member.
     own_mac: MacKey,
-    mark: u64,
+    /// A number that differs for each secret. It never leaves this process.
+    pub(crate) mark: u64,
 }
 
 impl Prepared {
@@ -30,15 +31,6 @@ impl Prepared {
         }
     }
 
-    pub(crate) fn psk(&self) -> &[u8; 32] {
-        &self.psk
-    }
-
-    /// A number that differs for each secret. It never leaves this process.
-    pub(crate) fn mark(&self) -> u64 {
-        self.mark
-    }
-
     /// The mac key for handshakes to the member with this public key.
     pub(crate) fn mac_key_of(&self, config: &SecureConfig, receiver: &PublicKey) -> MacKey {
         MacKey::new(&self.secret, config.cluster, config.epoch, receiver)
@@ -47,7 +39,7 @@ impl Prepared {
 
 /// One secret, or two during a rotation.
 pub(crate) struct Secrets {
-    current: Prepared,
+    pub(crate) current: Prepared,
     other: Option<Prepared>,
 }
 
@@ -57,10 +49,6 @@ impl Secrets {
             current: Prepared::new(&config.secrets.current, config),
             other: config.secrets.other.as_ref().map(|other| Prepared::new(other, config)),
         }
-    }
-
-    pub(crate) fn current(&self) -> &Prepared {
-        &self.current
     }
 
     /// The secret that the mac of a handshake was made with.
