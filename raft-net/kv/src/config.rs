@@ -182,6 +182,10 @@ pub(crate) struct ConfigError {
 }
 
 impl ConfigError {
+    fn new(file: Option<&Path>, line: Option<usize>, what: String, cure: &str) -> ConfigError {
+        ConfigError { file: file.map(PathBuf::from), line, what, cure: String::from(cure), is_passing: false }
+    }
+
     /// Whether the same settings may work later.
     pub(crate) fn is_passing(&self) -> bool {
         self.is_passing
@@ -273,10 +277,8 @@ impl Source {
         };
         let (election_timeout_ms, heartbeat_ms) = self.times()?;
         let snapshot_after_kib = config.snapshot_after_kib.unwrap_or(SNAPSHOT_AFTER_KIB);
-        if !(16..=1 << 30).contains(&snapshot_after_kib) {
-            let what = format!("is {snapshot_after_kib}");
-            return Err(self.fault("snapshot_after_kib", &what, "use 16 (KiB) to 1073741824 (1 TiB)"));
-        }
+        let cure = "use 16 (KiB) to 1073741824 (1 TiB)";
+        self.check_range("snapshot_after_kib", snapshot_after_kib, 16..=1 << 30, cure)?;
         let core = raft_core::Config::default();
         let snapshot_max_mib =
             self.mib("snapshot_max_mib", config.snapshot_max_mib, core.snapshot_bytes_max)?;
@@ -373,14 +375,8 @@ impl Source {
     fn times(&self) -> Result<(u64, u64), ConfigError> {
         let election = self.config.election_timeout_ms.unwrap_or(300);
         let heartbeat = self.config.heartbeat_ms.unwrap_or(50.min(election / 3));
-        if !(10..=3_600_000).contains(&election) {
-            let what = format!("is {election}");
-            return Err(self.fault(
-                "election_timeout_ms",
-                &what,
-                "use 10 ms to an hour; 300 is a good start",
-            ));
-        }
+        let cure = "use 10 ms to an hour; 300 is a good start";
+        self.check_range("election_timeout_ms", election, 10..=3_600_000, cure)?;
         if heartbeat == 0 || heartbeat > election / 3 {
             let what = format!("is {heartbeat} with an election_timeout_ms of {election}");
             return Err(self.fault("heartbeat_ms", &what, "use from 1 to a third of the election timeout"));
@@ -395,23 +391,29 @@ impl Source {
         given: Option<u64>,
         range: RangeInclusive<u64>,
     ) -> Result<Option<u64>, ConfigError> {
-        match given {
-            Some(number) if !range.contains(&number) => Err(self.fault(
-                field,
-                &format!("is {number}"),
-                &format!("use {} to {}", range.start(), range.end()),
-            )),
-            Some(_) | None => Ok(given),
+        let cure = format!("use {} to {}", range.start(), range.end());
+        given.map(|number| self.check_range(field, number, range, &cure)).transpose()
+    }
+
+    /// The number, or an error with this cure if it is out of range.
+    fn check_range(
+        &self,
+        field: &str,
+        number: u64,
+        range: RangeInclusive<u64>,
+        cure: &str,
+    ) -> Result<u64, ConfigError> {
+        if range.contains(&number) {
+            Ok(number)
+        } else {
+            Err(self.fault(field, &format!("is {number}"), cure))
         }
     }
 
     /// A size in MiB.
     fn mib(&self, field: &str, given: Option<u64>, default_bytes: u64) -> Result<u64, ConfigError> {
         let mib = given.unwrap_or(default_bytes >> 20);
-        if !(1..=1 << 30).contains(&mib) {
-            return Err(self.fault(field, &format!("is {mib}"), "use 1 (MiB) to 1073741824 (1 PiB)"));
-        }
-        Ok(mib)
+        self.check_range(field, mib, 1..=1 << 30, "use 1 (MiB) to 1073741824 (1 PiB)")
     }
 
     fn tokens(&self) -> Result<Tokens, ConfigError> {
@@ -469,8 +471,7 @@ impl Source {
 
     /// An error for a missing field.
     fn missing(&self, field: &str, cure: &str) -> ConfigError {
-        let what = format!("{field} is missing");
-        ConfigError { file: self.file.clone(), line: None, what, cure: String::from(cure), is_passing: false }
+        ConfigError::new(self.file.as_deref(), None, format!("{field} is missing"), cure)
     }
 
     /// An error for a field. Its line is the first one that sets the field; if `what` has a value in quotes, the first one that
@@ -486,13 +487,7 @@ impl Source {
         };
         let exact = self.text.lines().position(|line| sets(line) && line.contains(value));
         let line = exact.or_else(|| self.text.lines().position(sets)).map(|line| line + 1);
-        ConfigError {
-            file: self.file.clone(),
-            line,
-            what: format!("{field} {what}"),
-            is_passing: false,
-            cure: String::from(cure),
-        }
+        ConfigError::new(self.file.as_deref(), line, format!("{field} {what}"), cure)
     }
 }
 

@@ -74,13 +74,7 @@ impl Source {
 
     /// Reads a file: JSON if its name ends in `.json` or it begins with a brace, or else TOML.
     pub(crate) fn read(file: &Path) -> Result<Source, ConfigError> {
-        let fault = |line, what: String, cure: &str| ConfigError {
-            file: Some(file.to_path_buf()),
-            line,
-            what,
-            cure: String::from(cure),
-            is_passing: false,
-        };
+        let fault = |line, what, cure: &str| ConfigError::new(Some(file), line, what, cure);
         let mut bytes = Vec::new();
         std::fs::File::open(file)
             .and_then(|opened| opened.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
