@@ -103,12 +103,9 @@ async fn tell_progress(client: &ClientArguments) -> Infallible {
     let mut told = String::new();
     loop {
         tokio::time::sleep(PROGRESS_EVERY).await;
-        match progress(client).await {
-            Some(now) if now != told => {
-                complain(&now);
-                told = now;
-            }
-            Some(_) | None => {}
+        if let Some(now) = progress(client).await.filter(|now| *now != told) {
+            complain(&now);
+            told = now;
         }
     }
 }

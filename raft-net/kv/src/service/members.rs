@@ -218,9 +218,7 @@ impl Service {
         if self.node.cancel_change(NodeId(id)).await.is_ok() {
             return self.finish_giving_up(id).await;
         }
-        if self.node.status().configuration.member(NodeId(id)).is_none() {
-            return Err(no_member(id));
-        }
+        check_member(&self.node.status().configuration, id)?;
         self.change_members(move |present| without(present, id)).await
     }
 
@@ -237,9 +235,7 @@ impl Service {
 
     /// `POST /members/{id}/ignore`: this node does not listen to that member any more.
     pub(crate) async fn ignore(&self, id: u64) -> Result<Vec<MemberReport>, Failure> {
-        if self.node.status().configuration.member(NodeId(id)).is_none() {
-            return Err(no_member(id));
-        }
+        check_member(&self.node.status().configuration, id)?;
         tracing::warn!(node = id, "asked not to listen to this member any more");
         self.node.ignore(NodeId(id)).await.map_err(|_| stopped())?;
         Ok(self.members())
@@ -249,11 +245,7 @@ impl Service {
     pub(crate) async fn replace_all(&self, wanted: Wanted) -> Result<Vec<MemberReport>, Failure> {
         self.expect_leader().await?;
         let present = self.node.status().configuration;
-        for id in wanted.voters.iter().chain(&wanted.learners) {
-            if present.member(NodeId(*id)).is_none() {
-                return Err(no_member(*id));
-            }
-        }
+        wanted.voters.iter().chain(&wanted.learners).try_for_each(|id| check_member(&present, *id))?;
         self.change_members(move |present| {
             let named = |ids: &[u64]| ids.iter().filter_map(|id| present.member(NodeId(*id))).collect();
             Target { voters: named(&wanted.voters), learners: named(&wanted.learners), ..Target::default() }
@@ -267,8 +259,8 @@ impl Service {
         if to == Some(self.settings.id) {
             return Ok(self.members());
         }
-        if let Some(id) = to.filter(|id| self.node.status().configuration.member(NodeId(*id)).is_none()) {
-            return Err(no_member(id));
+        if let Some(id) = to {
+            check_member(&self.node.status().configuration, id)?;
         }
         self.node.transfer_leadership(to.map(NodeId)).await.map_err(|error| self.change_failure(error))?;
         let (own, mut status) = (self.node.status().raft.member, self.node.watch_status());
@@ -506,8 +498,10 @@ fn without(present: &Configuration, id: u64) -> Target {
     .without_leftovers()
 }
 
-fn no_member(id: u64) -> Failure {
-    Failure::new(Kind::NotFound, format!("node {id} is no member"), "see who is: raft-kv members")
+fn check_member(present: &Configuration, id: u64) -> Result<(), Failure> {
+    let unknown =
+        || Failure::new(Kind::NotFound, format!("node {id} is no member"), "see who is: raft-kv members");
+    present.member(NodeId(id)).map(drop).ok_or_else(unknown)
 }
 
 pub(super) fn post(path: &str, body: &impl Serialize) -> Question {

@@ -75,23 +75,16 @@ impl SetupRequest {
     /// it says, and can be brought in.
     pub(crate) async fn check(&self, settings: &Settings) -> Result<(), Failure> {
         let (own, hint) = (settings.id, "send the setup to the node that leads first");
+        let misdirected = |error| Failure::new(Kind::BadRequest, error, hint);
         if let Some(id) = self.leader.id.filter(|id| *id != own) {
-            return Err(Failure::new(
-                Kind::BadRequest,
-                format!("leaderId is {id}, and this is node {own}"),
-                hint,
-            ));
+            return Err(misdirected(format!("leaderId is {id}, and this is node {own}")));
         }
         self.leader.check(&settings.own).await?;
         if let Some(http) = self.leader.http.as_ref().filter(|http| !is_at(&settings.own, http))
             && let Ok(Introduction { addresses: other, .. }) = Service::ask_introduction(settings, http).await
             && other.id != own
         {
-            return Err(Failure::new(
-                Kind::BadRequest,
-                format!("leaderAddr is of node {}, and this is node {own}", other.id),
-                hint,
-            ));
+            return Err(misdirected(format!("leaderAddr is of node {}, and this is node {own}", other.id)));
         }
         let mut others: Vec<NodeAddresses> = Vec::new();
         for client in &self.clients {
