@@ -140,7 +140,7 @@ impl<S: StateMachine> Node<S> {
     }
 
     async fn save(&self, place: Place, consistency: Consistency) -> Result<LogId, BackupError> {
-        let saved = back_up(self.handle.clone(), self.handle.patience(), place, consistency).await;
+        let saved = back_up(self.handle.clone(), self.handle.patience, place, consistency).await;
         saved.unwrap_or_else(|unanswered| Err(BackupError::of(unanswered)))
     }
 }

@@ -129,7 +129,7 @@ impl<S: StateMachine> Node<S> {
     /// Returns a new [`Client`] of this node, which retries requests and has each command applied once.
     #[must_use]
     pub fn client(&self) -> Client<S> {
-        connect(self.handle.clone(), self.handle.patience())
+        connect(self.handle.clone(), self.handle.patience)
     }
 }
 

@@ -64,7 +64,8 @@ pub(crate) struct Handle {
     dropped: Mutex<Vec<ClientId>>,
     /// Limits the stale queries that wait for the state machine.
     stale: Arc<Semaphore>,
-    patience: Duration,
+    /// How long a call that repeats itself goes on by default.
+    pub(crate) patience: Duration,
 }
 
 impl Handle {
@@ -97,11 +98,6 @@ impl Handle {
             });
             Ok(launch)
         })
-    }
-
-    /// How long a call that repeats itself goes on by default.
-    pub(crate) fn patience(&self) -> Duration {
-        self.patience
     }
 
     pub(crate) fn status(&self) -> NodeStatus {

@@ -282,12 +282,8 @@ impl DataReader {
         self.activity.clone()
     }
 
-    /// Reads `count` bytes of a file from `offset` on, or fewer if the file ends before.
-    pub(crate) fn bytes(&self, file: &str, offset: u64, count: u64) -> Result<Vec<u8>, ReadFailed> {
-        self.bytes_reusing(&mut None, file, offset, count)
-    }
-
-    /// The same, and the file stays open in `last` for the next call.
+    /// Reads `count` bytes of a file from `offset` on, or fewer if the file ends before. The file stays open in `last` for the
+    /// next call.
     fn bytes_reusing(
         &self,
         last: &mut Option<(String, File)>,
@@ -336,7 +332,7 @@ impl Directory for DataReader {
     }
 
     fn read(&self, file: &str, offset: u64, bytes: u64) -> Result<Vec<u8>, ReadFailed> {
-        self.bytes(file, offset, bytes)
+        self.bytes_reusing(&mut None, file, offset, bytes)
     }
 
     fn has_room(&self, bytes: u64) -> bool {

@@ -5,7 +5,7 @@ use std::io;
 use std::sync::mpsc;
 use std::thread;
 
-use raft_core::journal::{DiskOp, ReceiveJob, ScrubJob, SnapshotWriteError, WrittenSnapshot};
+use raft_core::journal::{Directory, DiskOp, ReceiveJob, ScrubJob, SnapshotWriteError, WrittenSnapshot};
 use raft_core::replica::erased::AnyImage;
 use raft_core::replica::{LoadJob, LoadOutcome, SnapshotJob};
 use raft_node::{Answer, FeedJob, Unanswered};
@@ -208,7 +208,7 @@ fn receive(files: &mut DataFiles, job: &ReceiveJob) -> JobDone {
 }
 
 fn read(reader: &DataReader, job: Read) -> Option<JobDone> {
-    let mut bytes = |file: &str, offset, count| reader.bytes(file, offset, count);
+    let mut bytes = |file: &str, offset, count| reader.read(file, offset, count);
     match job {
         Read::Load(job) => Some(JobDone::Loaded(job.run(&mut bytes))),
         Read::Scrub(job) => Some(JobDone::Scrubbed(scrubbing::run(reader, &job))),

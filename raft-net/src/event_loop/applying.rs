@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use raft_core::Index;
-use raft_core::journal::{ReadBytes, ReadFailed};
+use raft_core::journal::{Directory, ReadBytes, ReadFailed};
 use raft_core::replica::erased::{AnyAnswer, AnyApplier, AnyQuery, Erased};
 use raft_core::replica::store::StoreError;
 use raft_core::replica::{Work, Worked};
@@ -228,7 +228,7 @@ fn serve(
     let is_open = || !is_closing.load(Ordering::Relaxed);
     let mut read = |file: &str, offset, count| {
         if is_open() {
-            reader.bytes(file, offset, count)
+            reader.read(file, offset, count)
         } else {
             Err(ReadFailed::Failed("the node stops".into()))
         }

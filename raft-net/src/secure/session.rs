@@ -73,15 +73,10 @@ impl Session {
     ) -> Session {
         // The initiator begins the next session too, somewhat early. The responder does it only if the initiator does not.
         let midway = |rekey: u64, reject: u64| rekey + (reject - rekey) / 2;
-        let rekey_age = if origin.initiator {
-            limits.rekey_age.0 - origin.jitter % (limits.rekey_age.0 / 16 + 1)
+        let (rekey_age, rekey_count) = if origin.initiator {
+            (limits.rekey_age.0 - origin.jitter % (limits.rekey_age.0 / 16 + 1), limits.rekey_count)
         } else {
-            midway(limits.rekey_age.0, limits.reject_age.0)
-        };
-        let rekey_count = if origin.initiator {
-            limits.rekey_count
-        } else {
-            midway(limits.rekey_count, limits.reject_count)
+            (midway(limits.rekey_age.0, limits.reject_age.0), midway(limits.rekey_count, limits.reject_count))
         };
         Session {
             transport,
