@@ -319,10 +319,10 @@ impl fmt::Display for StopReason {
         match self {
             StopReason::Shutdown => f.write_str("shut down"),
             StopReason::DiskFailed(what) => {
-                write!(f, "the disk failed: {what}; mend it, then restart the node to recover")
+                write!(f, "the disk failed: {what}; repair the disk, then restart the node to recover")
             }
             StopReason::DiskStalled(after) => {
-                write!(f, "the disk has not answered for {after:?}; mend it, then restart the node")
+                write!(f, "the disk has not answered for {after:?}; repair it, then restart the node")
             }
             StopReason::Replica(reason) => reason.fmt(f),
             StopReason::Broken => f.write_str(

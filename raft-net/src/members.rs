@@ -59,7 +59,7 @@ impl fmt::Display for MemberError {
                 f.write_str("too few of the remaining voters answer; start them, or remove a dead voter first")
             }
             MemberError::NotCaughtUp => f.write_str(
-                "the newcomer did not catch up, or too few voters answered and kept up; check that all run at their addresses and have room, or raise catch_up_timeout",
+                "the newcomer did not catch up, or too few voters answered and kept up; check that all run at their addresses and have free disk space, or raise catch_up_timeout",
             ),
             MemberError::Cancelled => f.write_str("the change was cancelled"),
             MemberError::FeatureLevel(needed) => {

@@ -161,7 +161,7 @@ impl Files {
         }
         if bytes > room {
             return Err(format!(
-                "a snapshot comes in for so long that the recording has {} MiB",
+                "the recording has grown to {} MiB, above its limit, while the node received a snapshot",
                 bytes >> 20
             ));
         }

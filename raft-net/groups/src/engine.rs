@@ -269,7 +269,7 @@ impl<S: Machine> Engine<S> {
             let was_held_up = std::mem::replace(&mut self.is_held_up, self.threads.replace_stuck());
             if self.is_held_up && !was_held_up {
                 tracing::error!(
-                    "state machines keep all threads of a pool; the node hands its groups over until one returns"
+                    "state machines block all threads of a pool; the node gives up the leadership of its groups until one returns"
                 );
             }
             self.drain(self.is_draining);

@@ -113,7 +113,7 @@ fn recover(config: &GroupsConfig, owner: Member) -> Result<(Files, Recovery), St
         tracing::warn!(file, offset, "the log of the groups is damaged; check the disk");
     }
     let performed = recovery.ops().iter().try_for_each(|op| files.perform(op));
-    performed.map_err(|what| StartError::system(format!("{what}; mend the disk, and start again")))?;
+    performed.map_err(|what| StartError::system(format!("{what}; repair the disk, and start again")))?;
     marker.write(&recovery);
     Ok((files, recovery))
 }

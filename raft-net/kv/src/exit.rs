@@ -98,7 +98,7 @@ impl From<DirectoryError> for Fatal {
     }
 }
 
-const MEND: &str = "make room on the disk or mend it, then try again";
+const MEND: &str = "free some disk space or repair the disk, then try again";
 
 fn cure_of(error: &std::io::Error) -> &'static str {
     match Errno::from_io_error(error) {

@@ -162,7 +162,7 @@ impl Newcomer {
         let mut plans = lock(&self.plans);
         match *plans {
             Plans::Reserved(until) if Instant::now() < until => {
-                let error = "this node is about to found or join a cluster";
+                let error = "this node is about to create or join a cluster";
                 Err(Failure::new(Kind::Unavailable, error, "ask again in a moment"))
             }
             Plans::Free | Plans::Reserved(_) => {

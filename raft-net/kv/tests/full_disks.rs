@@ -118,7 +118,7 @@ fn a_snapshot_without_room_is_put_off_until_keys_are_deleted() {
     cluster.disks[&1].fill(6 << 20);
     eventually("the snapshot is put off", || {
         assert!(matches!(cluster.command(1, "DEL absent").status, 404), "{}", cluster.log(1));
-        cluster.log(1).contains("it is put off").then_some(())
+        cluster.log(1).contains("so it is postponed").then_some(())
     });
     let before = used(&cluster, 1);
     send(&cluster, 1, |number| (number < 23).then(|| format!("DEL k{number}")));

@@ -192,7 +192,7 @@ impl Engine {
             JobDone::DiskFailed(what) => self.handle_disk_failed(now, what),
             JobDone::Received => self.node.replica_mut().handle_receive_done(now),
             JobDone::NoRoom(what, performed) => {
-                tracing::error!(%what, "no room for a snapshot that comes in; free some, it will be sent again");
+                tracing::error!(%what, "not enough disk space to receive a snapshot; free some space, and the leader will send it again");
                 self.node.replica_mut().handle_no_room(now, performed);
             }
             JobDone::Unwritable(what) => self.node.replica_mut().handle_snapshot_failed(now, &what),

@@ -187,7 +187,10 @@ impl fmt::Display for SecureError {
                 )
             }
             SecureError::WeakKey(member) => {
-                write!(f, "the public key of {member} belongs to nobody; make a new key pair for it")
+                write!(
+                    f,
+                    "the public key of {member} is weak (a low-order point); make a new key pair for it"
+                )
             }
             SecureError::NoRandomness => write!(f, "the operating system gives no randomness for keys"),
             SecureError::Noise(error) => write!(f, "no handshake could be begun: {error}"),

@@ -254,13 +254,13 @@ impl fmt::Display for KeyError {
                 write!(f, "not a {expected} key: its text begins with `{expected}-`; look for the right file")
             }
             KeyError::WrongLength { expected, found } => {
-                write!(f, "{found} hex digits where a key has {expected}; copy it whole")
+                write!(f, "{found} hex digits where a key has {expected}; copy the complete key")
             }
             KeyError::NotHex(place) => {
                 write!(f, "character {place} of the key is no hex digit; copy it again")
             }
             KeyError::BadChecksum => write!(f, "the key's checksum does not fit; copy it again"),
-            KeyError::Weak => write!(f, "a public key that belongs to nobody; make a new key pair"),
+            KeyError::Weak => write!(f, "the public key is weak (a low-order point); make a new key pair"),
         }
     }
 }

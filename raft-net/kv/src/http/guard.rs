@@ -75,7 +75,11 @@ fn check(access: &Access, request: &Request) -> Result<(), Failure> {
             host.is_some() && origin.strip_prefix("http://").or(origin.strip_prefix("https://")) == host;
         if !is_own && !is_of_cluster(origin, &(access.nodes)()) {
             let hint = "only the cluster's own status pages may ask from a browser; a proxy must pass the Host header on";
-            return Err(Failure::new(Kind::Forbidden, format!("the page is a stranger: {origin:?}"), hint));
+            return Err(Failure::new(
+                Kind::Forbidden,
+                format!("the Origin is not allowed: {origin:?}"),
+                hint,
+            ));
         }
     }
     let is_open = OPEN.contains(&request.uri().path()) || request.method() == Method::OPTIONS;

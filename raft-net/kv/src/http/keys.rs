@@ -109,7 +109,7 @@ impl<'a> Visitor<'a> for Pairs {
 }
 
 fn path_key(path: Result<Path<String>, PathRejection>) -> Result<String, Failure> {
-    Ok(checked(in_path(path, "write other letters than UTF-8 has in a key as %XX of UTF-8")?)?)
+    Ok(checked(in_path(path, "a key must be valid UTF-8 after its %XX escapes are decoded")?)?)
 }
 
 #[cfg(test)]

@@ -94,7 +94,9 @@ impl Newcomer {
             Err(_) => Ok(()),
             Ok(heard) => {
                 let from = heard.map_or_else(|error| error.to_string(), |(_, from)| from.to_string());
-                let error = format!("somebody takes this node for a member of a cluster: {from}");
+                let error = format!(
+                    "this node receives Raft traffic, so a cluster already counts it as a member: {from}"
+                );
                 Err(Failure::new(Kind::Conflict, error, self.if_lost()))
             }
         }

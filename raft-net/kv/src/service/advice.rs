@@ -35,7 +35,7 @@ pub(super) fn report(advice: Advice) -> AdviceReport {
         }
         Advice::FollowerOvertaken { member, .. } => {
             let what = format!(
-                "node {} had not caught up when a new snapshot was due, and begins anew",
+                "node {} had not caught up when a new snapshot was due, and must start again from that snapshot",
                 member.id.0
             );
             let how_far = String::from("above what clients write while a node catches up,");
@@ -46,7 +46,7 @@ pub(super) fn report(advice: Advice) -> AdviceReport {
             raise("state_too_long", what, "--snapshot-max-mib", format!("above {}", bytes.div_ceil(1 << 20)))
         }
         Advice::TooManyMembers => {
-            let what = String::from("no snapshot has room for the members, and the log grows");
+            let what = String::from("the list of members is too large for a snapshot, and the log grows");
             report("too_many_members", what, None, String::from("remove learners, or use shorter host names"))
         }
         _ => report("other", advice.to_string(), None, String::from("see raft-kv serve --help")),

@@ -66,8 +66,7 @@ impl Service {
             Refused::Busy(Limit::Handover) => try_again("another node is about to lead"),
             // A forwarded command is not told which it is.
             Refused::Busy(Limit::OfLeader) => {
-                let error =
-                    "the leader takes no command now: it hands over, has too many, or disks are nearly full";
+                let error = "the leader refuses commands now: it is transferring the leadership, is overloaded, or disks are nearly full";
                 (
                     true,
                     Failure::new(

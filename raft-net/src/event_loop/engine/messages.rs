@@ -56,7 +56,7 @@ impl Engine {
         self.is_published = false;
         if self.receiving.note_failure(self.clock.now()) {
             let count = self.receiving.errors();
-            tracing::warn!(%error, count, "receiving datagrams fails; it is tried on, and counted: see raft_receive_errors_total");
+            tracing::warn!(%error, count, "receiving datagrams fails; the node keeps trying, and counts the errors in raft_receive_errors_total");
         }
         self.traffic.receive_errors = self.receiving.errors();
     }

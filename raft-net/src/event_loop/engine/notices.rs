@@ -38,24 +38,24 @@ impl Engine {
                 tracing::warn!(
                     reserve_bytes = self.disk_timeouts.reserve_bytes,
                     next_snapshot,
-                    "the disk is nearly full: this node takes no new commands but those that free room"
+                    "the disk is nearly full: this node accepts only commands that free space"
                 );
             }
             Notice::DiskHasRoom => {
                 (self.disk.is_low, self.is_published) = (false, false);
-                tracing::info!("the disk has room again: this node takes commands");
+                tracing::info!("the disk has free space again: this node accepts commands");
             }
             Notice::Outreached { successor, cut_off } => tracing::warn!(
                 %successor,
                 %cut_off,
-                "this leader does not reach a voter that another one does, and hands over to that one if it is fit; check the link to that voter"
+                "this leader can't reach a voter that the successor can reach, and transfers the leadership if the successor is fit; check the link to the voter that is cut off"
             ),
             Notice::VotersLow => tracing::warn!(
-                "too many disks of the voters are nearly full: the leader takes no new commands but those that free room"
+                "too many disks of the voters are nearly full: the leader accepts only commands that free space"
             ),
             Notice::SnapshotPutOff(bytes) => tracing::warn!(
                 bytes,
-                "no room for a snapshot: it is put off, and the log stays; delete data, or make room on the disk"
+                "not enough disk space for a snapshot, so it is postponed and the log is not compacted; delete data, or free some space"
             ),
             Notice::DiskSlow(thread, lasts) => {
                 let (name, lasts) = (self.threads[thread].thread(), Duration::from_micros(lasts.0));
@@ -69,7 +69,7 @@ impl Engine {
                 self.count_damage();
             }
             Notice::NoRoomForRepair(damaged) => {
-                tracing::error!(%damaged, "a file is damaged; make room on the disk for its repair, and do not restart before");
+                tracing::error!(%damaged, "a file is damaged; free disk space for its repair, and do not restart until it is repaired");
                 self.count_damage();
             }
         }
