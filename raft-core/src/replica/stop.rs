@@ -121,8 +121,8 @@ impl fmt::Display for StopReason {
             StopReason::Differs { ours, theirs } => write!(
                 f,
                 "the state differs from that of most members (entry/state/sessions: {ours} here, {theirs} there); copy the node's data \
-                 first, because most members may be wrong; then restart the node, and if it stops again, remove its snapshot files, \
-                 so that its peers repair it; if the state is in a store of its own, remove that store before the restart"
+                 first, because most members may be wrong; if they are right, delete the node's store if it has one, and restart \
+                 the node; if it stops again, replace the member"
             ),
         }
     }
