@@ -173,7 +173,6 @@ impl Peers {
                 let longest = self.message_bytes_max;
                 let link =
                     SharedLink::new(draw(), self.datagram_bytes_max, longest, LINK_BYTES + 4 * longest);
-
                 self.peers.push(Peer {
                     id,
                     link,

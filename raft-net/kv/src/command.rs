@@ -155,7 +155,7 @@ impl ParseError {
             ParseError::RequestId(_) => {
                 "write SESSION.SEQUENCE, as 12.1: POST /session gives the first number, which is never 0"
             }
-            ParseError::NeedlessRequestId => "omit the request id: this command is safe to repeat",
+            ParseError::NeedlessRequestId => "omit the request id: GET and SESSION take none",
             ParseError::KeyEmpty | ParseError::KeyTooLong(_) => "a key has 1 to 1024 bytes",
         }
     }

@@ -18,7 +18,7 @@
 //!
 //! Some waits grow with the election timeout. A request waits for a leader for 3 s or 3 timeouts, whichever is longer.
 //! `/readyz` and `GET /members` wait for a majority for 1 s or 1 timeout. A node that stops waits for its open requests
-//! for 2 s or 2 timeouts. A leadership transfer takes at most 4 timeouts.
+//! for 2 s or 2 timeouts, and then up to 0.5 s for its watchers. A leadership transfer takes at most 4 timeouts.
 
 pub(crate) mod addresses;
 mod links;

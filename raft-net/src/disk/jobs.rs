@@ -147,14 +147,19 @@ impl Jobs {
 fn spawn<J: Send + 'static>(
     name: &str,
     outbox: answers::UnboundedSender<JobDone>,
-    perform: impl FnMut(J) -> Option<JobDone> + Send + 'static,
+    mut perform: impl FnMut(J) -> Option<JobDone> + Send + 'static,
 ) -> io::Result<mpsc::Sender<J>> {
     let (jobs, inbox) = mpsc::channel();
     thread::Builder::new().name(String::from(name)).spawn(move || {
         let alarm = Alarm(outbox);
-        // This statement consumes `perform`, and so releases the directory's lock before the outbox closes. When it is closed,
-        // the directory can be opened again.
-        let _ = inbox.iter().filter_map(perform).try_for_each(|done| alarm.0.send(done).ok());
+        for done in inbox.iter().filter_map(&mut perform) {
+            if alarm.0.send(done).is_err() {
+                break;
+            }
+        }
+        // `perform` holds the directory's lock. Once the outbox is closed, the directory can be opened again.
+        drop(perform);
+        drop(alarm);
     })?;
     Ok(jobs)
 }

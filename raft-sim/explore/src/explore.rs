@@ -94,7 +94,9 @@ impl Bounds {
     /// What to change.
     pub fn validate(&self) -> Result<(), String> {
         if self.voters == 0 || self.servers().len() > SERVERS_MAX {
-            return Err(format!("a model needs 1 to {SERVERS_MAX} servers, counting one for a change"));
+            return Err(format!(
+                "a model needs 1 to {SERVERS_MAX} servers, including the one that a change adds"
+            ));
         }
         if self.voters == 1 && self.damages > 0 {
             return Err("nobody can repair a sole voter: take two voters, or no damage".to_owned());

@@ -45,7 +45,8 @@ impl History {
         perform_all(&mut files, &initialise(IDENTITY, &Configuration::of_voters([1, 2, 3].map(member))));
         let (storage, raft) = start(files, Instant(0));
         let mut history = History {
-            storage,
+            // The expected state must not come from the recovery that is being tested.
+            storage: Storage { model: Model::default(), ..storage },
             past: vec![Model::default()],
             raft,
             now: Instant(0),

@@ -131,7 +131,8 @@ impl ForwardDedup {
             let is_in_window =
                 |number: &u64| number.checked_sub(peer.floor).is_some_and(|place| place < FORWARD_WINDOW);
             check(peer.decisions.keys().all(is_in_window), "each decision is in the window of its peer")?;
-            let is_of_term = |decision: &ForwardOutcome| !matches!(decision, ForwardOutcome::Accepted(id) if id.term != self.term);
+            let is_of_term =
+                |it: &ForwardOutcome| !matches!(it, ForwardOutcome::Accepted(id) if id.term != self.term);
             check(
                 peer.decisions.values().all(is_of_term),
                 "a forward is accepted in the term that it names",

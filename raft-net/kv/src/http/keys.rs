@@ -43,8 +43,10 @@ pub(super) struct ReadQuery {
 pub(super) async fn get(
     State(service): State<Arc<Service>>,
     path: Result<Path<String>, PathRejection>,
-    parts: Parts,
+    request: Request,
 ) -> Result<Response, Failure> {
+    // The extractor `Parts` would clone the headers.
+    let (parts, _) = request.into_parts();
     let key = path_key(path)?;
     let hint = "use ?consistency=linearizable (the default), ?consistency=stale, ?max_age_ms=NUMBER or ?min_version=NUMBER";
     let query: ReadQuery = in_query(&parts.uri, hint)?;

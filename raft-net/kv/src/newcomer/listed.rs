@@ -95,7 +95,7 @@ impl Newcomer {
             Ok(heard) => {
                 let from = heard.map_or_else(|error| error.to_string(), |(_, from)| from.to_string());
                 let error = format!(
-                    "this node receives Raft traffic, so a cluster already counts it as a member: {from}"
+                    "something sends to this node's Raft address, so a cluster may count it as a member: {from}"
                 );
                 Err(Failure::new(Kind::Conflict, error, self.if_lost()))
             }

@@ -9,8 +9,8 @@
 //!
 //! A watch begins after the version in `from` or `Last-Event-ID`, or else now. All watchers share one buffer of
 //! changes. A watcher that does not read holds only a few pieces of 8 KiB, and loses its stream when it falls behind
-//! that buffer. A watcher that was connected at an orderly stop is past the node's last snapshot, so it can resume
-//! after the restart.
+//! that buffer. At an orderly stop, a watcher that keeps up is normally past the node's last snapshot, so it can resume
+//! after the restart. Otherwise it gets a 410.
 
 use std::io;
 use std::sync::{Arc, Weak};

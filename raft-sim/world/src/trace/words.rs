@@ -172,7 +172,7 @@ impl Facts {
             "ForwardAnswer" => format!("a refused command of a client (term {term})"),
             "SnapshotChunk" => format!("{count} bytes of a snapshot through entry {index} (term {term})"),
             "SnapshotChunkAnswer" if is_yes => format!("an acknowledgement of {count} bytes of a snapshot"),
-            "SnapshotChunkAnswer" => "a request to restart a snapshot transfer".to_owned(),
+            "SnapshotChunkAnswer" => "a notice that a snapshot transfer must start over".to_owned(),
             "TimeoutNow" => format!("the request to take over the leadership (term {term})"),
             "NotMember" => format!("the news that it is no member any more, by entry {index}"),
             "Claim" => format!("a claim to the leadership (term {term})"),
