@@ -110,12 +110,12 @@ use crate::secure::{ClusterSecret, KeyError, PrivateKey};
 #[doc(hidden)]
 pub use crate::compat::directory::*;
 pub(crate) use anew::found_anew_with;
-/// The name `plan_forced_bootstrap` says what this does, and is preferred to [`recover`]. A normal start needs neither.
+/// Plans a forced bootstrap. This is the preferred name of the function [`recover`].
 pub use anew::recover as plan_forced_bootstrap;
 pub use anew::{ForcedBootstrapPlan, FoundAnew, Recover, found_anew, recover};
 pub use beginning::{found_with, restore};
-/// The name `create_cluster` can't be mistaken for a forced bootstrap, and is preferred to [`bootstrap`]. It never touches a directory
-/// that has data.
+/// Completes the directory of a new cluster's member, and never touches a directory that has data. This is the
+/// preferred name of the function [`bootstrap`], because it cannot be mistaken for a forced bootstrap.
 pub use bootstrap as create_cluster;
 pub use record::{FoundingRecord, MemberRecord};
 

@@ -196,9 +196,10 @@ where
     ///
     /// The call waits up to `catch_up_timeout` for earlier changes, and as long again for the new member to catch up.
     ///
-    /// Dropping the future does not end a change that has begun. However, a later call cancels that change if its new
-    /// member has not caught up within a client's timeout after the drop, and sooner if the new member is silent or the
-    /// later call removes it. An interrupted call can leave the new member as a learner: repeat the call, or use
+    /// Dropping the future does not end a change that has begun. However, a later membership call can cancel the
+    /// abandoned change. The new member first gets the default timeout of a [`Client`](crate::Client), counted from the
+    /// drop, to catch up. The change is cancelled sooner if the new member does not answer, or if the later call
+    /// removes that member. An interrupted call can leave the new member as a learner: repeat the call, or use
     /// [`remove_member`](Node::remove_member).
     ///
     /// A new leader does not know whether its predecessor completed the change, and makes it again. So do not remove a
@@ -236,6 +237,10 @@ where
     /// Removes a member, and waits until the change is committed. [`add_member`](Node::add_member) has an example.
     ///
     /// The member may be the leader, or this node. If there is no such member, the call succeeds and changes nothing.
+    ///
+    /// Before the leader removes itself without adding a voter, it checks that at least one remaining voter can reach a
+    /// majority of the remaining voters. If it finds no such voter within ten election timeouts (3 seconds by default),
+    /// the change is refused with `NoQuorum`. This check needs feature level 3, and a forced change skips it.
     ///
     /// # Errors
     /// Returns a [`MemberError`]: for example, if the member is the last voter, or if too few of the remaining voters

@@ -393,9 +393,10 @@ where
         self.handle.queue(move |engine, _| engine.node.set_address(id, address)).await
     }
 
-    /// Tells that the paths lose so many percent of their datagrams by chance, until the node stops. That matters only above 15 %, and
-    /// for peers of an earlier release: see [`Links::expect_loss`](raft_core::wire::Links::expect_loss). Call it on each node. It has no
-    /// effect on a node that has stopped.
+    /// Tells the node to expect `percent` % of random packet loss. The setting lasts until the node stops. It matters
+    /// only for a loss above 15 %, and for peers of an earlier release: see
+    /// [`Links::expect_loss`](raft_core::wire::Links::expect_loss). Call it on each node. It has no effect on a node
+    /// that has stopped.
     ///
     /// # Errors
     /// The loss is above [`LOSS_PERCENT_MAX`](raft_core::wire::LOSS_PERCENT_MAX).
@@ -515,8 +516,9 @@ where
         Leaders::new(self.handle.watch_status())
     }
 
-    /// What another member last said of itself. After a member has moved, this is newer than its [`Contact`] in the configuration.
-    /// Members that have a [`note`](NodeConfig::note) tell it each second, from feature level 2 on.
+    /// The [`Contact`] that another member last sent to this node. After a member has moved, this is newer than its
+    /// contact in the configuration. From feature level 2 on, a member that has set [`NodeConfig::note`] sends its
+    /// contact to its peers every second.
     #[must_use]
     pub fn contact_of(&self, member: Member) -> Option<Contact> {
         self.handle.contact_of(member)

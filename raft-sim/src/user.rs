@@ -274,6 +274,9 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
     ///
     /// `holds` receives the states of all running replicas. Replicas lag behind each other, so their states may differ. The
     /// run fails under `name` if `holds` returns false or panics. See the example of [`Check`].
+    ///
+    /// With `in_groups`, `holds` is called for each group separately, and also receives the last states of the replicas
+    /// that have crashed or left that group.
     #[must_use]
     pub fn invariant(self, name: &str, holds: impl Fn(&[&S]) -> bool + Send + Sync + 'static) -> Check<S, C> {
         self.try_invariant(name, move |states| if holds(states) { Ok(()) } else { Err(String::new()) })

@@ -7,6 +7,16 @@ use crate::types::Span;
 
 /// The settings of a replica: sessions, forwarding, snapshots and state comparison.
 ///
+/// # Admission under load
+///
+/// A replica with links limits its commands in flight to the bytes that it completed in about the last eighth of
+/// [`proposal_timeout`](Config::proposal_timeout), plus at most 256 KiB. Further commands wait in a queue. With the
+/// default timeout of 10 s, a command is refused after it has waited for 2.5 s at the leader, or for 1.9 s at a
+/// follower. A forwarded command can wait another 3.1 s at the leader.
+///
+/// When a command has waited in vain, or a forwarded command joins a queue that has not been empty for 1.25 s, each of
+/// these waits is 0.6 s shorter for the next 10 s, to leave time for a retry. All these times scale with the timeout.
+///
 /// # Example
 /// ```
 /// use raft_core::Span;
@@ -46,7 +56,8 @@ pub struct ReplicaConfig {
     pub forwarding: bool,
     /// A snapshot is taken after this many bytes of log entries have been applied since the previous snapshot.
     ///
-    /// A restart replays these entries.
+    /// A restart replays these entries. The threshold does not grow with the state, so raise it for a large in-memory
+    /// state, which each snapshot writes in full.
     pub snapshot_after_bytes: u64,
     /// A snapshot is also taken when the log spans more than this many terms, because each term takes memory.
     pub snapshot_after_terms: usize,

@@ -49,8 +49,9 @@ impl fmt::Display for StartError {
 
 impl std::error::Error for StartError {}
 
-/// Why a call failed. A command is never applied after any of these errors except
-/// [`UnknownOutcome`](CallError::UnknownOutcome).
+/// Why a call failed. After [`UnknownOutcome`](CallError::UnknownOutcome), the command may be applied, now or later.
+/// After [`Expired`](CallError::Expired), an earlier attempt may have been applied. After any other error, this call
+/// never applies the command.
 ///
 /// | Error | What to do |
 /// |---|---|
@@ -59,6 +60,7 @@ impl std::error::Error for StartError {}
 /// | `Group(TooManyGroups)` | Raise `groups_max`, or use another node. |
 /// | `Group(Starting)`, `Refused` | Nothing happened. Try again, unless the reason is permanent, as `TooLarge` is. |
 /// | `UnknownOutcome` | Repeat a command only with the same session and sequence number. |
+/// | `Expired` | Read the state to learn whether an earlier attempt was applied, before you repeat the command in a new session. |
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CallError {

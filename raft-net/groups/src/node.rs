@@ -160,8 +160,9 @@ impl<S: Machine> GroupNode<S> {
     /// ```
     ///
     /// # Errors
-    /// - [`CallError::EnterRefused`], for example if this node is not a voter yet and the group has no member on
-    ///   `instead_of`, or if that node and this node are both voters already.
+    /// - [`CallError::EnterRefused`] if the move is impossible. For example, the node `instead_of` is not in the group,
+    ///   or this node is already a voter while `instead_of` is still a member. Repeating a move that has finished is
+    ///   not an error.
     /// - [`CallError::NotEntered`] if the replica knows no leader after the [default timeout](Group::with_timeout) of a
     ///   call, or has not become a voter after `catch_up_timeout`.
     /// - The errors of [`join`](GroupNode::join), other than [`GroupError::Exists`].
@@ -293,9 +294,10 @@ impl<S: Machine> GroupNode<S> {
 
     /// Stops the node gracefully, and returns when its directories are unlocked.
     ///
-    /// The node hands over the groups that keep a majority without it, and waits one election timeout for pending
-    /// requests. Then it syncs all stores, seals the log, and shuts the root group's member down. If a state machine
-    /// blocks for [`stop_after`](raft_net::DiskConfig::stop_after), the call logs a warning and returns.
+    /// The node transfers the leadership of each group that will still have a majority without this node, and waits one
+    /// election timeout for pending requests. Then it syncs all stores, seals the log, and shuts the root group's
+    /// member down. If a state machine blocks for [`stop_after`](raft_net::DiskConfig::stop_after), the call logs a
+    /// warning and returns.
     pub async fn shutdown(&self) {
         let node = self.clone();
         // A task, so that a dropped future leaves no node that only drains.

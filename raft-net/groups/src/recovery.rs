@@ -33,7 +33,8 @@ impl<S: Machine> GroupNode<S> {
     ///
     /// # Errors
     /// [`GroupError::Stopped`] with the reason if a backup cannot be read or stored, and the errors of
-    /// [`found`](GroupNode::found).
+    /// [`found`](GroupNode::found). The text of `Stopped` suggests restarting the replica, but a failed restore leaves
+    /// no replica, so correct the cause and repeat the call.
     pub async fn restore(
         &self,
         backups: impl IntoIterator<Item = (u64, impl Into<PathBuf>)>,
@@ -60,8 +61,8 @@ impl<S: Machine> GroupNode<S> {
     ///
     /// # Errors
     /// - [`GroupError::HasMajority`] if the group needs no bootstrap, which includes a group that has already had one.
-    ///   A group whose majority is reachable counts as lost only after it has had no leader for eight election
-    ///   timeouts.
+    ///   If a majority of the voters is reachable, the bootstrap is allowed only after the group has had no leader for
+    ///   eight election timeouts.
     /// - [`GroupError::Stopped`] with the reason, or [`GroupError::NoData`], if the replica has no usable state.
     /// - [`GroupError::Unknown`] if this node has no replica of the group.
     pub async fn force_bootstrap(

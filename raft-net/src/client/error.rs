@@ -30,7 +30,7 @@ use crate::members::MemberError;
 ///
 /// fn http_status(error: &ClientError) -> u16 {
 ///     match error.retry() {
-///         Retry::Later | Retry::Elsewhere => 503, // Nothing happened: the caller may try again.
+///         Retry::Later | Retry::Elsewhere => 503, // It is safe for the caller to try again.
 ///         Retry::IfIdempotent => 504,             // The command may have been applied.
 ///         _ => 400,
 ///     }

@@ -148,7 +148,8 @@ impl<S: StateMachine> Recover<S> {
     }
 }
 
-/// What founding a cluster anew from a directory would mean. Nothing has changed before [`perform`](FoundAnew::perform).
+/// A plan for a forced bootstrap without a state machine, which [`found_anew`] returns. Nothing changes until you call
+/// [`perform`](FoundAnew::perform).
 pub struct FoundAnew {
     /// What is kept, and what may be lost. Show it to somebody who can decide. It does not count what only a store has.
     pub report: FoundedAnew,

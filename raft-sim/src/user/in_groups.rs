@@ -99,8 +99,8 @@ pub struct GroupsFailure {
 impl<S: Machine + Send + 'static, C: Clients<S>> Check<S, C> {
     /// Moves this check into multi-Raft, with 3 to 48 groups: `check.in_groups().run()`. It needs the feature `groups`.
     ///
-    /// All settings and rules apply to each group. An invariant receives the last state of each node, including replicas that
-    /// have crashed or left. [`InGroups`] lists what these runs leave out.
+    /// All settings and rules apply to each group. An invariant receives the last state of each replica of one group,
+    /// including replicas that have crashed or left. [`InGroups`] lists what these runs leave out.
     #[must_use]
     pub fn in_groups<'c>(self) -> InGroups<'c>
     where
