@@ -12,7 +12,10 @@ const GAUGES: &[(&str, &str)] = &[
     ("raft_voter", "1 for each member that votes, and 0 for a learner or a former member."),
     ("raft_abstaining", "1 while this node's log is damaged or rolled back, and not repaired yet."),
     ("raft_safety_broken", "1 once this node has seen proof of a safety violation in the cluster."),
-    ("raft_disk_low", "1 while free disk space is below the reserve, so the node refuses new commands."),
+    (
+        "raft_disk_low",
+        "1 while the free disk space is less than the reserve plus the next snapshot, so the node refuses new commands.",
+    ),
     ("raft_sessions", "Open client sessions."),
     (
         "raft_follower_lag_entries",
