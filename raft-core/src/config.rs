@@ -96,7 +96,7 @@ pub struct Config {
     /// Entries more than 8 MiB before the end of the log are discarded anyway, unless `cache_bytes_max` is too small
     /// for the node to know their size.
     pub trailing_entries: u64,
-    /// While a follower catches up, the leader postpones log compaction until this many more bytes are applied.
+    /// How many bytes of new entries the leader may apply while it postpones compaction for a lagging follower.
     ///
     /// While a follower receives a snapshot, or catches up on entries that it covers, no newer snapshot replaces it
     /// until this many bytes of later entries are applied. After that, the follower must start again. The limit should

@@ -1,4 +1,22 @@
 //! What is kept only for programs and data of earlier releases. New code uses none of it.
+//!
+//! # Upgrading from the early release, b2acc02
+//!
+//! Renamed items still compile. A program needs these changes, and the compiler points out a few more:
+//!
+//! - Handle the new actions `Receive` and `ChangeEnded`. Snapshot chunks arrive with `Receive`, not in `Write::chunks`.
+//! - Pass a fresh random seed at each start of a replica, because the seed tells two copies of a disk apart.
+//! - Rename `shelf_bytes_max` to `reorder_bytes_max`. Replace `Check::options` with `nodes`, `clients`, `events` and
+//!   `faults`.
+//!
+//! Clients of raft-kv need these changes:
+//!
+//! - Use the new command-line client, because the old `incr` reports an error although the command was applied.
+//! - Send `Accept: application/json` to `POST /command`, which otherwise answers with text.
+//! - In the line protocol, end each request with a newline, and match only the prefix `Ok:`, because a write answers
+//!   `Ok: Appended at N`.
+//! - Expect `DEL` to answer with a new version, and `serve` to create a missing data directory.
+//! - Send `POST /shutdown` either no body or JSON. Its `stopping` field is a list of nodes.
 
 use std::path::Path;
 

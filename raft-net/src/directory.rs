@@ -136,7 +136,8 @@ const OURS: &[&str] = &[
     UNFINISHED,
     TEMPORARY,
 ];
-/// The name of a file with which a program may note that it is still bringing nodes into a new cluster. It is hidden from the journal.
+/// The name of an optional marker file, which your program may create while it is still adding nodes to a new cluster.
+/// The library neither creates nor reads this file.
 pub const UNFINISHED: &str = "unfinished-setup";
 
 /// Creates a data directory with a new member's identity and private key, and returns the member's public record.
@@ -343,7 +344,7 @@ pub fn initialise_set(directories: &[(NodeId, PathBuf)]) -> Result<FoundingRecor
     Ok(founding)
 }
 
-/// Reads the founding record of an initialised directory, which may be served. Changes nothing.
+/// Reads the founding record of an initialised directory. It changes nothing, and works while a node is running there.
 ///
 /// # Errors
 /// [`DirectoryError`].

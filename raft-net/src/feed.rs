@@ -26,8 +26,8 @@ const READS_MAX: u32 = 3;
 /// [`FeedError::Gone`]. The feed buffers one page of about 256 KiB, plus the rest of the same write if the page comes
 /// from the disk. Such disk reads share a thread with the reads for lagging followers.
 ///
-/// A member that is cut off, or that has started from a snapshot that does not name it, returns no error and only falls
-/// silent. Watch [`Node::leaders`] to notice that. A feed keeps its node running.
+/// The feed waits without an error if the member is cut off, or if it has started from a snapshot whose member list
+/// does not include it. Watch [`Node::leaders`] to notice that. A feed keeps its node running.
 pub struct Feed<S: StateMachine> {
     pages: Pages,
     node: PhantomData<Node<S>>,

@@ -283,9 +283,9 @@ where
         Ok((answer.open(), status))
     }
 
-    /// Changes the members of the cluster, if this node leads, and waits for the end of the change. `edit` makes the whole set of members
-    /// that the cluster should have from those that it has. Newcomers need a [`Contact`] in the target's addresses. Their
-    /// directories are made by [`directory::join`](crate::directory::join).
+    /// Changes the members of the cluster, if this node leads, and waits for the end of the change. `edit` receives the
+    /// current configuration, and returns the complete target membership. Newcomers need a [`Contact`] in the target's
+    /// addresses. Their directories are made by [`directory::join`](crate::directory::join).
     ///
     /// For one member, [`add_member`](Node::add_member), [`replace_member`](Node::replace_member) and
     /// [`remove_member`](Node::remove_member) are simpler, and work at any node.
@@ -304,8 +304,8 @@ where
         self.handle.change(|reply| Request::ChangeMembership { edit: Box::new(edit), reply }).await
     }
 
-    /// Gives up the change that brings this voter in, as long as it catches up. The change then ends as
-    /// [`Cancelled`](ChangeOutcome::Cancelled).
+    /// Cancels the change that adds this voter, which is possible only while the voter is still catching up. The change
+    /// then ends as [`Cancelled`](ChangeOutcome::Cancelled).
     ///
     /// # Errors
     /// [`ChangeError`]: there is no such change, or it is too late.

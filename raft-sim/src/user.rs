@@ -99,7 +99,8 @@ use watched::Watched;
 /// - All nodes run the same version of your types, so the constants `COMMANDS` and `RESPONSES` are not used.
 /// - `run` has no large states, no continuous load, no faults that a cluster cannot survive, and none of the
 ///   random-interleaving tests of `cargo sim`.
-/// - Wake-ups that repeat for ever are paused while a run waits for the healed cluster to become idle.
+/// - If your state machine always schedules another wake-up, as a periodic timer does, the simulator pauses those
+///   wake-ups while it waits for the healed cluster to become idle.
 ///
 /// # Example
 /// ```

@@ -32,6 +32,17 @@
 //! "leave a follower behind". `core_steps/situations.rs` lists the situations that they should reach, and a test checks that the committed
 //! inputs reach each of them. `seeds/core_steps/leader-*`, `members-*` and `state-*` were made for that purpose, and so was
 //! `seeds/journal_recover/snapshot-*`. Keep these files when you minimise the others.
+//!
+//! # Speed
+//!
+//! One input can run thousands of steps, and libFuzzer's default bookkeeping then takes most of the time. `.ci/fuzz` avoids
+//! that with these settings:
+//!
+//! - `-s none` and `-Zub-checks=no` turn off checks for `unsafe` code, because the workspace has none.
+//! - `--no-trace-compares` stops libFuzzer from guessing magic numbers, because the inputs have none.
+//! - `-entropic=0` turns off an expensive scheduler. `core_steps` keeps it, because its inputs differ widely in cost.
+//!
+//! The cost of a `shared_log` input grows with the square of its length, so use `-max_len=1024` only in long runs.
 
 pub mod checker;
 pub mod cluster;

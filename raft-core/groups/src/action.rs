@@ -17,8 +17,8 @@ use crate::job::Job;
 /// The id of a group, chosen at random when the group is created. Each group is a Raft cluster of its own.
 pub type GroupId = ClusterId;
 
-/// Identifies one replica. A node that joins a group again gets a different `member`, so name a store after both the
-/// group and the member.
+/// Identifies one replica. If a node leaves a group and joins it again, the field `member` changes. So include both
+/// `group` and `member` in the file name of an on-disk state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Seat {

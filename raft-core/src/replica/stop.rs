@@ -9,7 +9,8 @@ use crate::message::StateDigest;
 use crate::raft::StopCause;
 use crate::types::{Epoch, FeatureLevel, LogId, Member};
 
-/// Why a node stopped itself. It never resumes: restart it, with the same version or a newer one.
+/// Why a node stopped itself. A stopped replica never resumes. Do not restart it blindly: the `Display` text of each
+/// reason says what to do first, such as keeping a copy of the data after `Differs` or `Contradicted`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StopReason {
     /// The host reported a failed disk. Only a recovery shows which of the last writes are on the disk.
@@ -20,7 +21,7 @@ pub enum StopReason {
     /// The data directory was rolled back to an older state, or another process runs on a copy of it. The directory is marked. After a
     /// restart, the other members repair it.
     SetBack {
-        /// A member that has heard more of this node than the directory holds.
+        /// A member that has seen a term, vote or log position from this node that the directory does not contain.
         witness: Member,
     },
     /// Most voters were lost, and the cluster was founded anew without this node: see

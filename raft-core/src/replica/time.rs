@@ -96,13 +96,14 @@ const QUIET_FRACTION: u64 = 16;
 ///
 /// - All members see the same time at the same entry, also when they apply it again after a restart.
 /// - The time never goes backwards. Two commands may have the same time, but the index always grows.
-/// - Between two commands, the time grows by at most what the leaders' clocks have counted between the arrivals of
-///   those commands at the leader.
+/// - The time runs no faster than the leaders' clocks. For example, if those clocks count 5 s from the arrival of
+///   command A to the arrival of command B, then B's time is at most 5 s after A's time.
 /// - While a majority runs, `advance` is called once the time from `wake_at` is reached, even in an idle cluster. The
 ///   call can be late by a heartbeat interval and a commit, or by an election if the leader is gone. If the last
 ///   command waited in a backlog, the call is late by that waiting time too.
 ///
-/// So a lease may end late, but it ends early only if a leader's clock runs fast or jumps ahead.
+/// So a lease may end late, but it ends early only if a leader's clock runs fast or jumps ahead. These guarantees do
+/// not extend across a restore or a forced bootstrap, as described below.
 ///
 /// # Wrong clocks and lost time
 ///
@@ -121,12 +122,20 @@ const QUIET_FRACTION: u64 = 16;
 /// While a wake-up is pending, the leader writes a stamp at least every 32 election timeouts (9.6 s by default). A
 /// restart loses at most that much, plus the time without a leader.
 ///
-/// A quiescent cluster, such as an idle multi-Raft group, instead waits for a sixteenth of the remaining time if that
-/// is longer: 90 minutes for a deadline that is a day away. When one member restarts, the leader stamps at once. But
-/// if the next leader has itself restarted since the last stamp, for example because all members were down, the
-/// deadline can be late by up to that interval.
+/// In a quiescent cluster, such as an idle multi-Raft group, the interval between stamps is 32 election timeouts or a
+/// sixteenth of the time until the deadline, whichever is longer. That is 90 minutes for a deadline that is a day away.
+/// When one member restarts, the leader stamps at once. But if the next leader has itself restarted since the last
+/// stamp, for example because all members were down, the deadline can be late by up to that interval.
 ///
-/// After a restore or a forced bootstrap, the time continues and no index is used again.
+/// A restore advances the time by the age of the backup, and a forced bootstrap advances it by the `lost_time` that you
+/// pass. If that amount is too small, clients can see the time go backwards. If it is too large, leases end early. No
+/// index is used again, provided that the wall clock of the recovering machine is right.
+///
+/// # Adding time to a running cluster
+///
+/// Let a command turn the time on, so that all members switch at the same entry. Add an `Option<Now>` to the state, and
+/// return `None` from `time` while that field is unset. Upgrade all members, and then propose a command that sets the
+/// field to `Some(Now::default())`. After that command, you cannot return to the previous release of your program.
 ///
 /// # Costs
 ///

@@ -33,7 +33,8 @@ impl<S: Machine> Client<S> {
     /// Applies a command once, and returns its response.
     ///
     /// # Errors
-    /// No further try can succeed, or the [time](Group::with_timeout) is over.
+    /// Returns an error if the failure is permanent, or if the [timeout](Group::with_timeout) expires during the
+    /// retries.
     pub async fn propose(&self, command: S::Command) -> Result<S::Response, CallError> {
         let ask = Ask::Command(self.0.id, AnyCommand::new::<S>(command));
         let Answer::Response(response) = self.0.group.call(ask).await? else {

@@ -67,7 +67,8 @@ impl<S: Machine> GroupNode<S> {
     ///
     /// `root` is the root group's empty state, as for [`Node::start`], and `states` creates the state of every other
     /// replica. The call returns when the shared log has been recovered; the replicas then start a few at a time. If
-    /// the root group stops on this node, the other groups stop too, and vice versa.
+    /// the root group stops on this node, the other groups stop too, and vice versa. You may drop the returned root
+    /// `Node`, because the `GroupNode` keeps the root group running.
     ///
     /// # Errors
     /// A [`StartError`] if a setting is invalid, a directory or the socket cannot be used, or the shared log is missing

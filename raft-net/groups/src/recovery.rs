@@ -23,9 +23,9 @@ impl<S: Machine> GroupNode<S> {
     /// are in the order of the backups. See the [crate's example](crate#example).
     ///
     /// A backup may come from a group or from a single [`Node`](raft_net::Node). The new group reuses no log index or
-    /// session id of the old group, and its replicated time advances by the age of the backup. Afterwards, add voters
-    /// with [`enter`](GroupNode::enter), and [`force_remove`](GroupNode::force_remove) the old group's replicas, which
-    /// would otherwise still accept writes.
+    /// session id of the old group, provided that this machine's wall clock is right. Its replicated time advances by
+    /// the age of the backup. Afterwards, add voters with [`enter`](GroupNode::enter), and
+    /// [`force_remove`](GroupNode::force_remove) the old group's replicas, which would otherwise still accept writes.
     ///
     /// A restore that fails, or that a crash interrupts, leaves nothing behind. Each call creates new groups, and an
     /// old replica may have the same tag. So save the result of [`list`](GroupNode::list) before you restore. After a
@@ -56,8 +56,9 @@ impl<S: Machine> GroupNode<S> {
     /// each group. `docs/how-to/multi-raft-operations.md` has the full procedure.
     ///
     /// The groups keep their ids, and reuse no log index or session id. The replicated time advances by `lost_time`, so
-    /// pass at least the time since the last write that is kept. The results are in the order of the ids. After an
-    /// error or a crash, repeat the call.
+    /// pass the time since the last write that is kept. A shorter value can move the time backwards, and a longer value
+    /// ends leases early. Indexes keep growing only if this machine's wall clock is right. The results are in the order
+    /// of the ids. After an error or a crash, repeat the call.
     ///
     /// # Errors
     /// - [`GroupError::HasMajority`] if the group needs no bootstrap, which includes a group that has already had one.

@@ -61,8 +61,9 @@ pub fn restore<S: StateMachine>(
     Ok(founding)
 }
 
-/// As [`restore`], from a state that the caller has: the log begins as if all entries through `last` had been applied to it. See
-/// [`begin_with`] for the index, and for a store. The directory keeps the secret.
+/// Like [`restore`], but starts from a state that you pass instead of a backup. That state counts as the result of all
+/// log entries through the argument `last`. See [`begin_with`] for the index, and for a store. The directory keeps the
+/// secret.
 ///
 /// # Errors
 /// [`DirectoryError`]. After an error or a crash no node starts from the directory: call this again.
