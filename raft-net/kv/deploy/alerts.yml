@@ -80,5 +80,5 @@ groups:
         expr: raft_safety_broken == 1
         labels: {severity: critical}
         annotations:
-          summary: Node {{ $labels.node }} has proof that a data directory was copied or rolled back.
+          summary: Node {{ $labels.node }} has proof that a data directory was copied or rolled back, or that the nodes' states differ.
           runbook: docs/how-to/runbook.md#safety-is-broken

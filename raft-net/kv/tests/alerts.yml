@@ -160,5 +160,5 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "critical", node: "1"}
             exp_annotations:
-              summary: Node 1 has proof that a data directory was copied or rolled back.
+              summary: Node 1 has proof that a data directory was copied or rolled back, or that the nodes' states differ.
               runbook: docs/how-to/runbook.md#safety-is-broken
