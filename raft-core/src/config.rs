@@ -45,6 +45,9 @@ pub struct Config {
     /// it. It neither votes nor acknowledges until they have replied or this time is over. On a slow network it waits
     /// twice as long as the first reply took, and two election timeouts at most.
     ///
+    /// If a running voter has not yet answered, the node also waits up to two election timeouts before it accepts the
+    /// leadership, because that voter may be the only one that knows of a rollback.
+    ///
     /// 0 turns the check off, but only in a cluster that has never had it on. To go back to a backup, restore one
     /// directory as a new cluster: see `docs/how-to/operations.md`.
     pub recall_timeout: Span,
@@ -95,8 +98,11 @@ pub struct Config {
     ///
     /// Entries more than 8 MiB before the end of the log are discarded anyway, unless `cache_bytes_max` is too small
     /// for the node to know their size.
+    ///
+    /// Log segments with overwritten entries can outlast a snapshot, until the log is compacted further. Leave disk
+    /// space for those entries and one more segment.
     pub trailing_entries: u64,
-    /// How many bytes of new entries the leader may apply while it postpones compaction for a lagging follower.
+    /// The leader postpones compaction for a lagging follower until it has applied this many bytes of newer entries.
     ///
     /// While a follower receives a snapshot, or catches up on entries that it covers, no newer snapshot replaces it
     /// until this many bytes of later entries are applied. After that, the follower must start again. The limit should

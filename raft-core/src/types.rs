@@ -4,7 +4,9 @@ use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// A server's number, unique in its cluster, chosen by the operator and never reused for another machine's data.
+/// A server's number, which the operator chooses and which is unique in its cluster.
+///
+/// A member that replaces another may reuse the number, because its new data directory has another `Incarnation`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct NodeId(pub u64);
 

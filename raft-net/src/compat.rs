@@ -2,6 +2,13 @@
 //!
 //! # Upgrading from the early release, b2acc02
 //!
+//! This release cannot be upgraded node by node, because the sessions of old and new nodes diverge.
+//!
+//! 1. Stop **all** nodes, and copy each data directory, because the migration cannot be undone.
+//! 2. Start all nodes with 0.1.1 or later. Each node migrates its directory, which needs space for a second copy of the
+//!    snapshot and the log. After a crash, start the node again.
+//! 3. Raise the feature level, which is 0 after the migration.
+//!
 //! Renamed items still compile. A program needs these changes, and the compiler points out a few more:
 //!
 //! - Handle the new actions `Receive` and `ChangeEnded`. Snapshot chunks arrive with `Receive`, not in `Write::chunks`.

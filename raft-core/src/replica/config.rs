@@ -47,6 +47,9 @@ pub struct ReplicaConfig {
     /// the responses of commands that are already in the log can exceed the limit. Below feature level 3, sessions expire
     /// at once, and the limit must be the same on all members, like `sessions_max`.
     ///
+    /// The leader decides because two versions of a program may encode the same response in different lengths. If each
+    /// replica evicted sessions by size, the replicas would diverge during an upgrade.
+    ///
     /// [`RESPONSE_OVERHEAD_BYTES`]: super::sessions::RESPONSE_OVERHEAD_BYTES
     pub session_bytes_max: u64,
     /// The maximum number of requests in progress at this member, each of which is identified by a *ticket*. Further

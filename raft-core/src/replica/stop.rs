@@ -11,6 +11,10 @@ use crate::types::{Epoch, FeatureLevel, LogId, Member};
 
 /// Why a node stopped itself. A stopped replica never resumes. Do not restart it blindly: the `Display` text of each
 /// reason says what to do first, such as keeping a copy of the data after `Differs` or `Contradicted`.
+///
+/// Raft does not tolerate Byzantine faults, so a leader that sends wrong metadata with a snapshot is believed. If the
+/// snapshot's session table is inconsistent with the last index in the metadata, the receiver stops each time it loads
+/// the snapshot. Replace both members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StopReason {
     /// The host reported a failed disk. Only a recovery shows which of the last writes are on the disk.

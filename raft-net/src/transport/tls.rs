@@ -8,7 +8,7 @@
 //!
 //! So a certificate is issued after the data directory is made, and is worth nothing once its member is no peer any more. A
 //! wildcard in place of the first label gives one certificate for all incarnations of a node. Its holder can then pose as each
-//! later member with that number.
+//! later member with that number: a replacement needs no new certificate, but the old machine can still use its copy.
 //!
 //! The certificate of a removed or replaced member stops working ten seconds later. The exception is a member that a forced
 //! bootstrap has left behind: it remains a peer, so that it can learn that its epoch is over.
