@@ -128,7 +128,9 @@ fn draw_trouble(cluster: &mut Cluster<'_>, kind: Kind, node: usize, until: u64) 
             Trouble::Cut { to: 0, from: some },
         ])
     } else {
-        dice.pick(&[Trouble::Stuck, Trouble::Stuck, Trouble::Panics, Trouble::Diverges])(group)
+        let troubles: [fn(usize) -> Trouble; 4] =
+            [Trouble::Stuck, Trouble::Stuck, Trouble::Panics, Trouble::Diverges];
+        dice.pick(&troubles)(group)
     };
     cluster.afflict(node, trouble, until);
 }
