@@ -193,7 +193,8 @@ pub enum Stop {
     Replica(StopReason),
     /// Its log or its snapshot is damaged, and it is the only voter. What is left stays on the disk.
     SoleVoterDamaged,
-    /// It can't start or read its log, or a job has [failed](crate::Job::fail).
+    /// It can't start or read its log, or a job has [failed](crate::Job::fail). The text gives the cause, and says
+    /// what to do next.
     Failed(String),
     /// A crash or a failure has interrupted its [forced bootstrap](crate::Groups::force_bootstrap).
     UnfinishedBootstrap,
@@ -205,7 +206,7 @@ impl fmt::Display for Stop {
             Stop::Replica(StopReason::EpochOver { .. }) => f.write_str("another replica of its group has had a forced bootstrap; replace this one with a new replica, unless it has lost writes that you still need"),
             Stop::Replica(reason) => reason.fmt(f),
             Stop::SoleVoterDamaged => f.write_str("its data is damaged, and no other voter has it; put back an intact copy of the file and restart the node, or force a bootstrap, which keeps the entries before the damage"),
-            Stop::Failed(what) => write!(f, "{what}; remove the cause, then restart the replica or repeat the call"),
+            Stop::Failed(what) => f.write_str(what),
             Stop::UnfinishedBootstrap => f.write_str("its forced bootstrap was interrupted; repeat it, unless the group has its majority back or another survivor has had a bootstrap"),
         }
     }

@@ -33,8 +33,9 @@ impl<S: Machine> GroupNode<S> {
     ///
     /// # Errors
     /// [`GroupError::Stopped`] with the reason if a backup cannot be read or stored, and the errors of
-    /// [`found`](GroupNode::found). The text of `Stopped` suggests restarting the replica, but a failed restore leaves
-    /// no replica, so correct the cause and repeat the call.
+    /// [`found`](GroupNode::found). Correct the cause, and repeat the call for the backups that have failed. If a
+    /// backup was stored and its group then fails to start, the replica remains, and the error advises a
+    /// [`restart`](Group::restart) instead.
     pub async fn restore(
         &self,
         backups: impl IntoIterator<Item = (u64, impl Into<PathBuf>)>,

@@ -155,6 +155,7 @@ impl<S: StateMachine> Group<S> {
             }
             (Phase::Starting | Phase::Running(_), Done::Failed(what)) => self.stop(node, Stop::Failed(what)),
             (Phase::Cleaning, Done::Failed(what)) => {
+                let what = format!("{what}; remove the cause, then repeat the removal");
                 node.tell(id, Event::Stopped(Box::new(Stop::Failed(what))))
             }
             (_, Done::Page(call, page, _)) => {

@@ -246,7 +246,17 @@ impl<S: StateMachine> Group<S> {
         }
     }
 
-    pub(super) fn stop(&mut self, node: &mut Node<S>, why: Stop) {
+    pub(super) fn stop(&mut self, node: &mut Node<S>, mut why: Stop) {
+        if let Stop::Failed(what) = &mut why {
+            what.push_str(if node.log.is_removed(self.slot) {
+                "; a failed restore leaves no replica, so remove the cause, then repeat the restore"
+            } else if node.log.is_unfinished(self.slot) {
+                "; remove the cause, then repeat the forced bootstrap"
+            } else {
+                // Repeating `found` would create a second group, and repeating `join` would be refused.
+                "; remove the cause, then restart the replica"
+            });
+        }
         // A restore that has failed leaves nothing behind.
         let next = if node.log.is_removed(self.slot) {
             Phase::Removed

@@ -20,6 +20,7 @@ async fn a_panic_in_the_event_loop_ends_only_its_group() {
     let error = ill.propose(1).await.unwrap_err();
     assert!(matches!(error, CallError::Group(GroupError::Stopped(..))), "{error}");
     assert!(error.to_string().contains("a poisoned token"), "{error}");
+    assert!(error.to_string().ends_with("then restart the replica"), "{error}");
     assert_eq!(well.propose(1).await, Ok(0));
 
     let group = nodes[0].found(2).await.unwrap();

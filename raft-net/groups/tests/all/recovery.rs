@@ -100,6 +100,7 @@ async fn one_call_restores_groups_from_the_backups_of_a_single_node() {
     let mut results = node.restore(files).await;
     let error = results.pop().unwrap().unwrap_err().to_string();
     assert!(error.contains("backup.missing can't be opened"), "{error}");
+    assert!(error.ends_with("repeat the restore") && !error.contains("restart"), "{error}");
     node.shutdown().await;
 
     let node = start_all(&cluster).await.remove(0);
