@@ -40,10 +40,10 @@ pub struct GroupsConfig {
     ///
     /// The node replaces `datagram_bytes_max` with the size that its transport can carry.
     pub options: Options,
-    /// The directory for the shared log and the snapshots of the groups, by default `groups` inside the root group's
-    /// directory.
+    /// The directory for the shared log and the snapshots of the groups.
     ///
-    /// It is created if its parent exists.
+    /// [`GroupsConfig::new`] sets it to the subdirectory `groups` of the root group's directory. It is created if its
+    /// parent exists.
     pub directory: PathBuf,
     /// The timeouts for operations in the groups' directory, and the free space to keep on its disk.
     ///

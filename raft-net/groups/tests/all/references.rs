@@ -187,6 +187,10 @@ impl Section {
         if self.name() == "NodeConfig" && ARGUMENTS.contains(&field.name.as_str()) {
             return String::from("argument of `new`");
         }
+        if self.name() == "GroupsConfig" && field.name == "directory" {
+            // The root group's directory is empty in `sections`, so the value is only the part that is appended to it.
+            return format!("`root.directory.join({})`", defaults[&field.name]);
+        }
         let default = readable(field, &defaults[&field.name]);
         match self.in_node.as_ref().map(|values| readable(field, &values[&field.name])) {
             Some(in_node) if in_node != default => format!("{default}; in a `NodeConfig` {in_node}"),
