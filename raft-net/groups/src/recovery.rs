@@ -20,7 +20,8 @@ const NOTICE_TIMEOUTS: u32 = 16;
 
 impl<S: Machine> GroupNode<S> {
     /// Creates a **new** group from each pair of a tag and a backup file, with this node as its only voter. The results
-    /// are in the order of the backups. See the [crate's example](crate#example).
+    /// are in the order of the backups. The [crate's example](crate#example) restores one group, and the
+    /// [listing below](#back-up-and-restore-a-whole-cluster) restores a whole cluster.
     ///
     /// A backup may come from a group or from a single [`Node`](raft_net::Node). The new group reuses no log index or
     /// session id of the old group, provided that this machine's wall clock is right. Its replicated time advances by
@@ -36,6 +37,21 @@ impl<S: Machine> GroupNode<S> {
     /// [`found`](GroupNode::found). Correct the cause, and repeat the call for the backups that have failed. If a
     /// backup was stored and its group then fails to start, the replica remains, and the error advises a
     /// [`restart`](Group::restart) instead.
+    ///
+    /// # Back up and restore a whole cluster
+    ///
+    /// A backup of the root group contains your shard map, but no data of the other groups. To survive the loss of all
+    /// machines, you therefore need one file for the root group and one for each shard. The files are not taken at the
+    /// same instant, and each shard loses the writes that came after its own backup.
+    ///
+    /// In this listing, `R` is the root group's state machine and `S` is that of the shards. The listing runs all nodes
+    /// in one process. In a service, each step runs on the machine that its comment names, and your own protocol carries
+    /// the member records and the group ids between the machines. Give on-disk state machines new databases. With many
+    /// shards, run steps 4 and 5 for different groups concurrently, because each group needs several election timeouts.
+    ///
+    /// ```no_run
+    #[doc = include_str!("../tests/all/recovery/whole_cluster.rs")]
+    /// ```
     pub async fn restore(
         &self,
         backups: impl IntoIterator<Item = (u64, impl Into<PathBuf>)>,

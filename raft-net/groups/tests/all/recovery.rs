@@ -1,14 +1,18 @@
 //! The procedures of `docs/how-to/multi-raft-operations.md`.
 
+/// The listing in the rustdoc of `GroupNode::restore`.
+mod whole_cluster;
+
 use std::fs;
 use std::time::Duration;
 
+use raft_core::ClusterId;
 use raft_net::secure::ClusterSecret;
 use raft_net::{Consistency, NodeId, Plain, directory};
 use raft_net_groups::{CallError, EnterRefusal, StartError, verify};
 use raft_net_support::nodes::Cluster;
 
-use crate::site::{Tokens, at, config, empty, found, launch, start_all, stop_all, tokens};
+use crate::site::{Root, Tokens, at, config, empty, found, launch, start_all, stop_all, tokens};
 
 #[tokio::test]
 async fn groups_outlive_a_forced_bootstrap_of_the_root() {
@@ -108,6 +112,41 @@ async fn one_call_restores_groups_from_the_backups_of_a_single_node() {
     for id in results.into_iter().map(|group| group.unwrap().id()) {
         assert_eq!(tokens(&node, id).await, [5]);
         assert!(at(&node, id).status().await.unwrap().raft.applied.0 > last.index.0 + (1 << 32));
+    }
+}
+
+#[tokio::test]
+async fn a_whole_cluster_comes_back_from_its_backups() {
+    let (old, backups) = (Cluster::initialised(1), tempfile::tempdir().unwrap());
+    let (node, root) = launch(&old, config(&old, 1), empty).await.unwrap();
+    let (tags, folder, mut shards) = ([7, 8], backups.path().join("today"), Vec::new());
+    root.client().propose(1).await.unwrap();
+    for tag in tags {
+        let shard = node.found(tag).await.unwrap().connect();
+        shard.propose(tag).await.unwrap();
+        shards.push((tag, shard));
+    }
+    whole_cluster::back_up_cluster(&root.client(), &shards, &folder).await.unwrap();
+    node.shutdown().await;
+    drop(old);
+
+    // The new machines have other addresses, another secret and no data.
+    let (mut new, secret) = (Cluster::initialised(3), ClusterSecret::generate().unwrap());
+    new.secrets = secret.clone().into();
+    let mut configs = [1, 2, 3].map(|id| config(&new, id));
+    for config in &mut configs {
+        fs::remove_dir_all(&config.root.directory).unwrap();
+        config.root.addresses.clear();
+    }
+    let restored = whole_cluster::restore_cluster(&configs, &secret, empty, &folder, &tags, |_, id| id.0);
+    let (nodes, root): (_, Root) = restored.await.unwrap();
+
+    // The root group's state is a list: its old token, and then the new id of each shard.
+    let map = root.client().query(()).await.unwrap();
+    assert_eq!((map[0], map.len()), (1, 3));
+    for (tag, id) in tags.into_iter().zip(map[1..].iter().copied().map(ClusterId)) {
+        assert_eq!(tokens(&nodes[2], id).await, [tag]);
+        assert_eq!(at(&nodes[2], id).status().await.unwrap().configuration.members().count(), 3);
     }
 }
 
