@@ -125,8 +125,9 @@ impl<S: Machine> GroupNode<S> {
     }
 
     /// Creates an empty replica of an existing group, without making it a member. Pass the result to the `add_learner`
-    /// or `add_member` of a client, or to [`Group::change_membership`]. For a voter, [`enter`](GroupNode::enter) does
-    /// both steps.
+    /// or `add_member` of a client, or to [`Group::change_membership`]. For a voter, prefer [`enter`](GroupNode::enter),
+    /// which does both steps. If your state machine has a `digest`, `enter` also checks that the new replica started
+    /// from the same state as the leader.
     ///
     /// # Errors
     /// [`GroupError::Exists`] or [`GroupError::Removing`] if this node has a replica of the group, and the errors of

@@ -80,7 +80,9 @@ impl<S: Machine> GroupNode<S> {
     /// # Errors
     /// - [`GroupError::HasMajority`] if the group needs no bootstrap, which includes a group that has already had one.
     ///   If a majority of the voters is reachable, the bootstrap is allowed only after the group has had no leader for
-    ///   eight election timeouts.
+    ///   eight election timeouts. The error also occurs just after the node's start, and when you repeat an interrupted
+    ///   bootstrap after the old voters have returned. In that last case, [`force_remove`](GroupNode::force_remove) the
+    ///   stopped replica, and [`enter`](GroupNode::enter) the group again.
     /// - [`GroupError::Stopped`] with the reason, or [`GroupError::NoData`], if the replica has no usable state.
     /// - [`GroupError::Unknown`] if this node has no replica of the group.
     pub async fn force_bootstrap(
