@@ -26,9 +26,12 @@ pub(crate) struct Arguments {
 }
 
 const EXIT_CODES: &str = "\
-Exit codes: 0 ok, 1 other, 2 usage or configuration, 3 disk failed or full, 4 data directory refused (damaged beyond what peers \
-can repair, not initialised, another node's, in use), 5 address can't be listened on, 6 key does not exist, 7 unavailable and nothing happened, \
-8 outcome unknown, 9 conflict, 10 status detected a problem.";
+Exit codes: 0 ok; 1 any other error, such as a state that differs from the majority's, or a binary that is too old for the cluster; \
+2 usage or configuration; 3 the disk failed, is full or was rolled back, or files were moved (once that is corrected, a restart \
+recovers all durable data); 4 the data directory is damaged beyond repair, not initialised, another node's, in use, or left out of a \
+recover; 5 the node can't listen on an address, or resolve its own name; 6 the key does not exist; 7 no node is available, and the \
+request had no effect; 8 the outcome is unknown; 9 a conflict, as for HTTP status 409 or 412; 10 status found a problem, although \
+there is a leader.";
 
 fn after_help() -> String {
     format!("{EXIT_CODES}\n\nTry it: {} demo", program::name())

@@ -7,7 +7,7 @@ use raft_net::DirectoryError;
 use raft_sim_oracles::failure::FailureKind;
 use rustix::io::Errno;
 
-/// The exit codes. raft-net/kv/README.md lists them.
+/// The exit codes. `raft-kv --help` lists them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Exit {
     /// Success.
