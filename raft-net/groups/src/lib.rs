@@ -80,6 +80,9 @@
 //! Three threads run the event loop, write the log and free removed files. With the default pool sizes, the groups use
 //! 13 threads besides those of the root group, and one more for each backup in progress.
 //!
+//! One thread encodes the commands of all groups and drops the states of stopped replicas. A panic in `Serialize` or
+//! `Drop` therefore stops the node, and a slow `Drop` delays all groups.
+//!
 //! Architecture Invariant: this crate implements no rule of Raft or of durability. Those rules are in [`raft_groups`],
 //! and the clients of a group are served by the same code as the clients of a single node.
 

@@ -226,8 +226,8 @@ impl<S: Machine> GroupNode<S> {
     /// so doing it to a majority of the voters destroys the group. See the [crate's example](crate#example).
     ///
     /// # Errors
-    /// [`GroupError::Unknown`] if this node has no replica of the group. The call also fails if the store cannot be
-    /// removed.
+    /// [`GroupError::Unknown`] if this node has no replica of the group. If you repeat the call after a crash, that
+    /// error means that the replica is already gone. The call also fails if the store cannot be removed.
     pub async fn force_remove(&self, id: GroupId) -> Result<(), CallError> {
         let removed = self.0.await_event(self.0.patience(), move |groups, now| {
             groups.force_remove(now, id).map(|()| (id, Awaited::Removed))
