@@ -101,7 +101,8 @@ fn a_bootstrap_that_fails_discards_nothing() {
     cluster.pass(3_000 * MS);
     cluster.machines[0].events.clear();
     bootstrap(&mut cluster, 0, id).unwrap();
-    assert!(stop_of(&mut cluster, 0).to_string().contains("no data"));
+    let why = stop_of(&mut cluster, 0).to_string();
+    assert!(why.contains("no data") && why.ends_with("repeat the forced bootstrap"), "{why}");
     cluster.pass(1_000 * MS);
     cluster.machines[0].disk.files.insert(first, bytes);
     cluster.start(0);
