@@ -143,7 +143,7 @@ async fn a_backup_of_a_group_restores_and_a_missing_group_is_named() {
     let unwritable =
         client.back_up(folder.path().join("missing/backup"), Consistency::Stale).await.unwrap_err();
     assert!(matches!(unwritable, ClientError::Io { .. }), "{unwritable:?}");
-    let restored = nodes[0].restore([(1, folder.path().join("backup"))]).await.remove(0).unwrap();
+    let restored = nodes[0].restore(vec![(1, folder.path().join("backup"))]).await.remove(0).unwrap();
     assert_eq!(restored.connect().query(()).await.unwrap(), [7]);
 
     nodes[0].force_remove(id).await.unwrap();

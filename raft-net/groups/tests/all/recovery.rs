@@ -101,7 +101,7 @@ async fn one_call_restores_groups_from_the_backups_of_a_single_node() {
     let last = root.back_up(&backup, Consistency::Linearizable).await.unwrap();
     let files =
         (0..20).map(|tag| (tag, if tag == 19 { backup.with_extension("missing") } else { backup.clone() }));
-    let mut results = node.restore(files).await;
+    let mut results = node.restore(Vec::from_iter(files)).await;
     let error = results.pop().unwrap().unwrap_err().to_string();
     assert!(error.contains("backup.missing can't be opened"), "{error}");
     assert!(error.ends_with("repeat the restore") && !error.contains("restart"), "{error}");

@@ -51,7 +51,7 @@ pub(crate) async fn restore_cluster<R: Machine + Default, S: Machine>(
     }
 
     // 3. On the first machine: restore the shards. Each one becomes a group with a new id and one voter.
-    let files = tags.iter().map(|tag| (*tag, folder.join(format!("shard-{tag}.backup"))));
+    let files: Vec<_> = tags.iter().map(|tag| (*tag, folder.join(format!("shard-{tag}.backup")))).collect();
     let groups = nodes[0].restore(files).await;
 
     let shard_map = root.client();
