@@ -69,6 +69,15 @@ const TALLY_LABELS: &[(Tally, &str)] = &[
     (Tally::FoundedWithLoss, "forced bootstraps that lost committed entries"),
     (Tally::GrownAtLast, "voters added to the healed quorum"),
     (Tally::LongWorks, "batches of a detached state machine that took longer than an election timeout"),
+    (Tally::BackupsRestored, "recovery tests that restored a backup"),
+    (Tally::CopiesRestored, "recovery tests that forced a bootstrap from a copy of a disk"),
+    (Tally::CopiesSalvaged, "recovery tests that kept more entries than a normal start would"),
+    (Tally::RestoresRepeated, "recovery tests interrupted by a crash"),
+    (Tally::WalkCalms, "fault-free periods of random walks in which the cluster settled"),
+    (
+        Tally::WalkLinkCalms,
+        "fault-free periods of random walks in which a pair of links delivered everything",
+    ),
 ];
 
 pub(crate) fn of_tally(tally: Tally) -> &'static str {

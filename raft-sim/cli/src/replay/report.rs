@@ -55,7 +55,7 @@ pub(crate) fn headline(report: &RunReport) -> String {
 /// A line for each effect that happened in the run, and for each exemption that it needed.
 pub(crate) fn counters(report: &RunReport) -> String {
     let counts = EFFECTS.iter().map(|(effect, _)| (report.counts.get(*effect), labels::of_effect(*effect)));
-    let tallies = TALLIES.iter().map(|(tally, name)| (report.counts.tallied(*tally), *name));
+    let tallies = TALLIES.iter().map(|(tally, _)| (report.counts.tallied(*tally), labels::of_tally(*tally)));
     let exemptions = EXEMPTIONS.iter().filter(|(exemption, ..)| report.counts.is_exempt(*exemption));
     counts
         .chain(tallies)
