@@ -30,11 +30,12 @@
 //!    batch headers, including later ones. If n <= S, durable data is damaged. Otherwise the table below decides.
 //! 4. Recovery copies the segment in which the log ends to a new segment, even if all of it is marked as durable. After a failed sync, the
 //!    page cache can hold bytes that no later sync writes, and the copy makes them durable. The diagram below shows the order.
-//! 5. With `OnDamage::Abstain`, a damaged node first writes and syncs a hard state that abstains. It then takes the same steps, and the copy
-//!    ends at the damage. If an intact snapshot and the entries after it reach further, they go into a fresh segment that continues no
-//!    other, after the snapshot has been written again. An only voter refuses to start instead; that is decided by the newest configuration
-//!    in any intact batch, or else by the initial configuration. Superseded segments with entries beyond the new end of the log, or before
-//!    its checkpoint, stay until the abstention ends or a snapshot is recorded, so that a forced bootstrap can use them.
+//! 5. With `OnDamage::Abstain`, a damaged node takes the same steps, and the copy ends at the damage. Before the copy gets its header,
+//!    the node writes and syncs a hard state that abstains. If an intact snapshot and the entries after it reach further, they go into a
+//!    fresh segment that continues no other, after the snapshot has been written again. An only voter refuses to start instead; that is
+//!    decided by the newest configuration in any intact batch, or else by the initial configuration. Superseded segments with entries beyond
+//!    the new end of the log, or before its checkpoint, stay until the abstention ends or a snapshot is recorded, so that a forced bootstrap
+//!    can use them.
 //!
 //! | batch n, if n > S | verdict |
 //! |---|---|
@@ -116,7 +117,7 @@ use crate::write::{HardState, Identity, Restored};
 /// Files that a crash or a full disk left unfinished are removed before all of that. If the disk [has
 /// room](Directory::has_room), a snapshot that has arrived in part stays.
 ///
-/// With damage and [`OnDamage::Abstain`], an abstaining hard state is written first. If a whole snapshot, or the entries after one,
+/// With damage and [`OnDamage::Abstain`], an abstaining hard state is written before step 3. If a whole snapshot, or the entries after one,
 /// reach beyond the damage, recovery reads those entries into memory and writes a new log from them. For a log above 256 MiB, it reads
 /// the entries only if an intact batch contains the first entry after the damage.
 /// Segments with further entries stay on the disk until the log is repaired, so that a forced bootstrap can still use them.
@@ -243,15 +244,16 @@ impl Recovery {
         let repairs_from = repairs.len();
         repairs.append(&mut found.repairs);
         let mut plan = Plan::new(&found, repairs, incoming.as_ref().map(|incoming| incoming.serial));
+        plan.make_room();
+        plan.repair_headers();
+        plan.mark_repairs(repairs_from);
+        let (position, header) = plan.copy_last_segment(&config);
         if let Some(damage) = &found.damage {
             // A salvage that is repeated must know which segments were in use.
             let is_salvage = work.is_some() || found.is_salvaged;
             plan.abstain(damage, if is_salvage { found.hard_state.mark } else { LogMark::default() });
         }
-        plan.make_room();
-        plan.repair_headers();
-        plan.mark_repairs(repairs_from);
-        let position = plan.copy_last_segment(&config);
+        plan.write_header(&position.file, &header);
         plan.write_hard_state(&position);
         plan.remove_superseded();
         let epoch = plan.keep_epoch();
@@ -382,7 +384,8 @@ impl<'a> Plan<'a> {
     }
 
     /// Writes an abstaining hard state. It is durable before anything is cut: otherwise a crash in between would leave a shorter
-    /// log that looks whole.
+    /// log that looks whole. It comes after the copy, because a later recovery trusts the segments of an abstaining node less, and
+    /// may then need that copy to keep the same entries.
     fn abstain(&mut self, damage: &Damage, mark: LogMark) {
         self.report.damaged_at = Some((damage.file.clone(), damage.offset));
         self.hard_state.hard_state.abstaining = true;
@@ -441,8 +444,9 @@ impl<'a> Plan<'a> {
         }
     }
 
-    /// Copies the segment in which the log ends to a fresh one, or begins an empty one. Returns where the next batch goes.
-    fn copy_last_segment(&mut self, config: &JournalConfig) -> Position {
+    /// Copies the segment in which the log ends to a fresh one, or begins an empty one. Returns where the next batch goes, and
+    /// the header that the fresh segment still lacks.
+    fn copy_last_segment(&mut self, config: &JournalConfig) -> (Position, SegmentHeader) {
         let Found { segments, reading, hard_state, .. } = self.found;
         let highest = segments.last_key_value().map_or(0, |(number, _)| *number);
         let number = highest.max(hard_state.mark.segment) + 1;
@@ -466,9 +470,13 @@ impl<'a> Plan<'a> {
         }
         ops.push(DiskOp::Sync { file: file.clone() });
         ops.push(DiskOp::SyncDirectory);
-        ops.push(DiskOp::Write { file: file.clone(), offset: 0, bytes: header.encode() });
-        ops.push(DiskOp::Sync { file: file.clone() });
-        Position { segment: number, file, offset, bytes, last_batch: header.synced_to }
+        (Position { segment: number, file, offset, bytes, last_batch: header.synced_to }, header)
+    }
+
+    /// Makes the fresh segment supersede the segments that it was copied from.
+    fn write_header(&mut self, file: &str, header: &SegmentHeader) {
+        self.ops.push(DiskOp::Write { file: file.to_owned(), offset: 0, bytes: header.encode() });
+        self.ops.push(DiskOp::Sync { file: file.to_owned() });
     }
 
     /// The header of a segment that continues no other. Its number and its length are not known yet.

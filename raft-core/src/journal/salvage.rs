@@ -158,8 +158,7 @@ pub(super) fn keep_more(
         || (found.reading.tail.is_some() && found.segments.keys().any(has_next));
     let remains = if reads_all { read_remains(found, purpose)? } else { Remains::default() };
     let start = Start::find(found, &remains, None)?;
-    let last = remains.after(start.last()).0.last().map_or(start.last(), Entry::id);
-    if is_beyond(last, found) {
+    if is_beyond(remains.end_after(start.last()), found) {
         let knowledge = found.reading.log.knowledge.clone();
         // The entries may be older than that knowledge, and a snapshot that is lost may have replaced some.
         let commit = begin_anew(found, start, &remains, config)?;
@@ -171,12 +170,13 @@ pub(super) fn keep_more(
 
 /// A log without damage may still go on in a segment that has no header: the copy of a batch that has never reached the disk in its own place.
 pub(super) fn keep_void_end(found: &mut Found<'_>, config: &JournalConfig) -> Result<(), RestoreError> {
-    let last = found.segments.last_key_value().filter(|(_, segment)| segment.is_void());
-    let Some((&number, _)) = last else { return Ok(()) };
-    if has_entry(found, number, &|entry| is_beyond(entry.id(), found)) != Ok(true) {
-        // No record names the segment, so none of its entries was acknowledged unless the undamaged log has it too.
+    // An interrupted attempt may have left a further void segment.
+    let void = found.segments.iter().rev().take_while(|(_, segment)| segment.is_void());
+    let goes_on = |number: &u64| has_entry(found, *number, &|entry| is_beyond(entry.id(), found)) == Ok(true);
+    let Some(number) = void.map(|(number, _)| *number).find(goes_on) else {
+        // No record names these segments, so none of their entries was acknowledged unless the undamaged log has it too.
         return Ok(());
-    }
+    };
     match keep_more(found, config, Purpose::Bootstrap) {
         Ok(true) => found.damage = Some(Damage::at(number, 0, "the segment has no header")),
         // The log needs no file that can't be read.
@@ -237,8 +237,9 @@ enum Start {
 impl Start {
     /// The newest one that is whole.
     fn find(found: &Found<'_>, remains: &Remains, store: Option<LogId>) -> Result<Start, RestoreError> {
+        let whole = whole_snapshots(found)?;
         let mut newest = Start::Empty;
-        for (serial, snapshot) in whole_snapshots(found)? {
+        for (serial, snapshot) in whole.iter().cloned() {
             // A store goes on from its own state, or installs a later one.
             let is_of_use =
                 store.is_none_or(|store| snapshot.length > 0 && snapshot.last.index > store.index);
@@ -248,7 +249,16 @@ impl Start {
         }
         let named = remains.snapshots.iter().filter(|snapshot| snapshot.length == 0);
         let checkpoint = store.or(named.map(|snapshot| snapshot.last).max_by_key(|last| last.index));
-        Ok(checkpoint.filter(|last| last.index > newest.last().index).map_or(newest, Start::Checkpoint))
+        let newest =
+            checkpoint.filter(|last| last.index > newest.last().index).map_or(newest, Start::Checkpoint);
+        if store.is_some() || matches!(&newest, Start::Snapshot(_, snapshot) if snapshot.length > 0) {
+            return Ok(newest);
+        }
+        // A checkpoint is useless if its store is lost, so prefer a full snapshot from which the log reaches the same entry.
+        let end = remains.end_after(newest.last());
+        let full = whole.into_iter().filter(|(_, it)| it.length > 0 && remains.end_after(it.last) == end);
+        let full = full.max_by_key(|(_, it)| it.last.index);
+        Ok(full.map_or(newest, |(serial, snapshot)| Start::Snapshot(serial, snapshot)))
     }
 
     fn last(&self) -> LogId {

@@ -311,6 +311,11 @@ impl Remains {
         (entries, commit)
     }
 
+    /// The last entry of a log that goes on from this committed one.
+    pub(super) fn end_after(&self, last: LogId) -> LogId {
+        self.after(last).0.last().map_or(last, Entry::id)
+    }
+
     /// The last configuration that is left from before or at this index.
     pub(super) fn configuration_at(&self, index: Index) -> Option<&Configuration> {
         let logged =

@@ -67,7 +67,7 @@ fn judge_how(files: &Files, node: &Node, score: &mut Score, is_thorough: bool) {
     }
 }
 
-/// Where abstaining is possible, it goes first, and the log is a former one, before and after any crash.
+/// Where abstaining is possible, it comes before the cut, and the log is a former one, before and after any crash.
 fn judge_abstaining(files: &Files, node: &Node, refused: &RestoreError) {
     let Ok(recovery) = Recovery::start(config(), files, OnDamage::Abstain) else {
         let RestoreError::Damaged { file, what, .. } = refused else { panic!("{refused}") };
@@ -80,7 +80,9 @@ fn judge_abstaining(files: &Files, node: &Node, refused: &RestoreError) {
     for op in recovery.ops() {
         let touches_log = matches!(op, DiskOp::Create { file, .. } | DiskOp::Remove { file } | DiskOp::Write { file, .. }
             if file.starts_with("segment"));
-        assert!(!touches_log || has_abstained, "nothing is cut before the abstention is durable");
+        // The fresh segment does not count until it has its header.
+        let is_void = matches!(op, DiskOp::Create { file, .. } | DiskOp::Write { file, offset: 1.., .. } if !files.contains_key(file));
+        assert!(!touches_log || is_void || has_abstained, "nothing is cut before the abstention is durable");
         disk.perform(op);
         if let DiskOp::Sync { file } = op {
             has_abstained |= file == "hard-state-b";

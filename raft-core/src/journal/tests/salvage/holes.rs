@@ -176,6 +176,51 @@ fn assert_bootstrap_keeps(files: &Files, log: &[Entry]) {
     }
 }
 
+/// Once the hard state abstains, neighbouring segments may belong to different logs, and only equal terms show that they do not. A
+/// recovery must not lose entries to the abstention that it has written itself.
+#[test]
+fn an_interrupted_recovery_does_not_lose_a_term_that_begins_in_a_segment_without_headers() {
+    let node = of_terms([[1; 6], [2; 6], [3; 6]].concat());
+    for segment in 1..=3 {
+        let mut files = node.disk.cache.clone();
+        files.get_mut(&segment::file_name(segment)).expect("the log has it")[..2 * SECTOR].fill(0);
+        assert_bootstrap_keeps(&files, &node.log);
+        let mut disk = Disk::of(&files);
+        for op in disk.recover(OnDamage::Abstain).expect("it has other voters").ops() {
+            disk.perform(op);
+            for is_written in [false, true] {
+                let mut left = disk.power_loss(&mut || is_written);
+                for starts in 0..3 {
+                    let place = std::format!("segment {segment}, {starts} starts after {op:?}");
+                    assert_eq!(salvaged(&left, None), ids(&node.log), "{place}");
+                    start(&mut left);
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn starts_do_not_replace_a_snapshot_by_a_checkpoint_that_adds_nothing() {
+    for checkpoint in COVERED..=8 {
+        let (mut node, places) = survivor();
+        let mut perform = |op| {
+            node.disk.perform(&op);
+            Ok::<(), ()>(())
+        };
+        let last = node.log[checkpoint - 1].id();
+        node.journal.plan_snapshot().write(last, &founding(), &|_| (), &mut perform).unwrap();
+        node.disk.cache.get_mut(&places[7][0].0).expect("it is in use")[..2 * SECTOR].fill(0);
+        let mut disk = Disk::of(&node.disk.cache);
+        for starts in 0..3 {
+            // The store is lost, so only the snapshot has the state.
+            let kept = salvaged(&disk, Some(LogId::default()));
+            assert_eq!(kept, ids(&node.log[COVERED..]), "checkpoint {checkpoint}, {starts} starts");
+            start(&mut disk);
+        }
+    }
+}
+
 #[test]
 fn the_unfinished_copy_of_a_start_fills_a_hole() {
     let mut node = of_terms([1, 1]);
