@@ -26,12 +26,18 @@ pub(crate) struct Arguments {
 }
 
 const EXIT_CODES: &str = "\
-Exit codes: 0 ok; 1 any other error, such as a state that differs from the majority's, or a binary that is too old for the cluster; \
-2 usage or configuration; 3 the disk failed, is full or was rolled back, or files were moved (once that is corrected, a restart \
-recovers all durable data); 4 the data directory is damaged beyond repair, not initialised, another node's, in use, or left out of a \
-recover; 5 the node can't listen on an address, or resolve its own name; 6 the key does not exist; 7 no node is available, and the \
-request had no effect; 8 the outcome is unknown; 9 a conflict, as for HTTP status 409 or 412; 10 status found a problem, although \
-there is a leader.";
+Exit codes:
+   0  success
+   1  any other error, such as a state that differs from the majority's, or a binary too old for the cluster
+   2  wrong usage or configuration
+   3  the disk failed, is full or was rolled back, or files were moved; correct that and restart
+   4  the data directory is damaged beyond repair, uninitialised, another node's, in use, or left out of a recover
+   5  the node cannot listen on an address, or resolve its own name
+   6  the key does not exist
+   7  no node is available, and the request had no effect
+   8  the outcome is unknown
+   9  a conflict, as for HTTP status 409 or 412
+  10  status found a problem, although there is a leader";
 
 fn after_help() -> String {
     format!("{EXIT_CODES}\n\nTry it: {} demo", program::name())
