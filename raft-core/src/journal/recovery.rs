@@ -244,14 +244,17 @@ impl Recovery {
         let repairs_from = repairs.len();
         repairs.append(&mut found.repairs);
         let mut plan = Plan::new(&found, repairs, incoming.as_ref().map(|incoming| incoming.serial));
+        // A salvage that is repeated must know which segments were in use, and may need the copy: see `abstain`.
+        let is_salvage = work.is_some() || found.is_salvaged;
+        if !is_salvage {
+            plan.abstain(if found.damage.is_some() { LogMark::default() } else { found.hard_state.mark });
+        }
         plan.make_room();
         plan.repair_headers();
         plan.mark_repairs(repairs_from);
         let (position, header) = plan.copy_last_segment(&config);
-        if let Some(damage) = &found.damage {
-            // A salvage that is repeated must know which segments were in use.
-            let is_salvage = work.is_some() || found.is_salvaged;
-            plan.abstain(damage, if is_salvage { found.hard_state.mark } else { LogMark::default() });
+        if is_salvage {
+            plan.abstain(found.hard_state.mark);
         }
         plan.write_header(&position.file, &header);
         plan.write_hard_state(&position);
@@ -383,11 +386,17 @@ impl<'a> Plan<'a> {
         Plan { found, ops: repairs, report, removed: Vec::new(), resumed, hard_state }
     }
 
-    /// Writes an abstaining hard state. It is durable before anything is cut: otherwise a crash in between would leave a shorter
-    /// log that looks whole. It comes after the copy, because a later recovery trusts the segments of an abstaining node less, and
-    /// may then need that copy to keep the same entries.
-    fn abstain(&mut self, damage: &Damage, mark: LogMark) {
-        self.report.damaged_at = Some((damage.file.clone(), damage.offset));
+    /// Writes an abstaining hard state, if the log is damaged. It is durable before anything is cut: otherwise a crash in between
+    /// would leave a shorter log that looks whole. An abstention that was read is written again, because an interrupted recovery
+    /// may have left it only in the page cache.
+    ///
+    /// A salvage copies the log first. A later recovery trusts the segments of an abstaining node less, and may then need that copy
+    /// to keep the same entries.
+    fn abstain(&mut self, mark: LogMark) {
+        self.report.damaged_at = self.found.damage.as_ref().map(|it| (it.file.clone(), it.offset));
+        if self.found.damage.is_none() && !self.hard_state.hard_state.abstaining {
+            return;
+        }
         self.hard_state.hard_state.abstaining = true;
         self.hard_state.sequence += 1;
         self.hard_state.mark = mark;

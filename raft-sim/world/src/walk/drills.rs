@@ -92,6 +92,9 @@ impl Spare<'_> {
         self.check(lost.map(|lost| {
             format!("takes a sector of zeros for the end of its log, and loses {lost} batches")
         }))?;
+        if self.d.one_in(4) {
+            self.lose_last_segment()?;
+        }
         let is_founder = self.d.one_in(5) && self.found_anew()?;
         let Ok((before, _)) = self.start(OnDamage::Refuse) else { return Ok(()) };
         let harm = self.harm(other);
@@ -163,6 +166,23 @@ impl Spare<'_> {
         holed.rot(file, sector, &mut |bytes| bytes.fill(0));
         let left = last_batch(&holed)?;
         last_batch(&self.disk)?.checked_sub(left)
+    }
+
+    /// In a further copy, the last segment is lost before a start has vouched for its batches. Interrupted starts must not hide that.
+    fn lose_last_segment(&mut self) -> Verdict {
+        let Some(file) = self.disk.names().filter(|name| name.starts_with(SEGMENTS)).last() else {
+            return Ok(());
+        };
+        let (file, intact, steps) = (file.to_owned(), self.disk.clone(), self.steps.clone());
+        self.disk.lose(&file);
+        self.steps.push(format!("the loss of {file}"));
+        let abstains = |(found, _): (Restored, u64)| found.hard_state().abstaining;
+        let direct = Recovery::start(self.config.clone(), &self.disk, OnDamage::Abstain).map(findings);
+        let forgets =
+            direct.is_ok_and(abstains) && self.start_with_crashes(true).is_ok_and(|it| !abstains(it));
+        self.check(forgets.then(|| "does not abstain, although its log is damaged".to_owned()))?;
+        (self.disk, self.steps) = (intact, steps);
+        Ok(())
     }
 
     /// The copy becomes the only voter of a new cluster. Returns whether that was possible.

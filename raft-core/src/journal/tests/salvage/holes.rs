@@ -201,6 +201,39 @@ fn an_interrupted_recovery_does_not_lose_a_term_that_begins_in_a_segment_without
 }
 
 #[test]
+fn a_start_does_not_rely_on_an_abstention_that_is_only_in_the_cache() {
+    let mut files = of_terms([1; 9]).disk.cache;
+    files.remove(&segment::file_name(2));
+    let mut disk = Disk::of(&files);
+    let killed = disk.recover(OnDamage::Abstain).expect("it has other voters");
+    let is_unsynced = |op: &&DiskOp| !matches!(op, DiskOp::Sync { .. });
+    killed.ops().iter().take_while(is_unsynced).for_each(|op| disk.perform(op));
+    for op in disk.recover(OnDamage::Abstain).expect("it has other voters").ops() {
+        disk.perform(op);
+        let left = disk.power_loss(&mut || false).recover(OnDamage::Abstain).expect("it has other voters");
+        assert!(left.restored().hard_state.abstaining, "after {op:?}");
+    }
+}
+
+#[test]
+fn a_node_with_a_lost_batch_starts_although_an_unfinished_snapshot_fills_its_disk() {
+    let mut node = of_terms([1; 3]);
+    node.journal.seal();
+    node.settle();
+    let mut files = node.disk.cache;
+    files.get_mut(&segment::file_name(1)).expect("the log has it")[4 * SECTOR..].fill(0);
+    let unfinished = crate::journal::snapshot::file_name(1);
+    files.insert(unfinished.clone(), std::vec![0; 64 << 10]);
+    let mut disk = Disk::of(&files);
+    for _ in 0..2 {
+        let start = disk.recover(OnDamage::Abstain).expect("it has other voters");
+        let needs_no_room = |op: &&DiskOp| !matches!(op, DiskOp::Create { .. });
+        start.ops().iter().take_while(needs_no_room).for_each(|op| disk.perform(op));
+    }
+    assert!(!disk.cache.contains_key(&unfinished));
+}
+
+#[test]
 fn starts_do_not_replace_a_snapshot_by_a_checkpoint_that_adds_nothing() {
     for checkpoint in COVERED..=8 {
         let (mut node, places) = survivor();
