@@ -48,8 +48,8 @@ pub struct Config {
     /// If a running voter has not yet answered, the node also waits up to two election timeouts before it accepts the
     /// leadership, because that voter may be the only one that knows of a rollback.
     ///
-    /// 0 turns the check off, but only in a cluster that has never had it on. To go back to a backup, restore one
-    /// directory as a new cluster: see `docs/how-to/operations.md`.
+    /// 0 turns the check off. In a cluster that has ever used the check, 0 means a third of the election timeout
+    /// instead. To go back to a backup, restore it as a new cluster: see `docs/how-to/operations.md`.
     pub recall_timeout: Span,
     /// The most bytes of entries in one append message, except that a single entry always fits.
     pub append_bytes_max: u64,

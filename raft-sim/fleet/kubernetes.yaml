@@ -1,10 +1,14 @@
-# A hunt as an Indexed Job of Kubernetes (1.29 or newer): a pod for each shard.
+# Runs the simulator as an Indexed Job on Kubernetes 1.29 or later, with one pod for each shard. Set SEEDS, SHARDS,
+# `completions` and `parallelism` below. Each pod writes its results to its log, so the job needs no storage.
 #
-#     docker build -f raft-sim/fleet/Dockerfile -t raft-sim .      # then push it where the cluster finds it
+#     docker build -f raft-sim/fleet/Dockerfile -t raft-sim .    # push it, and put its name into this manifest
 #     kubectl apply -f raft-sim/fleet/kubernetes.yaml
-#
-# The log of a pod is the file of its shard, so no storage is needed.
-# See raft-sim/fleet/README.md for the report.
+#     kubectl get job raft-sim --watch                           # Failed means that a shard has found a failure
+#     for pod in $(kubectl get pods --selector job-name=raft-sim --output name); do
+#       kubectl logs "$pod" > "shard-${pod##*/}.jsonl"
+#     done
+#     find . -name 'shard-*.jsonl' -empty -delete                # pods that were killed and replaced
+#     raft-sim merge shard-*.jsonl
 
 apiVersion: batch/v1
 kind: Job

@@ -1,12 +1,14 @@
 #!/bin/sh
-# A hunt on machines that ssh reaches, with GNU parallel: a run for each core. From the root of the repository:
+# Runs the simulator with GNU parallel on machines that ssh can reach, one shard on each core at a time, and prints the
+# merged report. Run it from the root of the repository:
 #
 #     cargo build --profile lto -p raft-sim
 #     raft-sim/fleet/parallel.sh host1,host2,host3                 # seeds 0..8000 in 8 shards
 #     raft-sim/fleet/parallel.sh host1,host2,host3 0..1000000 100
 #
-# The program is copied to the same place on each host, and the results come back. The host `:` is this machine without ssh.
-# See docs/reference/benchmarks.md for what a hunt costs.
+# The script copies the binary to the same path on each host. The host `:` is this machine, without ssh. If a host lacks
+# GNU parallel, give its number of cores, as in `8/host1`. Use several times as many shards as cores if the machines differ
+# in speed.
 
 hosts=${1:?name the hosts, as in host1,host2}
 seeds=${2:-0..8000}

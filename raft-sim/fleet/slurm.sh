@@ -1,11 +1,14 @@
 #!/bin/sh
-# A hunt as a Slurm array: a job for each shard. From the root of the repository:
+# Runs the simulator as a Slurm job array, with one job for each shard. Run it from the root of the repository, on a file
+# system that all nodes share:
 #
 #     cargo build --profile lto -p raft-sim
-#     sbatch raft-sim/fleet/slurm.sh                                  # seeds 0..8000 in 8 shards
-#     sbatch --array=0-99 raft-sim/fleet/slurm.sh 0..100000 100       # as many shards as --array has
+#     job=$(sbatch --parsable raft-sim/fleet/slurm.sh 0..8000 8)
+#     sbatch --dependency=afterany:$job --output=report.txt --wrap='target/lto/raft-sim merge shard-*.jsonl'
 #
-# See raft-sim/fleet/README.md for the report.
+# Each job has a time limit of one hour, so time a few hundred seeds first, and give each shard about half an hour of work.
+# For 100 shards, run `sbatch --array=0-99 raft-sim/fleet/slurm.sh 0..100000 100`. To repeat lost jobs, pass the list that
+# `merge` prints to `--array`. A job that finds a failure ends as FAILED, and the others continue.
 
 #SBATCH --job-name=raft-sim
 #SBATCH --array=0-7

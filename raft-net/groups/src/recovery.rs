@@ -78,7 +78,7 @@ impl<S: Machine> GroupNode<S> {
     /// of the ids. After an error or a crash, repeat the call.
     ///
     /// # Errors
-    /// - [`GroupError::HasMajority`] if the group needs no bootstrap, which includes a group that has already had one.
+    /// - [`GroupError::HasMajority`] if the group needs no bootstrap, for example because an earlier call has succeeded.
     ///   If a majority of the voters is reachable, the bootstrap is allowed only after the group has had no leader for
     ///   eight election timeouts. The error also occurs just after the node's start, and when you repeat an interrupted
     ///   bootstrap after the old voters have returned. In that last case, [`force_remove`](GroupNode::force_remove) the

@@ -27,7 +27,7 @@ use super::{Check, Clients};
 /// The clients that take turns while the lengths of commands and states are measured, unless the user gives a number.
 const CLIENTS: u32 = 48;
 /// The caveat of a run in which a group could not answer its closing operations.
-const UNCLOSED: &str = "a group was deleted or lost its majority for good, so `Clients::closing` and `Clients::check` were skipped for that group";
+const UNCLOSED: &str = "the simulator deleted a group or destroyed its majority on purpose, so that group had no final operations and no `Clients::check`";
 
 /// A [`Check`] that runs in multi-Raft: in many groups that share nodes, logs and network links.
 ///

@@ -25,9 +25,9 @@ pub(crate) async fn back_up_cluster<R: Machine, S: Machine>(
 
 /// Creates a new cluster from that folder. Make sure first that no old node can start again.
 ///
-/// `configs` describes the three or five new machines. Their directories must be absent or empty, and their
-/// `root.cluster` and `root.addresses` must not have the old cluster's values. `secret` is the secret in those
-/// configurations. `assign` returns the root group's command that maps a tag to a group in your shard map.
+/// `configs` describes the three or five new machines. Their directories must be absent or empty. Leave
+/// `NodeConfig::cluster` unset, and list no outdated address in `NodeConfig::addresses`. `secret` is the secret in
+/// those configurations. `assign` returns the root group's command that maps a tag to a group in your shard map.
 pub(crate) async fn restore_cluster<R: Machine + Default, S: Machine>(
     configs: &[GroupsConfig],
     secret: &ClusterSecret,
