@@ -75,6 +75,7 @@ async fn commands_of_many_tasks_are_applied_once_while_leaders_stop() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow; CI runs it"]
 async fn a_command_that_is_committed_twice_is_applied_once() {
     let mut cluster =
         Cluster::started_with(3, |config| config.replica.raft.proposal_timeout = Span::from_millis(500))
@@ -97,6 +98,7 @@ async fn a_command_that_is_committed_twice_is_applied_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow; CI runs it"]
 async fn a_session_that_expires_during_a_command_leaves_its_outcome_unknown() {
     let mut cluster = Cluster::started_with(3, |config| {
         config.replica.raft.proposal_timeout = Span::from_millis(500);

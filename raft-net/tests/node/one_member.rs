@@ -8,8 +8,10 @@ use raft_net_support::transports::Over;
 raft_net_support::over_each_transport!(
     a_follower_adds_a_member_replaces_one_and_removes_the_leader_and_itself,
     calls_wait_for_each_other_and_go_on_at_the_next_leader,
+    #[ignore = "slow; CI runs it"]
     a_follower_tells_why_the_members_stay,
     at_a_feature_level_of_older_versions_only_the_leader_takes_the_call,
+    #[ignore = "slow; CI runs it"]
     a_node_that_was_replaced_does_not_speak_for_its_successor,
 );
 

@@ -14,6 +14,7 @@ use rustix::fs::{CWD, FileType, Mode, mknodat};
 
 raft_net_support::over_each_transport!(
     a_member_that_was_away_gets_the_state_and_a_restart_keeps_it,
+    #[ignore = "slow; CI runs it"]
     a_member_without_room_for_a_snapshot_goes_on_and_gets_it_later,
     a_transfer_goes_on_in_the_same_file_after_a_restart,
     a_disk_that_never_answers_for_an_incoming_snapshot_stops_the_node,

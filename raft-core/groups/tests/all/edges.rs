@@ -188,6 +188,7 @@ fn draw(state: &mut u64, below: u64) -> u64 {
 }
 
 #[test]
+#[ignore = "slow; CI runs it"]
 fn full_disks_on_all_nodes_stop_none_and_lose_nothing() {
     for mut seed in 1..40_u64 {
         eprintln!("seed {seed}");
@@ -226,6 +227,7 @@ fn full_disks_on_all_nodes_stop_none_and_lose_nothing() {
 }
 
 #[test]
+#[ignore = "slow; CI runs it"]
 fn scrubbing_repairs_random_damage_of_only_voters() {
     for mut seed in 1..60_u64 {
         eprintln!("seed {seed}");
@@ -255,6 +257,7 @@ fn scrubbing_repairs_random_damage_of_only_voters() {
 }
 
 #[test]
+#[ignore = "slow; CI runs it"]
 fn each_move_among_cuts_and_restarts_ends_as_it_reports() {
     for mut seed in 1..60_u64 {
         eprintln!("seed {seed}");

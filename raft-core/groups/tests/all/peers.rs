@@ -6,6 +6,7 @@ use crate::cluster::{Cluster, MS};
 
 /// Linux keeps a datagram for a dead machine in the send buffer for up to three seconds, and the usual buffer holds about 500.
 #[test]
+#[ignore = "slow; CI runs it"]
 fn dead_nodes_get_few_datagrams_however_many_they_are() {
     for nodes in [4, 33] {
         let mut cluster = Cluster::new(nodes, Options::default());

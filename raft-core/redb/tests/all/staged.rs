@@ -96,11 +96,13 @@ fn pieces<const REPLACES: bool>() {
 }
 
 #[test]
+#[ignore = "slow; CI runs it"]
 fn a_copy_of_two_pieces_follows_failed_ones_beside_a_view_and_renames() {
     pieces::<false>();
 }
 
 #[test]
+#[ignore = "slow; CI runs it"]
 fn a_copy_of_two_pieces_follows_failed_ones_with_tables_that_are_replaced() {
     pieces::<true>();
 }

@@ -111,6 +111,7 @@ fn a_sole_voter_on_a_slow_disk_commits() {
 /// With a steady load a write waits for the sync before its own, and is older than an election timeout when it is done. The
 /// leader stays all the same, since its disk gets on.
 #[test]
+#[ignore = "slow; CI runs it"]
 fn long_a_leader_stays_though_each_sync_takes_half_an_election_timeout() {
     for &sync in short_or_full::<&[u64]>(&[160], &[20, 60, 100, 140, 160, 200, 250]) {
         let takes = Span::from_millis(sync);
@@ -124,6 +125,7 @@ fn long_a_leader_stays_though_each_sync_takes_half_an_election_timeout() {
 /// Every disk takes a little longer than an election timeout, or much longer: whoever leads is the best there is. An election
 /// takes two writes one after the other, the candidate's and the voter's, so both wait for longer than their timers.
 #[test]
+#[ignore = "slow; CI runs it"]
 fn long_three_voters_whose_disks_take_longer_than_an_election_timeout_commit() {
     let disks = [(900, 300), (700, 300), (550, 1_000), (400, 1_000), (310, 1_000)];
     for (sync, least) in disks.into_iter().take(short_or_full(1, usize::MAX)) {
@@ -152,6 +154,7 @@ fn a_disk_that_stands_still_costs_its_leader_the_office_however_slow_it_was() {
 /// Default bounds, and clients that ask for more than the disk writes: the bytes that may be outstanding (16 MiB) are more
 /// than an election timeout of work, so the queue is bounded by time.
 #[test]
+#[ignore = "slow; CI runs it"]
 fn a_leader_whose_disk_is_saturated_stays() {
     let load = Load { every: STEP, commands: 8, bytes: 64 << 10 };
     for size in [1, 3] {

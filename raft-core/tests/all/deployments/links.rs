@@ -199,6 +199,7 @@ fn offer_at_all(cluster: &mut Deployment, pause_ms: u64, seconds: u64) -> Vec<u6
 
 /// More is offered than the leader's line carries.
 #[test]
+#[ignore = "slow; CI runs it"]
 fn lasting_overload_at_all_replicas_has_no_unknown_outcome() {
     for (voters, round_trip_ms, bytes_a_ms) in
         [(3, 100, 1_250), (5, 40, 1_250), (7, 20, 1_250), (7, 60, 2_500), (7, 120, 2_080)]

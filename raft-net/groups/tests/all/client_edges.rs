@@ -71,6 +71,7 @@ async fn a_read_after_an_index_has_that_index_if_it_is_applied_in_place_meanwhil
 }
 
 #[tokio::test]
+#[ignore = "slow; CI runs it"]
 async fn a_read_within_an_age_needs_no_majority_after_the_group_was_idle() {
     let cluster = Cluster::initialised(3);
     let nodes = start_all(&cluster).await;
@@ -127,6 +128,7 @@ async fn a_membership_call_at_a_replica_that_has_left_says_so() {
 }
 
 #[tokio::test]
+#[ignore = "slow; CI runs it"]
 async fn a_membership_call_waits_for_a_change_that_the_group_handle_has_begun() {
     let cluster = Cluster::initialised(1);
     let nodes = start_all(&cluster).await;

@@ -78,6 +78,7 @@ const FULL: Sizes = Sizes {
 };
 
 #[test]
+#[ignore = "slow; CI runs it"]
 fn long_the_runbook_recovers_from_full_disks_a_lost_root_and_lost_groups() {
     serve_if_child();
     let Some(folder) = disk::enter_namespace() else { return };

@@ -12,10 +12,11 @@ pub enum Over {
 /// Makes a test of each named `async fn(Over)`. A function that is not named here is dead code, and so a warning.
 #[macro_export]
 macro_rules! over_each_transport {
-    ($($test:ident),+ $(,)?) => {
+    ($($(#[$attribute:meta])* $test:ident),+ $(,)?) => {
         mod over_each_transport {
             $(
                 #[test]
+                $(#[$attribute])*
                 fn $test() {
                     $crate::transports::run_over_each(stringify!($test), &|over| Box::pin(super::$test(over)));
                 }

@@ -121,6 +121,7 @@ fn long_members_change_safely_in_every_order() {
 }
 
 #[test]
+#[ignore = "slow; CI runs it"]
 fn a_change_in_one_step_is_not_safe() {
     finds_a_violation(&Search { mistake: skip_joint, ..joint() });
 }
@@ -132,6 +133,7 @@ fn long_members_change_safely_while_a_disk_is_damaged() {
 
 /// Two majorities of an even set share two nodes, and a majority of two and one of three may share one: see `Configuration::elects`.
 #[test]
+#[ignore = "slow; CI runs it"]
 fn a_damaged_disk_needs_joint_configurations_for_one_voter_too() {
     finds_a_violation(&Search { mistake: skip_joint, ..damage() });
 }
@@ -142,6 +144,7 @@ fn long_a_wiped_member_is_replaced_safely_in_every_order() {
 }
 
 #[test]
+#[ignore = "slow; CI runs it"]
 fn a_wiped_disk_must_not_pass_for_the_old_member() {
     finds_a_violation(&Search { is_wipe_unnoticed: true, ..wipe() });
 }
