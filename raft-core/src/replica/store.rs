@@ -187,7 +187,8 @@ pub trait DiskMachine {
     fn query(&self, query: Self::Query) -> Result<Self::Answer, StoreError>;
     /// A view of the state, for a follower that needs a copy.
     fn freeze(&self) -> Result<Self::View, StoreError>;
-    /// Writes a view without the notes, piece by piece. It runs on another thread, in parallel with `apply`.
+    /// Writes the state in a view piece by piece, without the library's own records (the notes of each [`Mark`]). It runs on
+    /// another thread, in parallel with `apply`.
     ///
     /// It must write the same bytes each time, because a host may run it twice for one snapshot: raft-net does so unless
     /// [`state_bytes`](DiskMachine::state_bytes) is at most half of the free space above its reserve.
@@ -204,8 +205,10 @@ pub trait DiskMachine {
     fn frees_room(_command: &Self::Command) -> bool {
         false
     }
-    /// About how many bytes [`write`](DiskMachine::write) would write now, if that is cheap to tell. Above 64 MiB, a leader keeps up to as
-    /// many bytes of log for a follower that is away, which then needs no copy.
+    /// About how many bytes [`write`](DiskMachine::write) would write now, if that is cheap to tell.
+    ///
+    /// A leader keeps log entries for an absent follower, so that the follower needs no full copy when it returns. The limit for
+    /// those entries is `pinned_bytes_max` or this size, whichever is larger.
     fn state_bytes(&self) -> Option<u64> {
         None
     }
