@@ -20,7 +20,8 @@
 //! functions share one build of the simulator.
 //!
 //! A panic does not count as a catch, because the command measures the rules. A patch therefore also removes the assertions that its
-//! mistake would trip. D03 and D09 also remove a later check that would mask them.
+//! mistake would trip. D03 and D09 also remove a later check that would mask them. A seed that does not end within a minute counts as a
+//! catch, and is reported as such.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -29,6 +29,7 @@ mod shrink;
 mod speed;
 mod spread;
 mod summary;
+mod watchdog;
 mod why;
 mod workspace;
 

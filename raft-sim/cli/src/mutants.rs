@@ -4,8 +4,6 @@
 //! cargo-mutants makes the changes, as `.cargo/mutants.toml` says. A short hunt judges each one, and then the tests of the core judge what
 //! the hunt missed. `--patches` judges a sample of mistakes in the same way.
 
-mod watchdog;
-
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -19,9 +17,9 @@ use serde_json::Value;
 use super::bugs::read_catalogue;
 use super::checkout::source_root;
 use super::shard::Shard;
+use super::watchdog::{End, watch};
 use super::workspace::{Change, Planted, Workspace, cargo};
 use super::{EXIT_OK, out, parse_duration, parse_seeds};
-use watchdog::{End, watch};
 
 /// Tests of the core that are left out: together they take twenty times as long as all others.
 const SLOW_TESTS: [&str; 3] = ["::explore::", "::slow_disks::", "however_many_disks_are_damaged"];

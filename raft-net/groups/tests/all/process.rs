@@ -87,7 +87,7 @@ impl Process {
 
     /// Runs the test of the calling thread in a child. The command must end with the path of this program.
     pub(crate) fn spawn(mut command: Command) -> Process {
-        command.args([thread::current().name().unwrap(), "--exact", "--nocapture"]);
+        command.args([thread::current().name().unwrap(), "--exact", "--include-ignored", "--nocapture"]);
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
         let process = Process {

@@ -6,15 +6,19 @@
 use std::ffi::OsStr;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::{Command, ExitStatus, Output};
 use std::time::{Duration, Instant as WallClock};
 
 use raft_sim_oracles::failure::FailureKind;
 use serde_json::Value;
 
 use super::catalogue::Bug;
+use crate::watchdog::{End, watch};
 use crate::workspace::Planted;
 use crate::{read, setup, why};
+
+/// A planted bug can cause an endless loop. A seed normally takes less than a second.
+const SEED_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// The result of one hunt.
 #[derive(Clone, Default)]
@@ -138,22 +142,25 @@ impl Planted<'_> {
 
     /// Goes on with a hunt, up to its first catch.
     pub(super) fn hunt(&self, seeds: Range<u64>, catch: &mut Catch) -> Result<(), String> {
-        let (json, seeds, started) = (self.file("hunt.jsonl"), format!("{seeds:?}"), WallClock::now());
-        verdict(self.simulator().args(["run", "--until-caught", "--seeds", &seeds, "--json"]).arg(&json))?;
-        let text = read(&json)?;
-        catch.took += started.elapsed();
-        for line in text.lines() {
-            let report: Value =
-                serde_json::from_str(line).map_err(|error| format!("the results can't be read: {error}"))?;
+        let (mut hunt, started, before) = (self.simulator(), WallClock::now(), catch.seeds);
+        hunt.args(["run", "--until-caught", "--json", "/dev/stdout", "--seeds", &format!("{seeds:?}")]);
+        let end = watch(&hunt, SEED_TIME_MAX, |line| {
+            let report: Value = serde_json::from_str(line).ok()?;
+            let kind = &report["failure"]["kind"];
             catch.seeds += 1;
-            match (report["failure"]["kind"].as_str(), report["failure"]["oracle"].as_str()) {
-                (Some("panic"), _) => catch.panics += 1,
-                (Some(_), Some(oracle)) => {
-                    (catch.oracle, catch.caught) = (Some(oracle.to_owned()), report["seed"].as_u64());
-                }
-                (Some(_) | None, _) => {}
+            catch.panics += u64::from(kind == "panic");
+            report["failure"]["oracle"].as_str().filter(|_| kind != "panic").map(str::to_owned)
+        })?;
+        catch.took += started.elapsed();
+        catch.oracle = match end {
+            End::Found(oracle) => Some(oracle),
+            End::Hung => {
+                catch.seeds += 1;
+                Some("a run without an end".to_owned())
             }
-        }
+            End::Exited(status) => return check_verdict(status, b""),
+        };
+        catch.caught = Some(seeds.start + catch.seeds - before - 1);
         Ok(())
     }
 }
@@ -165,12 +172,16 @@ fn run(command: &mut Command) -> Result<Output, String> {
 /// What a simulator printed, whether its runs passed or failed.
 pub(crate) fn verdict(command: &mut Command) -> Result<String, String> {
     let Output { status, stdout, stderr } = run(command)?;
-    // A simulator that was killed, or refused its work, has proved nothing, and its files may be those of the bug before.
-    if !matches!(status.code(), Some(0 | 3..=9)) {
-        let said = String::from_utf8_lossy(&stderr);
-        return Err(format!("the planted simulator gave no verdict ({status}): {said}"));
-    }
+    check_verdict(status, &stderr)?;
     Ok(String::from_utf8_lossy(&stdout).into_owned())
+}
+
+/// A simulator that was killed, or refused its work, has proved nothing, and its files may be those of the bug before.
+fn check_verdict(status: ExitStatus, stderr: &[u8]) -> Result<(), String> {
+    if matches!(status.code(), Some(0 | 3..=9)) {
+        return Ok(());
+    }
+    Err(format!("the planted simulator gave no verdict ({status}) {}", String::from_utf8_lossy(stderr)))
 }
 
 /// What a command printed, if it succeeded.

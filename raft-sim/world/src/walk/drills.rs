@@ -176,11 +176,14 @@ impl Spare<'_> {
         let (file, intact, steps) = (file.to_owned(), self.disk.clone(), self.steps.clone());
         self.disk.lose(&file);
         self.steps.push(format!("the loss of {file}"));
-        let abstains = |(found, _): (Restored, u64)| found.hard_state().abstaining;
-        let direct = Recovery::start(self.config.clone(), &self.disk, OnDamage::Abstain).map(findings);
-        let forgets =
-            direct.is_ok_and(abstains) && self.start_with_crashes(true).is_ok_and(|it| !abstains(it));
-        self.check(forgets.then(|| "does not abstain, although its log is damaged".to_owned()))?;
+        let first = Recovery::start(self.config.clone(), &self.disk, OnDamage::Abstain);
+        if let Some(first) = first.ok().filter(|it| it.report().damaged_at.is_some()) {
+            let unsynced = first.ops().iter().take_while(|op| !matches!(op, DiskOp::Sync { .. })).count();
+            self.perform(&first.ops()[..unsynced]);
+            self.steps.push("a kill before the first sync of a recovery".to_owned());
+            let forgets = self.start_with_crashes(true).is_ok_and(|(it, _)| !it.hard_state().abstaining);
+            self.check(forgets.then(|| "does not abstain, although its log is damaged".to_owned()))?;
+        }
         (self.disk, self.steps) = (intact, steps);
         Ok(())
     }

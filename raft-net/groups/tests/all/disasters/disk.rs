@@ -34,7 +34,7 @@ pub(super) fn enter_namespace() -> Option<PathBuf> {
     };
     let mut command = Command::new("unshare");
     command.arg(flags).arg(env::current_exe().unwrap()).env(FOLDER, folder.path());
-    command.args([thread::current().name().unwrap(), "--exact", "--nocapture"]);
+    command.args([thread::current().name().unwrap(), "--exact", "--include-ignored", "--nocapture"]);
     let status = if env::args().any(|argument| argument == "--nocapture") {
         command.status().unwrap()
     } else {
