@@ -225,7 +225,8 @@ fn every_header_says_what_who_and_where_from() {
     let mut titles = BTreeSet::new();
     for patch in catalogue() {
         for key in KEYS {
-            let value = patch.field(key);
+            // In a sample, `harm` takes the place of `breaks`.
+            let value = patch.field(key).or(patch.field("harm").filter(|_| key == "breaks"));
             assert!(value.is_some_and(|value| !value.trim().is_empty()), "{}: no `{key}: ...`", patch.name);
         }
         // The writer of a sample knows no rule.

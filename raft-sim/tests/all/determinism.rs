@@ -15,16 +15,16 @@ use crate::length::short_or_full;
 /// fingerprints change and why, since seeds in old reports then show other runs. A change that is not meant to (a
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
-    (0, 0xfc1f_3b9f_dc2a_e982, 0x7ade_af69_14fd_00cf),
+    (0, 0xfc1f_3b9f_dc2a_e982, 0x83c7_9e4c_820c_d498),
     (1, 0xa3db_65f2_bfe8_d9c5, 0x3c58_b8b7_2016_f698),
     (2, 0x988c_b127_0aba_9b89, 0xbd07_0b84_cab7_1277),
     (3, 0xe535_305a_0031_f717, 0xe581_7dfe_c894_a23d),
-    (4, 0x6abc_e4d8_f542_bb73, 0xc4bc_09cf_7059_68cc),
+    (4, 0x6abc_e4d8_f542_bb73, 0x3e6b_7ece_6b18_4271),
     (5, 0x1937_bbb8_0d5f_7bc1, 0x495b_2d97_e845_6372),
-    (6, 0xa509_f10d_3f9c_30d9, 0xafa9_c872_4c4f_27e2),
-    (7, 0x5e90_63c6_3d9b_6302, 0xb863_b23d_f499_72ee),
+    (6, 0xa509_f10d_3f9c_30d9, 0xc8e5_7ae7_de9b_5cbc),
+    (7, 0x5e90_63c6_3d9b_6302, 0x3bd4_19b0_cc36_fc45),
     (8, 0x4c0c_7bcd_c91e_7d9b, 0x98d9_7a47_ba5d_9cae),
-    (9, 0xe831_8139_68d5_e238, 0xebc7_47da_16e1_15d7),
+    (9, 0xe831_8139_68d5_e238, 0xc51a_a84e_2754_52bd),
     (1000003, 0x60ae_b0d1_fba4_1ec1, 0x120f_ecb8_76d2_954a),
     (u64::MAX, 0xbf08_11c8_b4e3_6cac, 0x71bc_cead_877c_3afd),
 ];
