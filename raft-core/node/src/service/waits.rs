@@ -34,13 +34,12 @@ impl Waits {
         self.sweep_at = Some(self.sweep_at.map_or(at, |earlier| earlier.min(at)));
     }
 
-    /// A restarted replica may have lost entries, so each waiting backup looks up the commit index again.
+    /// A restarted replica may have lost entries, or the knowledge that they are committed, so the deadline of each waiting backup
+    /// counts again. The backup keeps its index: it fails rather than omit an entry that was known to be committed.
     pub(super) fn restart_backups(&mut self) {
         for ((index, call), (purpose, deadline)) in mem::take(&mut self.waiting) {
-            match purpose {
-                Purpose::Feed => self.insert(index, call, purpose, deadline),
-                Purpose::Backup | Purpose::Replay => self.insert(Index(0), call, Purpose::Backup, deadline),
-            }
+            let purpose = if purpose == Purpose::Replay { Purpose::Backup } else { purpose };
+            self.insert(index, call, purpose, deadline);
         }
     }
 
@@ -103,9 +102,11 @@ impl Waits {
                 return self.poll(server);
             }
             (Ok(view), Purpose::Backup | Purpose::Replay) if view.applied < index => {
-                // A damaged replica applies nothing until a leader has repaired it, and there may never be one.
-                if view.is_damaged {
-                    self.insert(index, call, Purpose::Backup, deadline);
+                // A replica that is damaged, or does not know that the index is committed, needs a leader. There may never be one.
+                let needs_leader = view.is_damaged || view.raft.standing().commit < index;
+                let next = if needs_leader { Purpose::Backup } else { Purpose::Replay };
+                if next != purpose {
+                    self.insert(index, call, next, deadline);
                 }
                 return None;
             }
