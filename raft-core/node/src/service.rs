@@ -167,14 +167,13 @@ impl Service {
         self.reads.forget_freshness();
         self.changes.clear();
         self.amendments.forget_questions();
-        self.waits.restart_backups();
     }
 
     /// Runs the timers that are due. A call for which `is_awaited` returns false gets no further try.
     pub fn tick(&mut self, now: Instant, is_awaited: &dyn Fn(Call) -> bool, server: &mut dyn Server) {
         self.repeat_changes(false, server);
         self.clients.tick(now, &|call| self.reads.is_renewal(call) || is_awaited(call), server);
-        self.waits.tick(now, is_awaited, &mut self.out);
+        self.waits.tick(now, is_awaited, &|index| waits::can_replay(server, index), &mut self.out);
         self.tick_amendments(now, is_awaited, server);
     }
 

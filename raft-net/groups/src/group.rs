@@ -252,7 +252,8 @@ impl<S: Machine> Group<S> {
     }
 
     /// Writes a backup of this group to a file, like [`Node::back_up`](raft_net::Node::back_up). A replica that has
-    /// left its group can still give a stale backup.
+    /// left its group can still give a stale backup. If the replica is [restarted](Group::restart) during a stale
+    /// backup, it may need a leader to learn again which entries are committed.
     ///
     /// [`GroupNode::restore`](crate::GroupNode::restore) turns the file into a new group, as the [crate's
     /// example](crate#example) shows. [`directory::restore`](raft_net::directory::restore) turns it into a single

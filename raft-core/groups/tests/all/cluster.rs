@@ -138,6 +138,7 @@ fn time_of(op: &DiskOp) -> u64 {
 pub(crate) struct Machine {
     pub(crate) groups: Option<Groups<Sum>>,
     pub(crate) disk: Disk,
+    pub(crate) services: raft_groups::Services,
     pub(crate) is_cut_off: bool,
     /// No batch ends.
     pub(crate) is_stalled: bool,
@@ -146,6 +147,8 @@ pub(crate) struct Machine {
     pub(crate) hung: Vec<GroupId>,
     /// A read takes so many microseconds.
     pub(crate) read_time: u64,
+    /// Applying entries takes so many microseconds.
+    pub(crate) apply_time: u64,
     reads: Vec<(u64, Job<Sum>)>,
     /// The state machine of this group never returns.
     pub(crate) stuck: Option<GroupId>,
@@ -347,7 +350,9 @@ impl Machine {
             job.run(&mut self.disk);
             groups.handle_job(now, job);
         }
+        self.services.tick(groups, now, &|_, _| true);
         while let Some(action) = groups.poll_action() {
+            let Some(action) = self.services.intercept(groups, now, action) else { continue };
             match action {
                 Action::Disk(batch) => {
                     self.batch = Some((now.0 + batch.ops.iter().map(time_of).sum::<u64>(), batch))
@@ -359,6 +364,9 @@ impl Machine {
                     self.reads.push((now.0.saturating_add(self.read_time), job))
                 }
                 Action::Job(job) if job.kind() == JobKind::Apply && job.group() == self.stuck => {}
+                Action::Job(job) if job.kind() == JobKind::Apply && self.apply_time > 0 => {
+                    self.reads.push((now.0 + self.apply_time, job))
+                }
                 Action::Job(mut job) => {
                     if self.panics && job.kind() == JobKind::Apply {
                         job.fail("a panic");

@@ -1,5 +1,6 @@
 //! Nodes of many groups in virtual time. `raft-sim/groups` has the faults, and `fuzz/harness` the crashes of the log.
 
+mod backups;
 mod calls;
 mod cluster;
 mod disks;

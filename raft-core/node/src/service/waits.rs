@@ -1,20 +1,22 @@
 //! The feeds and the stale backups that wait until the replica has applied an entry.
 
 use alloc::collections::{BTreeMap, VecDeque};
-use core::mem;
 
-use raft_core::{Index, Instant, Refused};
+use raft_core::{Index, Instant, Refused, Span};
 
 use super::{Answer, Call, Inspection, Served, Server, Unanswered, View};
 use crate::feed::{Fed, Page, Unfed};
 
+/// A backup outlasts its deadline while its replica replays the log, which may take any time. The deadline then moves by this much,
+/// because a restart or damage can end the replay.
+const EXTENSION: Span = Span::from_millis(1_000);
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
     Feed,
-    /// Its index is 0 until the replica has been asked what it knows to be committed.
+    /// Its index is 0 until the replica has been asked what it knows to be committed. The index then stays, even if a restart lowers
+    /// the commit index: the backup fails rather than omit a committed entry.
     Backup,
-    /// A backup that waits until those entries are applied. That may take any time, so its deadline does not count.
-    Replay,
 }
 
 #[derive(Default)]
@@ -34,15 +36,6 @@ impl Waits {
         self.sweep_at = Some(self.sweep_at.map_or(at, |earlier| earlier.min(at)));
     }
 
-    /// A restarted replica may have lost entries, or the knowledge that they are committed, so the deadline of each waiting backup
-    /// counts again. The backup keeps its index: it fails rather than omit an entry that was known to be committed.
-    pub(super) fn restart_backups(&mut self) {
-        for ((index, call), (purpose, deadline)) in mem::take(&mut self.waiting) {
-            let purpose = if purpose == Purpose::Replay { Purpose::Backup } else { purpose };
-            self.insert(index, call, purpose, deadline);
-        }
-    }
-
     pub(super) fn sweep_soon(&mut self) {
         self.sweep_at = Some(Instant(0));
     }
@@ -59,24 +52,25 @@ impl Waits {
         &mut self,
         now: Instant,
         is_awaited: &dyn Fn(Call) -> bool,
+        can_replay: &dyn Fn(Index) -> bool,
         out: &mut VecDeque<Served>,
     ) {
         if self.next_tick().is_none_or(|at| now < at) {
             return;
         }
-        self.waiting.retain(|&(index, call), &mut (purpose, deadline)| {
-            let goes_on = (now < deadline || purpose == Purpose::Replay) && is_awaited(call);
+        self.waiting.retain(|&(index, call), (purpose, deadline)| {
+            if *deadline <= now && *purpose == Purpose::Backup && can_replay(index.max(Index(1))) {
+                *deadline = now.plus(EXTENSION);
+            }
+            let goes_on = now < *deadline && is_awaited(call);
             match purpose {
                 _ if goes_on => {}
                 Purpose::Feed => out.push_back(Served::Ended(call, Ok(Answer::Page(Page::empty(index))))),
-                Purpose::Backup | Purpose::Replay => {
-                    out.push_back(Served::Ended(call, Err(Unanswered::NoState)))
-                }
+                Purpose::Backup => out.push_back(Served::Ended(call, Err(Unanswered::NoState))),
             }
             goes_on
         });
-        let timed = self.waiting.values().filter(|(purpose, _)| *purpose != Purpose::Replay);
-        self.sweep_at = timed.map(|(_, deadline)| *deadline).min();
+        self.sweep_at = self.waiting.values().map(|(_, deadline)| *deadline).min();
         self.sweep_from = 2 * self.waiting.len();
     }
 
@@ -88,33 +82,33 @@ impl Waits {
             (Err(_), _) => return None,
             (Ok(view), Purpose::Feed) => page(&view, call, index)?,
             // Its log was cut, so its state may lack any number of commands that it had acknowledged.
-            (Ok(view), Purpose::Backup | Purpose::Replay) if view.raft.standing().abstaining => {
+            (Ok(view), Purpose::Backup) if view.raft.standing().abstaining => {
                 Served::Ended(call, Err(Unanswered::NoState))
             }
             (Ok(view), Purpose::Backup) if index == Index(0) => {
                 // A replica that has just started has not read its snapshot and its log yet, and that may take any time. One that knows
                 // of no committed entry has only its empty state, which is no backup.
-                let standing = view.raft.standing();
-                let known = standing.commit.min(standing.durable);
-                let purpose = if known > Index(0) { Purpose::Replay } else { purpose };
                 self.waiting.pop_first();
-                self.waiting.insert((known.max(Index(1)), call), (purpose, deadline));
+                self.waiting.insert((replayable(&view).max(Index(1)), call), (purpose, deadline));
                 return self.poll(server);
             }
-            (Ok(view), Purpose::Backup | Purpose::Replay) if view.applied < index => {
-                // A replica that is damaged, or does not know that the index is committed, needs a leader. There may never be one.
-                let needs_leader = view.is_damaged || view.raft.standing().commit < index;
-                let next = if needs_leader { Purpose::Backup } else { Purpose::Replay };
-                if next != purpose {
-                    self.insert(index, call, next, deadline);
-                }
-                return None;
-            }
-            (Ok(_), Purpose::Backup | Purpose::Replay) => Served::Inspect(call, Inspection::Backup),
+            (Ok(view), Purpose::Backup) if view.applied < index => return None,
+            (Ok(_), Purpose::Backup) => Served::Inspect(call, Inspection::Backup),
         };
         self.waiting.pop_first();
         Some(served)
     }
+}
+
+/// Whether the replica can apply the entry at this index without a leader, and without waiting for a write to its disk.
+pub(super) fn can_replay(server: &dyn Server, index: Index) -> bool {
+    server.view().is_ok_and(|view| !view.is_damaged && index <= replayable(&view))
+}
+
+/// The last entry that the replica has on its disk and knows to be committed.
+fn replayable(view: &View<'_>) -> Index {
+    let standing = view.raft.standing();
+    standing.commit.min(standing.durable)
 }
 
 /// None while the replica may still apply an entry from this index on.
@@ -138,7 +132,7 @@ mod tests {
         let (mut waits, mut out) = (Waits::default(), VecDeque::new());
         for number in 0..1_000 {
             waits.insert(Index(5), Call(number), Purpose::Feed, Instant(u64::MAX));
-            waits.tick(Instant(1), &|call| call == Call(0), &mut out);
+            waits.tick(Instant(1), &|call| call == Call(0), &|_| false, &mut out);
             assert!(waits.waiting.len() <= 2);
         }
         assert!(waits.waiting.contains_key(&(Index(5), Call(0))));
