@@ -102,6 +102,9 @@ impl Run<'_> {
         self.load.is_closing = false;
         self.drain(None)?;
         match stage {
+            // Shrinking takes nodes away, and these stages cannot happen without them.
+            Stage::Growth if self.cluster.plan.nodes() < 3 => Some(()),
+            Stage::BusyFollower | Stage::OtherState if self.cluster.plan.nodes() < 2 => Some(()),
             Stage::StartOnFullDisk | Stage::SnapshotOnFullDisk | Stage::WritesOnFullDisk => {
                 self.fill_disk(stage)
             }

@@ -48,12 +48,30 @@ fn the_plans_of_fixed_defects_pass() {
 fn long_the_plans_of_known_defects_fail() {
     for (name, rule) in [
         ("change-waits-for-a-lost-disk", "moves"),
+        ("heartbeats-starve-snapshots", "moves"),
         ("light-group-loses-its-leader", "fair-share"),
         ("overload-outlasts-its-cause", "succession"),
     ] {
         let path = format!("{}/../bugs/defects/groups/{name}.json", env!("CARGO_MANIFEST_DIR"));
         let plan = Plan::from_json(&std::fs::read_to_string(&path).unwrap()).unwrap();
         assert_eq!(run(&plan).failure.map(|failure| failure.oracle).as_deref(), Some(rule), "{path}");
+    }
+}
+
+/// Otherwise the shrinker would take the lack of a node for a smaller form of the failure.
+#[test]
+fn a_stage_does_not_fail_for_lack_of_nodes() {
+    for stage in ["growth", "busy-follower", "other-state", "empty-disk", "recovery"] {
+        for nodes in 1..=2 {
+            let changes = [
+                ("/stages", json!([stage])),
+                ("/clock_rates", json!(vec![1_000_000; nodes])),
+                ("/settings/command_bytes_max", json!(21_024)),
+                ("/settings/segment_bytes", json!(32_768)),
+                ("/storm", json!(600_000)),
+            ];
+            assert_eq!(run(&edited(&calm(1), &changes).unwrap()).failure, None, "{stage} on {nodes}");
+        }
     }
 }
 
