@@ -28,15 +28,16 @@ impl<S: Machine> GroupNode<S> {
     /// the age of the backup. Afterwards, add voters with [`enter`](GroupNode::enter), and
     /// [`force_remove`](GroupNode::force_remove) the old group's replicas, which would otherwise still accept writes.
     ///
-    /// A restore that fails, or that a crash interrupts, leaves nothing behind. Each call creates new groups, and an
+    /// Each backup is stored completely or not at all, even if the node crashes. Each call creates new groups, and an
     /// old replica may have the same tag. So save the result of [`list`](GroupNode::list) before you restore. After a
-    /// crash, restore only the tags that have not gained a new group id since then.
+    /// crash or an error, restore only the tags that have not gained a new group id since then.
     ///
     /// # Errors
     /// [`GroupError::Stopped`] with the reason if a backup cannot be read or stored, and the errors of
-    /// [`found`](GroupNode::found). Correct the cause, and repeat the call for the backups that have failed. If a
-    /// backup was stored and its group then fails to start, the replica remains, and the error advises a
-    /// [`restart`](Group::restart) instead.
+    /// [`found`](GroupNode::found). Correct the cause, and repeat the call for the backups that were not stored.
+    ///
+    /// If a backup was stored but its group fails to start, do not restore it again. The new group is in
+    /// [`list`](GroupNode::list), so correct the cause and call [`Group::restart`].
     ///
     /// # Back up and restore a whole cluster
     ///

@@ -21,10 +21,10 @@ use crate::clock::since_1970;
 /// # Indexes, sessions and time
 ///
 /// The log continues at the current Unix time in microseconds, so indexes are not reused even if one backup is restored
-/// twice. If the clock shows a time before mid-2025 or after 2112, or if its value in microseconds is not above the
-/// backup's last index, the log instead continues at that index plus a random multiple of 2^32. Indexes, and so fencing
-/// tokens, can then be lower than those issued after an earlier restore. The same can happen if this machine's clock is
-/// behind the clock that the earlier restore used.
+/// twice. This needs a plausible clock: the date must be between mid-2025 and 2112, and the new index must be above the
+/// backup's last index. Otherwise, the log continues at the backup's last index plus a random multiple of 2^32. Indexes,
+/// and so fencing tokens, can then be lower than those issued after an earlier restore. The same can happen if this
+/// machine's clock is behind the clock that the earlier restore used.
 ///
 /// All sessions expire. The session ids of two restores collide with a probability of about 2^-47 for each entry.
 ///

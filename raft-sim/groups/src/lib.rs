@@ -34,62 +34,79 @@
 //!
 //! # Rules
 //!
-//! Each group has its own rules for votes, acknowledgements, commits, configurations, snapshots and reads, and its history must be
-//! linearizable. These rules learn what is durable from a reader of the bytes that shares no code with the log. The following
-//! rules are added. Times without a unit are in election timeouts.
+//! Each group is checked by the usual rules for votes, acknowledgements, commits, configurations, snapshots and reads,
+//! and its history must be linearizable. These rules learn what is durable from a reader of the disk's bytes that shares
+//! no code with the log. Multi-Raft adds the rules below. A cluster is *at rest* when the load has ended and all groups
+//! that can make progress are idle.
 //!
-//! - `lease`: while a leader has a lease, a majority would refuse to vote, even if they took its node for absent. In
-//!   runs with leases, half of all starts have them off.
-//! - `only-the-hit`, `stopped`: a replica abstains or reports damage only if damage has taken one of its records or
-//!   files, or both lists of a batch in the tail, or a sector that a crash had left unwritten in its batch, or its disk
-//!   was rolled back; it stops only after a fault.
-//! - `set-back`: a replica that is told at its start of a term or an entry that it has lost does not go on; one whose
-//!   store is ahead of its log abstains; once one group has found a rollback, the others on that disk abstain.
-//! - `removed`, `store-calls`: a removed replica never returns, and leaves no file or store; no open store is opened or
-//!   removed.
+//! ## Safety
+//!
+//! - `lease`: while a leader has a lease, a majority would refuse to vote, even if they considered its node absent. In
+//!   runs with leases, a node starts without them half of the time.
+//! - `only-the-hit`: a replica abstains or reports damage only if a fault has affected it. That is the case if its disk
+//!   was rolled back, or if one of its records or files was damaged. Near the end of the log, damage to a batch also
+//!   affects a replica if it destroys both copies of the batch's list of replicas, or a sector that a crash had left
+//!   unwritten.
+//! - `stopped`: a replica stops only after a fault.
+//! - `set-back`: rollbacks are detected. A starting replica must not continue normally if a peer reports that it once
+//!   had a term or an entry that it now lacks. A replica whose database is ahead of its log must abstain. Once one group
+//!   has detected a rollback, the other groups on that disk must abstain.
+//! - `removed`: a removed replica never returns, and leaves no file or database behind.
+//! - `store-calls`: an open database is not opened again or removed.
+//! - `asked-for`: the voters change only as an open call requests, and each call of `enter` changes them at most once.
+//! - `tickets`: each request ends exactly once, and no call is still open at rest.
+//! - `core`: `check_invariants` holds. It is called at one poll in 128.
+//!
+//! ## Progress and resources
+//!
+//! - `availability`: a group with a healthy majority completes a short request within 20 election timeouts, if the
+//!   client repeats the request at the healthy members.
+//! - `succession`: if the node of an idle group's leader fails, the group elects a leader without a request. It may take
+//!   16 election timeouts, and 3 more for every `wakes_max` groups.
+//! - `repair`, `catching-up`, `moves`: within 120 election timeouts without load, each group with a healthy majority is
+//!   repaired, is up to date, and has the requested members.
+//! - `spread`, `drain`: within the same time, the leaders are balanced, and have left a node that is being drained.
+//! - `quiet`: within the same time, each group falls silent for 3 election timeouts, and no node writes. This also holds
+//!   while a node is down.
+//! - `needless-waking`: a node that returns without a restart wakes no group in which it has missed nothing.
+//! - `memory`, `copies`: a node stays within `memory_bytes_max` and `copies_max`, as checked at one poll in eight. It may
+//!   write one more snapshot if all the others have already taken 2 election timeouts.
+//! - `log-length`: at rest, the log's segments hold at most twice the live bytes, plus six segments. Damaged segments do
+//!   not count while they are kept for a group whose only voter is damaged.
+//!
+//! ## Rules that a `Check` does not exercise
+//!
+//! These rules need sessions, the client API or special stages, which only `cargo groups` runs.
+//!
 //! - `exactly-once`: a command in a session is applied at one index.
-//! - `freshness`: a bounded read or a backup has each command that its bound covers. For an age, those are the commands
-//!   that any replica had applied that long before the call.
+//! - `freshness`: a bounded read or a backup includes each command that its bound covers. If the bound is an age, those
+//!   are the commands that any replica had applied that long before the call.
 //! - `feed`: a page has exactly the commands that state machines were given between its indexes.
-//! - `tickets`, `core`: each request ends once, and no call of a service is open at rest; `check_invariants` holds, at
-//!   one poll in 128.
-//! - `memory`, `copies`: a node keeps `memory_bytes_max`, as its replicas count bytes, and `copies_max`, at one poll in
-//!   eight. One more snapshot may be written if all others have taken 2. In `growth`, the copies of stores on the disk are
-//!   counted too.
-//! - `availability`: a group with a healthy majority does a short request within 20, if that is repeated at its healthy
-//!   members.
-//! - `succession`: a quiet group whose leader's node fails gets a leader without a request: within 16, and 3 for each
-//!   `wakes_max` groups.
-//! - `repair`, `catching-up`, `moves`, `spread`, `drain`: within 120 without load, each such group is repaired and has
-//!   the wanted members, and no handover would spread or drain further.
+//! - `asked-for` also requires that a client's membership call changes nothing after it has succeeded.
 //! - `full-disk`: in the full-disk stages, the node may refuse work, but it starts and keeps running. During the
 //!   earlier stages, a node with a full disk counts as faulty.
-//! - `asked-for`: the voters change only as an open call asks, and each call of `enter` changes them at most once. A
-//!   membership call of a service changes nothing after it has succeeded.
-//! - `calm`: in the second half of `slow-node`, there is at most one new term for each group.
-//! - `fair-share`: in `busy-follower`, a short write takes at most 4.
-//! - `recovery`: the lost group comes back, and each of its replicas has the state from before the loss. No other rule
-//!   judges that group from then on.
-//! - `quiet`: within 120 without load, a group sends nothing for 3, and no node writes; also with a node down.
-//! - `needless-waking`: a node that returns without a restart wakes no group in which it has missed nothing.
-//! - `log-length`: at rest, the segments have at most twice the live bytes and six segments more. Damaged ones do not
-//!   count while a sole voter on that node is lost: they are kept for it. In `stuck-follower`, the live bytes grow by
-//!   at most three times `log_bytes_max`.
+//! - `calm`: in the second half of the stage `slow-node`, each group begins at most one new term.
+//! - `fair-share`: in the stage `busy-follower`, a short write takes at most 4 election timeouts.
+//! - `recovery`: a lost group comes back, and each of its replicas has the state from before the loss. No other rule
+//!   checks that group from then on.
+//! - In the stage `growth`, `copies` also counts the copies of databases on the disk. In the stage `stuck-follower`,
+//!   `log-length` lets the live bytes grow by at most three times `log_bytes_max`.
 //!
 //! # Exemptions
 //!
-//! `cargo groups run` counts each kind.
+//! Some faults exceed what Raft can survive, so a group is excused from some rules. `cargo groups run` counts each case.
 //!
-//! - A group is exempt while one of its possible configurations can't elect a leader. An even number of voters can with
-//!   one that abstains. The exemption is from progress.
-//! - A group is exempt once a replica that has lost a promise, by a rollback or without a trace, makes a new one or
-//!   forwards a command before a witness has told it. For an only voter, at once. The exemption is from all rules but
-//!   `tickets`, `removed`, `only-the-hit`, `set-back` and those of a node, until the group has come to rest;
-//!   linearizability, `stale-read` and `freshness` for good. If it breaks one, it is deleted, and the run goes on.
-//! - A group is exempt while its node has less than 256 bytes of memory for each replica. The exemption is from
-//!   `memory`, for the entries that leaders append themselves.
-//! - A group is exempt while its only voter has a wrong state, which outvotes each newcomer. The exemption is from
-//!   `moves`: the operator restarts that voter.
+//! - A group need not make progress while one of its possible configurations cannot elect a leader. An even number of
+//!   voters can still elect a leader if one of them abstains.
+//! - A replica can lose a vote or an acknowledged entry without noticing, for example through a rollback. Its group is
+//!   excused if the replica then votes, acknowledges or forwards a command before a peer has reported the loss, or if it
+//!   is the only voter. Until the group is at rest, only `tickets`, `removed`, `only-the-hit`, `set-back` and the rules
+//!   about whole nodes apply. Linearizability, `stale-read` and `freshness` remain excused for the rest of the run. If
+//!   the group violates an excused rule, it is deleted and the run continues.
+//! - If a node has less than 256 bytes of memory for each replica, `memory` ignores the entries that leaders append by
+//!   themselves.
+//! - A group's only voter may have a wrong state, which outvotes each newcomer. The group is then excused from `moves`,
+//!   and the operator restarts that voter.
 //!
 //! # Not covered
 //!

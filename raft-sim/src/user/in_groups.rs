@@ -39,7 +39,7 @@ const UNCLOSED: &str = "the simulator deleted a group or destroyed its majority 
 /// |---|---|
 /// | `nodes` | the number of nodes; a group has up to five voters among them |
 /// | `clients` | the clients of each group; 48 by default |
-/// | `events` | how long faults are injected, in proportion to this number; 27,000 gives the standard duration |
+/// | `events` | how long faults are injected, in proportion to this number; the default of 27,000 gives 3 to 9 simulated seconds |
 /// | `Faults::None` | no faults, clock drift or bandwidth limits, and no group is moved or deleted |
 /// | `Faults::All` | every run has every kind of fault, clock drift and bandwidth limits |
 ///
@@ -49,6 +49,7 @@ const UNCLOSED: &str = "the simulator deleted a group or destroyed its majority 
 ///   scrubbing (rereading files to detect damage), `Groups::poll_action_applying`, and the phases of this repository's
 ///   own multi-Raft simulation (`cargo groups`) that test the library rather than your state machine.
 /// - [`Clients::closing`] and [`Clients::check`] are skipped for a group that was deleted or lost its majority for good.
+///   Until then, the group is checked like any other, also against your invariants.
 /// - Some runs have a data loss that no Raft can detect. A group that then violates a rule is not checked any further.
 /// - A store's disk loses unsynced data in a crash, but never fails or fills up.
 /// - The simulator draws 200 sample commands, and limits commands to four times the longest sample, plus 1 KiB. If your
