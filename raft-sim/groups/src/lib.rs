@@ -82,15 +82,15 @@
 //! - `freshness`: a bounded read or a backup includes each command that its bound covers. If the bound is an age, those
 //!   are the commands that any replica had applied that long before the call.
 //! - `feed`: a page has exactly the commands that state machines were given between its indexes.
-//! - `asked-for` also requires that a client's membership call changes nothing after it has succeeded.
+//! - `asked-for`: a client's membership call changes nothing after it has succeeded.
 //! - `full-disk`: in the full-disk stages, the node may refuse work, but it starts and keeps running. During the
 //!   earlier stages, a node with a full disk counts as faulty.
 //! - `calm`: in the second half of the stage `slow-node`, each group begins at most one new term.
 //! - `fair-share`: in the stage `busy-follower`, a short write takes at most 4 election timeouts.
 //! - `recovery`: a lost group comes back, and each of its replicas has the state from before the loss. No other rule
 //!   checks that group from then on.
-//! - In the stage `growth`, `copies` also counts the copies of databases on the disk. In the stage `stuck-follower`,
-//!   `log-length` lets the live bytes grow by at most three times `log_bytes_max`.
+//! - `copies`: in the stage `growth`, the copies of databases on the disk are counted too.
+//! - `log-length`: in the stage `stuck-follower`, the live bytes grow by at most three times `log_bytes_max`.
 //!
 //! # Exemptions
 //!
