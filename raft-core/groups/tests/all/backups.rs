@@ -9,7 +9,7 @@ use crate::cluster::{Cluster, MS};
 fn begin(cluster: &mut Cluster, at: usize, id: GroupId, ask: Ask, limit_ms: u64) -> Call {
     let machine = &mut cluster.machines[at];
     machine.services.begin(
-        machine.groups.as_mut().unwrap(),
+        machine.groups.as_mut().expect("the node runs"),
         cluster.now,
         id,
         ask,
@@ -67,7 +67,7 @@ fn restart_with(has_feed: bool, backups: usize) {
         begin(&mut cluster, at, id, Ask::Feed(from), 60_000);
     }
     let calls: Vec<_> = (0..backups).map(|_| begin(&mut cluster, at, id, Ask::StaleBackup, 5_000)).collect();
-    cluster.call(at, |groups, now| groups.restart(now, id)).unwrap();
+    cluster.call(at, |groups, now| groups.restart(now, id)).expect("the replica restarts");
     cluster.pass(28_000 * MS);
     let mut results = ended(&mut cluster, at);
     results.retain(|(call, _)| calls.contains(call));
