@@ -89,9 +89,9 @@ fn join<'a>(lines: impl Iterator<Item = &'a (usize, &'a str)>) -> String {
 
 #[test]
 fn the_manual_lists_every_command() {
-    let manual = fs::read_to_string(format!("{FOLDER}/README.md")).expect("the folder has a manual");
+    let manual = include_str!("scenarios/commands.rs");
     for usage in commands::USAGE {
-        assert!(manual.contains(&format!("`{usage}`")), "README.md does not explain `{usage}`");
+        assert!(manual.contains(&format!("`{usage}`")), "the module comment does not explain `{usage}`");
     }
 }
 
@@ -99,7 +99,7 @@ fn the_manual_lists_every_command() {
 #[test]
 fn mistakes_are_reported_with_their_line() {
     for (mistake, why) in [
-        ("dance 1", "there is no command `dance`: see README.md"),
+        ("dance 1", "there is no command `dance`: see scenarios/commands.rs"),
         ("elect", "write `elect NODE`"),
         ("elect 7", "there is no server 7, or it is down"),
         ("elect one", "`one` is not a number"),

@@ -1,4 +1,75 @@
 //! The commands of scenarios.
+//!
+//! # Servers and time
+//!
+//! | command | what it does |
+//! |---|---|
+//! | `cluster SIZE` | starts servers 1, 2, ... with empty disks; all of them are voters |
+//! | `settings NAME VALUE ...` | changes fields of `Config` for servers that start later; write it before `cluster` |
+//! | `log NODE: TERMS` | restarts a server with a log of its own: one entry for each term |
+//! | `join NODE` | starts a server that is no member yet |
+//! | `crash NODE` | stops a server; what was not synced is lost |
+//! | `restart NODE` | starts it again; a server that runs crashes first |
+//! | `wipe NODE` | restarts a server with an empty disk; server 3 is then the new member `3'` |
+//! | `copy NODE` | keeps a copy of its disk |
+//! | `set-back NODE` | restarts it with that copy |
+//! | `run MILLISECONDS ms` | lets time pass |
+//! | `run MILLISECONDS ms on NODES` | lets time pass, but only these servers notice; no other server campaigns meanwhile |
+//! | `elect NODE` | lets time pass for one server until it leads, or for two seconds |
+//!
+//! # Requests
+//!
+//! If a node refuses a request, the output has the reason.
+//!
+//! | command | what it does |
+//! |---|---|
+//! | `propose NODE COMMANDS` | proposes commands, one for each word |
+//! | `read NODE` | asks for a linearizable read |
+//! | `snapshot NODE` | the state machine takes a snapshot |
+//! | `change NODE voters MEMBERS` | changes the members to these voters |
+//! | `change NODE voters MEMBERS learners MEMBERS` | the same, with learners |
+//! | `change NODE forced voters MEMBERS` | the same, even if too few of the voters were heard lately |
+//! | `cancel NODE` | cancels the last change that the node accepted |
+//! | `transfer NODE` | hands the leadership over to the best successor |
+//! | `transfer NODE to NODE` | hands the leadership over to this one |
+//! | `step-down NODE` | gives the leadership up |
+//! | `gone NODE says NODE` | the second node's host says that the first one is gone |
+//! | `priority NODE VALUE` | gives a node a priority for the leadership |
+//! | `damage NODE` | the node's state machine is damaged, and its host asks for a snapshot of the leader |
+//! | `disk-low NODE` | the node's host says that the disk is low on space |
+//! | `disk-room NODE` | the host says that there is space again |
+//!
+//! # Messages and disks
+//!
+//! A link is `1-2` in both directions, `1->2` in one. Either side may be a list, `1->2,3`, or `all`. A kind is the name of
+//! a message in `src/message.rs`, such as `Append` or `RequestVote`. If several rules cover a message, the oldest one
+//! decides.
+//!
+//! | command | what it does |
+//! |---|---|
+//! | `cut LINK` | loses all messages |
+//! | `drop KIND LINK` | loses messages of one kind |
+//! | `drop Append LINK from INDEX` | loses appends that have this entry or a later one |
+//! | `heal` | ends every `cut` and `drop` |
+//! | `hold KIND LINK` | keeps messages of one kind back |
+//! | `hold Append LINK from INDEX` | keeps appends back that have this entry or a later one |
+//! | `release` | ends every `hold`; what was kept back arrives now |
+//! | `hold-disk NODE` | writes of this server are not synced |
+//! | `sync NODE` | syncs all of them |
+//! | `sync NODE WRITES` | syncs the oldest ones |
+//! | `release-disk NODE` | syncs all of them, and later ones at once |
+//!
+//! # Inspection
+//!
+//! Servers that give the same answer share a line. A server that is down gives none.
+//!
+//! | command | what it prints |
+//! |---|---|
+//! | `state`, or `state NODES` | the role, the term, the index of the last entry, the commit index, and what the server waits for |
+//! | `logs`, or `logs NODES` | the entries: `2:x` is the command x of term 2, `2:-` is the first entry of a leader, `2:{1 2 3}` is a configuration; an entry from `log` is only its term |
+//! | `members`, or `members NODES` | the configuration in force; `1 2 3 -> 1 2 4` is a joint one, on its way from the first set of voters to the second |
+//! | `show KINDS` | prints each later message of these kinds; `writes` and `applies` are kinds too |
+//! | `hide KINDS` | ends that |
 
 use alloc::format;
 use alloc::string::String;
@@ -14,7 +85,7 @@ use crate::membership::Target;
 use crate::raft::tests::cluster::{Cluster, Disk, log_of};
 use crate::types::{ChangeId, FeatureLevel, Index, NodeId, Span};
 
-/// The forms of all commands. README.md explains each.
+/// The forms of all commands. This module's comment explains each.
 pub(super) const USAGE: &[&str] = &[
     "settings NAME VALUE ...",
     "cluster SIZE",
@@ -378,7 +449,7 @@ fn correct(command: &str) -> String {
         .map(|usage| format!("`{usage}`"))
         .collect();
     if forms.is_empty() {
-        format!("there is no command `{command}`: see README.md")
+        format!("there is no command `{command}`: see scenarios/commands.rs")
     } else {
         format!("write {}", forms.join(" or "))
     }
