@@ -102,7 +102,7 @@ pub struct Config {
     /// Log segments with overwritten entries can outlast a snapshot, until the log is compacted further. Leave disk
     /// space for those entries and one more segment.
     pub trailing_entries: u64,
-    /// The most bytes of newer entries for which a leader postpones compaction, so that a lagging follower can catch up.
+    /// How many bytes the log may grow while a leader postpones compaction, so that a lagging follower can catch up.
     ///
     /// While a follower receives a snapshot, or catches up on entries that it covers, no newer snapshot replaces it
     /// until this many bytes of later entries are applied. After that, the follower must start again. The limit should

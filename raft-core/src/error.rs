@@ -134,8 +134,9 @@ impl fmt::Display for MembershipRefused {
 /// A limit that keeps a node from taking more work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Limit {
-    /// Too many proposals wait: [`Config::proposals_max`](crate::Config::proposals_max), or more than the state machine
-    /// [applies in time](crate::replica::Replica::apply_wait), or than [links and disks carry in time](crate::replica::Replica::handle_link).
+    /// Too many proposals are pending. Either their number has reached [`Config::proposals_max`](crate::Config::proposals_max),
+    /// or the [state machine](crate::replica::Replica::apply_wait), the [links or the disks](crate::replica::Replica::handle_link)
+    /// could not complete another proposal in time.
     Proposals,
     /// The leader hands its leadership over. It takes proposals again if that fails.
     Handover,

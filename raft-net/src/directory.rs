@@ -65,8 +65,8 @@
 //! - **If the directory is removed, moved, unmounted or replaced**, the node stops with
 //!   [`StopReason::DiskFailed`](crate::StopReason::DiskFailed), which names the path. It also stops if a file that the
 //!   next start needs is removed, or if a file that it writes is replaced. The node checks twice a second, and
-//!   acknowledges writes until it notices. It never changes a directory that has replaced its own. The files of an
-//!   on-disk [store](crate::store) are not watched.
+//!   acknowledges writes until it notices. It never changes a directory that has replaced its own. This check does
+//!   not cover the files of an on-disk [store](crate::store), but the redb adapter checks its own file at each sync.
 //! - **If the file system reports no size**, like ramfs, an unlimited tmpfs and many FUSE file systems, the node keeps
 //!   no reserve of free space. It learns of a full disk only when a write fails.
 //! - **If the file system cannot preallocate**, the node still fills each new log segment with zeros.

@@ -197,8 +197,8 @@ where
     /// The call waits up to `catch_up_timeout` for earlier changes, and as long again for the new member to catch up.
     ///
     /// Dropping the future does not end a change that has begun. However, a later membership call can cancel the
-    /// abandoned change. To let the new member catch up, the later call first waits until ten seconds (the default
-    /// timeout of a [`Client`]) have passed since the future was dropped. The change is cancelled sooner if the new
+    /// abandoned change. The new member first gets ten seconds to catch up, counted from when the future was dropped.
+    /// That is the default timeout of a [`Client`]. The change is cancelled sooner if the new
     /// member does not answer, or if the later call removes that member. An interrupted call can leave the new member
     /// as a learner: repeat the call, or use [`remove_member`](Node::remove_member).
     ///

@@ -14,8 +14,9 @@ use crate::types::Span;
 /// default timeout of 10 s, a command is refused after it has waited for 2.5 s at the leader, or for 1.9 s at a
 /// follower. A forwarded command can wait another 3.1 s at the leader.
 ///
-/// When a command has waited in vain, or a forwarded command joins a queue that has not been empty for 1.25 s, each of
-/// these waits is 0.6 s shorter for the next 10 s, to leave time for a retry. All these times scale with the timeout.
+/// During an overload, each of these waits is 0.6 s shorter, to leave time for a retry. A replica assumes an overload
+/// for 10 s after a command has timed out in the queue. It does the same when a forwarded command arrives at a queue
+/// that has not been empty for 1.25 s. All these times scale with the timeout.
 ///
 /// # Example
 /// ```

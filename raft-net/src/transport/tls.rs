@@ -16,8 +16,11 @@
 //! A key must be Ed25519, P-256 or P-384 (with the curve's name and an uncompressed public part), or RSA with 2,048, 3,072 or
 //! 4,096 bits.
 //!
-//! Absent: a post-quantum key exchange, and revocation lists. [`Tls::renew`] takes new certificates. Expiry is
-//! checked when a connection begins. Anybody who reaches the port can read the node's certificate.
+//! Post-quantum key exchange and revocation lists are not supported. Anybody who reaches the port can read the node's
+//! certificate.
+//!
+//! Expiry is checked only when a connection begins, so an expired certificate goes unnoticed until the next reconnect.
+//! No metric reports the expiry date. Monitor it yourself, and pass a new certificate to [`Tls::renew`] in time.
 //!
 //! # Connections
 //!
@@ -149,7 +152,11 @@ impl Tls {
     /// Replaces the credentials of this value and its clones, also while a node runs on one. Each later handshake uses the new ones. Open
     /// connections stay, also those with a peer whose authority is no longer trusted.
     ///
-    /// To change the authority, renew all members three times: to trust both, with a certificate of the new one, and to trust only that.
+    /// To change the certificate authority, complete each of these steps on all members before you begin the next:
+    ///
+    /// 1. Trust both the old and the new authority.
+    /// 2. Switch to a certificate from the new authority.
+    /// 3. Trust only the new authority.
     ///
     /// # Errors
     /// As [`new`](Tls::new), or the certificate does not have the name of the running member. The old credentials stay then.
