@@ -43,7 +43,7 @@ pub enum Refused {
     /// The cluster has a lower feature level than this request needs. See
     /// [`Raft::change_feature_level`](crate::Raft::change_feature_level).
     FeatureLevel(FeatureLevel),
-    /// The host reported a failed disk, or this node stopped itself.
+    /// The node or the replica has stopped, after a shutdown or a failure.
     Stopped,
 }
 

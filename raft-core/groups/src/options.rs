@@ -31,6 +31,7 @@ pub struct Options {
     /// | setting | single group | here |
     /// |---|---|---|
     /// | `raft.quiescence` | false | true |
+    /// | `raft.command_bytes_max`, which includes a header | 1,025 KiB in raft-net's `NodeConfig` | 1 MiB |
     /// | `raft.window_bytes_max` | 1 MiB | 256 KiB |
     /// | `raft.uncommitted_bytes_max` | 16 MiB | 1 MiB |
     /// | `raft.unsynced_bytes_max` | 16 MiB | 512 KiB |
@@ -72,11 +73,14 @@ pub struct Options {
     pub log_bytes_max: u64,
     /// The maximum memory for the log entries and pending commands of all replicas together.
     ///
-    /// New commands are refused once a quarter of it is in use. Another quarter is divided into equal shares for the
-    /// groups, so that busy groups cannot starve the others. A group is *stuck* if its entries stay in memory, for
-    /// example because its state machine hangs. While stuck groups hold a quarter of the memory, a command that is
-    /// longer than its group's share is refused. Once half of the memory is in use, a stuck group takes only one more
-    /// entry. If usage still reaches three quarters, every group is limited to its share.
+    /// Any group accepts new commands while less than a quarter of this memory is in use. Beyond that, a group accepts
+    /// them only within its own share, so that busy groups cannot starve the others. The shares are equal, and add up
+    /// to another quarter.
+    ///
+    /// A group is *stuck* if its entries stay in memory, for example because its state machine hangs. While stuck
+    /// groups hold a quarter of the memory, a command that is longer than its group's share is refused. Once half of
+    /// the memory is in use, a stuck group takes only one more entry. If usage still reaches three quarters, every
+    /// group is limited to its share.
     ///
     /// A replica keeps an applied entry in memory only as a leader, while a follower lacks it, and up to
     /// `cache_bytes_max`. The entries that leaders append themselves, about 100 bytes each, may exceed the limit,

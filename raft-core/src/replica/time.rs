@@ -125,7 +125,7 @@ const QUIET_FRACTION: u64 = 16;
 /// In a quiescent cluster, such as an idle multi-Raft group, the interval between stamps is 32 election timeouts or a
 /// sixteenth of the time until the deadline, whichever is longer. That is 90 minutes for a deadline that is a day away.
 /// When one member restarts, the leader stamps at once. But if the next leader has itself restarted since the last
-/// stamp, for example because all members were down, the deadline can be late by up to that interval.
+/// stamp, for example because all members were down, the deadline can be late by up to one interval between stamps.
 ///
 /// A restore advances the time by the age of the backup, and a forced bootstrap advances it by the `lost_time` that you
 /// pass. If that amount is too small, clients can see the time go backwards. If it is too large, leases end early. No

@@ -64,7 +64,8 @@ impl std::error::Error for StartError {}
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CallError {
-    /// The replica is unknown, removed or stopped, or the node is at a limit. Never [`GroupError::Refused`].
+    /// The replica is unknown, removed or stopped, or the node is at a limit.
+    /// A [`GroupError::Refused`] is reported as [`CallError::Refused`] instead.
     Group(GroupError),
     /// The replica refused the call, or the timeout expired.
     Refused(Refused),
