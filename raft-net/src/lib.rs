@@ -96,7 +96,7 @@
 //!
 //! - The event loop is one task that owns all state except the state machine.
 //! - The state machine has its own thread, unless it sets [`IS_QUICK`](StateMachine::IS_QUICK). A slow state machine
-//!   therefore delays clients, but causes no election.
+//!   therefore delays clients, but not heartbeats. A leader whose state machine falls far behind hands over.
 //! - One thread writes the log. After its first error, nothing more is written, synced or sent.
 //! - A [`transport`] carries the messages. The default transport consists of Noise sessions in [`secure`] and a socket
 //!   in [`udp`]. Handshakes have their own thread, so they do not delay heartbeats even in an unoptimised build.

@@ -196,11 +196,10 @@ where
     ///
     /// The call waits up to `catch_up_timeout` for earlier changes, and as long again for the new member to catch up.
     ///
-    /// Dropping the future does not end a change that has begun. However, a later membership call can cancel the
-    /// abandoned change. The new member first gets ten seconds to catch up, counted from when the future was dropped.
-    /// That is the default timeout of a [`Client`]. The change is cancelled sooner if the new member does not answer,
-    /// or if the later call removes that member. An interrupted call can leave the new member as a learner: repeat the
-    /// call, or use [`remove_member`](Node::remove_member).
+    /// Dropping the future does not end a change that has begun. However, a later membership call cancels the abandoned
+    /// change if the new member has not caught up ten seconds after the drop. It does so sooner if the new member does
+    /// not answer, or if the later call removes that member. An interrupted call can leave the new member as a learner:
+    /// repeat the call, or use [`remove_member`](Node::remove_member).
     ///
     /// A new leader does not know whether its predecessor completed the change, and makes it again. So do not remove a
     /// member while a call to add it is pending, or the other way round.

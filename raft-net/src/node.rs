@@ -49,9 +49,9 @@ pub struct FeatureLevels {
 
 /// A handle to one running member of a cluster. [`Node::start`] creates it.
 ///
-/// Clones are cheap and refer to the same node. Dropping the last handle stops the node without a leadership handover,
-/// so prefer [`shutdown`](Node::shutdown). Dropping the future of a request cancels the wait, but not a command that
-/// was already sent.
+/// Clones are cheap and refer to the same node. Dropping the last clone and the last client stops the node without a
+/// leadership handover, so prefer [`shutdown`](Node::shutdown). Dropping the future of a request cancels the wait, but
+/// not a command that was already sent.
 ///
 /// | To | Call |
 /// |---|---|
@@ -292,8 +292,9 @@ where
     ///
     /// New voters first receive the log, which may take a while. Dropping the future does not end the change.
     ///
-    /// A leader that is new or was quiet has not heard its voters yet. So [`NoQuorum`](raft_core::MembershipRefused::NoQuorum) is
-    /// the answer only after they have had an election timeout to answer, or `read_timeout` if that is shorter.
+    /// A leader that is new, or whose group was quiescent, does not know yet which voters are alive. It waits for them
+    /// before it refuses the change with [`NoQuorum`](raft_core::MembershipRefused::NoQuorum). That wait is the shorter
+    /// of `election_timeout` and `read_timeout`.
     ///
     /// # Errors
     /// [`ChangeError`].

@@ -9,14 +9,16 @@ use crate::types::Span;
 ///
 /// # Admission under load
 ///
-/// A replica with links limits its commands in flight to the bytes that it completed in about the last eighth of
-/// [`proposal_timeout`](Config::proposal_timeout), plus at most 256 KiB. Further commands wait in a queue. With the
-/// default timeout of 10 s, a command is refused after it has waited for 2.5 s at the leader, or for 1.9 s at a
-/// follower. A forwarded command can wait another 3.1 s at the leader.
+/// With congestion control, a replica limits the bytes of commands in flight. The limit is what the replica has
+/// completed in about the past 1.25 s, plus at most 256 KiB. Further commands wait in a queue. A command is refused
+/// after it has waited for 2.5 s at the leader, or for 1.9 s at a follower. A forwarded command can wait another 3.1 s
+/// at the leader.
 ///
 /// During an overload, each of these waits is 0.6 s shorter, to leave time for a retry. A replica assumes an overload
 /// for 10 s after a command has timed out in the queue. It does the same when a forwarded command arrives at a queue
-/// that has not been empty for 1.25 s. All these times scale with the timeout.
+/// that has not been empty for 1.25 s.
+///
+/// These times are for the default [`proposal_timeout`](Config::proposal_timeout) of 10 s, and scale with it.
 ///
 /// # Example
 /// ```

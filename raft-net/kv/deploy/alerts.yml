@@ -65,7 +65,7 @@ groups:
           runbook: docs/how-to/runbook.md#a-disk-is-full
 
       # The peers may repair the damage within a second, so the counter keeps this alert up for an hour.
-      # Damage that is found at a start may not show as an increase, because the counter begins at 1.
+      # Damage that is found at startup is counted before the first scrape, so it may not show as an increase.
       - alert: RaftKvDamage
         expr: >
           increase(raft_disk_damaged_files_total[1h]) > 0

@@ -19,7 +19,7 @@ const GAUGES: &[(&str, &str)] = &[
     ("raft_sessions", "Open client sessions."),
     (
         "raft_follower_lag_entries",
-        "On the leader, the entries that the peer has not acknowledged; 0 on other nodes. If the peer has never answered this leader, only the entries appended since the leader first tried to reach it count, so the real lag may be larger.",
+        "On the leader, the entries that the peer has not acknowledged; 0 on other nodes. Until the peer answers this leader, the gauge counts only the entries appended since the first attempt to reach it, so the real lag may be larger.",
     ),
     (
         "raft_link_up",
