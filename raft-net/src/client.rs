@@ -110,7 +110,7 @@ pub enum Freshness {
     ///
     /// The first such read is linearizable, and later reads rely on it for this duration, by this node's clock. After
     /// half of the duration, the next read also starts a linearizable read in the background. Steady readers therefore
-    /// never wait if the duration exceeds twice the sum of a linearizable read's latency and the gap between two reads.
+    /// never wait if `duration > 2 * (latency of a linearizable read + gap between two reads)`.
     /// A reader that comes less than once per duration gains nothing. Without readers, nothing is sent.
     ///
     /// On systems other than Linux, every such read is linearizable.
@@ -118,8 +118,8 @@ pub enum Freshness {
     /// The answer includes all commands through this index. After a write, [`Client::applied`] returns a suitable
     /// index.
     ///
-    /// After a restore or a forced bootstrap, indexes continue above the old indexes, so the index of a lost write is
-    /// not detected.
+    /// After a restore or a forced bootstrap, indexes continue above the old indexes. A read with the index of a lost
+    /// write therefore succeeds, although its answer lacks that write.
     After(Index),
     /// The answer comes from whatever this replica has applied. It may be stale, but never waits for a message.
     Any,

@@ -37,8 +37,8 @@ pub struct Feed<S: StateMachine> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum FeedError {
-    /// This member no longer has the commands from that position on: a snapshot has replaced them. Or they are commands of sessions that
-    /// its state had before this start, and it can't tell which of them were repeats.
+    /// This member can no longer serve the commands from that position on. Either the log has been compacted, or the
+    /// commands precede a snapshot that the member has loaded, so that it cannot tell which of them were retries.
     #[non_exhaustive]
     Gone {
         /// It has all commands from this index on.
