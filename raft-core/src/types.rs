@@ -38,8 +38,8 @@ pub struct Nonce(pub u64);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ClusterId(pub u64);
 
-/// Grows when a cluster is founded anew from what one member has ([`found_anew`](crate::journal::found_anew)), so that the new cluster and
-/// the old majority take nothing from each other.
+/// The generation of a cluster, which changes with each [forced bootstrap](crate::journal::found_anew). Members of
+/// different epochs reject each other's messages, so the recovered cluster and the old members cannot mix their logs.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Epoch(pub u32);
 
@@ -52,7 +52,8 @@ impl Epoch {
     }
 }
 
-/// What members understand: their messages, entries and commands. A cluster of several versions uses only what the oldest one knows. See
+/// The version of the library's protocol that a cluster uses. It does not cover your own commands. During a rolling
+/// upgrade, the cluster stays at a level that its oldest member supports. See
 /// [`Raft::change_feature_level`](crate::Raft::change_feature_level).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct FeatureLevel(pub u32);

@@ -154,7 +154,8 @@ where
     /// If you drop the future, the command may still be applied, at most once. [`Client`] has an example.
     ///
     /// # Errors
-    /// - [`ClientError::Refused`]: the command was not applied, and never will be.
+    /// - [`ClientError::Refused`]: the command was not applied, and never will be. The only exception is a later
+    ///   [forced bootstrap](crate::directory::plan_forced_bootstrap), which can revive discarded entries.
     /// - [`ClientError::UnknownOutcome`]: the command may have been applied, or may be applied later. Calling `propose`
     ///   again sends a new command, which could be applied in addition.
     pub async fn propose(&self, command: S::Command) -> Result<S::Response, ClientError> {

@@ -50,8 +50,9 @@ pub struct NodeConfig {
     /// The addresses of the members, which must include all other members that the cluster was created with.
     ///
     /// The cluster's configuration has the addresses of members that joined later, but an entry here overrides it. A
-    /// restored cluster is created with one member, so it needs no entry for the others.
-    /// Extra entries do no harm. The node advertises its own entry to its peers, or `listen` if it has no entry.
+    /// restored cluster is created with one member, so it needs no entry for the others. Entries for nodes that are not
+    /// members are ignored, but an outdated entry for a member overrides its real address. The node advertises its own
+    /// entry to its peers, or `listen` if it has no entry.
     ///
     /// Use `0.0.0.0:0` for an address that is not known yet. That member must then connect first, or you supply its
     /// address later with [`Node::set_address`](crate::Node::set_address).

@@ -110,12 +110,12 @@ use crate::secure::{ClusterSecret, KeyError, PrivateKey};
 #[doc(hidden)]
 pub use crate::compat::directory::*;
 pub(crate) use anew::found_anew_with;
-/// Plans a forced bootstrap. This is the preferred name of the function [`recover`].
+/// Makes one survivor the only voter. This function is also exported under its older name, [`recover`].
 pub use anew::recover as plan_forced_bootstrap;
 pub use anew::{ForcedBootstrapPlan, FoundAnew, Recover, found_anew, recover};
 pub use beginning::{found_with, restore};
-/// Completes the directory of a new cluster's member, and never touches a directory that has data. This is the
-/// preferred name of the function [`bootstrap`], because it cannot be mistaken for a forced bootstrap.
+/// Completes the directory of a new cluster's member, and never touches a directory that has data. This function is
+/// also exported under its older name, [`bootstrap`], which has nothing to do with a forced bootstrap.
 pub use bootstrap as create_cluster;
 pub use record::{FoundingRecord, MemberRecord};
 
@@ -213,7 +213,7 @@ pub fn bootstrap(directory: &Path, founding: &FoundingRecord) -> Result<(), Dire
     found_from(directory, founding, None)
 }
 
-/// As [`bootstrap`], for a cluster that begins with one member. The directory keeps the secret.
+/// Completes a directory from [`generate`] as the only member of a new cluster, and stores the secret in it.
 ///
 /// # Errors
 /// As [`bootstrap`].
@@ -235,9 +235,10 @@ fn found_from(
     initialise(directory, founding, &voters, secret)
 }
 
-/// Prepares a generated directory for a cluster that runs already. A node that starts from it waits until
-/// [`Node::change_membership`](crate::Node::change_membership) has added it. The record lists the present members, and this one. The
-/// directory keeps the secret.
+/// Completes a directory from [`generate`] as a future member of a running cluster, and stores the secret in it. Most
+/// programs call [`prepare`] instead, which does both steps. You must list the current members and this new member in
+/// `members`. A node that starts from the directory waits until it has been added, for example by
+/// [`Node::change_membership`](crate::Node::change_membership).
 ///
 /// # Errors
 /// As [`bootstrap`].
@@ -312,7 +313,8 @@ fn initialise(
 
 /// Creates the data directories of all members of a new cluster, on one machine.
 ///
-/// This suits tests and demos. For several machines, see the [module's example](self).
+/// Missing parent directories are created too. This suits tests and demos. For several machines, see the
+/// [module's example](self).
 ///
 /// # Example
 /// ```
@@ -421,7 +423,7 @@ pub struct Verified {
     pub restored: Restored,
 }
 
-/// Makes all checks of a start, and changes nothing. For operators; the directory must not be served.
+/// Checks a data directory as a starting node would, but changes nothing. No node may be running on the directory.
 ///
 /// # Errors
 /// The error that a start would return.

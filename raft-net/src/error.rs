@@ -309,8 +309,8 @@ pub enum StopReason {
     DiskStalled(Duration),
     /// The replica stopped itself.
     Replica(raft_core::replica::StopReason),
-    /// The event loop or a disk thread panicked: a bug in this crate or in the state machine. Or the transport has failed
-    /// for good, or the event loop of many groups hangs.
+    /// The event loop or a disk thread has panicked, because of a bug in this crate or in the state machine. This is
+    /// also the reason if the transport has failed permanently, or if the event loop of a multi-Raft node hangs.
     Broken,
 }
 

@@ -91,7 +91,7 @@ impl MemberError {
     }
 }
 
-/// A member that [`Client::add_member`] and its like add to a group.
+/// A new member of a group, for [`Client::add_member`] and the other membership calls.
 ///
 /// A single group must learn the newcomer's key and address, so give it the `&MemberRecord` from
 /// [`directory::prepare`](crate::directory::prepare). A multi-Raft group reaches its members through the root cluster, so give it the
@@ -196,10 +196,10 @@ where
     ///
     /// The call waits up to `catch_up_timeout` for earlier changes, and as long again for the new member to catch up.
     ///
-    /// Dropping the future does not end a change that has begun. However, a later membership call cancels the abandoned
-    /// change if the new member has not caught up ten seconds after the drop. It does so sooner if the new member does
-    /// not answer, or if the later call removes that member. An interrupted call can leave the new member as a learner:
-    /// repeat the call, or use [`remove_member`](Node::remove_member).
+    /// Dropping the future does not end a change that has begun. The abandoned change is cancelled only if another
+    /// membership call is waiting for it. That call first gives the new member ten seconds to catch up, counted from
+    /// the drop, unless the member does not answer or the call removes it. An interrupted call can leave the new member
+    /// as a learner: repeat the call, or use [`remove_member`](Node::remove_member).
     ///
     /// A new leader does not know whether its predecessor completed the change, and makes it again. So do not remove a
     /// member while a call to add it is pending, or the other way round.

@@ -71,8 +71,8 @@ pub struct FeatureLevels {
 ///   election timeout plus two round trips. Below feature level 3 it may choose a successor that has just died, and
 ///   writes then pause for an election timeout and an election.
 /// - **If its process has died and its machine refuses the port**, an election begins after two heartbeat intervals and
-///   a few round trips. This needs feature level 3, and a leader that has said that it uses no leases. On UDP, a
-///   quiescent cluster begins only at the next request.
+///   a few round trips. This needs feature level 3, and lease reads must be off at the leader. Followers learn that
+///   from the leader's answer to a ping. On UDP, a quiescent cluster begins only at the next request.
 /// - **If it is silent for any other reason**, an election begins after one to two election timeouts.
 ///
 /// The evidence of a death is a refused connection on TLS, and an ICMP "port unreachable" in reply to a probe on UDP.
@@ -429,8 +429,10 @@ where
             .await
     }
 
-    /// Takes a snapshot at this node now, and compacts the log. Returns the last entry of a snapshot that covers all that was applied
-    /// before the call. Use it to free the disk space of deleted data, to shorten the next start, or before a downgrade.
+    /// Takes a snapshot at this node now, and compacts the log. The snapshot covers everything that was applied before
+    /// the call, and the call returns the index of its last entry. If the current snapshot already covers all that, no
+    /// new snapshot is written. Use this call to free the disk space of deleted data, to shorten the next start, or
+    /// before a downgrade.
     ///
     /// The snapshot waits while a follower receives the current one, and while the disk has no space for it, so give the call a timeout.
     /// Dropping the future does not cancel the snapshot.
@@ -557,9 +559,9 @@ where
     /// finishes the writes in progress, and marks its last batch as durable. Later requests are refused. If the node
     /// has already stopped, the call returns at once.
     ///
-    /// A running call of the state machine is awaited for at most
-    /// [`stop_after`](crate::config::DiskConfig::stop_after). After that, `shutdown` logs a warning and returns, and an
-    /// on-disk store stays open until that call ends.
+    /// If a method of the state machine is still running at that point, `shutdown` waits for it too, for up to
+    /// [`stop_after`](crate::config::DiskConfig::stop_after) more. After that, `shutdown` logs a warning and returns,
+    /// and an on-disk store stays open until that call ends.
     pub async fn shutdown(&self) {
         // A send fails only if the node has stopped already.
         let _ = self.handle.send(Request::Shutdown { hands_over: true }).await;

@@ -88,7 +88,7 @@ pub enum GroupError {
     Starting(GroupId),
     /// The replica is being removed.
     Removing(GroupId),
-    /// The replica has stopped.
+    /// The replica has stopped, or could not be restored. A failed restore leaves no replica behind.
     Stopped(GroupId, Box<Stop>),
     /// The replica may still be a member of its group.
     StillMember(GroupId),

@@ -146,9 +146,11 @@
 //! member, or a store that is ahead of the log, reveals it.
 //!
 //! A damaged sole voter [stops](Stop::SoleVoterDamaged) and keeps its files. If only its last entries may be lost, it
-//! runs but abstains until a [forced bootstrap](Groups::force_bootstrap). No copy of a file repairs a last batch that a
-//! start has already taken for a crash. If a sole voter's store is ahead of its log, the replica stops, and every start
-//! of the node treats that as a new rollback: force a bootstrap, or give the replica the store that matches its log.
+//! runs but abstains until a [forced bootstrap](Groups::force_bootstrap). You may instead replace the damaged file with
+//! an intact copy, but only if the node has not written to that file since the copy was made, because an older version
+//! would be a rollback. A copy does not help once a start has mistaken a damaged last batch for a crash. If a sole
+//! voter's store is ahead of its log, the replica stops, and every start of the node treats that as a new rollback:
+//! force a bootstrap, or give the replica the store that matches its log.
 #![no_std]
 
 extern crate alloc;

@@ -74,8 +74,9 @@ pub struct Options {
     /// The maximum memory for the log entries and pending commands of all replicas together.
     ///
     /// Any group accepts new commands while less than a quarter of this memory is in use. Beyond that, a group accepts
-    /// them only within its own share, so that busy groups cannot starve the others. The shares are equal, and add up
-    /// to another quarter.
+    /// them only within its own share, so that busy groups cannot starve the others. A share is a quarter of the memory
+    /// divided by the number of replicas. For example, with 256 MiB and 1,024 replicas, every group may use the first
+    /// 64 MiB, and each has another 64 KiB for itself.
     ///
     /// A group is *stuck* if its entries stay in memory, for example because its state machine hangs. While stuck
     /// groups hold a quarter of the memory, a command that is longer than its group's share is refused. Once half of
@@ -97,8 +98,8 @@ pub struct Options {
     /// that stalls for 3 election timeouts loses its turn.
     ///
     /// A snapshot that never ends must not block the others. So the node starts one snapshot beyond the limit when each
-    /// running snapshot has lasted 768 election timeouts. If a follower needs the waiting snapshot, 3 election timeouts
-    /// are enough. This wait doubles for each further snapshot.
+    /// running snapshot has lasted 768 election timeouts. If a follower needs the waiting snapshot, the node starts it
+    /// after only 3 election timeouts. This wait doubles for each further snapshot.
     ///
     /// The copy of a store stays on the leader's disk until it has been sent, so a node keeps at most twice this number
     /// of copies for voters, and as many for new members. It writes one more if no transfer has advanced for 3 election

@@ -12,7 +12,7 @@ use crate::types::{Member, Span};
 /// A command at a follower takes up to so many round trips, and as many writes.
 const COMMAND_STEPS: u64 = 3;
 
-/// What an operator should change. Show it to them: the text says what and why.
+/// A setting that an operator should change. The `Display` text names the setting and the reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Advice {
@@ -23,7 +23,8 @@ pub enum Advice {
         /// The last round trip that was measured.
         round_trip: Span,
     },
-    /// There is no leader, and the disk needs more than half of an election timeout for a write. An election needs two of them.
+    /// There is no leader, and the disk needs more than half of an election timeout for a write. That is too slow,
+    /// because the candidate's write and then a voter's write must both finish within one election timeout.
     #[non_exhaustive]
     SlowDisk {
         /// How long the last write took.

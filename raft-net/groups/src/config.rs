@@ -74,8 +74,8 @@ impl GroupsConfig {
     /// Returns the default settings, with the root group's election timeout and heartbeat interval.
     ///
     /// A group has lower limits than a single [`Node`](raft_net::Node), and an idle group sends no heartbeats.
-    /// [`Options::replica`] lists each difference. A command is limited to 1 MiB here, and to 1 MiB plus 1 KiB on a
-    /// `Node`.
+    /// [`Options::replica`] lists each difference. An encoded command, including the library's header, is limited to 1
+    /// MiB. Your part of it must therefore be slightly shorter, whereas a `Node` allows an extra 1 KiB for the header.
     #[must_use]
     pub fn new(root: NodeConfig) -> GroupsConfig {
         let mut options = Options::default();

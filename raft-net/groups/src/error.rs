@@ -56,7 +56,7 @@ impl std::error::Error for StartError {}
 /// | Error | What to do |
 /// |---|---|
 /// | `Group(Unknown)`, `Group(Removing)`, `Left` | Look the shard up again, and ask another node. |
-/// | `Group(Stopped)` | Fix the cause and `restart`. If the other voters are a majority, `force_remove` and `enter` also work. |
+/// | `Group(Stopped)` | Fix the cause and `restart`. If the other voters are a majority, `force_remove` and `enter` also work. After a failed `restore` or `force_bootstrap`, repeat that call if the message says so. |
 /// | `Group(TooManyGroups)` | Raise `groups_max`, or use another node. |
 /// | `Group(Starting)`, `Refused` | Nothing happened. Try again, unless the reason is permanent, as `TooLarge` is. |
 /// | `UnknownOutcome` | Repeat a command only with the same session and sequence number. |

@@ -162,10 +162,11 @@ impl<S: Machine> GroupNode<S> {
     /// ```
     ///
     /// # Errors
-    /// - [`CallError::EnterRefused`] if the move is impossible. For example, this node is not a voter and `instead_of`
-    ///   is not in the group, or this node is already a voter and `instead_of` is another current member. At a voter,
-    ///   any other `instead_of` looks like a finished move, so the call succeeds even if that id is mistyped. A refused
-    ///   call keeps the replica that it has created, which you can [`remove`](GroupNode::remove).
+    /// - [`CallError::EnterRefused`] if the move is impossible, for example because `instead_of` is not in the group,
+    ///   or because this node is already a voter and `instead_of` is still a member. A refused call keeps the replica
+    ///   that it has created, which you can [`remove`](GroupNode::remove). Repeating a finished move is not an error:
+    ///   the call succeeds whenever this node is a voter and `instead_of` is not a member, even if you have mistyped
+    ///   that id.
     /// - [`CallError::NotEntered`] if the replica knows no leader after the [default timeout](Group::with_timeout) of a
     ///   call, or has not become a voter after `catch_up_timeout`.
     /// - The errors of [`join`](GroupNode::join), other than [`GroupError::Exists`].

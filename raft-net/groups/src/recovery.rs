@@ -23,14 +23,15 @@ impl<S: Machine> GroupNode<S> {
     /// are in the order of the backups. The [crate's example](crate#example) restores one group, and the
     /// [listing below](#back-up-and-restore-a-whole-cluster) restores a whole cluster.
     ///
-    /// A backup may come from a group or from a single [`Node`](raft_net::Node). The new group reuses no log index or
-    /// session id of the old group, provided that this machine's wall clock is right. Its replicated time advances by
-    /// the age of the backup. Afterwards, add voters with [`enter`](GroupNode::enter), and
-    /// [`force_remove`](GroupNode::force_remove) the old group's replicas, which would otherwise still accept writes.
+    /// A backup may come from a group or from a single [`Node`](raft_net::Node). It does not record a tag, so you must
+    /// pair each file with the right tag. The new group reuses no log index or session id of the old group, provided
+    /// that this machine's wall clock is right. Its replicated time advances by the age of the backup. Afterwards, add
+    /// voters with [`enter`](GroupNode::enter), and [`force_remove`](GroupNode::force_remove) the old group's replicas,
+    /// which would otherwise still accept writes.
     ///
     /// Each backup is stored completely or not at all, even if the node crashes. Each call creates new groups, and an
     /// old replica may have the same tag. So save the result of [`list`](GroupNode::list) before you restore. After a
-    /// crash or an error, restore only the tags that have not gained a new group id since then.
+    /// crash or an error, call `list` again, and skip each tag for which it shows a new group.
     ///
     /// # Errors
     /// [`GroupError::Stopped`] with the reason if a backup cannot be read or stored, and the errors of
@@ -79,11 +80,12 @@ impl<S: Machine> GroupNode<S> {
     /// of the ids. After an error or a crash, repeat the call.
     ///
     /// # Errors
-    /// - [`GroupError::HasMajority`] if the group needs no bootstrap, for example because an earlier call has succeeded.
-    ///   If a majority of the voters is reachable, the bootstrap is allowed only after the group has had no leader for
-    ///   eight election timeouts. The error also occurs just after the node's start, and when you repeat an interrupted
-    ///   bootstrap after the old voters have returned. In that last case, [`force_remove`](GroupNode::force_remove) the
-    ///   stopped replica, and [`enter`](GroupNode::enter) the group again.
+    /// - [`GroupError::HasMajority`] if the group needs no bootstrap, for example because an earlier call has
+    ///   succeeded. A reachable majority may still be unable to elect a leader, for example because its logs are
+    ///   damaged. The bootstrap is then allowed once the group has had no leader for eight election timeouts. The error
+    ///   also occurs just after the node's start, and when you repeat an interrupted bootstrap after the old voters
+    ///   have returned. In that last case, [`force_remove`](GroupNode::force_remove) the stopped replica, and
+    ///   [`enter`](GroupNode::enter) the group again.
     /// - [`GroupError::Stopped`] with the reason, or [`GroupError::NoData`], if the replica has no usable state.
     /// - [`GroupError::Unknown`] if this node has no replica of the group.
     pub async fn force_bootstrap(

@@ -14,8 +14,9 @@ static UNLABELLED: Mutex<Weak<ClusterId>> = Mutex::new(Weak::new());
 static LABELLED: Mutex<Vec<ClusterId>> = Mutex::new(Vec::new());
 static LABELS_ALL: AtomicBool = AtomicBool::new(false);
 
-/// Gives the metrics of each node that starts from now on the label `cluster`. Without this call, the first of the clusters that run in a
-/// process has none. So call it first in a program with several clusters: then no series depends on the order of their starts.
+/// Adds the label `cluster` to the metrics of every node that starts after this call. By default, the metrics of the
+/// first cluster in a process lack that label. If your program runs several clusters, call this function before you
+/// start any node, so that the labels do not depend on which cluster starts first.
 pub fn label_all_clusters() {
     LABELS_ALL.store(true, Ordering::Relaxed);
 }

@@ -25,8 +25,8 @@ pub type ForcedBootstrapPlan<S> = Recover<S>;
 /// start after a crash does not need it. Stop all members first, and pass the same `config` and `state` as to
 /// [`Node::start`](crate::Node::start). Nothing changes until you call [`perform`](Recover::perform).
 ///
-/// The cluster begins a new *epoch*, which makes old members stop when they reach it. No index or session id is reused.
-/// `docs/how-to/operations.md` has the full procedure.
+/// The cluster begins a new *epoch*, which makes old members stop when they reach it. No index or session id is reused,
+/// provided that this machine's clock is right. `docs/how-to/operations.md` has the full procedure.
 ///
 /// # Example
 ///
@@ -74,7 +74,7 @@ pub type ForcedBootstrapPlan<S> = Recover<S>;
 ///
 /// | Damaged or lost | Kept |
 /// |---|---|
-/// | entries that the snapshot or the store covers, a checkpoint, a segment header, or both hard-state files | everything |
+/// | a checkpoint, a segment header, both hard-state files, or entries that the snapshot or the store already covers | everything |
 /// | a later entry | all entries before its batch |
 /// | the end of the log, while the store has more (`Misfit::Ahead`) | the state of the store |
 /// | the snapshot of an in-memory state | everything if the log begins at entry 1; otherwise the call is refused |
@@ -165,10 +165,11 @@ impl std::fmt::Debug for FoundAnew {
     }
 }
 
-/// As [`recover`], for a caller that has no state machine, or chooses the index itself. See [`journal::found_anew`].
+/// Plans a forced bootstrap from the log alone. Prefer [`recover`], unless you have no state machine at hand, or want
+/// to choose the index at which the new log continues. [`journal::found_anew`] has the details.
 ///
 /// # Errors
-/// [`DirectoryError`]: among others, the directory is served.
+/// Returns a [`DirectoryError`], for example if a node is running on the directory.
 pub fn found_anew(directory: &Path, config: &JournalConfig) -> Result<FoundAnew, DirectoryError> {
     found_anew_with(directory, config, None)
 }

@@ -26,7 +26,8 @@ use crate::clock::since_1970;
 /// and so fencing tokens, can then be lower than those issued after an earlier restore. The same can happen if this
 /// machine's clock is behind the clock that the earlier restore used.
 ///
-/// All sessions expire. The session ids of two restores collide with a probability of about 2^-47 for each entry.
+/// All sessions expire. New session ids have a random part, so a client of an earlier restore of the same backup is
+/// very unlikely to hit a session of this one: about 2^-47 times the number of entries in both clusters.
 ///
 /// The replicated time advances by the age of the backup. It can still be behind a time that a client has seen if the
 /// backup was stale, or if the clock of either machine is wrong.
@@ -61,12 +62,16 @@ pub fn restore<S: StateMachine>(
     Ok(founding)
 }
 
-/// Like [`restore`], but starts from a state that you pass instead of a backup. That state counts as the result of all
-/// log entries through the argument `last`. See [`begin_with`] for the index, and for a store. The directory keeps the
-/// secret.
+/// Creates a cluster of one member whose initial state is `state`. The secret is stored in the directory.
+///
+/// Use it to import data, or when only a state machine's database has survived. The new log continues after the entry
+/// `last`. If the state comes from a lost cluster, take that index from
+/// [`index_after_loss`](raft_core::replica::index_after_loss), so that no index is reused. An on-disk state must be
+/// open. It is only read, so start the node with a new, empty database.
 ///
 /// # Errors
-/// [`DirectoryError`]. After an error or a crash no node starts from the directory: call this again.
+/// Returns a [`DirectoryError`]. After an error or a crash, no node can start from the directory until you repeat the
+/// call.
 pub fn found_with<S: StateMachine>(
     directory: &Path,
     (id, address): (NodeId, Option<SocketAddr>),

@@ -6,9 +6,10 @@
 //! incarnation, its number and its cluster, and is never looked up. The certificate must allow both server and client
 //! authentication. A node talks to the holder of such a certificate only while that member is one of its peers.
 //!
-//! So a certificate is issued after the data directory is made, and is worth nothing once its member is no peer any more. A
-//! wildcard in place of the first label gives one certificate for all incarnations of a node. Its holder can then pose as each
-//! later member with that number: a replacement needs no new certificate, but the old machine can still use its copy.
+//! Create the data directory before you issue the certificate, because the directory determines the incarnation. A
+//! wildcard in place of the first label gives one certificate for all incarnations of a node. Its holder can then pose
+//! as each later member with that number: a replacement needs no new certificate, but the old machine can still use its
+//! copy.
 //!
 //! The certificate of a removed or replaced member stops working ten seconds later. The exception is a member that a forced
 //! bootstrap has left behind: it remains a peer, so that it can learn that its epoch is over.
@@ -35,8 +36,9 @@
 //! | unsent bytes of a connection | twice `message_bytes_max`, and at least 1 MiB | new payloads are dropped |
 //! | payloads that wait for a connection | 32 for each peer | the oldest is dropped |
 //!
-//! Messages to a peer share one stream. The node's link keeps it short, so a heartbeat waits for about 50 ms of entries at most. It
-//! also waits for each packet that TCP repeats.
+//! Messages to a peer share one stream. Congestion control limits the data that is queued in that stream, so a
+//! heartbeat normally waits behind at most about 50 ms of entries. It waits longer when TCP retransmits a packet, or
+//! when a long command is sent again on a slow connection while its first copy is still queued.
 //!
 //! [`Node::dropped`](crate::Node::dropped) counts the connections that this node has refused or ended:
 //!

@@ -18,8 +18,8 @@
 //! - In a third, each node's clock runs up to 0.01, 1 or 10 % too fast or too slow. If leases are on, `lease_drift_ppm`
 //!   covers that drift.
 //! - In a third, half of the commands are in sessions, and are retried at any node.
-//! - In half, the nodes poll with `poll_action_applying`. The guard declines one time in eight, and always while the
-//!   state machine is stuck.
+//! - In half, the nodes poll with `poll_action_applying`. Its callback declines to apply commands one time in eight,
+//!   and always while the state machine is stuck.
 //! - In half, clients also call the *service* of each group, which is the code behind the client of raft-net-groups.
 //!   Until the faults are healed, it gets half of the commands and queries, and also bounded reads, feeds and both
 //!   kinds of backup. The operator then adds half of the newcomers and removes voters by a call at any member. It
@@ -110,7 +110,8 @@
 //!
 //! # Not covered
 //!
-//! - The model of the paper, clocks that jump, errors and crashes within a call of a store, and the end of a session.
+//! - The comparison with a reference model of Raft, which only `cargo sim` makes. Also clock jumps, errors and crashes
+//!   inside a call to a database, and the end of a client session.
 //! - The services get no calls after the faults are healed, add no permanent learners, and close no client. A feed may
 //!   refuse any page, and a backup is judged only by its index.
 //! - Stores take no space on the simulated disk, and no other program takes the space that a node frees. Tests of
@@ -121,16 +122,18 @@
 //! - In `recovery`, the survivor is intact and has no uncommitted entries. Tests of raft-groups have the other cases.
 //! - Damage to free space, reads that hang for one group alone, and reads that are slow on all nodes. Tests of
 //!   raft-groups have the first, and slow reads at a leader.
-//! - Segments are too short for damage that is more than 64 KiB behind zeros.
-//! - A node counts as faulty until the queues of its narrow links are empty, and the outage waits for that. So
-//!   `needless-waking` meets no old datagram.
-//! - No rule asks whether a witness of a rollback tells all that it has heard.
+//! - Damage that lies more than 64 KiB after the last batch of a log, because the simulated segments are shorter than
+//!   that.
+//! - Old datagrams during the check `needless-waking`. A node counts as faulty until the queues of its slow links are
+//!   empty, and that check disconnects a node only afterwards.
+//! - No rule checks that a peer reports every vote and acknowledgement that it has received from a rolled-back node.
 //! - `copies` does not check that the wait for a further snapshot doubles, so it bounds no number of slow ones. A test
 //!   of raft-groups checks that wait.
 //! - The queues of an overload hold 50 ms, and never a whole election timeout. `Check` has neither overloads nor
 //!   sessions.
 //! - `quiet` sees the messages of replicas, and not the notes that nodes send about them.
-//! - Damage to any snapshot file of a replica, or to an entry that it keeps behind its snapshot, counts as a hit.
+//! - `only-the-hit` allows a replica to abstain even if the damage affects only an outdated snapshot file, or an entry
+//!   that its snapshot already covers.
 
 mod cluster;
 mod driver;

@@ -39,7 +39,7 @@ const UNCLOSED: &str = "the simulator deleted a group or destroyed its majority 
 /// |---|---|
 /// | `nodes` | the number of nodes; a group has up to five voters among them |
 /// | `clients` | the clients of each group; 48 by default |
-/// | `events` | how long faults are injected, in proportion to this number; the default of 27,000 gives 3 to 9 simulated seconds |
+/// | `events` | the duration of the fault phase, which is proportional to this number; the default of 27,000 gives 3 to 9 simulated seconds |
 /// | `Faults::None` | no faults, clock drift or bandwidth limits, and no group is moved or deleted |
 /// | `Faults::All` | every run has every kind of fault, clock drift and bandwidth limits |
 ///
@@ -100,8 +100,9 @@ pub struct GroupsFailure {
 impl<S: Machine + Send + 'static, C: Clients<S>> Check<S, C> {
     /// Moves this check into multi-Raft, with 3 to 48 groups: `check.in_groups().run()`. It needs the feature `groups`.
     ///
-    /// All settings and rules apply to each group. An invariant receives the last state of each replica of one group,
-    /// including replicas that have crashed or left. [`InGroups`] lists what these runs leave out.
+    /// All rules apply to each group, and [`InGroups`] says what the settings mean here. An invariant receives the last
+    /// state of each replica of one group, including replicas that have crashed or left. That page also lists what
+    /// these runs leave out.
     #[must_use]
     pub fn in_groups<'c>(self) -> InGroups<'c>
     where
