@@ -23,11 +23,11 @@ use crate::node::{Consistency, Node};
 /// A file is synced after so many bytes. One late sync would make the journal on the same disk wait for all of them.
 const UNSYNCED_BYTES_MAX: usize = 4 << 20;
 
-/// Why there is no backup. The node goes on, unless it has stopped.
+/// Why a backup failed. A failed backup does not stop the node.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum BackupError {
-    /// The node could not learn that its state is the latest. This was its last try.
+    /// The node could not confirm that its state is up to date. Contains the error of the last attempt.
     NotLatest(ProposeError),
     /// The node has stopped.
     Stopped,
@@ -127,10 +127,11 @@ impl<S: StateMachine> Node<S> {
         self.save(Place::File(file.as_ref().to_path_buf()), consistency).await
     }
 
-    /// As [`back_up`](Node::back_up), to a pipe, a socket or an upload. `out` may block. It is flushed and dropped at the end.
+    /// Like [`back_up`](Node::back_up), but writes the backup to a stream, such as a pipe, a socket or an upload.
+    /// Writes to `out` may block. `out` is flushed and dropped at the end.
     ///
     /// # Errors
-    /// [`BackupError`]. What was written until then is refused by a restore.
+    /// Returns a [`BackupError`]. The data that was written before the error is incomplete, and a restore rejects it.
     pub async fn back_up_to(
         &self,
         out: impl Write + Send + 'static,
@@ -151,7 +152,7 @@ impl<S: StateMachine> Client<S> {
     /// may take any time to write.
     ///
     /// # Errors
-    /// [`ClientError`]; also if the file exists.
+    /// Returns a [`ClientError`], for example if the file already exists.
     pub async fn back_up(
         &self,
         file: impl AsRef<Path>,
@@ -160,10 +161,11 @@ impl<S: StateMachine> Client<S> {
         self.save(Place::File(file.as_ref().to_path_buf()), consistency).await
     }
 
-    /// As [`back_up`](Client::back_up), to a pipe, a socket or an upload. `out` may block. It is flushed and dropped at the end.
+    /// Like [`back_up`](Client::back_up), but writes the backup to a stream, such as a pipe, a socket or an upload.
+    /// Writes to `out` may block. `out` is flushed and dropped at the end.
     ///
     /// # Errors
-    /// [`ClientError`]. What was written until then is refused by a restore.
+    /// Returns a [`ClientError`]. The data that was written before the error is incomplete, and a restore rejects it.
     pub async fn back_up_to(
         &self,
         out: impl Write + Send + 'static,

@@ -126,7 +126,8 @@ pub enum Freshness {
 }
 
 impl<S: StateMachine> Node<S> {
-    /// Returns a new [`Client`] of this node, which retries requests and has each command applied once.
+    /// Returns a new [`Client`] of this node. The client retries requests, and ensures that no command is applied
+    /// twice.
     #[must_use]
     pub fn client(&self) -> Client<S> {
         connect(self.handle.clone(), self.handle.patience)

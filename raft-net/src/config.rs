@@ -17,7 +17,7 @@ use crate::clock::{COUNTS_SLEEP, micros};
 use crate::disk::Faults;
 use crate::secure::ClusterSecrets;
 
-/// The longest command that a node accepts by default, in bytes: 1 MiB, and room for the replica's own fields.
+/// The default limit for the size of a command, in bytes: 1 MiB, plus 1 KiB for the library's header.
 pub const COMMAND_BYTES_MAX: u64 = raft_node::COMMAND_BYTES_MAX;
 
 /// The settings of a node. Start with [`NodeConfig::new`], and change the fields that you need.
@@ -113,7 +113,7 @@ pub struct RecordConfig {
 }
 
 impl RecordConfig {
-    /// The recordings that there are beside this one, oldest first, and this one.
+    /// Returns the paths of the older recordings that exist next to `file`, oldest first, followed by `file` itself.
     #[must_use]
     pub fn files(file: &Path) -> Vec<PathBuf> {
         let older = (1..).map(|number| numbered(file, number)).take_while(|older| older.exists());
@@ -123,7 +123,8 @@ impl RecordConfig {
         files
     }
 
-    /// A digest of the running program, or 0 if it can't be read. A recording has that of the program that made it.
+    /// Returns a hash of the running executable, or 0 if the executable can't be read. Each recording stores the hash
+    /// of the executable that made it.
     #[must_use]
     pub fn build() -> u64 {
         fs::read("/proc/self/exe").map_or(0, |program| xxh3_64(&program))

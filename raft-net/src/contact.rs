@@ -1,4 +1,4 @@
-//! How to reach a member, as the configuration of a cluster says it.
+//! A member's address and public key, as they are stored in the cluster's configuration.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -6,8 +6,8 @@ use std::str::FromStr;
 
 use crate::secure::{Peer, PublicKey};
 
-/// What the other members need to know of a member. Its text is the member's address in a
-/// [`Configuration`](raft_core::Configuration), so it comes to all members through the log.
+/// The information that other members need to reach a member. Its text form is stored as the member's address in the
+/// [`Configuration`](raft_core::Configuration), so it is replicated to all members through the log.
 ///
 /// ```
 /// use raft_net::Contact;
@@ -22,9 +22,9 @@ use crate::secure::{Peer, PublicKey};
 pub struct Contact {
     /// Its public key.
     pub public: PublicKey,
-    /// Where it listens for datagrams. Later the source address of its datagrams is used.
+    /// The address at which the member listens. Once its datagrams arrive, peers use their source address instead.
     pub address: SocketAddr,
-    /// Anything that the program wants to tell about the member, without line breaks. This crate does not read it.
+    /// One line of your own text about the member. This crate does not interpret it.
     pub note: String,
 }
 

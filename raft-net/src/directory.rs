@@ -160,10 +160,11 @@ fn write_new_key(directory: &Path, id: NodeId) -> Result<MemberRecord, Directory
     Ok(MemberRecord { member, public: key.public(), address: None })
 }
 
-/// The member of a generated directory, whether or not it has a founding record already.
+/// Reads the member's public record from a directory that [`generate`] has created. The directory need not belong to a
+/// cluster yet. The returned record has no address.
 ///
 /// # Errors
-/// [`DirectoryError`].
+/// Returns a [`DirectoryError`].
 pub fn member(directory: &Path) -> Result<MemberRecord, DirectoryError> {
     let (member, key) = read_private_key(directory)?;
     Ok(MemberRecord { member, public: key.public(), address: None })
@@ -183,10 +184,11 @@ pub fn kept_secret(directory: &Path) -> Result<Option<ClusterSecret>, DirectoryE
         .map(Some)
 }
 
-/// Whether a directory belongs to a member of a cluster. A generated one without a founding record does not yet.
+/// Returns whether a directory belongs to a member of a cluster. This is `false` after [`generate`], until the
+/// directory is completed with a founding record.
 ///
 /// # Errors
-/// [`DirectoryError`], also if a restore into it has not ended.
+/// Returns a [`DirectoryError`], for example if a restore into the directory is unfinished.
 pub fn is_of_cluster(directory: &Path) -> Result<bool, DirectoryError> {
     match read::journal(directory) {
         Ok((_, names)) if journal::Unfinished::among(&names) == Some(journal::Unfinished::Restore) => {
@@ -354,19 +356,20 @@ pub fn founding_record(directory: &Path) -> Result<FoundingRecord, DirectoryErro
     read::members(directory)
 }
 
-/// Whether a process serves a directory now. Creates nothing.
+/// Returns whether a process, such as a running node, currently holds the directory's lock. The call creates no file.
 ///
 /// # Errors
-/// [`DirectoryError::Io`].
+/// Returns [`DirectoryError::Io`].
 pub fn is_served(directory: &Path) -> Result<bool, DirectoryError> {
     lock::is_held(directory)
 }
 
-/// The journal's files of a directory, for [`journal::read`], [`Recovery`] and
-/// [`replay_directory`](raft_core::replica::replay_directory). The files with keys are not needed. Changes nothing.
+/// Opens the journal files of a data directory for reading. Pass the result to [`journal::read`], [`Recovery`] or
+/// [`replay_directory`](raft_core::replica::replay_directory). The call changes nothing, and does not need the key
+/// files.
 ///
 /// # Errors
-/// [`DirectoryError::NotInitialised`] if there is no such directory; [`DirectoryError::Io`].
+/// Returns [`DirectoryError::NotInitialised`] if the directory does not exist, or [`DirectoryError::Io`].
 pub fn journal_files(directory: &Path) -> Result<impl Directory + use<>, DirectoryError> {
     read::journal(directory).map(|(reader, _)| reader)
 }
@@ -412,12 +415,12 @@ pub(crate) fn open(config: &NodeConfig, translate: Option<Translate>) -> Result<
     Ok(Opened { files, reader, journal, restored, report, key, founding })
 }
 
-/// The content of a directory, as a start would find it.
+/// The result of [`verify`]: what a starting node would find in the directory.
 #[derive(Debug)]
 pub struct Verified {
-    /// The founding members of its cluster.
+    /// The directory's founding record.
     pub founding: FoundingRecord,
-    /// The repairs and cuts that recovery would make.
+    /// The repairs and truncations that recovery would make.
     pub report: RecoveryReport,
     /// The state that a node would start from.
     pub restored: Restored,

@@ -1,4 +1,4 @@
-//! Errors. Each text contains what failed, where, and what to do about it.
+//! The error types. Each error message says what failed, where, and what to do about it.
 
 use std::fmt;
 use std::io;
@@ -15,7 +15,7 @@ use crate::udp::UdpError;
 /// Why a node did not start.
 #[derive(Debug)]
 pub enum StartError {
-    /// A setting can't work.
+    /// A setting is invalid.
     Config(ConfigError),
     /// The configuration has no address for a member.
     NoAddress(Member),
@@ -23,10 +23,10 @@ pub enum StartError {
     Directory(DirectoryError),
     /// The socket could not be opened.
     Socket(UdpError),
-    /// The keys or the table of peers can't work.
+    /// The keys or the list of peers are invalid.
     Secure(SecureError),
-    /// The operating system refused to start a thread or to give random numbers. Or a [transport](crate::transport) other than
-    /// Noise could not be opened.
+    /// The operating system could not start a thread or supply random numbers, or a [transport](crate::transport) other
+    /// than Noise could not be opened.
     System(String),
 }
 
@@ -51,7 +51,7 @@ impl StartError {
         StartError::Directory(DirectoryError::Io { path, doing: "start with this store", error })
     }
 
-    /// Why a state on disk was refused, if that is the error.
+    /// If the start failed because an on-disk store was rejected, returns the reason.
     #[must_use]
     pub fn misfit(&self) -> Option<&Misfit> {
         let StartError::Directory(DirectoryError::Io { error, .. }) = self else { return None };
@@ -79,45 +79,45 @@ pub enum DirectoryError {
         /// Why not.
         error: io::Error,
     },
-    /// Another process, or another node in this process, has locked it.
+    /// Another process, or another node in this process, has locked the directory.
     Locked(PathBuf),
     /// A directory that is not empty can't be initialised.
     NotEmpty(PathBuf),
     /// The directory is not initialised, or its initialisation did not finish.
     NotInitialised(PathBuf),
-    /// It belongs to another cluster than the one in the configuration.
+    /// The directory belongs to a different cluster than the settings specify.
     WrongCluster {
         /// The directory.
         directory: PathBuf,
-        /// The number in the configuration.
+        /// The cluster id in the settings.
         expected: ClusterId,
         /// The number in the directory.
         found: ClusterId,
     },
-    /// It belongs to another node than the one in the configuration.
+    /// The directory belongs to a different node than the settings specify.
     WrongNode {
         /// The directory.
         directory: PathBuf,
-        /// The number in the configuration.
+        /// The node id in the settings.
         expected: NodeId,
         /// The number in the directory.
         found: NodeId,
     },
-    /// Its files contradict each other, for example because they were mixed from several directories.
+    /// The directory's files contradict each other, for example because they come from several data directories.
     Mixed {
         /// The file.
         path: PathBuf,
         /// The contradiction.
         what: String,
     },
-    /// A text file of this crate is damaged.
+    /// One of the directory's text files, such as the key or the member list, is damaged.
     Damaged {
         /// The file.
         path: PathBuf,
         /// The damage.
         what: String,
     },
-    /// The founding record is wrong, or does not fit this directory.
+    /// The founding record is invalid, or does not match this directory.
     Founding(String),
     /// The journal can't be recovered.
     Restore {
@@ -126,14 +126,14 @@ pub enum DirectoryError {
         /// Why not.
         error: RestoreError,
     },
-    /// The cluster can't be founded anew from this directory.
+    /// A forced bootstrap is not possible from this directory.
     FoundAnew {
         /// The directory.
         directory: PathBuf,
         /// Why not.
         error: FoundAnewError,
     },
-    /// The operating system has no random numbers.
+    /// The operating system cannot supply random numbers.
     Random(String),
 }
 
@@ -261,14 +261,14 @@ impl fmt::Display for QueryError {
 
 impl std::error::Error for QueryError {}
 
-/// Why the members or the leader did not change.
+/// Why a membership change or a leadership transfer failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ChangeError {
-    /// The core refused it. Nothing has changed.
+    /// The Raft core refused the request. Nothing has changed.
     Refused(Refused),
-    /// A member could not be reached as the target says it. Nothing has changed.
+    /// The target membership has no usable address or key for a member. Nothing has changed.
     Contact(String),
-    /// The node stopped. The members may change all the same.
+    /// The node has stopped. The change may still take effect.
     Stopped,
 }
 
@@ -303,7 +303,8 @@ impl std::error::Error for Stopped {}
 pub enum StopReason {
     /// The host called [`Node::shutdown`](crate::Node::shutdown) or dropped the last handle.
     Shutdown,
-    /// An operation on the data directory failed, or the directory or a file of it was taken away. The node sent nothing after it.
+    /// An operation on the data directory failed, or the directory or one of its files was removed or replaced. The
+    /// node sent no message after it detected the failure.
     DiskFailed(String),
     /// An operation on the data directory took longer than [`stop_after`](crate::DiskConfig::stop_after).
     DiskStalled(Duration),

@@ -33,7 +33,7 @@ pub struct Feed<S: StateMachine> {
     node: PhantomData<Node<S>>,
 }
 
-/// Why a [`Feed`] has no next command. It stays at its position.
+/// Why a [`Feed`] could not return its next command. The feed's position is unchanged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum FeedError {
@@ -41,7 +41,7 @@ pub enum FeedError {
     /// commands precede a snapshot that the member has loaded, so that it cannot tell which of them were retries.
     #[non_exhaustive]
     Gone {
-        /// It has all commands from this index on.
+        /// The index from which this member can still serve all commands.
         first: Index,
     },
     /// The next entry can't be read.
@@ -54,7 +54,8 @@ pub enum FeedError {
     },
     /// The node or this replica has stopped.
     Stopped,
-    /// The replica was removed from its group, and the feed has given all that it can apply. Or the node has no replica of this group.
+    /// The replica was removed from its group, and the feed has returned every command that the replica can apply. This
+    /// error also occurs if the node has no replica of the group.
     Removed,
 }
 

@@ -5,10 +5,10 @@ use tokio::sync::watch;
 
 use crate::status::NodeStatus;
 
-/// Who leads, as far as one node knows.
+/// The current leader, as far as one node knows.
 ///
-/// This is a hint, and no lock: a leader that is cut off learns it late, and another one may lead by then. Let work that must be done
-/// once go through the log.
+/// This is a hint, and must not be used as a lock. A partitioned leader learns late that it has lost the leadership,
+/// and another node may already lead by then. If some work must be done only once, coordinate it through the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Leadership {
@@ -20,7 +20,7 @@ pub struct Leadership {
     pub is_here: bool,
 }
 
-/// The changes of the leader: see [`Node::leaders`](crate::Node::leaders). It does not keep the node running.
+/// A stream of leadership changes, from [`Node::leaders`](crate::Node::leaders). It does not keep the node running.
 #[derive(Clone, Debug)]
 pub struct Leaders {
     status: watch::Receiver<NodeStatus>,
@@ -32,10 +32,11 @@ impl Leaders {
         Leaders { status, last: None }
     }
 
-    /// The present leadership at the first call, and then the next one that differs. When the node stops, that is one without a leader,
-    /// and then `None`.
+    /// Waits until the leadership changes, and returns the new leadership. The first call returns the current
+    /// leadership at once. When the node stops, the stream reports that there is no leader, and then returns `None`.
     ///
-    /// A slow reader gets only the newest one. If the same member leads again, its term tells so. Dropping the future loses nothing.
+    /// A slow reader skips intermediate changes, and gets only the latest leadership. If the same member is elected
+    /// again, that counts as a change, and the term is higher. The call is cancel safe.
     pub async fn next(&mut self) -> Option<Leadership> {
         // Terms without a leader are no news.
         let office = |leadership: Leadership| leadership.leader.map(|leader| (leader, leadership.term));

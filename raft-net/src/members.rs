@@ -15,7 +15,7 @@ use crate::directory::MemberRecord;
 use crate::handle::Boxed;
 use crate::node::Node;
 
-/// Why a member was not added, replaced or removed. After each of them it is safe to repeat the call.
+/// Why a call to add, replace or remove a member failed. It is safe to repeat the call after any of these errors.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum MemberError {
@@ -34,7 +34,7 @@ pub enum MemberError {
     NotCaughtUp,
     /// Somebody called [`Node::cancel_change`].
     Cancelled,
-    /// It was refused for another reason.
+    /// The change was refused for another reason, which the text gives.
     Refused(String),
     /// This node is not the leader, and it can forward the call only from this feature level on. If this node was the
     /// leader when the call began, the change may still take effect.
@@ -93,9 +93,10 @@ impl MemberError {
 
 /// A new member of a group, for [`Client::add_member`] and the other membership calls.
 ///
-/// A single group must learn the newcomer's key and address, so give it the `&MemberRecord` from
-/// [`directory::prepare`](crate::directory::prepare). A multi-Raft group reaches its members through the root cluster, so give it the
-/// `Member` from `GroupNode::join`. A `Member` also suffices to promote a learner of a single group.
+/// For a single group, pass the `&MemberRecord` from [`directory::prepare`](crate::directory::prepare), because the
+/// group must learn the new member's key and address. For a multi-Raft group, pass the `Member` from `GroupNode::join`,
+/// because the root group already has the keys and addresses. A `Member` is also enough to promote a learner of a
+/// single group.
 #[derive(Clone, Debug)]
 pub struct Newcomer(Result<(Member, String), MemberError>);
 
@@ -278,7 +279,7 @@ impl<S: StateMachine> Client<S> {
         amend(Arc::clone(&self.shared.backend), None, Some(newcomer.into()), true).await
     }
 
-    /// Replaces the voter on the node `old` in one change.
+    /// Replaces the voter on the node `old` with a new member, in one membership change.
     pub async fn replace_member(
         &self,
         old: NodeId,
@@ -287,7 +288,8 @@ impl<S: StateMachine> Client<S> {
         amend(Arc::clone(&self.shared.backend), Some(old), Some(newcomer.into()), false).await
     }
 
-    /// Removes the member on a node, even the leader or this client's own replica. If there is no such member, nothing changes.
+    /// Removes the member on the node `id`, which may be the leader or this client's own replica. If there is no such
+    /// member, nothing changes.
     pub async fn remove_member(&self, id: NodeId) -> Result<(), ClientError> {
         amend(Arc::clone(&self.shared.backend), Some(id), None, false).await
     }

@@ -1,4 +1,4 @@
-//! The handle of a node.
+//! The [`Node`] handle, which starts and controls one member of a cluster.
 
 use std::marker::PhantomData;
 use std::net::SocketAddr;
@@ -28,9 +28,11 @@ pub enum Consistency {
     /// The answer contains every command that any node had acknowledged when the query was made.
     #[default]
     Linearizable,
-    /// The answer comes from the state of this node, without a message. It may be old, and even empty: at a node that has just started or
-    /// joined, or whose damaged log is not repaired yet. [`Freshness`](crate::Freshness) bounds its age. While a store
-    /// [does not fit its log](crate::store::Misfit), the query waits for its repair.
+    /// The answer comes from this node's local state, without any message to another node.
+    ///
+    /// The state may be outdated. It may even be empty if the node has just started or joined, or if its damaged log
+    /// has not been repaired yet. To bound the staleness, use [`Freshness`](crate::Freshness) instead. While an on-disk
+    /// store [does not match its log](crate::store::Misfit), the query waits until the store is repaired.
     Stale,
 }
 
@@ -42,8 +44,8 @@ pub struct FeatureLevels {
     pub in_force: FeatureLevel,
     /// The highest level that this node knows.
     pub known: FeatureLevel,
-    /// The level that a version must know to start from this node's data directory. After the cluster's
-    /// level was lowered, it falls once a snapshot has replaced the earlier entries.
+    /// The level that a release must support to start from this node's data directory. After the cluster's level has
+    /// been lowered, this value falls once a snapshot has replaced the earlier entries.
     pub needed: FeatureLevel,
 }
 
@@ -234,10 +236,12 @@ where
         self.handle.close_session(session).await
     }
 
-    /// Applies a command of a session, at most once, even if it is proposed several times with the same number.
+    /// Makes one attempt to apply a command in a session. The command is applied at most once, even if it is proposed
+    /// several times with the same sequence number.
     ///
     /// # Errors
-    /// [`ProposeError`]. A retry with the same number is safe after all of them except [`Expired`](ProposeError::Expired).
+    /// Returns a [`ProposeError`]. It is safe to retry with the same sequence number after any error except
+    /// [`Expired`](ProposeError::Expired).
     pub async fn propose_in(
         &self,
         request: SessionRequest,
@@ -328,7 +332,8 @@ where
         self.handle.change(|reply| Request::ChangeFeatureLevel { level, reply }).await
     }
 
-    /// The feature level in force, the highest one that this node knows, and the one that its log needs.
+    /// Returns the cluster's current feature level, the highest level that this node supports, and the level that its
+    /// log requires.
     ///
     /// # Errors
     /// The node has stopped.
@@ -353,8 +358,10 @@ where
         self.handle.run(|engine, _| engine.node.replica().advice()).await
     }
 
-    /// Why this node last stopped leading. None if it has not since it started. Only the former leader knows the reason, so ask each
-    /// node and take the highest term.
+    /// Returns why this node last stopped being the leader, or `None` if that has not happened since it started.
+    ///
+    /// Only the former leader knows the reason. To explain the cluster's latest leader change, ask every node and use
+    /// the answer with the highest term.
     ///
     /// # Errors
     /// The node has stopped.
@@ -405,10 +412,12 @@ where
         self.handle.run(move |engine, _| engine.node.expect_loss(percent)).await.unwrap_or(Ok(()))
     }
 
-    /// Scrubs from now on at this rate, with this pause between two rounds, until the node stops. A rate of 0 turns it off.
+    /// Sets the scrubbing rate, and the pause between two scrubbing passes, until the node stops. A rate of 0 turns
+    /// scrubbing off.
     ///
-    /// A node reads its snapshot and its log again and again, and replaces a damaged file by a new snapshot. By default it reads 1 MiB a
-    /// second, and pauses for ten minutes: see [`Scrubber`](raft_core::replica::Scrubber).
+    /// Scrubbing rereads the snapshot and the log in the background to detect damage, and replaces a damaged file with
+    /// a new snapshot. By default, the node reads 1 MiB per second and pauses for ten minutes: see
+    /// [`Scrubber`](raft_core::replica::Scrubber).
     ///
     /// # Errors
     /// The node has stopped.
@@ -419,7 +428,7 @@ where
             .await
     }
 
-    /// What [scrubbing](Node::scrub) has read and found since the start.
+    /// Returns how much [scrubbing](Node::scrub) has read since the node started, and how much damage it has found.
     ///
     /// # Errors
     /// The node has stopped.
@@ -460,7 +469,7 @@ where
         self.handle.queue(move |engine, _| engine.node.ignore(id)).await
     }
 
-    /// The current status. Waits for the event loop.
+    /// Returns the current status. Unlike [`status`](Node::status), this call waits for the event loop to answer.
     pub async fn fresh_status(&self) -> NodeStatus {
         // A stopped node has published its last status.
         let _ = self.handle.run(Engine::publish).await;
@@ -489,7 +498,7 @@ where
         self.handle.positions.known_commit.load()
     }
 
-    /// The last published status, at most some milliseconds old.
+    /// Returns the status that the node last published, which is at most a few milliseconds old.
     #[must_use]
     pub fn status(&self) -> NodeStatus {
         self.handle.status()
@@ -504,7 +513,7 @@ where
         self.handle.watch_status()
     }
 
-    /// Who leads now, and then each change of that.
+    /// Returns a stream that yields the current leader, and then each change of leader.
     ///
     /// ```no_run
     /// # async fn follow(node: raft_net::Node<impl raft_net::StateMachine<Command: Send, Response: Send, Query: Send, Answer: Send> + Send + 'static>) {
@@ -527,13 +536,13 @@ where
         self.handle.contact_of(member)
     }
 
-    /// The peers and the sessions with them. Empty after the node has stopped.
+    /// Returns each peer with the state of its transport session. The list is empty after the node has stopped.
     pub async fn connections(&self) -> Vec<Connection> {
         self.handle.run(|engine, _| engine.network.connections()).await.unwrap_or_default()
     }
 
-    /// The round trip, the losses, the window and the queue of the link to each peer that this node has talked to. Empty after the node has
-    /// stopped.
+    /// Returns the round-trip time, packet losses, congestion window and queue size of the link to each peer that this
+    /// node has communicated with. The list is empty after the node has stopped.
     pub async fn links(&self) -> Vec<(Member, crate::LinkFigures)> {
         self.handle.run(|engine, _| engine.node.links().collect()).await.unwrap_or_default()
     }
@@ -543,8 +552,8 @@ where
         self.handle.run(|engine, _| engine.figures().dropped).await.unwrap_or_default()
     }
 
-    /// At most `limit` entries of the log from index `from` on, committed or not. Only entries in memory are returned: applied
-    /// entries may be evicted.
+    /// Returns up to `limit` log entries starting at index `from`, whether or not they are committed. Only entries that
+    /// are in memory are returned, and applied entries may have been evicted from memory.
     ///
     /// # Errors
     /// The node has stopped.

@@ -1,21 +1,24 @@
 //! Authenticated, encrypted sessions between members over datagrams: the layer between the socket and [`raft_core::wire`],
 //! without I/O.
 //!
-//! Raft trusts its peers, so a forged message could destroy data. Therefore each datagram is sealed, in the style of WireGuard.
-//! First there is a `Noise_IKpsk2_25519_AESGCM_BLAKE2s` handshake with a static key for each member and a secret of the cluster.
-//! Then each datagram has a counter, and is accepted at most once. The session names the sender of a payload, never the payload
-//! itself. Datagrams from a member whose key is not in the table of peers are dropped.
+//! Raft trusts its peers, so a forged message could destroy data. Each datagram is therefore *sealed* (encrypted and
+//! authenticated), in the style of WireGuard. A session begins with a `Noise_IKpsk2_25519_AESGCM_BLAKE2s` handshake,
+//! which uses each member's static key and the cluster secret. After that, each datagram carries a counter, and is
+//! accepted at most once. The sender of a payload is identified by the session, never by the payload's content.
+//! Datagrams from a member whose key is not in the peer table are dropped.
 //!
-//! - **Strangers get no answer.** A handshake datagram must prove that its sender has the cluster secret, for this cluster, epoch
-//!   and receiver. The check costs one short hash. No answer is longer than its request.
-//! - **Old datagrams have no effect.** Handshakes are ordered by (boot, number), each session has its own keys, and a new boot of
-//!   a peer ends the sessions of the old boot.
-//! - **Constant memory.** Each peer has at most three sessions, one handshake and a few payloads. Nothing is allocated for a
-//!   datagram before it passed the mac of a handshake and the rate limit, or the tag of a session.
-//! - **Always connected.** Each member starts sessions with all its peers at once. It starts a new session when a peer was silent
-//!   for half a second, and before the old session expires. As long as datagrams arrive, a payload that is sent again every 100
-//!   ms arrives within 900 ms and one round trip, whatever was lost before and whichever member restarted. Round trips may take
-//!   up to 400 ms.
+//! - **Unauthenticated senders get no answer.** A handshake datagram must prove that its sender has the cluster secret,
+//!   and the proof is bound to this cluster, epoch and receiver. The check costs one short hash. No answer is longer
+//!   than its request.
+//! - **Old datagrams have no effect.** Handshakes are ordered by the sender's *boot number*, which rises at each start,
+//!   and then by a sequence number. Each session has its own keys, and a peer's restart ends its earlier sessions.
+//! - **Memory use is constant.** Each peer has at most three sessions, one handshake and a few queued payloads. Nothing
+//!   is allocated for a datagram until it has passed either the handshake's MAC check and the rate limit, or the check
+//!   of a session's authentication tag.
+//! - **Members stay connected.** Each member starts sessions with all its peers immediately. It starts a new session
+//!   when a peer has been silent for half a second, and before the old session expires. Once the network delivers
+//!   datagrams, a payload that is resent every 100 ms arrives within 900 ms plus one round trip, regardless of earlier
+//!   losses and restarts. Round trips may take up to 400 ms.
 //!
 //! Limits: the Noise library `snow` **has had no formal audit**, according to its own documentation, and it leaves copies of keys
 //! in memory. An attacker with the cluster secret but without a member's key can use up the rate limit of handshakes, but can't
@@ -64,7 +67,8 @@ pub use peer::Traffic;
 pub use randomness::Randomness;
 pub use window::WINDOW_COUNTERS;
 
-/// The most datagrams that wait to be polled. Further ones are dropped and counted as `unsent`.
+/// The maximum number of outgoing datagrams that wait to be polled. Further datagrams are dropped, and counted as
+/// `unsent`.
 pub const TRANSMITS_MAX: usize = 8_192;
 
 /// A datagram to be sent.
@@ -81,21 +85,23 @@ pub struct Transmit {
 pub struct Received<'a> {
     /// The member that sealed it.
     pub from: Member,
-    /// The boot of that member.
+    /// That member's boot number, which rises at each start.
     pub boot: Boot,
     /// The payload.
     pub payload: &'a [u8],
 }
 
-/// A peer answered a handshake with a lower boot than this member had seen when the handshake began. An old message can't cause
-/// this: the peer's data directory is a copy, or was restored from one.
+/// Evidence that a peer's data directory is a copy, or was restored from a copy.
+///
+/// The peer answered a handshake with a lower boot number than this member had already seen when the handshake began. A
+/// delayed message can't cause this.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WentBack {
     /// The peer.
     pub member: Member,
-    /// The highest boot that this member had seen.
+    /// The peer's highest boot number that this member had seen.
     pub known: Boot,
-    /// The boot in its answer.
+    /// The boot number in the peer's answer.
     pub seen: Boot,
 }
 
@@ -128,10 +134,10 @@ impl std::error::Error for SealError {}
 
 /// The sessions of one member with all its peers.
 ///
-/// - `handle_datagram` takes an event;
-/// - `seal`, `set_peers` and `set_secrets` are commands of the host;
-/// - `tick` takes the time. Call it at the time that [`next_tick`](Secure::next_tick) returns, or more often;
-/// - `poll_transmit` returns datagrams to send. Poll it until it is empty.
+/// - Pass each incoming datagram to `handle_datagram`.
+/// - Call `seal` to send a payload, and `set_peers` or `set_secrets` to change the settings.
+/// - Call `tick` at the time that [`next_tick`](Secure::next_tick) returns, or more often.
+/// - Call `poll_transmit` until it returns `None`, and send the datagrams that it returns.
 ///
 /// # Example
 /// ```
@@ -194,15 +200,15 @@ impl Secure {
     /// Starts handshakes with all peers.
     ///
     /// # Errors
-    /// The first wrong setting, or the operating system has no random numbers.
+    /// Returns the first invalid setting. Also fails if the operating system cannot supply random numbers.
     pub fn new(config: SecureConfig, now: Instant) -> Result<Secure, SecureError> {
         Secure::with_randomness(config, now, Randomness::os())
     }
 
-    /// As [`new`](Secure::new), with another source of randomness.
+    /// Like [`new`](Secure::new), but uses the given source of randomness.
     ///
     /// # Errors
-    /// As [`new`](Secure::new).
+    /// The same as for [`new`](Secure::new).
     pub fn with_randomness(
         config: SecureConfig,
         now: Instant,
@@ -252,11 +258,11 @@ impl Secure {
         self.config.datagram_bytes_max - SEAL_BYTES
     }
 
-    /// Seals a payload for a member. Without a session, the payload waits for one. Only a few payloads wait; the oldest is
-    /// dropped first.
+    /// Encrypts a payload for a member, and queues it for sending. If there is no session yet, the payload waits for a
+    /// session. Only a few payloads can wait, and the oldest is dropped first.
     ///
     /// # Errors
-    /// [`SealError`]; then nothing was sealed.
+    /// Returns a [`SealError`], in which case nothing is sent.
     pub fn seal(&mut self, now: Instant, to: Member, payload: &[u8]) -> Result<(), SealError> {
         self.advance(now);
         let bytes_max = self.payload_bytes_max();
@@ -281,13 +287,14 @@ impl Secure {
         self.transmits.pop_front()
     }
 
-    /// The latest peer whose boot went back since the last call. Its calls are refused until its boot is as high as before.
+    /// Returns the most recent peer whose boot number was found to have decreased since the last call. Handshakes that
+    /// this peer initiates are refused until its boot number reaches the earlier value again.
     #[must_use]
     pub fn poll_went_back(&mut self) -> Option<WentBack> {
         self.went_back.take()
     }
 
-    /// Takes the time. Begins and repeats handshakes, sends keepalives, and discards sessions that have ended.
+    /// Advances the time. This starts and retries handshakes, sends keepalives, and discards expired sessions.
     pub fn tick(&mut self, now: Instant) {
         self.advance(now);
         for place in 0..self.peers.len() {
@@ -299,7 +306,7 @@ impl Secure {
         }
     }
 
-    /// The time of the next tick that has an effect. `None` without peers.
+    /// Returns when [`tick`](Secure::tick) next has work to do, or `None` if there are no peers.
     #[must_use]
     pub fn next_tick(&self) -> Option<Instant> {
         let secret = self.secrets.current.mark;
@@ -310,7 +317,7 @@ impl Secure {
     /// once.
     ///
     /// # Errors
-    /// The error in the new table. The old table stays then.
+    /// Fails if the new table is invalid. The old table then remains in use.
     pub fn set_peers(&mut self, now: Instant, peers: Vec<Peer>) -> Result<(), SecureError> {
         self.advance(now);
         self.config.validate_peers(self.public, &peers)?;
@@ -334,7 +341,7 @@ impl Secure {
         Ok(())
     }
 
-    /// Replaces the cluster's secrets. Sessions go on, and are renewed with the current secret.
+    /// Replaces the cluster secrets. Existing sessions continue, and use the current secret when they are renewed.
     pub fn set_secrets(&mut self, now: Instant, secrets: ClusterSecrets) {
         self.config.secrets = secrets;
         self.secrets = Secrets::new(&self.config);

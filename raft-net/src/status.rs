@@ -10,44 +10,46 @@ use raft_core::{
 
 use crate::error::StopReason;
 
-/// The status of a node, at most some milliseconds old.
+/// The status of a node, which is at most a few milliseconds old.
 #[derive(Clone, Debug, PartialEq)]
 pub struct NodeStatus {
     /// Role, term, vote, leader and log; at a leader also the progress of its peers.
     pub raft: Status,
-    /// The members of the cluster, as its latest configuration says, committed or not. Their addresses are [`Contact`](crate::Contact)s,
-    /// which the founding configuration lacks.
+    /// The members in the latest configuration, whether or not it is committed. Their addresses are
+    /// [`Contact`](crate::Contact)s in text form. The cluster's initial configuration has no addresses.
     pub configuration: Arc<Configuration>,
     /// The cluster.
     pub cluster: ClusterId,
     /// The cluster's epoch.
     pub epoch: Epoch,
-    /// The number of this start of the member, from 1 on.
+    /// The member's boot number, which is 1 at its first start and rises at each restart.
     pub boot: Boot,
     /// The other members whose votes this node has received in its term.
     pub votes_for: Vec<Member>,
     /// The members that refused to vote for it.
     pub votes_against: Vec<Member>,
-    /// How many changes of leader this node saw in this boot.
+    /// The number of leader changes that this node has seen since it started.
     pub elections: u64,
-    /// Figures of the disk.
+    /// Disk statistics.
     pub disk: DiskFigures,
-    /// Figures of the network.
+    /// Network statistics.
     pub network: NetworkFigures,
-    /// Proofs that the cluster's safety is broken: the first one of each kind, the oldest first. They stay until the node stops.
+    /// Evidence that Raft's safety has been violated in this cluster. The list has the first violation of each kind,
+    /// oldest first, and keeps it until the node stops.
     pub safety_broken: Vec<SafetyProof>,
-    /// The node was a member of the cluster, and is none any more.
+    /// Whether this node was a member of the cluster and has been removed.
     pub is_removed: bool,
     /// Why the node stopped. None while it runs. A node that has stopped shows as a follower without a leader.
     pub stopped: Option<StopReason>,
 }
 
-/// Proof that the cluster's safety is broken: see [`Severity::SafetyBroken`](raft_core::Severity::SafetyBroken).
+/// Evidence that Raft's safety has been violated in this cluster: see
+/// [`Severity::SafetyBroken`](raft_core::Severity::SafetyBroken).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SafetyProof {
     /// The kind of violation, as in `raft_violations_total`.
     pub kind: &'static str,
-    /// The sender of the first such message.
+    /// The sender of the first message that revealed this kind of violation.
     pub from: Member,
     /// The violation in the first such message.
     pub first: Violation,
@@ -58,7 +60,7 @@ pub struct SafetyProof {
 }
 
 impl SafetyProof {
-    /// What an operator should do about any proof.
+    /// Instructions for the operator, which apply to every kind of safety violation.
     pub const CURE: &'static str = "a data directory was lost, restored or copied, or there is a bug: stop writing, stop \
                                     the node whose directory it is, and keep all directories";
 }
@@ -85,7 +87,7 @@ impl fmt::Display for Proven<'_> {
     }
 }
 
-/// Figures of the disk in this boot, without recovery.
+/// Disk statistics since the node started, excluding the recovery at startup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskFigures {
     /// Batches performed.
@@ -94,7 +96,7 @@ pub struct DiskFigures {
     pub syncs: u64,
     /// Entries made durable.
     pub entries: u64,
-    /// Bytes written, with padding, without snapshots.
+    /// Bytes written, including padding and excluding snapshots.
     pub bytes: u64,
     /// Snapshots written.
     pub snapshots: u64,
@@ -108,11 +110,12 @@ pub struct DiskFigures {
     pub sync_us_last: u64,
     /// Microseconds that the slowest sync took.
     pub sync_us_max: u64,
-    /// There is less room than the reserve, and the node takes no new commands: see [`DiskConfig::reserve_bytes`](crate::DiskConfig::reserve_bytes).
+    /// Whether the free space is below the reserve, so that the node refuses new commands: see
+    /// [`DiskConfig::reserve_bytes`](crate::DiskConfig::reserve_bytes).
     pub is_low: bool,
 }
 
-/// Figures of the network in this boot.
+/// Network statistics since the node started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NetworkFigures {
     /// All datagrams that arrived, valid or not.
@@ -121,7 +124,7 @@ pub struct NetworkFigures {
     pub receive_errors: u64,
     /// Datagrams handed to the kernel.
     pub datagrams_out: u64,
-    /// Datagrams for which the transport or the kernel had no room, or that it refused. They are lost.
+    /// Outgoing datagrams that were lost because the transport or the kernel refused them, or had no buffer space.
     pub datagrams_unsent: u64,
     /// Messages given to the core.
     pub messages_in: u64,
@@ -155,14 +158,14 @@ impl LogLine {
     }
 }
 
-/// What [scrubbing](crate::Node::scrub) has done.
+/// Statistics of [scrubbing](crate::Node::scrub).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ScrubFigures {
-    /// Rounds over all files that have ended.
+    /// The number of completed passes over all files.
     pub rounds: u64,
     /// Bytes that were checked.
     pub bytes: u64,
-    /// Files that were found damaged. One that is not replaced yet counts in each round.
+    /// The number of damaged files found. A damaged file counts again in each pass until it is replaced.
     pub damaged_files: u64,
 }

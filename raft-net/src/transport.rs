@@ -1,4 +1,4 @@
-//! What carries the payloads of a node, and names their senders.
+//! The transport interface, which carries payloads between nodes and authenticates their senders.
 //!
 //! [`Node::start`](crate::Node::start) runs on [`Noise`], and [`Node::start_on`](crate::Node::start_on) on any
 //! [`Transport`]. The feature `tls` adds the module `tls`: TCP with mutual TLS. All members of a cluster need the same
@@ -6,26 +6,29 @@
 //!
 //! # What a transport must do
 //!
-//! - **Name the authenticated sender** of each payload. Raft trusts its peers: a payload with a wrong sender can destroy
-//!   data. The node drops a payload from a member that is not its peer, and a message that names another sender than the
-//!   transport does.
+//! - **Report the authenticated sender** of each payload. Raft trusts its peers, so a payload that is attributed to the
+//!   wrong sender can destroy data. The node drops a payload from a member that is not its peer, and a message whose
+//!   claimed sender differs from the sender that the transport reports.
 //! - **Never block.** All methods of an [`Endpoint`] run in the event loop, between heartbeats.
-//! - **Deliver a payload whole and unchanged, or not at all.** It may lose, double and reorder payloads, since the node
-//!   repeats what matters. It must not let a third party replay them later.
-//! - **Bound its memory**, and connect again by itself after a failure.
+//! - **Deliver a payload complete and unchanged, or not at all.** The transport may lose, duplicate and reorder
+//!   payloads, because the node retransmits as needed. It must not let a third party replay them later.
+//! - **Bound its memory use**, and reconnect automatically after a failure.
 //!
 //! A transport that learns that a peer's process has died can call [`Inbox::note_gone`], so that an election begins sooner. The
 //! built-in transports replace a silent connection after a fixed time, whatever `election_timeout` is: 0.5 seconds for UDP, and
 //! 2 seconds for TLS.
 //!
-//! # What only Noise gives
+//! # Protections that only Noise provides
 //!
-//! - It refuses the calls of a peer whose boot went back, and reports that in [`safety_broken`](crate::NodeStatus::safety_broken).
-//!   Such a peer gets a session only by answering a call, so that the core can stop it. On another transport an old copy of a data directory gets a
-//!   connection, and may take it from the real member. Then only the checks of the core find the copy.
-//! - It uses the key in the data directory and the cluster's [`secrets`](crate::NodeConfig::secrets), and does not answer
-//!   strangers. On another transport the key protects nothing, and the secret may be [none](crate::secure::ClusterSecret::none).
-//! - It refuses each replayed datagram. With another transport, that is the transport's job.
+//! - Noise refuses handshakes from a peer whose boot number has decreased, which means that its data directory was
+//!   rolled back, and reports that in [`safety_broken`](crate::NodeStatus::safety_broken). Such a peer gets a session
+//!   only by answering a handshake, so that the core can tell it to stop. On another transport, a node that runs from
+//!   an old copy of a data directory can connect, and may displace the real member's connection. Only the core's own
+//!   checks can then detect the copy.
+//! - Noise uses the key in the data directory and the cluster's [`secrets`](crate::NodeConfig::secrets), and does not
+//!   answer unauthenticated senders. On another transport the key protects nothing, and the secret may be
+//!   [none](crate::secure::ClusterSecret::none).
+//! - Noise rejects every replayed datagram. Another transport must do that itself.
 //!
 //! # Example
 //! A transport between the nodes of one process. Only its own code can use the channels, so the sender is proven.
@@ -93,7 +96,8 @@ pub trait Transport {
     /// Opens the endpoint of one node. The node calls this inside its runtime, after it has recovered its data directory.
     ///
     /// # Errors
-    /// The node does not start then. [`StartError::System`] takes any text: say what failed, where, and what to do.
+    /// An error prevents the node from starting. Use [`StartError::System`] for your own message, and say what failed,
+    /// where, and what to do.
     fn open(self, opening: Opening) -> Result<Box<dyn Endpoint>, StartError>;
 }
 
@@ -101,46 +105,47 @@ pub trait Transport {
 ///
 /// The node drops its endpoint when it stops. From then on nothing may be sent, and the address should be free.
 pub trait Endpoint: Send {
-    /// The longest payload, in bytes: at least 128, and always the same. The node splits longer messages.
+    /// Returns the maximum size of a payload in bytes, which must be at least 128 and must never change. The node
+    /// splits longer messages into several payloads.
     ///
-    /// A request of [`add_member`](crate::Node::add_member) and a [`note`](crate::NodeConfig::note) are not split. 1,024
-    /// bytes are enough for them, unless the note is long.
+    /// The node does not split an [`add_member`](crate::Node::add_member) request or a
+    /// [`note`](crate::NodeConfig::note). 1,024 bytes are enough for both, unless the note is long.
     fn payload_bytes_max(&self) -> usize;
 
-    /// Sends a payload to a peer, at once or at the next [`flush`](Endpoint::flush). If there is no room, it drops the payload.
-    /// A payload is never empty.
+    /// Sends a payload to a peer, either immediately or at the next [`flush`](Endpoint::flush). If the send buffer is
+    /// full, drop the payload. A payload is never empty.
     fn send(&mut self, to: Member, payload: &[u8]);
 
-    /// Ends a round of the event loop: the node has nothing more to send for now.
+    /// Called at the end of each round of the event loop, when the node has nothing more to send for now.
     fn flush(&mut self) {}
 
-    /// Puts payloads that have arrived into the inbox, and stops when it [is full](Inbox::is_full).
+    /// Moves received payloads into the inbox, until there are no more or the inbox [is full](Inbox::is_full).
     ///
-    /// After `Ready` the node handles the inbox, which may be empty, flushes, and polls again. `Pending` means that nothing was
-    /// put there, and that the waker of `context` is woken when there is more to do.
+    /// After `Ready`, the node processes the inbox (which may be empty), flushes the endpoint, and polls again. Return
+    /// `Pending` only if you have added nothing to the inbox, and wake the waker of `context` when there is more to do.
     ///
     /// # Errors
-    /// The endpoint will never work again. The node stops with [`StopReason::Broken`](crate::StopReason::Broken). For an
-    /// error that may pass, call [`Inbox::note_error`].
+    /// Return an error only if the endpoint has failed permanently. The node then stops with
+    /// [`StopReason::Broken`](crate::StopReason::Broken). For a transient error, call [`Inbox::note_error`] instead.
     fn poll_receive(&mut self, context: &mut Context<'_>, inbox: &mut Inbox) -> Poll<io::Result<()>>;
 
-    /// The node's leader is silent. If the endpoint can, it finds out whether anybody listens at that peer's address. If nobody does, it
-    /// calls [`Inbox::note_gone`] in a later poll.
+    /// Called when the node's leader, `peer`, has gone silent. If possible, check whether any process still listens at
+    /// that peer's address. If none does, call [`Inbox::note_gone`] in a later poll.
     fn probe(&mut self, peer: Member) {
         let _ = peer;
     }
 
-    /// Replaces the [peers](Opening::peers), because members or their addresses have changed. The node itself drops payloads
-    /// to and from all others.
+    /// Replaces the list of [peers](Opening::peers), because the members or their addresses have changed. The node
+    /// itself drops payloads to and from members that are not in the list.
     ///
     /// # Errors
-    /// The endpoint can't use these peers, and keeps those that it had. The node logs the error.
+    /// If the endpoint can't use these peers, return an error and keep the previous list. The node logs the error.
     fn set_peers(&mut self, peers: &[Peer]) -> io::Result<()> {
         let _ = peers;
         Ok(())
     }
 
-    /// The answer of [`Node::connections`](crate::Node::connections).
+    /// Returns the list that [`Node::connections`](crate::Node::connections) reports.
     fn connections(&self) -> Vec<Connection> {
         Vec::new()
     }
@@ -151,22 +156,23 @@ pub trait Endpoint: Send {
     }
 }
 
-/// The node that opens a transport.
+/// Describes the node for which a transport is being opened. It is the argument of [`Transport::open`].
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Opening {
-    /// The member that the node is.
+    /// The node's own identity.
     pub member: Member,
-    /// The number of this start of the member.
+    /// The member's boot number, which rises at each start.
     pub boot: Boot,
     /// Its cluster.
     pub cluster: ClusterId,
     /// The setting [`listen`](crate::NodeConfig::listen).
     pub listen: SocketAddr,
-    /// The members to talk to at first. The address of one that has to call first is `0.0.0.0:0`. During a replacement, two of
-    /// them may have the same number and address.
+    /// The initial peers. A peer whose address is unknown has the address `0.0.0.0:0`, and must connect first. While a
+    /// member is being replaced, two peers may have the same node id and address.
     pub peers: Vec<Peer>,
-    /// The longest message, in bytes. To a peer without a link, the node sends all payloads of a message in one round.
+    /// The maximum size of a message, in bytes. If the node has no congestion-controlled link to a peer, it sends all
+    /// payloads of a message in one round of the event loop.
     pub message_bytes_max: usize,
     pub(crate) key: PrivateKey,
     pub(crate) secrets: ClusterSecrets,

@@ -1,7 +1,8 @@
-//! The socket. One system call sends or receives many datagrams, and IP does not fragment them.
+//! The UDP socket. It sends or receives many datagrams per system call, and turns off IP fragmentation where the system
+//! supports that.
 //!
-//! Datagrams may be lost, doubled and reordered, here as on the network. If the socket can't take a datagram at once, the
-//! datagram is dropped and counted.
+//! Like the network, this layer may lose, duplicate and reorder datagrams. If the socket can't accept a datagram
+//! immediately, the datagram is dropped and counted.
 
 mod icmp;
 
@@ -127,7 +128,7 @@ impl UdpTransport {
     /// Opens a socket on this address, without fragmentation by IP where the system supports that.
     ///
     /// # Errors
-    /// [`UdpError`]; its text contains the address and the cure.
+    /// Returns a [`UdpError`], whose message contains the address and says what to do.
     ///
     /// # Panics
     /// Outside a tokio runtime.
@@ -226,7 +227,7 @@ impl UdpTransport {
         }
     }
 
-    /// As [`recv`](UdpTransport::recv), without waiting.
+    /// Like [`recv`](UdpTransport::recv), but does not wait.
     ///
     /// # Errors
     /// [`WouldBlock`](io::ErrorKind::WouldBlock) if nothing has arrived; other errors of the socket.

@@ -35,12 +35,13 @@ pub struct Seat {
 #[must_use]
 #[non_exhaustive]
 pub enum Action<S: StateMachine> {
-    /// Perform the operations in order; a file to remove may be missing. Then call `handle_batch_done` or `handle_disk_failed`.
-    /// If the disk is full, [`free_reserve`](crate::free_reserve) may let the batch go on.
+    /// Perform the batch's operations in order, and then call `handle_batch_done` or `handle_disk_failed`. Removing a
+    /// file that does not exist is not an error. If the disk is full, [`free_reserve`](crate::free_reserve) may free
+    /// enough space to continue.
     Disk(Batch),
-    /// [Run](Job::run) it on any thread, beside all other work. Then call `handle_job`.
+    /// [Run](Job::run) the job on any thread, concurrently with all other work. Then pass it to `handle_job`.
     Job(Job<S>),
-    /// A request has ended. Each start of a replica numbers its tickets anew.
+    /// A request has ended with this outcome. Ticket numbers start over whenever a replica restarts.
     Reply(GroupId, Ticket, OutcomeOf<S>),
     /// Something has happened to this node's replica of a group.
     Event(GroupId, Event),
@@ -67,30 +68,33 @@ pub(crate) enum Cue {
 pub enum Event {
     /// The replica is durable, and runs as this member.
     Started(Member),
-    /// Its role, term or leader has changed.
+    /// The replica's role, term or leader has changed.
     RoleChanged(RoleChange),
-    /// A change that it has accepted has ended.
+    /// A membership or feature-level change that the replica accepted has ended.
     ChangeEnded(ChangeId, ChangeOutcome),
-    /// What [`enter`](crate::Groups::enter) has asked for is committed.
+    /// The membership change that [`enter`](crate::Groups::enter) requested is committed.
     Entered,
     /// The replica has been removed from the membership. Its data stays until the host [removes](crate::Groups::remove)
     /// it.
     Left,
-    /// The node of this member says that it has no such replica. Nothing is deleted because of that.
+    /// This member's node reports that it has no such replica. The report does not cause any data to be deleted.
     Missing(Member),
-    /// A message was dropped, since it breaks a rule.
+    /// A message was dropped because it violates the protocol.
     Violation(Box<Violation>),
-    /// Some of its data is damaged or rolled back, as the text says. The other voters repair it.
+    /// Some of the replica's data is damaged or was rolled back, as the text describes. The other voters repair the
+    /// replica.
     Damaged(String),
-    /// It has stopped.
+    /// The replica has stopped.
     Stopped(Box<Stop>),
-    /// It is gone for good, with its files and its store.
+    /// The replica has been permanently deleted, with its files and its store.
     Removed,
-    /// The call of [`enter`](crate::Groups::enter) has ended without making it a voter.
+    /// A call of [`enter`](crate::Groups::enter) has ended without making the replica a voter.
     NotEntered(EnterRefusal),
-    /// A snapshot, its own or its leader's, does not fit on the disk. It is tried again later.
+    /// The disk has no space for a snapshot that the replica is writing, or is receiving from its leader. The snapshot
+    /// is retried later.
     SnapshotPutOff,
-    /// Scrubbing has found one of its files damaged, as the text says. It goes on, and replaces that data by a snapshot of its own state.
+    /// Scrubbing has found damage in one of the replica's files, as the text describes. The replica keeps running, and
+    /// replaces the damaged data with a snapshot of its own state.
     Decayed(String),
 }
 
@@ -106,9 +110,9 @@ pub struct Figures {
     pub quiet: usize,
     /// The number of replicas that are leaders.
     pub leaders: usize,
-    /// What counts towards [`memory_bytes_max`](crate::Options::memory_bytes_max).
+    /// The memory usage that counts towards [`memory_bytes_max`](crate::Options::memory_bytes_max).
     pub memory_bytes: u64,
-    /// Bytes of the log that some group needs.
+    /// The bytes of the shared log that a group still needs.
     pub live_bytes: u64,
     /// Bytes of the log's files.
     pub log_bytes: u64,

@@ -14,9 +14,10 @@ use crate::action::GroupId;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OpenError {
-    /// The options can't work.
+    /// An option is invalid.
     Options(ConfigError),
-    /// Both copies of the table are damaged at one place, or missing. It has the terms and votes of all groups.
+    /// Both copies of the log's table are missing, or are damaged at the same offset. The table holds the terms and
+    /// votes of all groups.
     #[non_exhaustive]
     TableLost {
         /// The first copy.
@@ -24,7 +25,7 @@ pub enum OpenError {
         /// The first lost byte.
         offset: u64,
     },
-    /// A file is of another node.
+    /// A file belongs to another node.
     #[non_exhaustive]
     Foreign {
         /// The file.
@@ -32,7 +33,7 @@ pub enum OpenError {
         /// What shows that.
         what: String,
     },
-    /// An intact file is of a later version, or has a record that no correct node writes.
+    /// A file is intact, but was written by a later version, or contains a record that no correct node writes.
     #[non_exhaustive]
     Unsupported {
         /// The file.
@@ -40,7 +41,7 @@ pub enum OpenError {
         /// What is not known.
         what: String,
     },
-    /// The disk has refused a read.
+    /// A file can't be read.
     #[non_exhaustive]
     Unreadable {
         /// The file.
@@ -92,7 +93,7 @@ pub enum GroupError {
     Stopped(GroupId, Box<Stop>),
     /// The replica may still be a member of its group.
     StillMember(GroupId),
-    /// The replica has refused.
+    /// The replica refused the request.
     Refused(Refused),
     /// The node already has this number of replicas, which is its [`groups_max`](crate::Options::groups_max).
     TooManyGroups(usize),
@@ -185,16 +186,17 @@ impl fmt::Display for EnterRefusal {
 
 impl core::error::Error for EnterRefusal {}
 
-/// Why one replica has stopped. It stays so until it is restarted or removed, or its node starts again.
+/// Why a replica has stopped. It remains stopped until it is restarted or removed, or until its node restarts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Stop {
-    /// It has stopped itself.
+    /// The replica stopped itself.
     Replica(StopReason),
-    /// Its log or its snapshot is damaged, and it is the only voter. What is left stays on the disk.
+    /// The replica's log or snapshot is damaged, and the group has no other voter to repair it. The remaining data
+    /// stays on the disk.
     SoleVoterDamaged,
-    /// It can't start or read its log, or a job has [failed](crate::Job::fail). The text gives the cause, and says
-    /// what to do next.
+    /// The replica can't start or can't read its log, or one of its jobs has [failed](crate::Job::fail). The text gives
+    /// the cause, and says what to do next.
     Failed(String),
     /// A crash or a failure has interrupted its [forced bootstrap](crate::Groups::force_bootstrap).
     UnfinishedBootstrap,

@@ -65,7 +65,8 @@ pub struct Groups<S: StateMachine> {
 }
 
 impl<S: StateMachine> Groups<S> {
-    /// Names the other nodes. Groups know their members by [`NodeId`] alone: addresses and keys are the host's.
+    /// Sets the list of the other nodes. Groups address their members only by [`NodeId`], so the host must keep the
+    /// addresses and keys.
     pub fn set_peers(&mut self, now: Instant, nodes: &[NodeId]) {
         let node = &mut self.node;
         node.advance(now);
@@ -94,15 +95,18 @@ impl<S: StateMachine> Groups<S> {
         node.reading.plus(at.since(node.now))
     }
 
-    /// The next action. Groups take turns, and a batch comes last, so that it has the writes of all.
+    /// Returns the next action for the host. The groups take turns, and a disk batch is returned last, so that it
+    /// includes the writes of all groups.
     #[must_use]
     pub fn poll_action(&mut self) -> Option<Action<S>> {
         self.poll_action_applying(&mut |_, _| Ok(()))
     }
 
-    /// As [`poll_action`](Groups::poll_action), but commands may be applied within this call, which costs much less than a job for each.
-    /// Use it only for a state machine that is [quick](StateMachine::IS_QUICK), since all groups wait for it. Stores, queries and long
-    /// runs of commands still get jobs.
+    /// Like [`poll_action`](Groups::poll_action), but may apply commands within this call, which is much cheaper than a
+    /// job for each command.
+    ///
+    /// Use it only for a state machine that is [quick](StateMachine::IS_QUICK), because all groups wait while it runs.
+    /// On-disk stores, queries and long runs of commands still use jobs.
     ///
     /// ```
     /// # use raft_core::replica::StateMachine;
@@ -154,10 +158,11 @@ impl<S: StateMachine> Groups<S> {
         self.groups.values().filter(|group| !group.is_removed()).map(|group| group.seat)
     }
 
-    /// A replica, for its getters. It is detached: [`inspect`](Groups::inspect) reaches its state.
+    /// Returns this node's replica of a group, for reading its status. The replica is detached from its state machine,
+    /// so use [`inspect`](Groups::inspect) to access the state.
     ///
     /// # Errors
-    /// It does not run.
+    /// Fails if the replica is not running.
     pub fn replica(&self, group: GroupId) -> Result<&Replica<S>, GroupError> {
         self.node.check_disk()?;
         let group = self.groups.get(&group).ok_or(GroupError::Unknown(group))?;
@@ -170,7 +175,7 @@ impl<S: StateMachine> Groups<S> {
         &self.node.peers.present
     }
 
-    /// What the link to each other node has measured.
+    /// Returns the measurements of the link to each other node.
     pub fn links(&self) -> impl Iterator<Item = (NodeId, LinkFigures)> {
         self.node.peers.figures()
     }

@@ -22,48 +22,54 @@ use self::scope::Scope;
 use crate::action::{GroupId, Seat};
 use crate::log::{Check, Reading, Slot};
 
-/// What a job needs of its host: the directory of the log, and the state machines.
+/// The services that a job needs from the host: access to the log's directory, and the creation and removal of state
+/// machines.
 pub trait Host<S>: Directory {
-    /// Performs an operation on the directory. A file to remove may be missing.
+    /// Performs an operation on the directory. Removing a file that does not exist is not an error.
     ///
     /// # Errors
-    /// The disk has failed. The node stops when it gets the job back.
+    /// An error means that the disk has failed. The node stops when the job is returned to it.
     fn perform(&mut self, op: &DiskOp) -> Result<(), String>;
 
-    /// As [`perform`](Host::perform), for a file that the node can do without, such as a snapshot. Returns false if the disk has no space
-    /// for it; the node then removes the file and tries again later. By default that is an error, so a full disk stops the node.
+    /// Like [`perform`](Host::perform), but for a file that the node can do without, such as a snapshot. Return
+    /// `Ok(false)` if the disk has no space for the file. The node then removes the file and tries again later. The
+    /// default implementation calls `perform`, so a full disk is an error and stops the node.
     ///
     /// # Errors
-    /// The disk has failed in another way.
+    /// Return an error for any disk failure other than a lack of space.
     fn perform_if_space(&mut self, op: &DiskOp) -> Result<bool, String> {
         self.perform(op).map(|()| true)
     }
 
-    /// A read for scrubbing. It should bypass the cache of the operating system, which returns what was written whatever the disk has made
-    /// of it. Return [`ReadFailed::Missing`] for an error of the medium, since other errors count as no damage.
+    /// Reads a part of a file for scrubbing. The read should bypass the operating system's page cache, because cached
+    /// data hides damage on the disk. Return [`ReadFailed::Missing`] for a media error, because other errors are not
+    /// treated as damage.
     ///
     /// # Errors
-    /// As [`Directory::read`], which is the default.
+    /// The same as for [`Directory::read`], which the default implementation calls.
     fn read_from_medium(&self, file: &str, offset: u64, bytes: u64) -> Result<Vec<u8>, ReadFailed> {
         self.read(file, offset, bytes)
     }
 
-    /// The empty state of a replica that starts, or its store. The one from its start before has been dropped.
+    /// Returns the empty state for a starting replica, or opens the replica's store. If the replica has run before, its
+    /// previous state machine has already been dropped.
     ///
     /// # Errors
-    /// That replica stops.
+    /// An error stops only this replica.
     fn open_state(&mut self, seat: &Seat) -> Result<S, StoreError>;
 
-    /// Removes the store of a removed replica durably, if there is one. After a crash it may be called again.
+    /// Durably deletes the store of a removed replica, if the store exists. After a crash, this method may be called
+    /// again for the same replica.
     ///
     /// # Errors
-    /// It is called again at the next removal or start.
+    /// After an error, the node calls this method again at the next removal or start.
     fn remove_state(&mut self, seat: &Seat) -> Result<(), StoreError> {
         let _ = seat;
         Ok(())
     }
 
-    /// Asked between two commands. Say yes after some milliseconds, so that other groups get the thread.
+    /// Returns whether the current job should yield its thread. The job calls this between two commands. Return `true`
+    /// after a few milliseconds, so that other groups get a turn.
     fn is_time_up(&self) -> bool {
         false
     }
@@ -71,15 +77,16 @@ pub trait Host<S>: Directory {
 
 /// Lets [`Groups::poll_action_applying`](crate::Groups::poll_action_applying) call a state machine on the thread of the event loop.
 ///
-/// It gets a group, and a closure that applies a few of its commands. It calls the closure, or declines by not calling it; then the commands
-/// are applied by a [`Job`] as usual. If the closure panics, it may catch that and return the reason, which stops only that replica.
+/// The guard receives a group id, and a closure that applies a few of that group's commands. The guard may decline by
+/// not calling the closure, in which case a [`Job`] applies the commands as usual. If the closure panics, the guard may
+/// catch the panic and return its reason as an error, which stops only that replica.
 pub type Guard<'a> = dyn FnMut(GroupId, &mut dyn FnMut()) -> Result<(), String> + 'a;
 
-/// For a host that gives each kind of job its own threads.
+/// The kind of work that a [`Job`] does. A host can use it to give each kind its own threads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum JobKind {
-    /// It calls only the state machine. A quick one may run in the event loop.
+    /// The job only calls the state machine. If the state machine is quick, the job may run in the event loop.
     Apply,
     /// It reads a part of the log or of a snapshot.
     Read,
@@ -189,13 +196,13 @@ impl<S: StateMachine> Job<S> {
         Job(Box::new(Parts { of, kind, task, bytes, effects: Effects::default() }))
     }
 
-    /// What it does.
+    /// Returns the kind of work that the job does.
     #[must_use]
     pub fn kind(&self) -> JobKind {
         self.0.kind
     }
 
-    /// Its group, unless it is for the log as a whole.
+    /// Returns the job's group, or `None` if the job concerns the shared log as a whole.
     #[must_use]
     pub fn group(&self) -> Option<GroupId> {
         self.0.of.map(|(seat, _)| seat.group)
@@ -227,7 +234,8 @@ impl<S: StateMachine> Job<S> {
         });
     }
 
-    /// The job has panicked, or can't be run. Its replica stops, and no other. Without a group, the node stops.
+    /// Marks the job as failed, because it has panicked or can't be run. Only the job's replica stops. If the job has
+    /// no group, the node stops.
     pub fn fail(&mut self, what: &str) {
         self.0.task = Task::Done(Done::Failed(what.into()));
     }

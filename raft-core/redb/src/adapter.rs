@@ -80,17 +80,20 @@ pub struct Redb<T> {
     length: Option<Arc<AtomicU64>>,
 }
 
-/// A read-only view of a [`Redb`] at one moment. While it exists, redb reuses no freed page, so the file grows.
+/// A read-only view of a [`Redb`] at one point in time. While the view exists, redb cannot reuse freed pages, so the
+/// file grows.
 #[derive(Clone, Debug)]
 pub struct View {
     state: Arc<ReadTransaction>,
 }
 
 impl<T: RedbMachine> Redb<T> {
-    /// Takes a database that is new, or that this adapter has written. Prefer [`Redb::open`] or [`Redb::with_backend`].
+    /// Wraps an open database, which must be new or have been written by this adapter. Prefer [`Redb::open`] or
+    /// [`Redb::with_backend`].
     ///
-    /// The adapter can't reach the backend of such a database. Unless its `set_len` syncs a file that grows, a power loss can leave a
-    /// file at which redb panics. Those two functions prevent that, and open such a file without loss.
+    /// The adapter can't access the storage backend of a database that is already open. Unless the backend's `set_len`
+    /// syncs the file when it grows, a power loss can leave a file on which redb panics. `Redb::open` and
+    /// `Redb::with_backend` prevent that, and can open such a file without losing data.
     #[must_use]
     pub fn new(database: Database, machine: T) -> Redb<T> {
         let transactions = RefCell::new(Transactions::new(database, Catalog::of::<T>()));

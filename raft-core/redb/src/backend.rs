@@ -24,13 +24,14 @@ const UNSYNCED_BYTES_MAX: u64 = 16 << 20;
 const CHECK_CACHE_BYTES: usize = 16 << 20;
 
 impl<T: RedbMachine> Redb<T> {
-    /// Opens the database on a backend of your own, or creates it if the backend is empty. As with [`Redb::open`], a file that grows
-    /// survives a power loss.
+    /// Opens the database on your own storage backend, or creates the database if the backend is empty. Like
+    /// [`Redb::open`], this function protects the file against a power loss while it grows.
     ///
-    /// A power loss during the creation can leave a file that is refused. It has no data yet: remove it.
+    /// A power loss while the database is being created can leave a file that cannot be opened. That file contains no
+    /// data yet, so remove it.
     ///
     /// # Errors
-    /// The backend fails, or has no database of redb, or a damaged one.
+    /// Fails if the backend fails, or if its content is damaged or is not a redb database.
     pub fn with_backend(
         builder: &Builder,
         backend: impl StorageBackend,

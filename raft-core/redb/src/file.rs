@@ -26,15 +26,15 @@ impl<T: RedbMachine> Redb<T> {
     /// only its owner can read a new file.
     ///
     /// # Errors
-    /// The directory does not exist, or the file is in use, can't be read, is damaged or is no database of redb.
+    /// Fails if the directory does not exist, or if the file is in use, unreadable, damaged or not a redb database.
     pub fn open(path: impl AsRef<Path>, machine: T) -> Result<Redb<T>, StoreError> {
         Redb::open_with_cache(path, CACHE_BYTES, machine)
     }
 
-    /// As [`open`](Redb::open), with a cache of so many bytes.
+    /// Like [`open`](Redb::open), but with the given cache size in bytes.
     ///
     /// # Errors
-    /// Those of `open`.
+    /// The same as for `open`.
     pub fn open_with_cache(
         path: impl AsRef<Path>,
         cache_bytes: usize,

@@ -68,18 +68,21 @@ pub trait RedbMachine {
     type Answer;
     /// All tables of the state, in any order. The adapter creates and copies them.
     ///
-    /// Each call finds all of them: one that a call deletes or renames is there again, and empty, at the next. A call that leaves
-    /// another table behind is an error. A table can be added to this list at any time, and removed from it when it is empty.
+    /// Every listed table exists at the start of each call of your state machine. If a call deletes or renames a listed
+    /// table, the next call finds an empty table under that name. It is an error for a call to leave behind a table
+    /// that is not listed. You can add a table to this list at any time, and remove a table once it is empty.
     const TABLES: &'static [&'static dyn StateTable];
-    /// Set this if one call deletes or renames a table, and then gives its name to another one or opens it again, so that no name is
-    /// missing afterwards. The adapter can't see that, and must work around two defects of redb 2.6: wrong checksums, and a panic in
-    /// debug builds.
+    /// Set this to `true` if a single call deletes or renames a table, and then reuses its name, either by renaming
+    /// another table or by opening the table again.
     ///
-    /// Each commit then rewrites the first key of each table; in a debug build, the whole state.
+    /// No table is missing after such a call, so the adapter can't detect the replacement. It needs to know, in order
+    /// to work around two defects of redb 2.6: wrong checksums, and a panic in debug builds. With this setting, each
+    /// commit rewrites the first key of each table. In a debug build, each commit rewrites the entire state.
     const REPLACES_TABLES: bool = false;
     /// Whether the machine needs the [replicated time](raft_core::replica::StateMachine::time). The adapter stores it.
     ///
-    /// To turn it on later, stop all members, and start none of the old program again. In a rolling upgrade their times would differ.
+    /// To turn this on in an existing cluster, stop all members, and restart them only with the new program. In a
+    /// rolling upgrade, the members' replicated times would diverge.
     const KEEPS_TIME: bool = false;
     /// See [`StateMachine::COMMANDS`](raft_core::replica::StateMachine::COMMANDS).
     const COMMANDS: Format<Self::Command> = Format::FIRST;
@@ -97,18 +100,21 @@ pub trait RedbMachine {
     /// Answers a query.
     fn query(&self, state: &ReadTransaction, query: Self::Query) -> Result<Self::Answer, StoreError>;
 
-    /// Expires whatever is due. With [`KEEPS_TIME`](Self::KEEPS_TIME), it is called before each command and at each wake-up.
+    /// Processes timers that are due, such as expired leases. With [`KEEPS_TIME`](Self::KEEPS_TIME), the adapter calls
+    /// it before each command, and at the time that [`wake_at`](Self::wake_at) requests.
     fn advance(&self, _state: &WriteTransaction, _now: Now) -> Result<(), StoreError> {
         Ok(())
     }
 
-    /// When [`advance`](Self::advance) must be called, even if no client writes. It is asked after each batch, and must only read.
+    /// Returns the time at which [`advance`](Self::advance) must be called even if no client writes. The adapter calls
+    /// this method after each batch. It must not modify the tables.
     fn wake_at(&self, _state: &WriteTransaction) -> Result<Option<Time>, StoreError> {
         Ok(None)
     }
 
-    /// See [`StateMachine::digest`](raft_core::replica::StateMachine::digest). It must only read, and little: keep the digest up
-    /// to date in a table.
+    /// See [`StateMachine::digest`](raft_core::replica::StateMachine::digest). This method must not modify the tables,
+    /// and must read only a little data. So maintain the digest incrementally in a table, instead of scanning the
+    /// state.
     fn digest(&self, _state: &WriteTransaction) -> Result<Option<u64>, StoreError> {
         Ok(None)
     }

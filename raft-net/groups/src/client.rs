@@ -12,11 +12,11 @@ use crate::error::CallError;
 use crate::group::Group;
 use crate::states::Machine;
 
-/// Applies each command at most once, and exactly once if its call succeeds. Prefer [`Group::connect`]: its
-/// `raft_net::Client` has more methods, and is the same type that an unsharded `Node` returns.
+/// A basic client of one group, which applies each command at most once, and exactly once if its call succeeds. Prefer
+/// [`Group::connect`]: its `raft_net::Client` has more methods, and is the same type that an unsharded `Node` returns.
 ///
-/// Clones share one session. The first command opens it, and it is closed when the last clone is dropped. A client does not follow a group
-/// that moves away: to try a command at several nodes, use [`Group::propose_in`].
+/// Clones share one session. The first command opens the session, and dropping the last clone closes it. A client stays
+/// on its node even if the group moves to other nodes. To try a command at several nodes, use [`Group::propose_in`].
 pub struct Client<S: Machine>(Arc<Shared<S>>);
 
 struct Shared<S: Machine> {
@@ -46,7 +46,7 @@ impl<S: Machine> Client<S> {
     /// Sends a linearizable query.
     ///
     /// # Errors
-    /// As [`propose`](Client::propose).
+    /// The same as for [`propose`](Client::propose).
     pub async fn query(&self, query: S::Query) -> Result<S::Answer, CallError> {
         self.0.group.query(query, Consistency::Linearizable).await
     }

@@ -20,7 +20,7 @@ pub enum StartError {
     LogMissing {
         /// The directory of the groups.
         directory: PathBuf,
-        /// The file in the root's directory that names their log.
+        /// The file in the root group's directory that records which log belongs to this node.
         marker: PathBuf,
     },
 }
@@ -140,11 +140,11 @@ impl fmt::Display for CallError {
 
 impl std::error::Error for CallError {}
 
-/// Why there is no backup of a group.
+/// Why the backup of a group failed.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum BackupError {
-    /// The replica does not run, or could not learn that its state is the latest.
+    /// The replica is not running, or could not confirm that its state is up to date.
     Call(CallError),
     /// The state can't be read, or the backup can't be written.
     Write(raft_net::BackupError),

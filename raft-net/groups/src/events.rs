@@ -13,7 +13,7 @@ pub(crate) const EVENTS_MAX: usize = 4_096;
 #[derive(Debug)]
 pub struct Events(pub(crate) broadcast::Receiver<(GroupId, Event)>);
 
-/// Why there is no next event.
+/// Why [`Events::next`] could not return an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum EventsError {

@@ -109,7 +109,8 @@ impl<S: Machine> Group<S> {
         connect(Arc::new(self.clone()), self.timeout)
     }
 
-    /// A client with commands and linearizable queries only, whose errors are [`CallError`]s. Prefer [`connect`](Group::connect).
+    /// Returns a basic client, which supports only commands and linearizable queries, and fails with [`CallError`]s.
+    /// Prefer [`connect`](Group::connect).
     #[must_use]
     pub fn client(&self) -> Client<S> {
         Client::new(self.clone())

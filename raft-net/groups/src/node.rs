@@ -312,7 +312,7 @@ impl<S: Machine> GroupNode<S> {
         self.stopped().await;
     }
 
-    /// Waits until the groups and the root have stopped, and returns the reason.
+    /// Waits until the root group and all other groups have stopped on this node, and returns the reason.
     pub async fn stopped(&self) -> StopReason {
         self.0.until_stopped().await
     }

@@ -13,7 +13,8 @@ use crate::error::StartError;
 pub struct Verified {
     /// Each replica, with a description of any damage. Once the node starts, the other voters repair a damaged replica.
     pub replicas: Vec<(Seat, Option<String>)>,
-    /// The damaged segments of the log, each with its first damaged byte. Some may hold nothing that a replica still needs.
+    /// The damaged log segments, each with the offset of its first damaged byte. A damaged segment does not necessarily
+    /// contain data that a replica still needs.
     pub damaged_segments: Vec<(String, u64)>,
 }
 

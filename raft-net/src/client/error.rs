@@ -61,9 +61,9 @@ pub enum ClientError {
     /// Only the client of a multi-Raft group returns this. The client of a removed [`Node`](crate::Node) retries until
     /// its timeout.
     NotMember,
-    /// A member was not added, replaced or removed, or it is not known whether it was.
+    /// A call to add, replace or remove a member failed, or its outcome is unknown.
     Member(MemberError),
-    /// A feed has no next command.
+    /// A feed could not return its next command.
     Feed(FeedError),
     /// The replica has no state for a backup, or that state can't be read. The text says why.
     NoState(String),
@@ -112,7 +112,7 @@ pub enum Retry {
 }
 
 impl ClientError {
-    /// Whether another try can help, and where.
+    /// Returns whether repeating the request can help, and at which member.
     #[must_use]
     pub fn retry(&self) -> Retry {
         match self {

@@ -9,14 +9,16 @@ use raft_core::replica::{Bootstrap, BootstrapError, ReplicaConfig, index_after_l
 use super::*;
 use crate::clock::since_1970;
 
-/// A forced bootstrap that is planned. Nothing has changed before [`perform`](Recover::perform).
+/// A plan for a forced bootstrap, which [`recover`] returns. Nothing changes until you call
+/// [`perform`](Recover::perform).
 #[derive(Debug)]
 pub struct Recover<S> {
     survivor: Survivor,
     bootstrap: Bootstrap<S>,
 }
 
-/// The same type as [`Recover`], under a name that can't be mistaken for a normal start.
+/// An alias of [`Recover`]. Its name makes clear that this is disaster recovery, and not the crash recovery of a normal
+/// start.
 pub type ForcedBootstrapPlan<S> = Recover<S>;
 
 /// Plans a forced bootstrap, which makes this directory's member the only voter. **It can lose acknowledged writes.**
@@ -119,7 +121,8 @@ pub fn recover<S: StateMachine>(config: &NodeConfig, state: S) -> Result<Recover
 }
 
 impl<S: StateMachine> Recover<S> {
-    /// What is kept, and what may be lost. Show it to somebody who can decide.
+    /// Describes the data that the bootstrap keeps, and the data that may be lost. Show this report to an operator
+    /// before you perform the bootstrap.
     pub fn report(&self) -> &FoundedAnew {
         self.bootstrap.report()
     }
@@ -151,7 +154,8 @@ impl<S: StateMachine> Recover<S> {
 /// A plan for a forced bootstrap without a state machine, which [`found_anew`] returns. Nothing changes until you call
 /// [`perform`](FoundAnew::perform).
 pub struct FoundAnew {
-    /// What is kept, and what may be lost. Show it to somebody who can decide. It does not count what only a store has.
+    /// Describes the data that the bootstrap keeps, and the data that may be lost. Show this report to an operator
+    /// before you perform the bootstrap. It does not count data that exists only in an on-disk store.
     pub report: FoundedAnew,
     survivor: Survivor,
     repairs: Vec<DiskOp>,
@@ -191,10 +195,11 @@ pub(crate) fn found_anew_with(
 }
 
 impl FoundAnew {
-    /// Founds the cluster anew. **The indexes of lost entries are used again.** After an error or a crash, begin again.
+    /// Performs the forced bootstrap. **The new log reuses the indexes of lost entries.** After an error or a crash,
+    /// begin again with [`found_anew`].
     ///
     /// # Errors
-    /// The disk failed.
+    /// Fails if a disk operation fails.
     pub fn perform(mut self) -> Result<(), DirectoryError> {
         self.survivor.keep_keys(&self.report.before)?;
         [&self.repairs, &self.report.ops]
@@ -203,11 +208,15 @@ impl FoundAnew {
             .map_err(|what| refused(&self.survivor.directory, BootstrapError::Disk(what)))
     }
 
-    /// As [`Recover::perform`] without lost time, and the log goes on after `ahead`. `state` is the empty state or has the member's
-    /// store, and `config` has the limits of the sessions.
+    /// Performs the forced bootstrap like [`Recover::perform`] with a `lost_time` of zero, but continues the log after
+    /// the index `ahead`.
+    ///
+    /// `state` is the empty state, or a state machine that has opened this member's store. `config` supplies the
+    /// session limits.
     ///
     /// # Errors
-    /// The disk failed, or the log can't be applied; or `ahead` is not after the log, or is near 2^62 or above.
+    /// Fails if a disk operation fails, or if the log can't be applied. Also fails if `ahead` is not beyond the end of
+    /// the log, or is close to or above 2^62.
     pub fn perform_ahead<S: StateMachine>(
         self,
         state: S,

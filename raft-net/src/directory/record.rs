@@ -17,36 +17,39 @@ const MEMBERS_MAX: usize = 64;
 const KEY_TITLE: &str = "raft-net private key, version 1";
 const MEMBERS_TITLE: &str = "raft-net members, version 1";
 
-/// The public data of a member: a line of text.
+/// A member's public identity, key and address. It converts to and from one line of text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberRecord {
-    /// Its number and its directory's incarnation.
+    /// The node id, and the incarnation of the member's data directory.
     pub member: Member,
     /// Its public key.
     pub public: PublicKey,
-    /// Its address, if the record has one. Otherwise the settings of each node have it.
+    /// The member's address. If this is `None`, each node takes the address from its own settings.
     pub address: Option<SocketAddr>,
 }
 
-/// The members of a cluster when a data directory was made. The founding members of a cluster all get the same record. A member that
-/// joins later gets one with the members of that time and itself. Its text is the file `members`.
+/// The members of a cluster at the time when a data directory was created.
+///
+/// All initial members of a cluster get the same record. A member that joins later gets a record that lists itself and
+/// the members at that time. The record is stored as text in the directory's file `members`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FoundingRecord {
     /// The cluster.
     pub cluster: ClusterId,
     /// Its epoch.
     pub epoch: Epoch,
-    /// The feature level with which it begins: the latest one of the version that wrote this record.
+    /// The cluster's initial feature level, which is the latest level known to the release that wrote this record.
     pub feature_level: FeatureLevel,
-    /// Its members. The founding ones are all voters.
+    /// The members. In the record of a new cluster, all of them are voters.
     pub members: Vec<MemberRecord>,
 }
 
 impl FoundingRecord {
-    /// A record of a new cluster with a random number.
+    /// Creates the record of a new cluster with these members and a random cluster id.
     ///
     /// # Errors
-    /// The operating system has no random numbers, or the list of members is wrong.
+    /// Fails if the operating system cannot supply random numbers, if the list is empty or too long, or if two members
+    /// have the same id or key.
     pub fn new(members: Vec<MemberRecord>) -> Result<FoundingRecord, String> {
         let cluster = ClusterId(getrandom::u64().map_err(|error| error.to_string())?);
         let record =

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use raft_core::journal::DiskOp;
 
-/// For tests: makes the disk of a running node slow, or makes it fail. Clones share their switches. By default there are no
-/// faults.
+/// Injects disk delays and disk failures into a running node, for tests. All clones control the same faults. By
+/// default, no fault is active.
 ///
 /// # Example
 /// ```
@@ -42,44 +42,46 @@ struct Switches {
 }
 
 impl Faults {
-    /// Makes the next sync fail.
+    /// Makes every sync fail from now on.
     pub fn fail_syncs(&self) {
         self.0.fail_syncs.store(true, Ordering::SeqCst);
     }
 
-    /// Makes the next write or removal fail.
+    /// Makes every write and every file removal fail from now on.
     pub fn fail_writes(&self) {
         self.0.fail_writes.store(true, Ordering::SeqCst);
     }
 
-    /// Makes the next creation of a segment or snapshot file fail.
+    /// Makes every creation of a segment or snapshot file fail from now on.
     pub fn fail_creations(&self) {
         self.0.fail_creations.store(true, Ordering::SeqCst);
     }
 
-    /// Makes the operation with this number fail, counted from 1: the disk is full, or else it has an error.
+    /// Makes the disk operation with this sequence number fail, counting from 1. The operation reports a full disk if
+    /// `is_full` is set, and a generic I/O error otherwise.
     pub fn fail_at(&self, number: u64, is_full: bool) {
         self.0.is_full.store(is_full, Ordering::SeqCst);
         self.0.fails_at.store(number, Ordering::SeqCst);
     }
 
-    /// Sets whether the disk is full for received snapshots. Other files have room.
+    /// Sets whether creating the file for an incoming snapshot fails with a full disk. Other files are not affected.
     pub fn no_room_for_snapshots(&self, is_full: bool) {
         self.0.no_room.store(is_full, Ordering::SeqCst);
     }
 
-    /// How often a received snapshot had no room.
+    /// Returns how often [`no_room_for_snapshots`](Faults::no_room_for_snapshots) has rejected an incoming snapshot.
     #[must_use]
     pub fn refusals(&self) -> u64 {
         self.0.refused.load(Ordering::SeqCst)
     }
 
-    /// Makes the creation of a file for a received snapshot hang, until this is called with `false`. Other operations go on.
+    /// Makes the creation of the file for an incoming snapshot hang, until you call this again with `false`. Other disk
+    /// operations continue.
     pub fn hang_incoming_snapshots(&self, hangs: bool) {
         self.0.hangs.store(hangs, Ordering::SeqCst);
     }
 
-    /// Makes each sync take longer by this span.
+    /// Adds this delay to each sync.
     pub fn delay_syncs(&self, span: Duration) {
         self.0.sync_delay_us.store(crate::clock::micros(span), Ordering::SeqCst);
     }
@@ -90,7 +92,8 @@ impl Faults {
         self.0.failed.load(Ordering::SeqCst)
     }
 
-    /// How many operations were tried after the first failure, unless a snapshot had no room. A correct node tries none.
+    /// Returns how many disk operations were attempted after the first injected failure. A correct node attempts none.
+    /// A full disk while writing a snapshot does not count as such a failure.
     #[must_use]
     pub fn tried_after_failure(&self) -> u64 {
         self.0.after_failure.load(Ordering::SeqCst)

@@ -8,9 +8,10 @@ use raft_core::{Boot, ClusterId, Epoch, Member, Span};
 use super::SEAL_BYTES;
 use super::keys::{ClusterSecrets, PrivateKey, PublicKey};
 
-/// The most peers of one member: the core joins messages for so many.
+/// The maximum number of peers of one member. It is the number of senders whose fragmented messages the core can
+/// reassemble at a time.
 pub const PEERS_MAX: usize = raft_core::wire::JOINING_PEERS_MAX;
-/// The least value of `datagram_bytes_max`: the smallest limit of the core, and the bytes that sealing adds.
+/// The minimum value of `datagram_bytes_max`: the core's minimum datagram size plus the encryption overhead.
 pub const DATAGRAM_BYTES_MIN: usize = raft_core::wire::DATAGRAM_BYTES_MIN + SEAL_BYTES;
 /// The greatest value of `datagram_bytes_max`: the limit of UDP.
 pub const DATAGRAM_BYTES_LIMIT: usize = 65_507;
@@ -22,7 +23,8 @@ pub struct Peer {
     pub member: Member,
     /// Its static public key. The private half proves that a datagram comes from this member.
     pub public: PublicKey,
-    /// Its address at the start; `0.0.0.0:0` if only the peer can call. Later the source address of its datagrams is used.
+    /// The peer's initial address, or `0.0.0.0:0` if the peer must connect first. Once its datagrams arrive, their
+    /// source address is used instead.
     pub address: SocketAddr,
 }
 
@@ -140,7 +142,7 @@ impl SecureConfig {
     }
 }
 
-/// Why there can be no sessions with these settings, or on this machine.
+/// Why sessions cannot be set up with these settings, or on this machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SecureError {
     /// A number is out of its range.
@@ -163,7 +165,7 @@ pub enum SecureError {
     SharedKey(Member, Member),
     /// A public key does not belong to any private key.
     WeakKey(Member),
-    /// The operating system has no random numbers.
+    /// The operating system cannot supply random numbers.
     NoRandomness,
     /// Noise could not begin a handshake.
     Noise(String),

@@ -15,10 +15,10 @@ pub struct Connection {
     pub address: SocketAddr,
     /// Whether there is a session.
     pub state: ConnectionState,
-    /// Handshakes that this member has begun since one was last completed. Above a few, the peer does not answer, even if there is still
-    /// a session.
+    /// The number of handshakes that this member has started since the last completed handshake. A value above a few
+    /// means that the peer is not answering, even if a session still exists.
     pub attempts: u32,
-    /// Counters since the peer entered the table.
+    /// The traffic counters since the peer was added to the peer table.
     pub traffic: Traffic,
 }
 

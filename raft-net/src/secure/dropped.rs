@@ -28,16 +28,16 @@ macro_rules! reasons {
 reasons! {
     /// Shorter than the shortest datagram of its kind.
     TooShort = "too_short",
-    /// It belongs to another protocol, or to another version of this one.
+    /// The datagram belongs to another protocol, or to another version of this protocol.
     NotOurs = "not_ours",
-    /// It has a length or reserved bytes that no member sends.
+    /// The datagram's length or reserved bytes are invalid.
     Malformed = "malformed",
-    /// A handshake with a wrong mac. It comes from a stranger, from another cluster or epoch, or from a member with an old
-    /// secret; or it is for another member, or damaged.
+    /// A handshake has an invalid MAC. Its sender is not a member, belongs to another cluster or epoch, or uses an old
+    /// secret. Alternatively, the handshake is meant for another member, or was corrupted.
     BadMac = "bad_mac",
     /// Too many handshakes arrived at once.
     RateLimited = "rate_limited",
-    /// The mac of a handshake is right, but Noise refuses its content.
+    /// A handshake has a valid MAC, but Noise rejects its content.
     BadHandshake = "bad_handshake",
     /// A handshake with a key that belongs to no peer, or to a removed one.
     UnknownKey = "unknown_key",
@@ -47,13 +47,13 @@ reasons! {
     OldBoot = "old_boot",
     /// A handshake that is not newer than an earlier one.
     HandshakeReplayed = "handshake_replayed",
-    /// Its session or handshake does not exist here, or not any more.
+    /// The datagram refers to a session or handshake that this member does not have, or no longer has.
     WrongSession = "wrong_session",
-    /// Its counter was accepted before.
+    /// A datagram with the same counter was already accepted.
     Replayed = "replayed",
     /// Its counter is below the replay window, or above the limit of a session.
     TooOld = "too_old",
-    /// Its tag is wrong: it is forged, or was damaged on its way.
+    /// The datagram's authentication tag is invalid, so it was forged or corrupted in transit.
     BadTag = "bad_tag",
 }
 

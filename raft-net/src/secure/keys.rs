@@ -87,7 +87,7 @@ impl PrivateKey {
         PrivateKey(bytes)
     }
 
-    /// The public key that belongs to it.
+    /// Returns the public key that corresponds to this private key.
     #[must_use]
     pub fn public(&self) -> PublicKey {
         PublicKey(public_of(&self.0))
@@ -139,8 +139,8 @@ impl ClusterSecret {
         random_bytes().map(ClusterSecret)
     }
 
-    /// No secret, for a cluster on another [transport](crate::transport) than Noise. No data directory keeps it, and no node starts with
-    /// it on Noise.
+    /// Returns a placeholder for a cluster that uses a [transport](crate::transport) other than Noise, and so needs no
+    /// secret. The placeholder is never stored in a data directory, and a node refuses to start with it on Noise.
     #[must_use]
     pub const fn none() -> ClusterSecret {
         ClusterSecret(*b"raft-net: this is not any secret")
@@ -227,19 +227,19 @@ fn to_text(word: &str, bytes: &[u8; KEY_BYTES]) -> String {
 /// Why the text of a key can't be read. The error does not contain the text, since that may be a secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyError {
-    /// It does not begin with the word for the expected kind of key.
+    /// The text does not begin with the prefix for the expected kind of key.
     WrongKind {
         /// `public`, `private` or `secret`.
         expected: &'static str,
     },
     /// It is too short or too long.
     WrongLength {
-        /// Hex digits expected after the word.
+        /// The expected number of hex digits after the prefix.
         expected: usize,
         /// Digits found.
         found: usize,
     },
-    /// The character at this place after the word is not a hex digit.
+    /// The character at this position after the prefix is not a hex digit.
     NotHex(usize),
     /// The checksum is wrong, so a digit is wrong.
     BadChecksum,

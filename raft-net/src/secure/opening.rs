@@ -9,10 +9,11 @@ use super::dropped::Dropped;
 use super::{Received, Secure};
 
 impl Secure {
-    /// Opens a datagram. Returns its payload, or `None` if it has none and only serves the session.
+    /// Authenticates and decrypts an incoming datagram. Returns its payload, or `None` if the datagram only serves to
+    /// set up or maintain the session.
     ///
     /// # Errors
-    /// Why the datagram was dropped. It is counted, and its sender gets no answer.
+    /// Returns the reason why the datagram was dropped. The drop is counted, and the sender gets no answer.
     pub fn handle_datagram(
         &mut self,
         now: Instant,

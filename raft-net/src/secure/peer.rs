@@ -53,7 +53,7 @@ pub(crate) struct PeerState {
     pub(crate) traffic: Traffic,
 }
 
-/// Counters of a peer since it entered the table.
+/// The traffic counters of a peer, since it was added to the peer table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Traffic {
     /// Handshakes completed.

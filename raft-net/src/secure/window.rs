@@ -2,8 +2,8 @@
 
 use super::dropped::Dropped;
 
-/// How far a counter may be below the greatest one and still be accepted. A leader sends a follower that is behind bursts of a
-/// few hundred datagrams.
+/// The size of the replay window: how far a datagram's counter may be below the highest accepted counter and still be
+/// accepted. For comparison, a leader sends bursts of a few hundred datagrams to a lagging follower.
 pub const WINDOW_COUNTERS: u64 = 2_048;
 
 const WORD_BITS: u64 = 64;

@@ -11,7 +11,8 @@ use crate::secure::WentBack;
 const PAYLOADS_MAX: usize = 512;
 const BYTES_MAX: usize = 512 << 10;
 
-/// Payloads with their authenticated senders, on their way from an [`Endpoint`](super::Endpoint) to its node.
+/// A buffer in which an [`Endpoint`](super::Endpoint) passes received payloads and their authenticated senders to its
+/// node.
 #[derive(Debug, Default)]
 pub struct Inbox {
     /// The sender of each payload, its boot if the transport knows it, and the payload's place in `bytes`.
@@ -23,12 +24,14 @@ pub struct Inbox {
 }
 
 impl Inbox {
-    /// Adds a payload. The transport has proof that `from` sent it; the content of the payload is no proof.
+    /// Adds a payload. The transport must have authenticated `from` as the sender, without relying on the payload's
+    /// content.
     pub fn push(&mut self, from: Member, payload: &[u8]) {
         self.push_of_boot(from, None, payload);
     }
 
-    /// Whether there is enough for one round. A full inbox still takes payloads.
+    /// Returns whether the inbox holds enough payloads for one round of the event loop. The limit is soft: a full inbox
+    /// still accepts payloads.
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.payloads.len() >= PAYLOADS_MAX || self.bytes.len() >= BYTES_MAX
@@ -40,13 +43,15 @@ impl Inbox {
         self.payloads.is_empty()
     }
 
-    /// Reports an error that may pass. The node counts it, logs the first of a series, and polls again after a millisecond.
+    /// Reports a transient error. The node counts the error, logs it if it is the first of a series, and polls again
+    /// after a millisecond.
     pub fn note_error(&mut self, error: io::Error) {
         self.error = Some(error);
     }
 
-    /// Reports a sign that the process of a peer has ended, such as a refused connection. If that is the leader, and it answers no ping
-    /// either, it is replaced without an election timeout. So the sign needs no proof.
+    /// Reports a hint that a peer's process has ended, such as a refused connection. If that peer is the leader and
+    /// also fails to answer pings, an election begins without waiting for the election timeout. Because the pings
+    /// verify the hint, it need not be authenticated.
     pub fn note_gone(&mut self, peer: Member) {
         if !self.gone.contains(&peer) {
             self.gone.push(peer);

@@ -26,8 +26,8 @@ const BURST_MAX: usize = 256;
 /// The pause after a full burst, so that receivers can keep up.
 const PAUSE: Span = Span::from_millis(1);
 
-/// UDP with Noise sessions, the transport of [`Node::start`](crate::Node::start). It has its keys from the data directory, and
-/// its settings from the [`NodeConfig`](crate::NodeConfig).
+/// The default transport, which [`Node::start`](crate::Node::start) uses: UDP with Noise encryption. It takes its keys
+/// from the data directory, and its settings from the [`NodeConfig`](crate::NodeConfig).
 #[derive(Clone, Copy, Debug, Default)]
 #[non_exhaustive]
 pub struct Noise;

@@ -2,14 +2,14 @@
 //!
 //! # Certificates
 //!
-//! Each member has a certificate from an authority of yours, for the DNS name that [`name`] returns. The name has the member's
-//! incarnation, its number and its cluster, and is never looked up. The certificate must allow both server and client
-//! authentication. A node talks to the holder of such a certificate only while that member is one of its peers.
+//! Each member needs a certificate from your own certificate authority, for the DNS name that [`name`] returns. The
+//! name contains the member's incarnation, node id and cluster id, and is never resolved. The certificate must allow
+//! both server and client authentication. A node communicates with the holder of such a certificate only while that
+//! member is one of its peers.
 //!
-//! Create the data directory before you issue the certificate, because the directory determines the incarnation. A
-//! wildcard in place of the first label gives one certificate for all incarnations of a node. Its holder can then pose
-//! as each later member with that number: a replacement needs no new certificate, but the old machine can still use its
-//! copy.
+//! Create the data directory before you issue the certificate, because the directory determines the incarnation. With a
+//! wildcard in place of the first label, one certificate covers all incarnations of a node. A replacement member then
+//! needs no new certificate, but the old machine can use its copy to impersonate any later member with that node id.
 //!
 //! The certificate of a removed or replaced member stops working ten seconds later. The exception is a member that a forced
 //! bootstrap has left behind: it remains a peer, so that it can learn that its epoch is over.
@@ -25,8 +25,9 @@
 //!
 //! # Connections
 //!
-//! A node calls each peer with which it has no connection, and a connection carries payloads in both directions. One that is
-//! silent for two seconds is replaced. Handshakes have a thread of their own, and five seconds each.
+//! A node connects to each peer with which it has no connection, and a connection carries payloads in both directions.
+//! A connection that is silent for two seconds is replaced. Handshakes run on a separate thread, and time out after
+//! five seconds.
 //!
 //! | what | at most | beyond that |
 //! |---|---|---|
@@ -54,9 +55,10 @@
 //!
 //! # Bytes
 //!
-//! The protocol's name in ALPN is `raft-net/1`. After the handshake the caller sends its greeting: node number, incarnation and
-//! boot, 8 bytes each. If the other side accepts it, it answers with its own. Then both send frames: a length in 4 bytes, and a
-//! payload of that length. An empty frame is a keepalive. All numbers are little-endian.
+//! The ALPN protocol name is `raft-net/1`. After the TLS handshake, the connecting node sends a greeting: its node id,
+//! incarnation and boot number, 8 bytes each. If the other node accepts the greeting, it answers with its own. Both
+//! nodes then send frames, each of which is a 4-byte length followed by a payload of that length. An empty frame is a
+//! keepalive. All numbers are little-endian.
 //!
 //! # Example
 //! ```no_run
@@ -112,7 +114,7 @@ pub fn name(cluster: ClusterId, member: Member) -> String {
     format!("x{:016x}.n{}.c{:016x}.raft.internal", member.incarnation.0, member.id.0, cluster.0)
 }
 
-/// The transport, with the credentials of one member. The [module](self) describes it.
+/// The TLS transport, with the credentials of one member. The [module](self) describes it.
 #[derive(Clone)]
 pub struct Tls {
     shared: Arc<Mutex<Shared>>,
@@ -140,19 +142,21 @@ impl Holder {
 impl Tls {
     /// Reads and checks the credentials of a member.
     ///
-    /// - `authority` has the certificates of all authorities to trust. Those of the system are not used.
-    /// - `certificate` has the member's certificate, and after it those of any intermediate authorities.
-    /// - `key` has its private key, not encrypted: ECDSA on P-256 or P-384, Ed25519, or RSA.
+    /// - `authority` contains the certificates of all authorities to trust. The system's trust store is not used.
+    /// - `certificate` contains the member's certificate, followed by any intermediate certificates.
+    /// - `key` contains the member's unencrypted private key: ECDSA on P-256 or P-384, Ed25519, or RSA.
     ///
     /// # Errors
-    /// One of them can't be read, the key is not that of the certificate, or the authority does not vouch for the certificate now.
+    /// Fails if an argument can't be parsed, if the key does not match the certificate, or if the certificate is not
+    /// currently valid under the trusted authorities.
     pub fn new(authority: &Pem, certificate: &Pem, key: &Pem) -> Result<Tls, TlsError> {
         let credentials = Arc::new(Credentials::new(authority, certificate, key)?);
         Ok(Tls { shared: Arc::new(Mutex::new(Shared { credentials, holders: Vec::new() })) })
     }
 
-    /// Replaces the credentials of this value and its clones, also while a node runs on one. Each later handshake uses the new ones. Open
-    /// connections stay, also those with a peer whose authority is no longer trusted.
+    /// Replaces the credentials of this transport and all its clones, even while a node is running on one of them.
+    /// Later handshakes use the new credentials. Existing connections stay open, even if the peer's authority is no
+    /// longer trusted.
     ///
     /// To change the certificate authority, complete each of these steps on all members before you begin the next:
     ///
@@ -161,7 +165,8 @@ impl Tls {
     /// 3. Trust only the new authority.
     ///
     /// # Errors
-    /// As [`new`](Tls::new), or the certificate does not have the name of the running member. The old credentials stay then.
+    /// Returns the errors of [`new`](Tls::new), and also fails if the certificate lacks the name of the running member.
+    /// After an error, the old credentials remain in use.
     pub fn renew(&self, authority: &Pem, certificate: &Pem, key: &Pem) -> Result<(), TlsError> {
         let credentials = Credentials::new(authority, certificate, key)?;
         let mut shared = self.shared();
@@ -201,7 +206,8 @@ impl fmt::Debug for Tls {
     }
 }
 
-/// Credentials can't be used. The text says which, why, and what to do. It never quotes them.
+/// The TLS credentials can't be used. The message says which credential is at fault, why, and what to do. It never
+/// includes the credentials' content.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsError {
     /// The name of the [`Pem`].

@@ -14,7 +14,8 @@ use crate::error::GroupError;
 use crate::job::Inspection;
 use crate::memory::Use;
 
-/// Each call fails with a [`GroupError`] if the replica does not run. Each ticket ends in one [`Reply`](crate::Action::Reply).
+/// Each of the following calls fails with a [`GroupError`] if the replica is not running. Each ticket that they return
+/// ends in one [`Reply`](crate::Action::Reply).
 impl<S: StateMachine> Groups<S> {
     /// See [`Replica::propose`]. If the node's memory is full, or the group has used up its share of the log, the reply is [`Limit::UncommittedBytes`].
     pub fn propose(
@@ -90,8 +91,9 @@ impl<S: StateMachine> Groups<S> {
         self.call(now, group, |replica, _| replica.take_snapshot())
     }
 
-    /// Calls `inspect` in a job, between two batches of commands: for a stale read, a backup, or the sync of a store. It wakes no group. If the
-    /// replica ends before, `inspect` is dropped.
+    /// Runs the closure `inspect` in a job, between two batches of commands. Use it for a stale read, a backup, or to
+    /// sync a store. The call does not wake an idle group. If the replica stops before the job runs, the closure is
+    /// dropped without being called.
     pub fn inspect(
         &mut self,
         now: Instant,

@@ -116,8 +116,9 @@ impl<S: StateMachine> Groups<S> {
         Ok(())
     }
 
-    /// Ends the open call of [`enter`](Groups::enter) with [`EnterRefusal::Cancelled`], and asks the leader to undo its change. If the
-    /// replica has already caught up, it may still become a voter. Without an open call, nothing happens.
+    /// Ends the pending call of [`enter`](Groups::enter) with [`EnterRefusal::Cancelled`], and asks the leader to undo
+    /// the membership change. If the replica has already caught up, it may still become a voter. If no call is pending,
+    /// nothing happens.
     ///
     /// # Errors
     /// [`GroupError::Unknown`].

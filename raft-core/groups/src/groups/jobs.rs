@@ -17,10 +17,10 @@ use crate::log::Reading;
 use crate::memory::Use;
 
 impl<S: StateMachine> Groups<S> {
-    /// Takes a job back. One that was not run has failed.
+    /// Accepts a job back from the host. A job that was not run counts as failed.
     ///
     /// # Panics
-    /// If it is of another node, or of an earlier start of this one.
+    /// Panics if the job belongs to another node, or was created before this node restarted.
     pub fn handle_job(&mut self, now: Instant, job: Job<S>) {
         self.node.advance(now);
         let kind = job.kind();

@@ -54,21 +54,25 @@ impl<S: StateMachine> Groups<S> {
         self.create(now, group, tag, Some(level)).map(|()| group)
     }
 
-    /// Sets the feature level for the groups of this node, until it restarts. All nodes must know that level.
+    /// Sets the feature level for this node's groups, until the node restarts. All nodes must support that level.
     ///
-    /// New groups are founded at this level. An existing group that this node leads is raised to it while the group is awake and all its
-    /// members answer; the change ends in an [`Event::ChangeEnded`]. The level of a group is never lowered. Without this call, groups
-    /// keep their levels, and a new one gets the latest level that this node and all peers heard since its start know.
+    /// New groups are created at this level. An existing group that this node leads is raised to this level while the
+    /// group is awake and all its members respond. That change ends in an [`Event::ChangeEnded`]. A group's level is
+    /// never lowered.
+    ///
+    /// Without this call, existing groups keep their levels. A new group then gets the highest level that is supported
+    /// by this node and by every peer that it has heard from since it started.
     pub fn set_feature_level(&mut self, level: FeatureLevel) {
         let known = self.node.options.replica.raft.feature_level;
         self.node.feature_level = Some(level.clamp(FeatureLevel::LINKS, known));
     }
 
-    /// Makes an empty replica of a group that other nodes have. [`Event::Started`] names it. It becomes a member by
-    /// [`enter`](Groups::enter), or by [`change_membership`](Groups::change_membership) at the leader.
+    /// Creates an empty replica of a group that exists on other nodes. [`Event::Started`] reports the replica's
+    /// identity. To make the replica a member, call [`enter`](Groups::enter), or call
+    /// [`change_membership`](Groups::change_membership) at the leader.
     ///
     /// # Errors
-    /// [`GroupError::Exists`], [`GroupError::Removing`], or as [`found`](Groups::found).
+    /// [`GroupError::Exists`], [`GroupError::Removing`], and the errors of [`found`](Groups::found).
     pub fn join(&mut self, now: Instant, group: GroupId, tag: u64) -> Result<(), GroupError> {
         // Otherwise the host would take the end of the last replica for that of the new one.
         let is_removal =
@@ -112,11 +116,12 @@ impl<S: StateMachine> Groups<S> {
     /// [`Event::Removed`].
     ///
     /// A replica that was removed from the membership during a partition reports [`Event::Left`] only after it wakes,
-    /// which this call makes it do. A replica that abstains, or that knows none of the current members, never does, and
-    /// needs [`force_remove`](Groups::force_remove).
+    /// so this call wakes it. A replica that abstains, or that knows none of the current members, never learns of its
+    /// removal, and needs [`force_remove`](Groups::force_remove).
     ///
     /// # Errors
-    /// [`GroupError::StillMember`], or the replica does not run, and so can't tell.
+    /// Returns [`GroupError::StillMember`] if the replica has not learned that it has left. Also fails if the replica
+    /// is not running, because it then cannot tell whether it is a member.
     pub fn remove(&mut self, now: Instant, group: GroupId) -> Result<(), GroupError> {
         match self.call(now, group, |replica, _| replica.raft().is_outside()) {
             Ok(true) | Err(GroupError::Removing(_)) => self.force_remove(now, group),
@@ -154,7 +159,8 @@ impl<S: StateMachine> Groups<S> {
         Ok(())
     }
 
-    /// An operation of a batch has failed. From here on the node sends and writes nothing; open requests still get their replies.
+    /// Reports that an operation of a disk batch has failed. From then on, the node sends and writes nothing. Pending
+    /// requests still get their replies.
     pub fn handle_disk_failed(&mut self, now: Instant) {
         let node = &mut self.node;
         node.advance(now);

@@ -21,10 +21,11 @@ use crate::turns::Turns;
 const SETTLE_HEARTBEATS: u64 = 2;
 
 impl<S: StateMachine> Groups<S> {
-    /// Takes a datagram. The transport has proof of its sender.
+    /// Processes an incoming datagram. The transport must have authenticated `from` as its sender.
     ///
     /// # Errors
-    /// The datagram, or a message that it completes, is invalid and already discarded. Count the error and go on.
+    /// Fails if the datagram, or a message that it completes, is invalid. The invalid data has been discarded, so count
+    /// the error and continue.
     pub fn handle_datagram(&mut self, now: Instant, from: NodeId, datagram: &[u8]) -> Result<(), WireError> {
         let now = self.node.advance(now);
         if self.node.has_failed {

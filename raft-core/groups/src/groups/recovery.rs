@@ -30,15 +30,16 @@ pub struct Recovery {
     found: Recovered,
 }
 
-/// The same type as [`Recovery`], under a name that can't be mistaken for disaster recovery. Every normal start runs it, and it
-/// changes neither the membership of a group nor any intact entry.
+/// An alias of [`Recovery`]. Its name makes clear that this is ordinary crash recovery, and not disaster recovery. It
+/// runs at every normal start, and changes neither the membership of a group nor any intact entry.
 pub type CrashRecovery = Recovery;
 
 impl Recovery {
-    /// Reads the directory of a node, and changes nothing. An empty one becomes that of `owner`.
+    /// Reads a node's data directory without changing it. An empty directory is assigned to `owner`.
     ///
-    /// Any directory of the same node id opens, whatever its incarnation, because each replica has an identity of its own. A host that must
-    /// tell such directories apart compares [`owner`](Recovery::owner) with the one that it has recorded.
+    /// The call accepts any directory with the same node id, regardless of its incarnation, because each replica has
+    /// its own identity. If the host must distinguish such directories, it should record the [`owner`](Recovery::owner)
+    /// and compare it at each start.
     ///
     /// # Errors
     /// An [`OpenError`]. Damage to the log or to a snapshot is not an error: the affected groups get [`Event::Damaged`].
@@ -62,20 +63,22 @@ impl Recovery {
         self.found.is_new
     }
 
-    /// The operations to perform, in order. They have five syncs at most, and a new recovery can follow a crash at any point.
+    /// Returns the disk operations that the host must perform, in order. They include at most five syncs. After a crash
+    /// at any point, it is safe to start a new recovery.
     #[must_use]
     pub fn ops(&self) -> &[DiskOp] {
         &self.found.ops
     }
 
-    /// The damaged segments, each with its first damaged byte. Tell the operator, even if no group was hit.
+    /// Returns the damaged log segments, each with the offset of its first damaged byte. Report them to the operator,
+    /// even if no group is affected.
     #[must_use]
     pub fn damage(&self) -> &[(String, u64)] {
         &self.found.damage
     }
 
-    /// Checks all snapshots too, and returns each replica with its damage, if it has any. It changes nothing, so it serves to verify the
-    /// directory of a node that does not run. Stores are not checked.
+    /// Checks all snapshots in addition to the log, and returns each replica with a description of any damage. The call
+    /// changes nothing, so you can use it to verify the directory of a stopped node. Stores are not checked.
     #[must_use]
     pub fn verify(mut self, directory: &dyn Directory) -> Vec<(Seat, Option<String>)> {
         let (log, mut cursor, mut snapshots) = (&mut self.found.log, Cursor::Snapshot(0), BTreeMap::new());
@@ -92,7 +95,8 @@ impl Recovery {
         seats.collect()
     }
 
-    /// Call it once all operations have succeeded. The replicas then start a few at a time.
+    /// Completes the recovery, and returns the node's replicas, which then start a few at a time. Call it once all
+    /// [operations](Recovery::ops) have succeeded.
     ///
     /// **`seed` must be a new random number at each start.** The identities of new groups and replicas are drawn from it.
     #[must_use]

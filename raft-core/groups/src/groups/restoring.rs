@@ -34,14 +34,16 @@ pub(super) enum Restoring {
 }
 
 impl<S: StateMachine> Groups<S> {
-    /// Founds a new group from a backup of a group or of a single cluster, with this node as its only voter. `time_of_day` is the time since
-    /// 1970. No index or session of the old group is used again, and the replicated time advances by the age of the backup.
+    /// Creates a new group from a backup of a group or of a single cluster, with this node as its only voter.
+    /// `time_of_day` is the time since 1970. The new group reuses no log index or session id of the old group, and its
+    /// replicated time advances by the age of the backup.
     ///
-    /// A job reads the backup once. The call ends in [`Event::Started`](crate::Event::Started). If the backup can't be used, it ends in
-    /// [`Event::Stopped`](crate::Event::Stopped), and the replica is removed. It is also removed after a crash that comes before either.
+    /// A job reads the backup once. On success, the call ends in [`Event::Started`](crate::Event::Started). If the
+    /// backup can't be used, the call ends in [`Event::Stopped`](crate::Event::Stopped), and the replica is removed.
+    /// The replica is also removed if the node crashes before the backup has been stored.
     ///
     /// # Errors
-    /// As [`found`](Groups::found).
+    /// The same as for [`found`](Groups::found).
     pub fn restore(
         &mut self,
         now: Instant,
@@ -67,9 +69,12 @@ impl<S: StateMachine> Groups<S> {
     /// stopped until the call is repeated.
     ///
     /// # Errors
-    /// [`GroupError::HasMajority`] while a majority of the voters is present, unless this replica is a running member, and for eight election
-    /// timeouts it has known no leader and no node has come or gone; and for as long after the node's start.
-    /// [`GroupError::NoData`], or the replica is unknown, starting or being removed.
+    /// - [`GroupError::HasMajority`] during the first eight election timeouts after the node's start, and while a
+    ///   majority of the voters is present. A present majority is ignored if it seems unable to elect a leader: this
+    ///   replica is a running member, and for eight election timeouts it has known no leader and no node has become
+    ///   present or absent.
+    /// - [`GroupError::NoData`] if the replica has no data to keep.
+    /// - Another [`GroupError`] if the replica is unknown, starting or being removed.
     pub fn force_bootstrap(
         &mut self,
         now: Instant,

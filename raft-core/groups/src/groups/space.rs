@@ -36,11 +36,13 @@ pub(super) struct Space {
 }
 
 impl<S: StateMachine> Groups<S> {
-    /// The disk has less free space than the host wants to keep, or has enough again. While it is low, the node refuses new replicas, hands
-    /// over each group that wakes, and as a leader takes only commands that [free space](StateMachine::frees_room). A restart forgets this.
+    /// Reports whether the disk has less free space than the host wants to keep. While the disk is low, the node
+    /// refuses new replicas, and hands over the leadership of each group that wakes. As a leader, it accepts only
+    /// commands that [free space](StateMachine::frees_room). A restart of the node clears the flag.
     ///
-    /// Without this call, the node acts in the same way once the disk is full, and then lives on a reserve of about two segments. A host with
-    /// stores should call it earlier, because a store that can't grow stops its replica.
+    /// Without this call, the node behaves in the same way once the disk is actually full, and then relies on a reserve
+    /// of about two log segments. A host with on-disk stores should report a low disk before that point, because a
+    /// store that can't grow stops its replica.
     pub fn handle_disk_low(&mut self, is_low: bool) {
         self.node.space.is_low = is_low;
     }

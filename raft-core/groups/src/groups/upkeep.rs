@@ -47,8 +47,11 @@ impl Upkeep {
 }
 
 impl<S: StateMachine> Groups<S> {
-    /// From now on this node hands over each group that it leads, and balancing gives it none; or that ends. It still votes and follows.
-    /// It is drained when [`Figures::leaders`](crate::Figures::leaders) is 0. A group without another fit voter stays. A restart ends it too.
+    /// Starts or ends draining this node. A draining node hands over the leadership of each group that it leads, and
+    /// leader balancing gives it no new groups. It still votes and replicates.
+    ///
+    /// The node is drained when [`Figures::leaders`](crate::Figures::leaders) is 0. It remains the leader of a group
+    /// that has no other suitable voter. A restart of the node also ends the drain.
     pub fn drain(&mut self, is_draining: bool) {
         self.upkeep.is_draining = is_draining;
     }

@@ -107,10 +107,10 @@ impl<S: StateMachine> Groups<S> {
         Some(Action::Disk(batch))
     }
 
-    /// All operations of the batch under way have succeeded.
+    /// Reports that all operations of the current disk batch have succeeded.
     ///
     /// # Panics
-    /// If there is no such batch.
+    /// Panics if no batch is in progress.
     pub fn handle_batch_done(&mut self, now: Instant) {
         let node = &mut self.node;
         node.advance(now);
@@ -154,8 +154,11 @@ impl<S: StateMachine> Groups<S> {
         }
     }
 
-    /// Records that all batches so far are durable. The node does that by itself within three election timeouts; call it before a shutdown,
-    /// and poll. Without it, a last batch that loses a whole sector looks like a torn write.
+    /// Records in the log that all batches so far are durable. Without this record, recovery mistakes the loss of an
+    /// entire sector in the last batch for a torn write.
+    ///
+    /// The node writes the record automatically within three election timeouts. Before a shutdown, call this method,
+    /// and then poll and perform the resulting actions.
     pub fn seal(&mut self) {
         self.node.log.seal();
     }

@@ -21,10 +21,11 @@ const FILE_BYTES_MIN: u64 = 8 << 10;
 const BATCH_OVERHEAD_BYTES: u64 = 4 << 10;
 const GROUP_OVERHEAD_BYTES: u64 = 20;
 
-/// An operation that frees more of the log's reserve, or `None` if that is used up.
+/// Returns an operation that releases more of the log's reserved disk space, or `None` if the reserve is used up.
 ///
-/// A batch frees space before it creates a file, but a snapshot, a store or another program may take that space first. So if a
-/// [`DiskOp::Create`] of a batch finds the disk full, perform this operation and try again, before you report a failed disk.
+/// A batch frees space before it creates a file, but a snapshot, a store or another program may take that space first.
+/// So if a batch's [`DiskOp::Create`] fails because the disk is full, perform the returned operation and retry, before
+/// you report a disk failure.
 #[must_use]
 pub fn free_reserve(directory: &dyn Directory) -> Option<DiskOp> {
     let is_reserve = |name: &String| matches!(Name::parse(name), Some(Name::Reserve(_)));

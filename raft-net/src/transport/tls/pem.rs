@@ -14,9 +14,10 @@ use super::TlsError;
 /// The longest file. A system's whole list of authorities has a quarter of this.
 const FILE_BYTES_MAX: usize = 1 << 20;
 
-/// Certificates or a key in the PEM format, with a name for errors.
+/// Certificates or a key in PEM format, together with a name that identifies them in error messages.
 ///
-/// Line ends, byte order marks, indentation and text between the sections do not matter. UTF-16 needs its byte order mark.
+/// Line endings, byte order marks, indentation and text between the sections are ignored. UTF-16 text must begin with a
+/// byte order mark.
 #[derive(Clone)]
 pub struct Pem {
     origin: String,
@@ -24,7 +25,8 @@ pub struct Pem {
 }
 
 impl Pem {
-    /// Takes text from memory. Errors begin with `origin`, so it should say where the text came from.
+    /// Wraps PEM text that is already in memory. Error messages begin with `origin`, so it should say where the text
+    /// came from.
     #[must_use]
     pub fn new(origin: &str, text: impl AsRef<[u8]>) -> Pem {
         Pem { origin: origin.to_owned(), text: normalise(&decode(text.as_ref())) }
