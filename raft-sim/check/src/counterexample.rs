@@ -5,20 +5,21 @@ use std::fmt;
 use super::history::{OperationId, ProcessId, Stamp};
 use super::problem::{NEVER, Op, Problem};
 
-/// Why a history has no order.
+/// The evidence that a history is not linearizable.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Counterexample {
     /// The part of the object, such as the key.
     pub part: String,
-    /// Operations that have no order together, sorted by their calls. Without any one of them, an order may exist (unless the
-    /// budget for shrinking was spent).
+    /// Operations that cannot be linearized together, sorted by the time of their calls. The set is minimal: without
+    /// any one of them, a valid order may exist (unless the budget for shrinking ran out).
     pub operations: Vec<ShownOperation>,
-    /// The index in `operations` of the operation whose return is the earliest event at which no order exists.
+    /// The index in `operations` of the operation whose return is the earliest event at which the history stops being
+    /// linearizable.
     pub last: usize,
-    /// How many other operations of the part had been called by then. Even if each of them could happen at any
-    /// time after its call or never, there would be no order.
+    /// How many other operations of the part had been called by that event. The history would not be linearizable even
+    /// if each of them could take effect at any time after its call, or never.
     pub others: u64,
-    /// The same in one sentence.
+    /// The violation, explained in one sentence.
     pub sentence: String,
 }
 
@@ -39,7 +40,7 @@ pub struct ShownOperation {
 }
 
 impl Counterexample {
-    /// The operation whose return is the earliest event at which no order exists.
+    /// The operation whose return is the earliest event at which the history stops being linearizable.
     pub fn earliest(&self) -> Option<&ShownOperation> {
         self.operations.get(self.last)
     }

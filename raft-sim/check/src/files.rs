@@ -21,19 +21,20 @@ use super::multi_register::{MultiRegister, TransactionHistory};
 use super::report::Report;
 use super::{Budget, check, text};
 
-/// What the clients of a recorded history used.
+/// The kind of object that the clients of a recorded history used.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum HistoryModel {
-    /// Strings by key, each initially empty: `:get`, `:put` and `:append`. A history of registers is taken too.
+    /// A map from keys to strings, each initially empty: `:get`, `:put` and `:append`. A history of registers is also
+    /// accepted.
     Kv,
-    /// The same, checked as one object.
+    /// Like `Kv`, but all keys are checked as one object.
     KvNopart,
     /// Registers, initially nil: `:read`, `:write` and `:cas`.
     Register,
     /// A lock, initially free: `:acquire` and `:release`.
     Mutex,
-    /// Registers that a `:txn` reads and writes at once. All begin as nil, or all as 0.
+    /// Registers that a `:txn` reads and writes atomically. Initially they are either all nil or all 0.
     MultiRegister,
 }
 
@@ -134,7 +135,7 @@ impl HistoryFile {
     /// Reads a file in UTF-8 or UTF-16, which may be compressed with gzip. [`HistoryFile`] describes the formats.
     ///
     /// # Errors
-    /// The file can't be read, or is no history of this model.
+    /// If the file cannot be read, or is not a valid history for this model.
     pub fn read(path: impl AsRef<Path>, model: HistoryModel) -> Result<HistoryFile, InputError> {
         let path = path.as_ref();
         let unreadable =
@@ -143,16 +144,16 @@ impl HistoryFile {
         HistoryFile::parse(bytes, model).map_err(|error| InputError { path: path.into(), ..error })
     }
 
-    /// Reads the content of a file that is not compressed.
+    /// Parses the uncompressed content of a history file.
     ///
     /// # Errors
-    /// It is no history of this model.
+    /// If the content is not a valid history for this model.
     pub fn parse(bytes: Vec<u8>, model: HistoryModel) -> Result<HistoryFile, InputError> {
         let text = text::decode(bytes).map_err(|(line, what)| malformed(line, what));
         text.and_then(|text| content(&text, model)).map(HistoryFile).map_err(in_memory)
     }
 
-    /// The number of operations, and of those that were answered.
+    /// Returns the total number of operations, and the number that were answered.
     #[must_use]
     pub fn operations(&self) -> (usize, usize) {
         fn count<O, A>(history: &super::History<O, A>) -> (usize, usize) {
@@ -214,12 +215,12 @@ fn content(text: &str, model: HistoryModel) -> LineResult<Content> {
     ))
 }
 
-/// The models of [`read_file`]. [`HistoryModel`] has more.
+/// The models that [`read_file`] accepts. [`HistoryModel`] has more models.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FileModel {
-    /// Strings by key, checked key by key.
+    /// A map from keys to strings, checked key by key.
     Kv,
-    /// The same, checked as one object.
+    /// Like `Kv`, but all keys are checked as one object.
     KvNopart,
     /// Registers, as in Jepsen's etcd test.
     Etcd,
@@ -243,13 +244,13 @@ impl std::str::FromStr for FileModel {
 pub struct InputError {
     /// The file.
     pub path: PathBuf,
-    /// The line, from 1 on; `None` if the file can't be read at all.
+    /// The line number, counted from 1. It is `None` if the file cannot be read at all.
     pub line: Option<u64>,
     /// The problem, and how to solve it.
     pub problem: InputProblem,
 }
 
-/// The problem of a line or a file.
+/// What is wrong with a history file, or with one of its lines.
 #[derive(Debug)]
 pub enum InputProblem {
     /// The file can't be read.
@@ -308,23 +309,23 @@ fn in_memory((line, problem): (u64, InputProblem)) -> InputError {
 /// Reads and checks a file, with the default budget.
 ///
 /// # Errors
-/// The file can't be read, or is no history.
+/// If the file cannot be read, or is not a valid history.
 pub fn check_file(path: impl AsRef<Path>, model: FileModel) -> Result<Report, InputError> {
     let (history, kv_model) = read_file(path, model)?;
     Ok(check_history(&history, &kv_model))
 }
 
-/// Checks a history that was read, with the default budget.
+/// Checks a key-value history, such as one from [`read_file`], with the default budget.
 #[must_use]
 pub fn check_history(history: &KvHistory, model: &KvModel) -> Report {
     let report = check(model.clone(), history, Budget::default());
     Report { stats: stats(history), ..report }
 }
 
-/// Reads a file, as [`HistoryFile::read`] does.
+/// Reads a key-value history and its model from a file, in the same formats as [`HistoryFile::read`].
 ///
 /// # Errors
-/// The file can't be read, or is no history.
+/// If the file cannot be read, or is not a valid history.
 pub fn read_file(path: impl AsRef<Path>, model: FileModel) -> Result<(KvHistory, KvModel), InputError> {
     match HistoryFile::read(path, model.into())?.0 {
         Content::Keys(history, model) => Ok((history, model)),
@@ -332,10 +333,10 @@ pub fn read_file(path: impl AsRef<Path>, model: FileModel) -> Result<(KvHistory,
     }
 }
 
-/// Reads a history in our own format from memory.
+/// Parses a history in the JSON lines format that [`export`] writes.
 ///
 /// # Errors
-/// The text is no history.
+/// If the text is not a valid history.
 pub fn read_history(text: &str) -> Result<(KvHistory, KvModel), InputError> {
     jsonl::read(text).map_err(in_memory)
 }

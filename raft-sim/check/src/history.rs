@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// When something happened at the client, in any unit.
+/// The time of an event at a client, in any unit.
 ///
 /// Two events with equal stamps are concurrent: a return at a stamp and a call at the same stamp overlap.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct Stamp {
     /// Virtual time, a line number, or any other number that orders the events.
     pub time: u64,
-    /// Orders the events of one time. Leave it 0 where events of one time are concurrent.
+    /// Orders events that have the same `time`. Leave it at 0 if such events are concurrent.
     pub sequence: u64,
 }
 
@@ -31,7 +31,8 @@ impl fmt::Display for Stamp {
     }
 }
 
-/// A client that does one operation at a time. After an unknown outcome it must take a new number.
+/// Identifies a client that runs one operation at a time. After an operation with an unknown outcome, the client must
+/// use a new id.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct ProcessId(pub u64);
 
@@ -41,7 +42,7 @@ impl fmt::Display for ProcessId {
     }
 }
 
-/// One operation of a history: its place in the order of invocation.
+/// Identifies an operation by its position in the order of invocation.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct OperationId(pub(crate) u32);
 
@@ -61,7 +62,7 @@ impl fmt::Display for OperationId {
 /// How an operation ended.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Outcome<A> {
-    /// It has no outcome yet: the history ended first. Checked like `Unknown`.
+    /// The operation was still in progress when the history ended. It is checked like `Unknown`.
     Open,
     /// It took effect between its call and `at`, with this answer.
     Ok {
@@ -113,7 +114,7 @@ pub enum EventKind {
     End,
 }
 
-/// A call or an end, in the order in which they were recorded.
+/// The call or the end of an operation. [`History::events`] lists them in the order in which they were recorded.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Event {
     /// The operation.
@@ -122,7 +123,8 @@ pub struct Event {
     pub kind: EventKind,
 }
 
-/// Why an event is impossible in every history. This is an error of the recorder, never a verdict.
+/// Why an event cannot be added to a history. This indicates a bug in the code that records the history, and says
+/// nothing about linearizability.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum HistoryError {
     /// The return is stamped earlier than its call.
@@ -257,7 +259,8 @@ impl<O, A> History<O, A> {
     /// Records a call.
     ///
     /// # Errors
-    /// When the process has an open call, an unknown outcome, or a later event.
+    /// If the process has an open call, an operation with an unknown outcome, or an event later than `at`. Also if the
+    /// history already has 2^30 operations.
     pub fn invoke(
         &mut self,
         process: ProcessId,
@@ -312,19 +315,21 @@ impl<O, A> History<O, A> {
         Ok(())
     }
 
-    /// Records a call after everything recorded so far by `_next`: the order of calling is the order in time.
+    /// Like [`History::invoke`], but takes the stamp from an internal counter. The call is thus ordered after all
+    /// earlier events from `invoke_next` and [`ok_next`](History::ok_next).
     ///
     /// # Errors
-    /// As [`History::invoke`].
+    /// The same as for [`History::invoke`].
     pub fn invoke_next(&mut self, process: ProcessId, operation: O) -> Result<OperationId, HistoryError> {
         let at = self.tick();
         self.invoke(process, operation, at)
     }
 
-    /// Records an answer after everything recorded so far by `_next`.
+    /// Like [`History::ok`], but takes the stamp from an internal counter. The answer is thus ordered after all earlier
+    /// events from [`invoke_next`](History::invoke_next) and `ok_next`.
     ///
     /// # Errors
-    /// As [`History::ok`].
+    /// The same as for [`History::ok`].
     pub fn ok_next(&mut self, id: OperationId, answer: A) -> Result<(), HistoryError> {
         let at = self.tick();
         self.ok(id, answer, at)

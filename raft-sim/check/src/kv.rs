@@ -1,4 +1,4 @@
-//! The key-value model: strings by key, with versions where the store answers them.
+//! The model of a key-value store with string values. It also checks versions, if the store returns them.
 
 mod register;
 mod stats;
@@ -32,11 +32,11 @@ pub struct Operation {
 /// An action on a key.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Action {
-    /// Answers the value.
+    /// Returns the value.
     Get,
     /// Sets the value.
     Put(Value),
-    /// Adds to the end of the value; an absent one counts as empty.
+    /// Appends to the value. An absent value counts as empty.
     Append(Value),
     /// Makes the key absent.
     Delete,
@@ -47,13 +47,13 @@ pub enum Action {
         /// The new value.
         new: Value,
     },
-    /// Adds to a decimal number; an absent value counts as 0. Answers the sum. If the value is no number or the sum overflows,
-    /// the store must refuse: record this with [`History::fail`].
+    /// Adds to a decimal number and returns the sum. An absent value counts as 0. If the value is not a number or the
+    /// sum overflows, the store must refuse the operation; record that with [`History::fail`].
     Increment(i64),
 }
 
 impl Operation {
-    /// Answers the value of the key.
+    /// Reads the value of the key.
     pub fn get(key: impl Into<Key>) -> Operation {
         Operation { key: key.into(), action: Action::Get }
     }
@@ -86,33 +86,33 @@ impl Operation {
 
 /// An answer of the store.
 ///
-/// Versions are optional everywhere (`None`: the answer had no version). A store that answers versions promises two things: each
-/// mutation of a key has a version of its own, and a get answers the version of the last mutation of any kind, deletes too. With
-/// versions, a history is quick to check even if values repeat.
+/// Versions are optional everywhere, and `None` means that the answer had no version. A store that returns versions
+/// must guarantee two things: each mutation of a key has a distinct version, and a get returns the version of the key's
+/// last mutation, even if that was a delete. With versions, a history is quick to check even if values repeat.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Answer {
-    /// To a get.
+    /// The answer to a get.
     Got {
         /// The value, if present.
         value: Option<Value>,
         /// The version of the key's last mutation.
         version: Option<u64>,
     },
-    /// To a put, an append, a delete, or a compare-and-set that succeeded.
+    /// The answer to a put, an append, a delete, or a successful compare-and-set.
     Done {
         /// The version of this mutation.
         version: Option<u64>,
     },
-    /// To a compare-and-set that failed and answers the value that it found.
+    /// The answer to a failed compare-and-set, with the value that it found.
     Mismatch {
         /// The value, if present.
         saw: Option<Value>,
         /// The version of the key's last mutation.
         version: Option<u64>,
     },
-    /// To a compare-and-set that failed and does not answer the value that it found.
+    /// The answer to a failed compare-and-set that does not report the value that it found.
     MismatchUnseen,
-    /// To an increment.
+    /// The answer to an increment.
     Sum {
         /// The new value.
         value: i64,
@@ -178,7 +178,7 @@ impl KvModel {
         KvModel { initial: Some(value.into()), ..KvModel::default() }
     }
 
-    /// Checks all keys as one object: the same verdict, much slower.
+    /// Checks all keys as one object. This gives the same verdict, but is much slower.
     pub fn without_parts(self) -> KvModel {
         KvModel { whole: true, ..self }
     }

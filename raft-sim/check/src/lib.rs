@@ -71,10 +71,13 @@ use explain::explain;
 use part::{Part, parts};
 use problem::Decision;
 
-/// The limit of a search. It counts configurations and not time, so that a verdict is the same on every machine.
+/// The limit on the work of a search.
+///
+/// It counts *configurations* instead of time, so that the verdict is the same on every machine. A configuration is one
+/// node of the search: a set of operations that have been ordered, and the resulting state of the model.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Budget {
-    /// Configurations of all parts together. A configuration takes about 50 bytes.
+    /// The maximum number of configurations, summed over all parts. A configuration takes about 50 bytes of memory.
     pub configurations: u64,
 }
 

@@ -74,17 +74,18 @@ pub trait Model {
     /// Gives the whole history to the model once, before all other calls.
     fn prepare(&mut self, _calls: &[Call<'_, Self::Operation, Self::Answer>]) {}
 
-    /// The parts that the operation touches. Parts that no operation touches together are checked separately. No parts at all
-    /// means the whole object.
+    /// Returns the parts that the operation touches. Two parts are checked separately unless operations connect them.
+    /// An empty list means that the operation touches the entire object.
     fn parts(&self, operation: &Self::Operation) -> Vec<Self::Part>;
 
     /// The state before the first operation.
     fn initial(&self) -> Self::State;
 
-    /// Runs one operation. Returns false if this answer is impossible in this state. The state is then unusable.
+    /// Applies one operation to `state`. Returns false if the call's answer is impossible in this state, in which case
+    /// `state` is no longer used.
     ///
-    /// Without an answer, the outcome is unknown. The operation then has the effect that it would have now; the checker also
-    /// tries to leave it out.
+    /// A call without an answer has an unknown outcome. Apply the effect that the operation would have in this state.
+    /// The checker also tries orders that omit the operation.
     fn step(&self, state: &mut Self::State, call: Call<'_, Self::Operation, Self::Answer>) -> bool;
 
     /// Whether the operation changes nothing in *every* state in which it is legal.
@@ -92,9 +93,11 @@ pub trait Model {
         false
     }
 
-    /// The operations of one part as accesses to a register, if each of them is one.
+    /// Describes the operations of one part as accesses to a register, or returns `None` if some operation is not such
+    /// an access.
     ///
-    /// Contract: the view has one access for each call, in the same order, and allows exactly the orders that `step` allows.
+    /// The result must have one access for each call, in the same order, and must allow exactly the orders that `step`
+    /// allows.
     fn register(&self, _calls: &[Call<'_, Self::Operation, Self::Answer>]) -> Option<Register> {
         None
     }
@@ -135,6 +138,7 @@ pub enum Seen {
     Token(u32),
     /// Any token of this kind.
     Kind(u32),
-    /// Any token except those of this kind: for a failed compare-and-set that does not answer the value that it found.
+    /// Any token except those of this kind. Use it for a failed compare-and-set that does not report the value that it
+    /// found.
     NotKind(u32),
 }

@@ -8,16 +8,16 @@ use super::history::{EventKind, History, OperationId, Outcome, Stamp};
 /// Whether a history is linearizable.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Verdict {
-    /// Yes, with an order that proves it.
+    /// The history is linearizable, and `witness` has an order that proves it.
     Linearizable {
         /// The order, already replayed through the model.
         witness: Witness,
     },
-    /// No, with a counterexample.
+    /// The history is not linearizable, as the counterexample shows.
     Violation(Box<Counterexample>),
-    /// The budget or the memory was spent first. This is never a pass.
+    /// The budget or the memory ran out before the checker could decide. This is never a pass.
     Unknown {
-        /// Configurations seen, of all parts.
+        /// The number of configurations that were explored, summed over all parts.
         spent: u64,
         /// The first part that is undecided.
         partition: String,
@@ -38,7 +38,8 @@ impl Verdict {
         }
     }
 
-    /// The exit code of `check`: 0 linearizable, 4 violation, 9 undecided (2 is left for malformed input).
+    /// The exit code of the command `check`: 0 if linearizable, 4 for a violation, and 9 if undecided. The code 2 is
+    /// reserved for malformed input.
     pub fn exit_code(&self) -> u8 {
         match self {
             Verdict::Linearizable { .. } => 0,
@@ -48,15 +49,16 @@ impl Verdict {
     }
 }
 
-/// An order of the operations for each part. Failed operations are left out, and so are pending operations that need not have
-/// happened.
+/// The proof that a history is linearizable: a valid order of the operations of each part.
+///
+/// Failed operations are omitted, and so are operations with an unknown outcome that need not have taken effect.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Witness {
-    /// The parts by name.
+    /// The name of each part, and its operations in that order.
     pub parts: Vec<(String, Vec<OperationId>)>,
 }
 
-/// How a part was decided.
+/// The algorithm that checked a part.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Method {
     /// The fast path for unique values.
@@ -65,7 +67,7 @@ pub enum Method {
     Search,
 }
 
-/// One part of the object, and how it was decided.
+/// The statistics of one independent part of the object, such as a key.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PartReport {
     /// Its name, such as the key.
@@ -78,7 +80,8 @@ pub struct PartReport {
     pub spent: u64,
 }
 
-/// How much a history can prove. A history without concurrency or without answers passes any check.
+/// Statistics that show how much a history can prove. A history without concurrency or without answers passes any
+/// check.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct HistoryStats {
     /// All operations.
@@ -96,7 +99,7 @@ pub struct HistoryStats {
 }
 
 impl HistoryStats {
-    /// Counts the facts that every history has.
+    /// Computes the statistics that need no model, which are all except `reads_of_others`.
     pub fn of<O, A>(history: &History<O, A>) -> HistoryStats {
         let mut stats = HistoryStats { operations: history.len() as u64, ..HistoryStats::default() };
         let mut last = Stamp::default();

@@ -12,10 +12,13 @@
 //!             calm     from each state, the faults end, and the cluster must recover         (calm.rs)
 //! ```
 //!
-//! Within the bounds, nothing is left out, but for the random part of timeouts and how long answers took (see `canonical.rs`). The latter
-//! lets a pre-candidate yield to a rival, so of two states that differ only in it, one campaign may be missed. Clocks are independent: any timer may end at any moment. Leases, snapshots, quiescence,
-//! retransmissions and [`recall_timeout`](raft_core::Config::recall_timeout) are on only in [`Scripted`] worlds.
-//! Wiped disks are searched by tests of the core: `raft-core/src/raft/tests/explore.rs`.
+//! Within the bounds, the search omits only two things: the random part of timeouts, and how long answers took (see
+//! `canonical.rs`). The time that answers took can make a pre-candidate yield to a rival, so if two states differ only
+//! in that time, the search may miss one campaign.
+//!
+//! Clocks are independent, so any timer may expire at any moment. Leases, snapshots, quiescence, retransmissions and
+//! [`recall_timeout`](raft_core::Config::recall_timeout) are enabled only in [`Scripted`] scenarios. Wiped disks are
+//! covered by the core's own tests, in `raft-core/src/raft/tests/explore.rs`.
 
 mod calm;
 mod canonical;
@@ -45,7 +48,7 @@ use server::member;
 /// The most servers of a world: voters, and the one that a change adds.
 const SERVERS_MAX: usize = 5;
 
-/// The size of a world: how many servers it has, and how often things may happen there, at all servers together.
+/// The bounds of a search: the number of servers, and how often each kind of event may happen, summed over all servers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Bounds {
@@ -53,7 +56,7 @@ pub struct Bounds {
     pub voters: u8,
     /// The highest term.
     pub terms: u8,
-    /// Timers that end, and election timeouts for which a server hears no leader.
+    /// Timers that expire, and election timeouts during which a server hears from no leader.
     pub timeouts: u8,
     /// Commands that clients propose.
     #[serde(default)]
@@ -61,8 +64,8 @@ pub struct Bounds {
     /// Reads of clients.
     #[serde(default)]
     pub reads: u8,
-    /// The highest round of heartbeats of a leader. Without this bound a world with reads has no end: whenever the question of a read
-    /// arrives again, the leader begins a round for it.
+    /// The highest heartbeat round of a leader. Without this bound, a search with reads would never end, because the
+    /// leader begins a new round whenever a read request is delivered again.
     #[serde(default = "rounds_of_file")]
     pub rounds: u8,
     /// Crashes, each with a restart.
@@ -71,10 +74,11 @@ pub struct Bounds {
     /// Restarts after which a sector of a disk is damaged.
     #[serde(default)]
     pub damages: u8,
-    /// Requests for other members: the first voter gives way to a new server.
+    /// Membership changes, each of which replaces the first voter with a new server.
     #[serde(default)]
     pub changes: u8,
-    /// Whether a disk takes its time, so that a crash may come before or in the middle of a write. If not, it writes at once.
+    /// Whether disk writes take time, so that a crash can happen before or during a write. If false, writes complete
+    /// immediately.
     #[serde(default)]
     pub slow_disks: bool,
 }
@@ -88,10 +92,10 @@ fn rounds_of_file() -> u8 {
 const BUDGETS: usize = 6;
 
 impl Bounds {
-    /// Checks that there can be such a world.
+    /// Checks that these bounds are valid.
     ///
     /// # Errors
-    /// What to change.
+    /// If they are not. The message says what to change.
     pub fn validate(&self) -> Result<(), String> {
         if self.voters == 0 || self.servers().len() > SERVERS_MAX {
             return Err(format!(
@@ -134,29 +138,31 @@ impl Bounds {
     }
 }
 
-/// Something that happens to a server. `M` is how a message is named.
+/// An event at one server. `M` is the type that identifies a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Event<M> {
     /// It receives a message.
     Receive(M),
-    /// Its next timer ends.
+    /// Its next timer expires.
     Timer,
-    /// An election timeout passes without a word of a leader, and its own timer has not ended yet.
+    /// An election timeout passes without a message from a leader, but the server's own timer has not expired yet.
     Silence,
     /// A client proposes a command.
     Propose,
     /// A client reads.
     Read,
-    /// An operator asks for other members.
+    /// An operator requests a membership change.
     Change,
     /// Its disk has synced the batch under way.
     Synced,
-    /// It crashes, and starts again. Its disk has everything synced, and so many operations of the batch under way.
+    /// It crashes and restarts. Its disk keeps all synced data, and this many operations of the batch that was being
+    /// written.
     Restart(u16),
-    /// It starts again after a rest, and a sector of its disk has wrong bytes. The sectors are counted through all files, by name.
+    /// It restarts after being idle, and this sector of its disk is corrupted. Sectors are numbered across all files,
+    /// in the order of their names.
     Damage(u16),
-    /// It starts again after a rest, and a sector of its disk has zeros, as if it had never been written.
+    /// It restarts after being idle, and this sector of its disk has zeros, as if it had never been written.
     Blank(u16),
 }
 
@@ -241,16 +247,18 @@ impl Broken {
 pub enum Verdict {
     /// No state within the bounds breaks a rule.
     Holds,
-    /// A rule is broken, and no path with fewer steps breaks one. Answers that leave a server as it was are not counted.
+    /// A rule is violated, and no shorter path violates one. Answers that do not change a server's state do not count
+    /// as steps.
     Broken(Broken, Path),
     /// The search was stopped. All paths with fewer steps than [`Progress::depth`] keep the rules.
     Stopped,
 }
 
-/// Searches all of a world, or up to the first violation. `goes_on` is asked now and then, and may stop the search.
+/// Searches all states within the bounds, or until the first violation. `goes_on` is called periodically, and stops the
+/// search if it returns false.
 ///
 /// # Errors
-/// Bounds that can't work.
+/// If the bounds are invalid.
 pub fn explore(
     bounds: &Bounds,
     goes_on: &mut dyn FnMut(&Progress) -> bool,

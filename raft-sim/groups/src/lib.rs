@@ -25,9 +25,11 @@
 //!   kinds of backup. The operator then adds half of the newcomers and removes voters by a call at any member. It
 //!   abandons some of those calls, and removes their newcomers.
 //!
-//! Groups are busy, lightly loaded or idle, and a third of them keep their state in a store. An operator creates, grows, shrinks,
-//! moves and deletes groups, replaces and restarts replicas, and drains nodes. It also repeats old moves and cancels open moves. A
-//! quarter of the seeds scrub all the time, and at one start in 16 a node has a new member of the root group.
+//! Groups are busy, lightly loaded or idle, and a third of them keep their state in a store. An operator creates,
+//! grows, shrinks, moves and deletes groups, replaces and restarts replicas, and drains nodes. It also repeats old
+//! moves and cancels moves that are in progress. A quarter of the seeds scrub continuously, which means that they
+//! reread files to detect damage. At one start in 16, a node has a new identity in the root group, but keeps its
+//! groups.
 //!
 //! A run begins with a phase of random faults, which plans call `storm`. Several stages follow. At the end each group is read, its
 //! clients send their closing operations, and its history is checked. `plan.rs` describes each kind of fault and each stage.

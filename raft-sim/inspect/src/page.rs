@@ -1,6 +1,8 @@
-//! A run as one HTML file that works without a network: time lines of the nodes, their logs at any moment, and all that happened.
+//! Renders a run as a self-contained HTML page, with the timelines of the nodes, their logs at any moment, and all
+//! events.
 //!
-//! The files beside this one are the page: `page.html` holds the others together, and the scripts are put into one.
+//! The page works offline. Its template is `page.html` in the source, into which all its other files and scripts are
+//! embedded.
 
 mod history;
 
@@ -33,7 +35,7 @@ const SCRIPTS: [&str; 8] = [
     include_str!("page/main.js"),
 ];
 
-/// The page of a recorded run.
+/// Renders a run that has a trace as an HTML page.
 #[must_use]
 pub fn of_run(report: &RunReport) -> String {
     let story = Story::of(report).map(StoryOfPage::of);
@@ -42,7 +44,8 @@ pub fn of_run(report: &RunReport) -> String {
     page(&title, &header(report), &report.trace, story.as_ref(), None)
 }
 
-/// The page of a recorded run that failed, with the event at which it was lost, and how many futures of each event fail.
+/// Like [`of_run`] for a failed run, but the page also shows the result of [`why`](crate::why): the event at which the
+/// failure became likely, and how many continuations from each event fail.
 #[must_use]
 pub fn of_why(report: &RunReport, why: &Why) -> String {
     let story = Story::of(report).map(|mut story| {

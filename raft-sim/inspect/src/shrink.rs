@@ -1,4 +1,5 @@
-//! Makes a failing run small: fewer faults, nodes, clients, events and decisions, while the *same* oracle still fires.
+//! Shrinks a failing run: removes faults, nodes, clients, events and decisions for as long as the *same* rule is still
+//! violated.
 //!
 //! ```text
 //! setups.rs      a simpler setup; where the failure needs other decisions then, with other seeds too
@@ -10,12 +11,14 @@
 //! size.rs        what is left, in numbers and words
 //! ```
 //!
-//! The two stages take turns, each time with more seeds for a candidate. So there is a good result early, and a better one later. The result
-//! does not depend on the number of cores, unless the time ends the search.
+//! Simplifying the setup alternates with simplifying the decisions, and each round tries more seeds for a candidate.
+//! This gives a good result early, and a better one later. The result does not depend on the number of cores, unless
+//! the time limit ends the search.
 //!
-//! A run is smaller if its events, multiplied by the weight of its setup, are fewer, so a node or a fault may stay if the run would be much
-//! longer without it. If more than 48 decisions are left, the file keeps a seed in place of the list. For a lack of progress, the limits,
-//! the timeouts and the pace of the clients stay as they are, because a correct cluster might fail with others.
+//! The size of a run is its number of events multiplied by the weight of its setup. A node or a fault may therefore
+//! stay if the run would be much longer without it. If more than 48 decisions are left, the file keeps a seed instead
+//! of the list. If the failure is a lack of progress, the limits, the timeouts and the pace of the clients are not
+//! changed, because even a correct cluster might fail with other values.
 
 pub(crate) mod candidates;
 mod decisions;
@@ -44,10 +47,10 @@ const DECISIONS_MAX: usize = 48;
 /// More settings than that tell a person nothing.
 const SETTINGS_SHOWN: usize = 12;
 
-/// What is left of a failing run.
+/// The result of shrinking a failing run.
 #[derive(Clone, Debug)]
 pub struct Shrunk {
-    /// The size that it had.
+    /// The size of the run before shrinking.
     pub before: Size,
     /// The smallest run that fails in the same way, with its [plan](RunReport::plan) and its trace.
     pub report: RunReport,
@@ -57,11 +60,13 @@ pub struct Shrunk {
 #[doc(hidden)]
 pub type Run<'a> = &'a (dyn Fn(&Plan, RunOptions) -> RunReport + Sync);
 
-/// Makes a setup smaller until nothing more can be removed, or `is_over` says that it is enough. Passes each
-/// smaller run to `on_progress`, without its trace. Returns the smallest, or None if the setup does not fail.
+/// Shrinks a failing setup until nothing more can be removed, or until `is_over` returns true.
 ///
-/// The setup has the additions that it has as [`RunOptions::setup`]. If the failure needs one of them, only the
-/// [plan](RunReport::plan) of the result repeats it.
+/// Passes each smaller run to `on_progress`, without its trace. Returns the smallest run, or `None` if the setup does
+/// not fail.
+///
+/// The setup runs with the same additions as it would in [`RunOptions::setup`]. If the failure needs one of them, only
+/// the result's [plan](RunReport::plan) reproduces it.
 #[must_use]
 pub fn shrink(
     setup: &Setup,
@@ -143,7 +148,7 @@ fn is_of_machine(failure: &FailureReport) -> bool {
 }
 
 impl Shrunk {
-    /// What was shrunk and what is left of it, in five lines, and one more if additions are left.
+    /// Describes the run before and after shrinking, in five lines. A sixth line lists any additions that are left.
     #[must_use]
     pub fn paragraph(&self) -> String {
         let (now, failure) = (Size::of(&self.report), failure_line(&self.report));

@@ -1,5 +1,5 @@
-//! Why a run failed: the rule that was broken, the two facts that contradict each other, the nodes at that moment, and what happened
-//! before.
+//! Explains why a run failed: the violated rule, the two facts that contradict each other, the state of the nodes at
+//! that moment, and the events that led there.
 
 mod evidence;
 mod groups;
@@ -24,7 +24,7 @@ pub use rules::{RULES, Rule, rule_of};
 /// How many records before the failure are printed.
 const LAST_RECORDS: usize = 40;
 
-/// The failure of a recorded run.
+/// The explanation of a failed run, derived from its trace.
 #[derive(Clone, Debug)]
 pub struct Story<'a> {
     trace: &'a Trace,
@@ -33,13 +33,13 @@ pub struct Story<'a> {
     pub rule: Option<&'static Rule>,
     /// The facts that contradict each other.
     pub facts: Vec<Fact>,
-    /// If the clients' answers contradict each other: the operations that have no order, by number. The first one has no place among the
-    /// others.
+    /// If the history is not linearizable, the numbers of the operations that cannot be ordered. The first one is the
+    /// operation that fits nowhere among the others.
     pub operations: Vec<u64>,
 }
 
 impl<'a> Story<'a> {
-    /// The story of a failure; none if nothing failed or the run was not recorded.
+    /// Explains the failure in a report. Returns `None` if the run passed or has no trace.
     #[must_use]
     pub fn of(report: &'a RunReport) -> Option<Story<'a>> {
         let failure = report.failure.as_ref()?;

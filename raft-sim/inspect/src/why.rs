@@ -1,17 +1,17 @@
-//! Finds the event at which a failing run was lost.
+//! Finds the event after which a failing run was likely to fail.
 //!
-//! The run goes on from many of its events with other random decisions; such a continuation is a *future*.
-//! The run is *lost* at the event after which most continuations fail. The largest rise of their share may
-//! come earlier, at the crash or the partition that leads there.
+//! The analysis continues the run from many of its events, with different random decisions. Such a continuation is a
+//! *future*. The run is *lost* at the event after which most futures fail. The fraction of failing futures may have its
+//! largest rise earlier, at the crash or the partition that leads to that event.
 //!
-//! A small run leaves little to chance, so other decisions alone would repeat it, and it would seem lost long before anything is wrong.
-//! Therefore a future also drops some of the faults that are still to come, pauses some nodes, and loses messages that are on their way. The
-//! exception is a failure that this would cause, as a needless election is.
+//! A shrunk run leaves little to chance, so different decisions alone would repeat it. It would seem lost as soon as
+//! its last fault is certain to come, long before anything is wrong. Each future is therefore also disturbed: it omits
+//! some of the remaining faults, pauses some nodes, and loses messages that are in flight. Disturbances cannot undo a
+//! mistake that has already happened. They are not used for a failure that they could cause themselves, such as a
+//! needless election.
 //!
-//! The search goes back from the failure. So the long futures of early events are tried last, when the jump is known.
-//!
-//! Continuations are disturbed by pauses, lost messages and omitted faults. A shrunk run leaves so little to chance that it would
-//! otherwise seem lost as soon as its last fault is certain to come. Disturbances cannot undo a mistake that has already happened.
+//! The search goes backwards from the failure, so the long futures of early events are tried last, when the [`Jump`] is
+//! already known.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -33,7 +33,7 @@ const RISE_MIN: u64 = 25;
 /// [`memories`] looks at about so many events at most: each look takes long, and longer as the logs grow.
 const LOOKS_MAX: u64 = 600;
 
-/// How many futures of an event fail as the run did.
+/// How many futures (random continuations) from one event fail in the same way as the original run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Share {
     /// The event from which the random continuations start.
@@ -45,52 +45,54 @@ pub struct Share {
 }
 
 impl Share {
-    /// How many percent of the futures fail.
+    /// The percentage of the futures that fail.
     #[must_use]
     pub fn percent(&self) -> u64 {
         self.failed * 100 / self.tried.max(1)
     }
 }
 
-/// When a run was lost.
+/// The result of [`why`]: how likely the failure was after each event that was tried.
 #[derive(Clone, Debug)]
 pub struct Why {
     /// The failure. Event numbers restart with each new cluster of the run.
     pub failure: FailureReport,
-    /// How many futures an event had at most.
+    /// The maximum number of futures that were tried from one event.
     pub futures: u64,
-    /// By event, in their order. The last one is the failure itself.
+    /// The result for each event that was tried, in order. The last one is the failure itself.
     pub shares: Vec<Share>,
-    /// False if the time was over before it was known whether there is a jump.
+    /// False if the time ran out before the analysis knew whether there is a jump.
     pub is_complete: bool,
-    /// False if the time was over before the events before the jump were tried. Then no earlier rise is named.
+    /// False if the time ran out before the events before the jump were tried. [`Why::earlier_rise`] then returns
+    /// `None`.
     pub is_surveyed: bool,
 }
 
-/// Why there is no [`Why`].
+/// Why the analysis gave no result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NoAnswer {
     /// The run does not fail.
     Passes,
-    /// The time was over before the first event was tried.
+    /// The time ran out before the first event was tried.
     NoTime,
 }
 
-/// The place in a run at which the share of failing futures rises.
+/// The point in a run at which the fraction of failing futures rises.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Jump {
     /// The last event before it.
     pub from: u64,
     /// The first event after it.
     pub to: u64,
-    /// How many percent of the futures fail before it.
+    /// The percentage of futures that fail before the jump.
     pub percent_before: u64,
-    /// How many percent of them fail after it.
+    /// The percentage of futures that fail after the jump.
     pub percent_after: u64,
 }
 
 impl Why {
-    /// When the run was lost: most futures of each later event fail. None if the time was over, or if no event decided it.
+    /// The point at which the run was lost: from each later event, most futures fail. Returns `None` if the time ran
+    /// out, or if no event was decisive.
     #[must_use]
     pub fn jump(&self) -> Option<Jump> {
         let place = self.last_chance()?;
@@ -100,7 +102,7 @@ impl Why {
         (self.is_complete && jump.percent_after >= lowest + RISE_MIN).then_some(jump)
     }
 
-    /// The largest rise before the [`jump`](Why::jump), if there is one: what made the failure likely.
+    /// The largest rise before the [`jump`](Why::jump), if there is one. It shows what made the failure likely.
     #[must_use]
     pub fn earlier_rise(&self) -> Option<Jump> {
         self.largest_rise().filter(|_| self.is_surveyed)
@@ -140,10 +142,12 @@ fn jump_of(shares: &[Share]) -> usize {
     (0..shares.len() - 1).max_by_key(contrast).unwrap_or(0)
 }
 
-/// Finds out when a run was lost, until `is_over` says that it is enough. Each event gets so many `futures` at most, on so many threads; 0 counts as 1.
+/// Finds the event at which a failing run was lost, and stops early if `is_over` returns true.
+///
+/// It tries at most `futures` continuations from each event, on `jobs` threads. For both numbers, 0 counts as 1.
 ///
 /// # Errors
-/// There is nothing to find, or there was too little time.
+/// If the run does not fail, or the time runs out before the first event is tried.
 pub fn why(
     setup: &Setup,
     futures: u64,
@@ -156,7 +160,7 @@ pub fn why(
 /// Like [`why`], for a plan.
 ///
 /// # Errors
-/// There is nothing to find, or there was too little time.
+/// If the run does not fail, or the time runs out before the first event is tried.
 #[allow(clippy::disallowed_methods, reason = "each run is one thread, and these are several runs")]
 pub fn why_plan(
     plan: &Plan,
@@ -197,9 +201,11 @@ pub fn why_plan(
     })
 }
 
-/// For events of the first life: the number, and a hash over the memory of all nodes after it. Of a long range, only some hundred events
-/// are taken, at equal distances. Between two versions of the core, the first hash that differs is where the changed code first had another
-/// result, whether or not a trace shows that.
+/// Returns the number of each event in `events`, with a hash of the memory of all nodes after that event.
+///
+/// Only the run's first life (its first cluster) is covered. A long range is sampled at a few hundred evenly spaced
+/// events. If you compare two versions of the core, the first hash that differs shows where the changed code first gave
+/// a different result, even if the trace does not show it.
 pub fn memories(setup: &Setup, events: Range<u64>) -> impl Iterator<Item = (u64, u64)> {
     memories_of_plan(&Plan::implied_by(setup), events)
 }

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::oracle;
 
-/// The kinds of failure, by exit code.
+/// The kinds of failure. Each has an [exit code](FailureKind::exit_code).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum FailureKind {
@@ -20,7 +20,7 @@ pub enum FailureKind {
     Panic,
     /// Something that must happen in a run did not happen, so the run proves nothing.
     Gate,
-    /// The checker spent its budget before it reached a result.
+    /// The linearizability checker used up its budget before it reached a verdict.
     Undecided,
 }
 
@@ -111,7 +111,8 @@ pub struct Act {
     pub name: &'static str,
     /// The kind of the message that it sent or received.
     pub message: Option<&'static str>,
-    /// The other node, counted from 1: that of the message or the vote, or the one that it contradicts.
+    /// The other node involved, counted from 1: the peer of the message or the vote, or the node that this one
+    /// contradicts.
     pub other: Option<u64>,
     /// The term.
     pub term: Option<u64>,

@@ -1,16 +1,18 @@
-//! Ghost oracles: after each event, they check that nothing happened that Raft forbids.
+//! The *oracles*: checks that run after each event, and detect anything that Raft forbids.
 //!
-//! **They never ask the core.** They see only the messages that leave, the bytes on the medium (which survive every power loss)
-//! and the commands that the state machines apply. From these they keep a history of their own, the *ghost*, and for each member
-//! an *image* of its durable state. Each file checks one property, and begins with the sentence of the paper that states the
-//! property.
+//! **The oracles never ask the core for its state.** They see only the messages that nodes send, the bytes on the
+//! *medium* (those that survive every power loss), and the commands that the state machines apply. From these they
+//! build their own history, the *ghost*, and an *image* of each member's durable state. Each source file checks one
+//! property, and begins with the sentence of the Raft paper that states that property.
 //!
 //! `paper.rs` is the exception: it compares the state that the core shows with a model of the paper.
 //!
-//! This file takes the messages, and `syncs.rs` takes the syncs of disks. A call that concerns one property is in that property's file.
+//! In the source, `oracle.rs` handles messages, and `syncs.rs` handles disk syncs. A method that concerns only one
+//! property is in that property's file.
 //!
-//! The oracles are sound: they never fail a correct execution. Where a correct execution is surprising, the file explains it. The
-//! oracles are incremental: a call costs as much as the message or the newly synced bytes.
+//! The oracles are sound: they never fail a correct execution. Where a correct execution is surprising, the source file
+//! explains it. They are also incremental: the cost of a call is proportional to the message or to the newly synced
+//! bytes.
 
 mod abstaining;
 mod ack_durable;
@@ -142,8 +144,9 @@ pub struct Oracles {
 }
 
 impl Oracles {
-    /// Oracles for nodes that have sent nothing yet. `members` has the member of each node. Those that `founding` does not name
-    /// join later: their directories begin without a configuration.
+    /// Creates the oracles for nodes that have sent nothing yet. `members` gives the identity of each node. Members
+    /// that are not in the initial configuration `founding` join later, and their directories begin without a
+    /// configuration.
     #[must_use]
     pub fn new(founding: &Configuration, members: &[Member]) -> Oracles {
         Oracles {
@@ -156,7 +159,7 @@ impl Oracles {
         }
     }
 
-    /// The operator founded the cluster anew from what this node has. Call this before the node starts.
+    /// Records that the operator has forced a bootstrap from this node's data. Call this before the node starts.
     pub fn founded_anew(&mut self, node: usize, epoch: Epoch) {
         self.take_silent_commits(node);
         self.ghost.founded_anew = Some((self.models[self.places[node]].member, epoch));

@@ -1,7 +1,7 @@
-//! Runs a production node again from its flight recording, bit for bit.
+//! Replays a production node from its flight recording, bit for bit.
 //!
-//! The replica gets the recorded calls, and must give out the recorded actions. Meanwhile, the oracles check all that one node alone can
-//! show.
+//! The replica receives the recorded calls, and must produce the recorded actions. Meanwhile, the oracles check every
+//! rule that can be checked on a single node.
 
 mod report;
 mod watched;
@@ -23,7 +23,7 @@ use crate::oracle::Alone;
 pub use report::Replay;
 use watched::Watched;
 
-/// Takes each event as a line.
+/// A callback that receives each event as a line of text.
 pub type Print<'a> = Box<dyn FnMut(String) + 'a>;
 
 /// Replays a recording of a node with the state machine `S`. `print` gets each event as a line.
@@ -51,7 +51,8 @@ pub fn replay<S: StateMachine>(file: &[u8], print: Option<Print<'_>>) -> Result<
     Ok(replay)
 }
 
-/// What a file is a recording of, or why that can't be read. None if the file is something else.
+/// Reads the header of a flight recording. Returns `None` if the file cannot be read or is not a recording, and an
+/// error if it is a recording whose header cannot be parsed.
 #[must_use]
 pub fn head(file: &Path) -> Option<Result<Head, FormatError>> {
     // The head is in front, and short.

@@ -18,15 +18,15 @@ const USUAL_LENGTH: (u64, u64) = (100, 27_000);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Hardship {
-    /// Links that are cut one by one or in one direction, that flap, or that are late.
+    /// Individual links that are cut in one or both directions, that flap, or that delay datagrams.
     BadLinks,
     /// Disks that are full, slow or hung, or whose syncs fail; state machines that are slow or hung.
     BadDisks,
-    /// Networks with a low rate, a distance, a lasting loss, or datagrams that arrive again.
+    /// Networks with low bandwidth, high latency, persistent loss, or duplicated datagrams.
     SlowNetworks,
     /// Bursts, and more requests than the cluster can take.
     Overload,
-    /// Changes of the voters. Each one that is possible must be made.
+    /// Changes of the voters. The cluster must complete each change that is possible.
     Changes,
 }
 

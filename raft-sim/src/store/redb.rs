@@ -17,10 +17,11 @@ const CACHE_BYTES: usize = 256 << 10;
 /// Each read and write of redb begins at a page.
 const PAGE_BYTES: usize = 4_096;
 
-/// Opens the database on a disk, or creates it, as `Redb::open` does with a real file. It also checks all checksums.
+/// Opens or creates a redb database on a simulated disk, as `Redb::open` does with a real file. It also verifies all
+/// checksums.
 ///
 /// # Errors
-/// The disk fails, or redb refuses the file, or a checksum is wrong.
+/// If the disk fails, redb rejects the file, or a checksum is wrong.
 pub fn open_redb<T: RedbMachine>(disk: &Disk, machine: T) -> Result<Redb<T>, StoreError> {
     let mut builder = Builder::new();
     builder.set_cache_size(CACHE_BYTES).create_with_file_format_v3(true);

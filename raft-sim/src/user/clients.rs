@@ -15,7 +15,7 @@ const CLOSING: u32 = 3;
 ///
 /// If your operations are simply random, a closure is enough: see [`Check::new`](super::Check::new).
 ///
-/// One value plays all the clients of a run. Each client has at most one operation in progress.
+/// A single value of this type models all the clients of a run. Each client has at most one operation in progress.
 ///
 /// # Example
 /// ```
@@ -84,7 +84,7 @@ pub trait Clients<S: StateMachine>: Clone + Send {
     }
 }
 
-/// Clients whose operations are drawn by a closure.
+/// The [`Clients`] of [`Check::new`](super::Check::new): one closure generates each operation.
 #[derive(Clone, Debug)]
 pub struct Drawn<F>(pub(super) F);
 
@@ -98,7 +98,8 @@ where
     }
 }
 
-/// Clients that send as many commands as queries. Each is drawn by a closure.
+/// The [`Clients`] of [`Check::mixed`](super::Check::mixed), which send a command or a query with equal probability.
+/// One closure generates the commands, and another generates the queries.
 #[derive(Clone, Debug)]
 pub struct Mixed<F, G> {
     pub(super) command: F,

@@ -80,41 +80,44 @@ impl<'s> Hunt<'s> {
         Hunt { start: Box::new(start), capabilities, driver: Driver::new(None, false) }
     }
 
-    /// The seeds to run; without it, 0 to 19. The environment variables `RAFT_SIM_SEEDS` and `RAFT_SIM_START` replace them.
+    /// Sets the seeds. Each seed gives one run, and the default is `0..20`.
+    ///
+    /// The environment variables `RAFT_SIM_START` (the first seed) and `RAFT_SIM_SEEDS` (their number) override this
+    /// setting.
     #[must_use]
     pub fn seeds(mut self, seeds: Range<u64>) -> Hunt<'s> {
         self.driver.seeds = seeds;
         self
     }
 
-    /// See [`Check::nodes`](super::Check::nodes).
+    /// Sets the initial number of nodes. See [`Check::nodes`](super::Check::nodes).
     ///
     /// # Panics
-    /// For another number than 1 to 7.
+    /// If `nodes` is not between 1 and 7.
     #[must_use]
     pub fn nodes(mut self, nodes: u8) -> Hunt<'s> {
         self.driver.wishes.want_nodes(nodes);
         self
     }
 
-    /// See [`Check::events`](super::Check::events).
+    /// Sets how many events occur before the faults end. See [`Check::events`](super::Check::events).
     ///
     /// # Panics
-    /// If there are fewer than 1,000.
+    /// If `events` is below 1,000.
     #[must_use]
     pub fn events(mut self, events: u64) -> Hunt<'s> {
         self.driver.wishes.want_events(events);
         self
     }
 
-    /// The faults. Without it, these are [`Faults::Varied`].
+    /// Sets which faults the runs have. The default is [`Faults::Varied`].
     #[must_use]
     pub fn faults(mut self, faults: Faults) -> Hunt<'s> {
         self.driver.wishes.mode = faults.mode();
         self
     }
 
-    /// See [`Check::shrink_for`](super::Check::shrink_for).
+    /// Sets the time limit for shrinking a failing run. See [`Check::shrink_for`](super::Check::shrink_for).
     #[must_use]
     pub fn shrink_for(mut self, shrinking: Duration) -> Hunt<'s> {
         self.driver.shrinking = shrinking;
@@ -130,7 +133,8 @@ impl<'s> Hunt<'s> {
         self.driver.run(&|wishes| self.world(wishes), &|_, _| None, "")
     }
 
-    /// Runs the seeds until one fails, and returns the first one that does. For a test that expects a failure.
+    /// Returns the report of the first seed that fails, or `None` if all seeds pass. Use it in a test that expects a
+    /// failure.
     #[must_use]
     pub fn first_failure(&self) -> Option<RunReport> {
         self.driver.first_failure(&*self.world(self.driver.wishes.clone()))
@@ -149,13 +153,17 @@ impl<'s> Hunt<'s> {
         self.capabilities.plan_of(seed, &self.driver.wishes)
     }
 
-    /// Runs a plan and records it, for a closer look: see [`Story`](crate::story::Story) and [`page`](crate::page).
+    /// Runs a plan and returns its report with a full trace.
+    ///
+    /// [`Story`](crate::story::Story) explains a failure in such a report, and [`page`](crate::page) renders the report
+    /// as HTML.
     #[must_use]
     pub fn replay(&self, plan: &Plan) -> RunReport {
         self.run_plan(plan, RunOptions::traced())
     }
 
-    /// Makes a plan smaller until nothing more can be removed, or `is_over` says that it is enough. None if the plan does not fail.
+    /// Shrinks a failing plan until nothing more can be removed, or until `is_over` returns true. Returns `None` if the
+    /// plan does not fail.
     #[must_use]
     pub fn shrink(&self, plan: &Plan, is_over: &dyn Fn() -> bool) -> Option<Shrunk> {
         shrink_with(&|plan, options| self.run_plan(plan, options), plan, is_over, &mut |_| {})

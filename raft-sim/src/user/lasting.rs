@@ -37,13 +37,15 @@ type Planner<'s> = dyn Fn(u64, &Wishes, &[Hardship]) -> Plan + Sync + 's;
 ///
 /// # With a `Hunt`
 ///
-/// Your implementation gets the operator's requests that its capabilities allow, and even seeds take the first value of each
-/// `Io::setting`. Commands have at most 200 bytes, and use a quarter of the capacity if each takes three syncs. Clock drift,
-/// failed syncs and repeated datagrams occur only in a plan that you write.
+/// Your implementation receives those operator requests that its capabilities allow. In runs with an even seed, each
+/// `Io::setting` returns the first of its values. Commands have at most 200 bytes. The steady load uses at most about a
+/// quarter of the cluster's capacity, assuming that each command takes three syncs. Clock drift, failed syncs and
+/// duplicated datagrams occur only in a plan that you write yourself.
 ///
-/// The simulator forwards a refused request to the leader. It does not retry a request without a reply, so it does not judge
-/// the ten seconds after each fault and each request of the operator. To change the voters, it sends `Request::Members` to the
-/// leader until a majority of the new voters has the change, and then shuts down the machine that has left.
+/// The simulator forwards a refused request to the leader. It does not retry a request that gets no reply, so it does
+/// not require availability in the ten seconds after each fault and each operator request. To change the voters, it
+/// sends `Request::Members` to the leader until a majority of the new voters has the change, and then shuts down the
+/// machine that was removed.
 pub struct Lasting<'s> {
     pub(super) driver: Driver,
     pub(super) plan: Box<Planner<'s>>,

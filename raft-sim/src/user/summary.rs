@@ -8,7 +8,7 @@ use raft_sim_world::run::RunReport;
 /// The totals of all runs of a test. `Display` prints them on one line.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
-    /// The seeds.
+    /// The number of seeds that were run.
     pub seeds: u64,
     /// The commands and queries that were answered.
     pub operations: u64,

@@ -1,7 +1,8 @@
-//! Every decision of a run, by (stream, ordinal).
+//! The source of all random decisions in a run.
 //!
-//! A stream has a name, such as ("net", from, to). Its n-th decision depends on the seed, the name and n alone. A new stream, or
-//! one decision fewer in a stream, does not change the decisions of other streams. All numbers are integers.
+//! Each decision belongs to a *stream*, which has a name such as ("net", from, to). The n-th decision of a stream
+//! depends only on the seed, the name and n. Adding a stream, or removing a decision from one, therefore does not
+//! change the decisions of other streams. All numbers are integers.
 
 use std::collections::BTreeMap;
 
@@ -12,14 +13,15 @@ use xxhash_rust::xxh3::xxh3_64;
 #[doc(hidden)]
 pub use crate::compat::choices::*;
 
-/// Probabilities are in parts per million.
+/// One million. Probabilities are in parts per million, so this value means certainty.
 pub const PPM: u64 = 1_000_000;
 
 /// A stream of decisions that was opened by [`Choices::stream`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stream(u32);
 
-/// The decisions that do not have their default answer: by the name of their stream, as in `net 0 1`, and by their number in it.
+/// The decisions that differ from their default answer, keyed by the name of their stream (such as `net 0 1`) and by
+/// their position in that stream.
 ///
 /// An answer is what the run acts on: 1 for yes, the microseconds of a delay, the number of a candidate.
 ///
@@ -45,8 +47,9 @@ const PLAIN_DRAWS_MAX: u64 = 256;
 
 /// The source of all decisions.
 ///
-/// Every decision has a default answer: no fault, a usual delay, the first candidate. A decision that is not in a recording has the
-/// default answer, and so has a decision after the end of a fuzzer's bytes. A shrinker may therefore delete any decision.
+/// Every decision has a default answer: no fault, a typical delay, or the first candidate. The default applies to a
+/// decision that is missing from a recording, and to all decisions after the end of a fuzzer's bytes. A shrinker may
+/// therefore delete any decision.
 #[derive(Clone, Debug)]
 pub struct Choices {
     source: Source,
@@ -176,7 +179,7 @@ impl Choices {
         Draw::new(self, stream)
     }
 
-    /// A decision among `count` answers: 0 up to below `count`, which must not be 0.
+    /// Returns a number in `0..count`. `count` must not be 0.
     pub fn below(&mut self, stream: Stream, count: u64) -> u64 {
         self.below_or(stream, count, 0)
     }
@@ -216,7 +219,7 @@ impl Choices {
         low + self.below(stream, high.saturating_sub(low).saturating_add(1))
     }
 
-    /// Yes, with a probability in parts per million. The default answer is no, unless yes is certain.
+    /// Returns true with a probability of `ppm` parts per million. The default answer is false, unless true is certain.
     pub fn chance(&mut self, stream: Stream, ppm: u32) -> bool {
         ppm > 0 && self.rare(stream, &[ppm]).is_some()
     }

@@ -31,12 +31,12 @@ impl Tally {
 }
 
 impl Counts {
-    /// Counts one.
+    /// Counts one occurrence of an effect.
     pub fn add(&mut self, effect: Effect) {
         self.tally(Tally::of(effect));
     }
 
-    /// Counts many.
+    /// Counts `count` occurrences of an effect.
     pub fn add_many(&mut self, effect: Effect, count: u64) {
         self.tally_many(Tally::of(effect), count);
     }

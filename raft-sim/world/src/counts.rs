@@ -1,4 +1,5 @@
-//! Effects, counted where they happen. An injected fault that changes nothing does not count.
+//! Counters of what happened in a run. They count actual effects, so an injected fault that changes nothing is not
+//! counted.
 
 mod names;
 
@@ -81,7 +82,7 @@ impl Counts {
             .collect()
     }
 
-    /// All counts by name, including those that are zero. Some of them are no [`Effect`].
+    /// All counters by name, including those that are zero. Some of them have no corresponding [`Effect`].
     #[must_use]
     pub fn to_map(&self) -> BTreeMap<&'static str, u64> {
         let mut map = BTreeMap::new();

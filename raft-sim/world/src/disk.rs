@@ -1,13 +1,13 @@
-//! A virtual disk: files, bytes, sectors, syncs, and the state after a crash.
+//! A simulated disk, which models files, sectors, syncs, and what survives a crash.
 //!
 //! ```text
 //!   write -> cache ----- sync(file) ---------> medium     bytes
 //!   create, remove -> names -- sync_directory -> names     directory
 //! ```
 //!
-//! If a process is killed, the cache stays as it is. After a power loss, only the medium is left. Each unsynced sector is then
-//! old or new, and each unsynced creation or removal has happened or not. A file that was never synced may be empty. A sector is
-//! whole, unless a fault tears it.
+//! If a process is killed, the cache stays as it is. After a power loss, only the *medium* (the durable storage) is
+//! left. Each unsynced sector then has its old or its new content, and each unsynced creation or removal has either
+//! happened or not. A file that was never synced may be empty. A sector is written atomically, unless a fault tears it.
 //!
 //! Architecture Invariant: this file names no Raft type.
 
@@ -21,7 +21,7 @@ use raft_sim_oracles::sorted::Map;
 
 use self::content::Content;
 
-/// The unit that is written completely or not at all.
+/// The size of a sector in bytes. A sector is written completely or not at all.
 pub const SECTOR: usize = 512;
 
 /// A disk. Cheap to clone: bytes are shared until one side writes.
@@ -52,7 +52,7 @@ struct File {
 pub enum DiskError {
     /// No file has that name.
     NoSuchFile,
-    /// A write beyond the end of the file, or not of whole sectors.
+    /// A write lies beyond the end of the file, or does not consist of whole sectors.
     OutOfBounds,
 }
 
@@ -87,7 +87,7 @@ impl VirtualDisk {
     /// Writes whole sectors inside a file, or right at its end, which grows it.
     ///
     /// # Errors
-    /// No such file, or not whole sectors inside the file or at its end.
+    /// If the file does not exist, or the write does not consist of whole sectors inside the file or at its end.
     pub fn write(&mut self, name: &str, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
         self.write_prefix(name, offset, bytes, u64::MAX)
     }
@@ -95,7 +95,7 @@ impl VirtualDisk {
     /// Writes the first `sectors` sectors of `bytes` only, as a process does that is killed during the write.
     ///
     /// # Errors
-    /// As [`VirtualDisk::write`].
+    /// The same as for [`VirtualDisk::write`].
     pub fn write_prefix(
         &mut self,
         name: &str,
@@ -176,8 +176,8 @@ impl VirtualDisk {
         Ok(())
     }
 
-    /// A sync that fails. All sectors count as clean from now on, but a sector for which `written` returns false is not on the
-    /// medium. Reads return the new bytes, and no later sync writes them.
+    /// Simulates a failed sync. All sectors count as clean afterwards, but a sector for which `written` returns false
+    /// has not reached the medium. Reads return its new bytes, and no later sync writes them.
     ///
     /// # Errors
     /// No such file.
@@ -252,8 +252,8 @@ impl VirtualDisk {
         loss
     }
 
-    /// The medium decays: bytes of a sector change, on the medium and in the cache. Returns false if there is no such sector, or
-    /// if it has unsynced bytes.
+    /// Simulates bit rot: `damage` changes the bytes of a sector, on the medium and in the cache. Returns false if
+    /// there is no such sector, or if it has unsynced bytes.
     pub fn rot(&mut self, name: &str, sector: u64, damage: &mut dyn FnMut(&mut [u8])) -> bool {
         let Ok(file) = self.file_mut(name) else { return false };
         let Ok(number) = u32::try_from(sector) else { return false };

@@ -1,4 +1,4 @@
-//! The state machine that the simulator replicates: keys, numbers, and the version of everything.
+//! The built-in state machine of the simulator: a key-value store of integers, with a version for each key.
 //!
 //! Answers carry versions, a failed compare-and-set returns the value that it found, and "absent" differs from 0. A checker of
 //! the clients' history can therefore distinguish two writes of the same value, and derive the state behind each answer.

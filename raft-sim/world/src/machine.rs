@@ -21,8 +21,10 @@ use self::head::Head;
 use self::model::Model;
 use self::timer::Timer;
 
-/// A state machine that can be simulated: it can be cloned, its commands and answers can be printed, and its answers can be compared.
-/// `#[derive(Clone, Debug, PartialEq)]` on your types is all that it takes.
+/// A state machine that the simulator can run.
+///
+/// This trait is implemented automatically if the state machine can be cloned, its commands and answers can be printed,
+/// and its answers can be compared. It is enough to add `#[derive(Clone, Debug, PartialEq)]` to your types.
 pub trait Machine:
     StateMachine<
         Command: Debug,

@@ -1,11 +1,12 @@
-//! Coverage marks: named situations that a good simulation reaches.
+//! Coverage marks: named situations that the simulation should reach.
 //!
-//! A mark is *evaluated* when its question comes up, and *hit* when the answer is yes. If a mark is never evaluated, its question
-//! never comes up any more. If it is evaluated and never hit, the faults do not reach this corner. Each mark names an
-//! [`Ingredient`] without which it can't be hit: a run without the ingredient must show no hit.
+//! A mark is *evaluated* when the simulator tests its condition, and *hit* when the condition is true. If a mark is
+//! never evaluated, the runs no longer reach the point at which it is tested. If it is evaluated but never hit, the
+//! faults do not produce its situation. Each mark names an [`Ingredient`] that it needs, so a run without that
+//! ingredient must not hit the mark.
 //!
-//! Marks come from messages, and from the status of the nodes before and after. They never fail a run: a wrong mark makes a
-//! number wrong, and no verdict.
+//! Marks are derived from messages, and from the status of the nodes before and after an event. They never fail a run,
+//! so a wrong mark affects only the statistics.
 
 mod overlaps;
 
@@ -21,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use overlaps::Overlaps;
 pub(crate) use overlaps::Situation;
 
-/// What a situation needs in order to occur.
+/// The feature or kind of fault that a run must have before it can hit a [`Mark`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Ingredient {
@@ -43,7 +44,7 @@ pub enum Ingredient {
     Changes,
     /// Nodes with priorities.
     Priorities,
-    /// Disks that are set back to an older state.
+    /// Disks that are rolled back to an older state.
     SetBacks,
     /// Nodes that run an earlier version.
     Versions,
@@ -53,12 +54,12 @@ pub enum Ingredient {
 
 macro_rules! marks {
     ($($variant:ident $cause:ident $name:literal),* $(,)?) => {
-        /// A situation.
+        /// A named situation whose occurrences the simulator counts, to measure coverage.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
         #[allow(missing_docs)] // The names in reports say it.
         pub enum Mark { $(#[serde(rename = $name)] $variant),* }
 
-        /// The marks in order: what each needs, and its name in reports.
+        /// All marks in order, each with the ingredient that it needs and its name in reports.
         pub const MARKS: &[(Mark, Ingredient, &str)] = &[$((Mark::$variant, Ingredient::$cause, $name)),*];
     };
 }
@@ -167,7 +168,7 @@ impl Default for Marks {
 }
 
 impl Marks {
-    /// Evaluates a mark with this answer.
+    /// Records that a mark was evaluated, and whether it was hit.
     pub fn see(&mut self, mark: Mark, is_hit: bool) {
         self.evaluated[mark as usize] += 1;
         self.hits[mark as usize] += u64::from(is_hit);
@@ -181,7 +182,7 @@ impl Marks {
         self.latest.clear();
     }
 
-    /// The marks that the latest event hit: if a run failed, the event at which it failed.
+    /// The marks that the latest event hit. In a failed run, that is the event at which the run failed.
     #[must_use]
     #[inline]
     pub fn latest(&self) -> BTreeSet<Mark> {

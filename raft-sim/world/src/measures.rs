@@ -1,15 +1,17 @@
-//! The costs of a run beyond what it needed. Each figure is in hundredths of what is allowed, or of an election timeout. The
-//! bound of a figure is explained where the figure is measured.
+//! Metrics of a run's overhead, such as repeated messages and needless elections.
+//!
+//! Most values are percentages of an allowed bound or of an election timeout. [`MEASURES`] gives the unit of each
+//! metric. Each bound is explained in the source code that measures it.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// A figure of a run.
+/// A metric of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Measure {
-    /// The longest time from a request to its answer while a leader was in reach.
+    /// The longest time from a request to its answer while a leader was reachable.
     SlowestAnswer,
     /// Bytes of entries that a leader sent again to the same follower.
     EntriesAgain,
@@ -19,23 +21,23 @@ pub enum Measure {
     ReadAgain,
     /// Bytes that did not fit into the queue of a link, compared with the bytes that the link took.
     Overflow,
-    /// Answers to clients before losses, compared with answers long after the losses.
+    /// The throughput before a period of message loss, compared with the throughput long after it.
     Throughput,
     /// The part of a node's memory that is nearest to its bound.
     Memory,
     /// From the beginning to the first leader, in a run without a fault.
     FirstLeader,
-    /// From the healing to the first moment when the whole core followed one leader.
+    /// The time from the healing until all healed nodes first followed one leader.
     LeaderAfterHealing,
     /// Elections without a winner, before the first leader and after the healing.
     VainElections,
-    /// Campaigns in the healed core while most of the cluster followed a leader.
+    /// Elections that healed nodes started while most of the cluster followed a leader.
     NeedlessCampaigns,
     /// Snapshots that leaders began to send.
     Transfers,
 }
 
-/// The figures in order: the name in reports, and the meaning of 100.
+/// All metrics in order, each with its name in reports and the meaning of the value 100.
 pub const MEASURES: [(Measure, &str, &str); 12] = [
     (Measure::SlowestAnswer, "slowest answer with a leader in reach", "what should do"),
     (Measure::EntriesAgain, "bytes of entries sent beyond once, without a fault", "the bound"),
@@ -51,24 +53,24 @@ pub const MEASURES: [(Measure, &str, &str); 12] = [
     (Measure::Transfers, "snapshots that leaders began to send", "those installed"),
 ];
 
-/// The figures of a run; none for a figure that was never measured.
+/// The metrics of a run. A metric that was never measured has no value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Measures([Option<u64>; MEASURES.len()]);
 
 impl Measures {
-    /// Notes a value of a figure. The highest value of a run counts.
+    /// Records a value of a metric. Only the highest value of a run is kept.
     pub fn note(&mut self, measure: Measure, hundredths: u64) {
         let own = &mut self.0[measure as usize];
         *own = (*own).max(Some(hundredths));
     }
 
-    /// The highest value of a figure.
+    /// The highest value of a metric.
     #[must_use]
     pub fn get(&self, measure: Measure) -> Option<u64> {
         self.0[measure as usize]
     }
 
-    /// Adds the figures of another life.
+    /// Merges in the metrics of another life (another cluster of the same run).
     pub fn add(&mut self, other: &Measures) {
         for (measure, ..) in MEASURES {
             if let Some(hundredths) = other.get(measure) {
@@ -77,7 +79,7 @@ impl Measures {
         }
     }
 
-    /// The measured figures, by name.
+    /// The metrics that were measured, by name.
     #[must_use]
     #[inline]
     pub fn to_map(&self) -> BTreeMap<&'static str, u64> {

@@ -1,4 +1,4 @@
-//! One run from one seed.
+//! Runs one simulation from a seed or a plan, and reports the result.
 
 mod walks;
 
@@ -37,14 +37,15 @@ pub struct RunOptions {
     pub trace: bool,
     /// The number of events in the fault phase, instead of the seed's.
     pub events: Option<u64>,
-    /// The setup to run, instead of the seed's. If it is the setup of its own seed, apart from `events` and `decisions`, it runs with the
-    /// additions of that seed's [`Plan`]. Any other setup runs with the additions off.
+    /// The setup to run, instead of the seed's. If it equals the setup that its own seed generates, apart from `events`
+    /// and `decisions`, it runs with the additions of that seed's [`Plan`]. Any other setup runs without additions.
     pub setup: Option<Setup>,
     /// The source of decisions, instead of the seed: a recording, or a fuzzer's bytes. Such a run has no random walks.
     pub decisions: Option<Choices>,
     /// Whether to list the decisions of the run in its report.
     pub lists_decisions: bool,
-    /// A run is cut off once it has more events than this. It has no failure then, and has proved nothing. The events of random walks do not count.
+    /// Stops the run once it has more events than this. Such a run reports no failure, but has proved nothing. The
+    /// events of random walks do not count.
     pub events_max: Option<u64>,
 }
 
@@ -56,21 +57,22 @@ impl RunOptions {
     }
 }
 
-/// The setup of a run, its results and its end.
+/// The result of a run: its setup, its statistics, its trace, and its failure if it had one.
 ///
-/// If one of the random walks after the run fails, `events`, `virtual_time`, `trace` and `failure` are of that walk. It has up to five
-/// nodes of its own, and no `history`.
+/// A run can be followed by *random walks*, which are short tests of random interleavings. If a walk fails, `events`,
+/// `virtual_time`, `trace` and `failure` describe that walk. A walk has up to five nodes of its own, and no `history`.
 #[derive(Clone, Debug)]
 pub struct RunReport {
     /// The seed.
     pub seed: u64,
-    /// The setup that the run started from. [`plan`](RunReport::plan) has its additions too.
+    /// The setup that the run started from. [`plan`](RunReport::plan) also includes the additions.
     pub setup: Setup,
     /// Whether the plan was edited, and is not the plan of the seed.
     pub is_edited: bool,
     /// Whether this is a path that `explore` found. Then there is no seed, and `setup` has only the number of nodes.
     pub is_explored: bool,
-    /// A hash over all of the plan. If two versions of the swarm draw different plans for a seed, the hashes differ.
+    /// A hash of the entire plan. If two versions of the simulator generate different plans for a seed, the hashes
+    /// differ.
     pub configuration_hash: u64,
     /// A hash over every event of the run.
     pub fingerprint: u64,
@@ -84,7 +86,7 @@ pub struct RunReport {
     pub converged_in: u64,
     /// How often each effect happened.
     pub counts: Counts,
-    /// The costs beyond what the run needed.
+    /// Measurements of the run's overhead.
     pub measures: Measures,
     /// How often each named situation occurred.
     pub marks: Marks,
@@ -95,7 +97,8 @@ pub struct RunReport {
     /// If the run was recorded: the operations of the clients, in the format that `raft-sim check` reads. None if the clients keep no
     /// history.
     pub history: Option<String>,
-    /// The decisions, if they were to be listed. As [`Setup::decisions`], they give the same run.
+    /// The run's decisions, if [`RunOptions::lists_decisions`] was set. Put them in [`Setup::decisions`] to repeat the
+    /// run.
     pub decisions: Option<Decisions>,
 }
 
@@ -108,11 +111,12 @@ pub struct FailureReport {
     pub oracle: String,
     /// What happened, and to which node.
     pub what: String,
-    /// The number of events up to the failure. A run with several lives counts the events of the failed life only.
+    /// The number of events up to the failure. If the run has several [lives](Setup::lives), only the events of the
+    /// life that failed count.
     pub event: u64,
-    /// The virtual time in microseconds, of the same life.
+    /// The virtual time of the failure in microseconds, within the same life.
     pub time: u64,
-    /// The life in which it happened, counted from 0.
+    /// The [life](Setup::lives) in which the failure happened, counted from 0.
     pub life: u32,
 }
 
@@ -342,7 +346,8 @@ impl RunReport {
         }
     }
 
-    /// The node at which the run failed, and what it did. None if nothing failed, or a rule about the whole cluster.
+    /// The node at which the run failed, and what that node did. Returns `None` if the run passed, or if the violated
+    /// rule is about the whole cluster.
     #[must_use]
     pub fn culprit(&self) -> Option<Culprit> {
         self.failure.as_ref().and(self.trace.culprit)
@@ -355,7 +360,8 @@ impl RunReport {
         if parts.is_empty() { String::new() } else { format!("deployment: {}\n", parts.join(", ")) }
     }
 
-    /// Compares the run with a second one of the same seed. If they differ, this is the failure, whatever else was found.
+    /// Compares this run with a second run of the same seed. If they differ, a nondeterminism failure replaces any
+    /// other failure in this report.
     pub fn compare(&mut self, again: &RunReport) {
         let end = |report: &RunReport| {
             let walk_inputs = report.counts.tallied(Tally::WalkInputs);
@@ -397,7 +403,7 @@ impl RunReport {
         ))
     }
 
-    /// What the run did, without how it ended.
+    /// The run's statistics as text, without its verdict.
     #[must_use]
     pub fn figures(&self) -> impl fmt::Display {
         Figures(self)

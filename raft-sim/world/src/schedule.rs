@@ -1,4 +1,5 @@
-//! Faults as a list: what happens, when, to which nodes, and for how long. The list can be printed, edited and run again.
+//! The fault schedule of a run: what happens, when, to which nodes, and for how long. You can print the list, edit it
+//! and run it again.
 
 use raft_core::message::Message;
 use serde::{Deserialize, Serialize};
@@ -40,7 +41,7 @@ pub enum FaultKind {
     KillThenPowerLoss(Target),
     /// All machines lose power.
     ClusterPowerLoss,
-    /// The process is stopped, and its clock runs on.
+    /// The process is paused, while its clock keeps running.
     Pause(Target),
     /// Everything on the node takes longer, by this many times the usual time.
     Slow(Target, u32),
@@ -48,21 +49,23 @@ pub enum FaultKind {
     ClockJump(Target, u64),
     /// The node's clock is set back by this many microseconds, but never below zero.
     ClockBack(Target, u64),
-    /// No disk operation ends.
+    /// No disk operation completes.
     DiskStall(Target),
     /// The next sync fails.
     SyncError(Target),
     /// The next write fails.
     WriteError(Target),
-    /// No file can grow, and no new file can have a length. Existing bytes can be overwritten, because files are allocated whole.
+    /// No file can grow, and new files must be empty. Existing bytes can be overwritten, because files are fully
+    /// allocated.
     DiskFull(Target),
     /// The host keeps a part of the disk in reserve, and nothing else is left for the duration.
     DiskLow(Target),
     /// Reads of the disk fail for the duration, each with this probability in parts per million.
     ReadErrors(Target, u32),
-    /// A synced sector decays; the number picks the sector. Then the node is restarted.
+    /// A synced sector is corrupted; the number picks the sector. Then the node is restarted.
     Rot(Target, u64),
-    /// A synced sector decays; the number picks the sector. The process goes on, and may read the sector much later or never.
+    /// A synced sector is corrupted; the number picks the sector. The process keeps running, and may read the sector
+    /// much later or never.
     RotUnnoticed(Target, u64),
     /// The host requests a snapshot, whatever the snapshot policy is.
     Snapshot(Target),
@@ -72,7 +75,7 @@ pub enum FaultKind {
     /// The leader is cut off, and the other nodes take snapshots of the entries that they commit meanwhile. When the leader is
     /// back, it receives a snapshot that does not contain its tail (the uncommitted entries at the end of its log).
     Overtake,
-    /// The leader stays leader in its own view while the others elect a new one and write: see [`Deception`].
+    /// The leader still believes that it leads while the other nodes elect a new leader and write. See [`Deception`].
     StaleLeader(Deception),
     /// The leader is cut off with a tail for the duration. Then its successor is cut off, so that the old leader may lead once
     /// more, in a later term and among different logs. It then receives the answers and the forwarded commands of its first term
@@ -82,15 +85,18 @@ pub enum FaultKind {
     /// Each leader leaves a tail of its own term, longer or shorter than the other tails, as in figure 7 of the Raft paper. At
     /// the end all nodes reach each other.
     Tails,
-    /// One node is cut off while the others write. Then half of the disks decay, and the cut-off node reaches only the nodes with
-    /// these disks. Together they are a majority, and none of them can detect that it lacks committed entries.
+    /// One node is cut off while the others write. Then half of the disks are corrupted, and the cut-off node reaches
+    /// only the nodes with these disks. Together they are a majority, and none of them can detect that it lacks
+    /// committed entries.
     Forgotten,
-    /// The operator of the cluster asks the leader for other members, again and again until the duration is over.
+    /// The operator asks the leader for a membership change, and repeats the request until the duration is over.
     Change(Change),
-    /// The operator asks the leader for other members, and the leader is cut off before another node has the first configuration of
-    /// the change. Perhaps a node lost its disk just before, or the leader is asked to hand over.
+    /// The operator asks the leader for a membership change, and the leader is cut off before any other node has the
+    /// first configuration of the change. In some cases a node loses its disk just before, or the leader is asked to
+    /// transfer its leadership.
     CutOffChange(Change),
-    /// A member is shut down for the duration, and the operator removes it meanwhile. It comes back, and was not told.
+    /// A member is shut down for the duration, and the operator removes it meanwhile. It comes back without knowing
+    /// that it was removed.
     Retire(u8),
     /// The operator cancels the changes under way.
     CancelChange,
@@ -142,7 +148,7 @@ pub enum FaultKind {
 }
 
 impl FaultKind {
-    /// Its name in a setup file, as words.
+    /// The fault's name in a setup file, written as separate words.
     #[must_use]
     pub fn words(&self) -> String {
         let name = match serde_json::to_value(self) {
@@ -189,7 +195,7 @@ impl FaultKind {
         }
     }
 
-    /// Whether a clock jumps ahead or changes its rate. Leases rest on clocks that do neither.
+    /// Whether this fault makes a clock jump ahead or change its rate. Leases assume that clocks do neither.
     #[must_use]
     pub fn breaks_leases(&self) -> bool {
         matches!(self, FaultKind::ClockJump(..) | FaultKind::StaleLeader(Deception::SlowClock(_)))
@@ -200,7 +206,7 @@ impl FaultKind {
         matches!(self, FaultKind::Upgrade | FaultKind::Downgrade)
     }
 
-    /// Whether this is no fault, but what an operator does.
+    /// Whether this is an action of the operator rather than a fault.
     #[must_use]
     pub fn is_operation(&self) -> bool {
         matches!(
@@ -218,12 +224,12 @@ impl FaultKind {
     }
 }
 
-/// The members that an operator asks for. All but the first are relative to the configuration at that time, and a number picks
-/// the node.
+/// A membership change that the operator requests. All variants except `To` are relative to the configuration at that
+/// time, and their number picks the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Change {
-    /// These nodes, as bits.
+    /// Exactly these nodes, as bit masks.
     To {
         /// The voters.
         voters: u16,
@@ -279,7 +285,7 @@ pub enum Shape {
     Overtake,
     /// The others receive nothing from the leader.
     Unheard,
-    /// One voter of the healed core does not hear its leader.
+    /// One of the healed voters receives nothing from its leader.
     BadLink,
 }
 
@@ -320,7 +326,7 @@ pub(crate) mod kinds {
 /// How many kinds of message there are.
 pub const MESSAGE_KINDS: u8 = 27;
 
-/// A message's kind as a small number.
+/// Returns the number of a message's kind, which is below [`MESSAGE_KINDS`].
 #[must_use]
 pub fn message_kind(message: &Message) -> u8 {
     match message {
@@ -354,7 +360,7 @@ pub fn message_kind(message: &Message) -> u8 {
     }
 }
 
-/// The nodes of a mask.
+/// Returns the nodes whose bits are set in `mask`. Node 0 is the lowest bit.
 pub fn nodes_of(mask: u16) -> impl Iterator<Item = usize> {
     (0..16).filter(move |node| mask >> node & 1 == 1)
 }

@@ -83,21 +83,22 @@ pub(crate) use process::Subjects;
 pub use store::Store;
 pub use wal::Wal;
 
-/// One process of a Raft cluster. Nodes are counted from 1.
+/// One process of the Raft implementation under test. Nodes are numbered from 1.
 ///
-/// All that it does must follow from these calls: it reads no other clock, and draws no other random numbers, than those of its [`Io`]. A
-/// panic fails the run.
+/// The process must be deterministic: its behaviour may depend only on these calls, and it must take the time and all
+/// random numbers from its [`Io`]. A panic fails the run.
 pub trait Subject {
-    /// A datagram has arrived. Any may be lost, late or doubled.
+    /// Called when a datagram arrives. Any datagram may be lost, delayed or duplicated.
     fn handle_datagram(&mut self, io: &mut Io<'_>, bytes: &[u8]);
 
-    /// The time of [`Io::set_timer`] has come, or is over.
+    /// Called at or after the time that was passed to [`Io::set_timer`].
     fn handle_timer(&mut self, io: &mut Io<'_>);
 
-    /// A client or the operator asks for something.
+    /// Called when a client or the simulated operator sends a request.
     fn handle_request(&mut self, io: &mut Io<'_>, request: Request);
 
-    /// A job of [`Io::submit`] is done, or one of its operations has failed. A subject that submits none needs no such method.
+    /// Called when a job from [`Io::submit`] has completed, or one of its operations has failed. You need to implement
+    /// this method only if you call `submit`.
     fn handle_disk(&mut self, _io: &mut Io<'_>, _job: u64, _result: Result<(), DiskFailed>) {}
 }
 
@@ -105,40 +106,44 @@ pub trait Subject {
 #[doc(hidden)]
 pub type Start<'s> = dyn Fn(&mut Io<'_>) -> Result<Box<dyn Subject + 's>, Box<dyn Error>> + Sync + 's;
 
-/// What a process is asked for. Only commands and queries get a [`Reply`]; the other requests come only with their [`Capabilities`].
+/// A request from a client or from the simulated operator.
+///
+/// Only commands and queries need a [`Reply`]. The other requests are sent only if the process declares them in its
+/// [`Capabilities`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Request {
-    /// Replicate these bytes, and reply with what [`Store::apply`] returns for them. A client never sends a command again that may have had
-    /// an effect, so the process must not apply one twice either.
+    /// Replicate these bytes, and reply with what [`Store::apply`] returns for them. A client never resends a command
+    /// that may have taken effect, so the process must apply each command at most once.
     Command {
-        /// No other request of the run has it.
+        /// Identifies the request for [`Io::reply`]. It is unique within the run.
         id: u64,
-        /// Never empty.
+        /// The encoded command, which is never empty.
         bytes: Vec<u8>,
     },
     /// Reply with what [`Store::query`] returns for these bytes, from a state that is up to date.
     Query {
-        /// No other request of the run has it.
+        /// Identifies the request for [`Io::reply`]. It is unique within the run.
         id: u64,
-        /// Never empty.
+        /// The encoded query, which is never empty.
         bytes: Vec<u8>,
     },
-    /// To a leader: these are to be the members. The request comes again for a while, so it is enough to take one step towards them.
+    /// Asks a leader to change the membership to these voters and learners. The request is repeated for a while, so it
+    /// is enough to take one step towards that membership each time.
     Members {
         /// The members that vote; at least one.
         voters: Vec<u64>,
         /// The members that only receive the log.
         learners: Vec<u64>,
     },
-    /// To a leader: hand the leadership over.
+    /// Asks a leader to transfer its leadership.
     Transfer {
-        /// Any node; perhaps no member.
+        /// The target of the transfer. It can be any node, even one that is not a member.
         to: u64,
     },
     /// Take a snapshot, and drop the entries that it covers.
     Snapshot,
-    /// Ask the leader for a snapshot. The state is whole, and the process may go on with it.
+    /// Ask the leader for a snapshot. The local state is intact, and the process may continue to use it.
     FetchSnapshot,
     /// As `Command`, but without a second try.
     #[doc(hidden)]
@@ -172,14 +177,14 @@ pub enum Request {
     Sign { machine: u64 },
 }
 
-/// The end of a command or a query. Without one, the client gives up after a while.
+/// The outcome of a command or a query, for [`Io::reply`]. A client that gets no reply gives up after a while.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Reply {
-    /// What the [`Store`] returned.
+    /// The request succeeded. These are the bytes that the [`Store`] returned.
     Done(Vec<u8>),
-    /// It had no effect, and never will. The client tries another node.
+    /// The request had no effect, and never will. The client tries another node.
     Refused,
-    /// It may have an effect, now or later.
+    /// The request may have taken effect, or may take effect later.
     Unknown,
 }

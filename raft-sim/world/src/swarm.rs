@@ -1,11 +1,12 @@
-//! The meaning of a seed: the size of the cluster, every setting from its minimum up, the load, and the faults.
+//! Generates a run from a seed (swarm testing): the size of the cluster, the settings, the load and the faults. Each
+//! setting can be as low as its minimum.
 //!
-//! Each kind of fault is off half of the time; otherwise its intensity is log-uniform. A run in which everything goes wrong all
-//! the time finds less than many runs in which some things go wrong. One run in eight has all faults on. One run in sixteen has
-//! latency only, against false alarms.
+//! Each kind of fault is off in half of the runs, and otherwise has a log-uniform intensity. Many runs with a few kinds
+//! of fault each find more bugs than a run in which everything fails all the time. One run in eight has all faults on.
+//! One run in sixteen has only latency, to detect false alarms.
 //!
-//! The search is not coverage-guided. The settings and planned faults decide most of what a run can meet, and clones of a run would all
-//! share them, whereas the next seed draws new ones.
+//! The search is not coverage-guided. The settings and planned faults decide most of what can happen in a run. Clones
+//! of a run would all share them, whereas the next seed generates new ones.
 
 pub(crate) mod catalogue;
 mod changes;
@@ -72,7 +73,7 @@ impl Wishes {
     }
 }
 
-/// Draws the setup of a seed. [`Plan::of_seed`] has its additions too.
+/// Generates the setup of a seed. [`Plan::of_seed`] also generates the seed's additions.
 #[must_use]
 pub fn draw(seed: u64, choices: &mut Choices) -> Setup {
     draw_as(seed, choices, &Wishes::default()).setup

@@ -1,7 +1,7 @@
-//! The record of a run: what happened, one typed [`Record`] after the other; and a hash over all events.
+//! The trace of a run: a sequence of typed [`Record`]s of what happened, and a hash of all events.
 //!
-//! Everything that shows a run is made from these records: sentences for people (`words.rs`), JSON lines for programs
-//! (`docs/reference/traces.md` describes them), and the page.
+//! Every view of a run is generated from these records: the text for people, the JSON lines for programs (see
+//! `docs/reference/traces.md`), and the HTML page.
 
 mod facts;
 mod files;
@@ -47,11 +47,12 @@ pub struct Record {
     pub what: What,
 }
 
-/// The records of a run. Of a run with several lives, these are the records of the last one.
+/// The records of a run. If the run has several lives (clusters that run one after the other), these are the records of
+/// the last life.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Trace {
     is_on: bool,
-    /// In the order in which it happened.
+    /// The records, in chronological order.
     pub records: Vec<Record>,
     /// For each record: how many of a fuzzer's bytes the decisions had taken by then
     /// ([`Choices::bytes_asked`](crate::choices::Choices::bytes_asked)). The record does not depend on later bytes.
@@ -109,7 +110,7 @@ impl Trace {
         self.sent.len() as u32
     }
 
-    /// The sending of a message, and what the message says.
+    /// Returns the record in which the message with this number was sent, and the message's fields.
     #[must_use]
     pub fn sent(&self, message: u32) -> Option<(&Record, &Facts)> {
         let record = self.records.get(*self.sent.get(message as usize)?)?;

@@ -1,4 +1,4 @@
-//! The operations of clients, and their answers.
+//! The operations that simulated clients send, and the answers that they receive.
 
 pub mod kv;
 
@@ -8,7 +8,7 @@ use raft_sim_oracles::failure::Failure;
 use crate::choices::Draw;
 use crate::machine::Machine;
 
-/// One operation.
+/// An operation that a client sends: a command or a query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ask<C, Q> {
     /// Changes the state.
@@ -17,19 +17,19 @@ pub enum Ask<C, Q> {
     Query(Q),
 }
 
-/// The operation of a state machine's client.
+/// The [`Ask`] type for the state machine `S`.
 pub type AskOf<S> = Ask<<S as StateMachine>::Command, <S as StateMachine>::Query>;
 
 /// The answer to an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer<R, A> {
-    /// To a command.
+    /// The response to a command.
     Response(R),
-    /// To a query.
+    /// The answer to a query.
     Answer(A),
 }
 
-/// The answer that a state machine's client gets.
+/// The [`Answer`] type for the state machine `S`.
 pub type AnswerOf<S> = Answer<<S as StateMachine>::Response, <S as StateMachine>::Answer>;
 
 /// Identifies an operation in the history.
@@ -40,24 +40,25 @@ pub type OperationHandle = u64;
 pub struct At {
     /// Microseconds of virtual time.
     pub time: u64,
-    /// Orders the events of one time.
+    /// Orders events that have the same `time`.
     pub sequence: u64,
 }
 
-/// Facts about a history.
+/// Statistics of a history that passed its check.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Witnessed {
     /// Reads that returned a value written by another client.
     pub reads_of_others: u64,
 }
 
-/// The clients' side of a run.
+/// The clients of a run: generates their operations, records the outcomes, and checks the resulting history.
 pub trait Workload<S: Machine>: Clone {
     /// A client's next operation.
     fn ask(&mut self, draw: &mut Draw<'_>, client: u32) -> AskOf<S>;
 
-    /// After the healing, a client's closing operations by number, from 0; none after the last one. The simulator repeats each
-    /// operation until it is answered, so they should include a read of everything.
+    /// Returns a client's final operations, which it sends after the faults have ended. They are numbered from 0, and
+    /// `None` ends the list. The simulator retries each one until it is answered, so they should include a read of the
+    /// entire state.
     fn closing(&mut self, draw: &mut Draw<'_>, client: u32, clients: u32, step: u32) -> Option<AskOf<S>>;
 
     /// A process sends an operation for the first time.
@@ -111,9 +112,10 @@ pub trait Workload<S: Machine>: Clone {
         None
     }
 
-    /// Checks the history after the run. `is_whole` is false if the run had no healing, and so no closing operations.
+    /// Checks the history after the run. `is_whole` is false if the run ended before the cluster was healed, and
+    /// therefore had no final operations.
     ///
     /// # Errors
-    /// The history is wrong, or proves nothing.
+    /// If the history is wrong, or proves nothing.
     fn verdict(&self, is_whole: bool) -> Result<Witnessed, Failure>;
 }

@@ -9,10 +9,11 @@ use std::fmt::Write as _;
 use crate::history::{EventKind, Outcome};
 use crate::kv::{Action, Answer, KvHistory, Value};
 
-/// Writes a history as EDN, which [`super::read_file`] reads. Times are microseconds in a history of the simulator, and nanoseconds in
-/// the file.
+/// Formats a history as EDN, which [`read_file`](super::read_file) can read. Times are converted from microseconds,
+/// which the simulator records, to nanoseconds.
 ///
-/// The file is not for Jepsen's own checkers. They don't take `[KEY VALUE]` from a file for a key, and would pass it unchecked.
+/// Do not give the result to Jepsen's own checkers. When they read `[KEY VALUE]` from a file, they do not recognize the
+/// key, and would pass the history without checking it.
 pub fn export_edn(history: &KvHistory) -> String {
     let has_plain_numbers = has_plain_numbers(history);
     let (mut text, mut time) = (String::new(), 0);

@@ -83,7 +83,8 @@ enum Answer {
     Sum { value: i64, version: Option<u64> },
 }
 
-/// Writes a history in our own format, which [`super::read_file`] reads. The head of this source file describes the format.
+/// Formats a history as JSON lines, which [`read_file`](super::read_file) can read. The comment at the top of
+/// `src/files/jsonl.rs` describes the format.
 pub fn export(history: &KvHistory, model: &KvModel) -> String {
     let mut text = String::new();
     let initial = model.initial_value().map(str::to_owned);

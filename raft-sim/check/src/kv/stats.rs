@@ -6,7 +6,8 @@ use super::{Action, Answer, Key, KvHistory};
 use crate::history::ProcessId;
 use crate::report::HistoryStats;
 
-/// Counts the operations of a history, and the reads that returned a value written by other processes only.
+/// Returns the statistics of a key-value history. Unlike [`HistoryStats::of`], it also counts the reads that returned a
+/// value written by exactly one process, other than the reader.
 pub fn stats(history: &KvHistory) -> HistoryStats {
     // The writer of each value: one process, or several (`None`). Several writers prove nothing about a reader among them.
     let mut writers: BTreeMap<(&Key, &str), Option<ProcessId>> = BTreeMap::new();

@@ -2,7 +2,7 @@
 
 use super::Bounds;
 
-/// A named world.
+/// A predefined, named set of [`Bounds`].
 #[derive(Clone, Copy, Debug)]
 pub struct Model {
     /// Its name.
@@ -11,12 +11,12 @@ pub struct Model {
     pub about: &'static str,
     /// Its size.
     pub bounds: Bounds,
-    /// Whether the search needs seconds. The others need minutes, and gigabytes of memory.
+    /// Whether the search takes only seconds. The other models need minutes, and gigabytes of memory.
     pub is_small: bool,
 }
 
 impl Model {
-    /// The world with this name.
+    /// Returns the model with this name.
     #[must_use]
     pub fn named(name: &str) -> Option<&'static Model> {
         MODELS.iter().find(|model| model.name == name)
@@ -47,7 +47,7 @@ const PAIR: Bounds = Bounds {
 /// The same with three servers.
 const TRIO: Bounds = Bounds { voters: 3, ..PAIR };
 
-/// The named worlds.
+/// All predefined models.
 #[rustfmt::skip]
 pub const MODELS: &[Model] = &[
     small("election", "three servers elect a leader, which takes a command",

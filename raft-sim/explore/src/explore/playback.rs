@@ -17,11 +17,12 @@ use super::{Act, Bounds, Broken, Event};
 /// Microseconds between two steps in the record. The clocks of the servers have no common time.
 const BETWEEN_STEPS: u64 = 1_000;
 
-/// The way to a state that a search found. `explore` writes it as JSON, and `replay` reads it.
+/// The sequence of steps that leads to a state that a search found. The command `explore` writes it as JSON, and
+/// `replay` reads it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Path {
-    /// The world in which the steps happen.
+    /// The bounds of the search that found the path.
     pub explored: Bounds,
     /// The steps, in their order.
     pub steps: Vec<Step>,
@@ -75,10 +76,10 @@ impl Path {
         Ok(Path { explored: *bounds, steps })
     }
 
-    /// Takes the steps, and records what happens.
+    /// Replays the steps, and returns a report with the trace.
     ///
     /// # Errors
-    /// A step that is not possible: the file was edited, or the core has changed since.
+    /// If a step is not possible, because the file was edited or the core has changed since the search.
     pub fn replay(&self) -> Result<RunReport, String> {
         self.explored.validate()?;
         let mut stage = Stage::new(self.explored, true).map_err(|broken| broken.what)?;

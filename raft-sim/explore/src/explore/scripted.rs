@@ -9,10 +9,13 @@ use super::script::{Script, Situation};
 use super::search::{Found, Search};
 use super::{Act, Broken, Event, Progress};
 
-/// A world whose faults and requests are named by a script. The search tries every order of them and of all messages. From each state,
-/// the cluster must also recover once the faults are over.
+/// A scenario whose faults and requests are listed in a script.
 ///
-/// A *control* is such a world without one assumption of its promise. It must break a rule, which shows that the search can find that.
+/// The search tries every order of these events and of all messages. It also checks that the cluster recovers from each
+/// state once the faults end.
+///
+/// A *control* is a scenario that drops one assumption on which a guarantee depends. It must violate a rule, which
+/// shows that the search can detect such a violation.
 ///
 /// # Example
 /// ```
@@ -38,15 +41,15 @@ enum Must {
     Break(&'static str),
 }
 
-/// The result of the search of a [`Scripted`] world.
+/// The result of searching a [`Scripted`] scenario.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Finding {
-    /// No state breaks a rule, and all that the world is about was reached.
+    /// No state violates a rule, and the search reached every situation that the scenario is meant to test.
     Holds,
-    /// A control breaks its rule.
+    /// The scenario is a control, and violates the expected rule.
     BreaksAsItMust(Counterexample),
-    /// A rule is broken that must hold.
+    /// A rule that must hold is violated.
     Broken(Counterexample),
     /// No rule is broken, but that proves nothing, for this reason.
     Vacuous(String),
@@ -54,24 +57,25 @@ pub enum Finding {
     Stopped,
 }
 
-/// The fewest steps to a state that breaks a rule, or from which the cluster does not recover.
+/// A shortest path to a state that violates a rule, or from which the cluster does not recover.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Counterexample {
     /// The rule.
     pub broken: Broken,
-    /// The steps after the opening, in words. Answers that leave a server as it was are left out.
+    /// A description of each step after the scenario's fixed opening. Answers that do not change a server's state are
+    /// omitted.
     pub steps: Vec<String>,
 }
 
 impl Scripted {
-    /// All such worlds, each followed by its controls.
+    /// All scenarios, each followed by its controls.
     #[must_use]
     pub fn all() -> Vec<Scripted> {
         worlds::all()
     }
 
-    /// The world with this name.
+    /// Returns the scenario with this name.
     #[must_use]
     pub fn named(name: &str) -> Option<Scripted> {
         Scripted::all().into_iter().find(|world| world.name == name)
@@ -89,7 +93,7 @@ impl Scripted {
         self.about
     }
 
-    /// The rule that a control must break; none for other worlds.
+    /// The rule that a control must violate, or `None` if the scenario is not a control.
     #[must_use]
     pub fn must_break(&self) -> Option<&'static str> {
         match self.must {
@@ -98,10 +102,11 @@ impl Scripted {
         }
     }
 
-    /// Searches all of the world, or up to the first violation. `goes_on` is asked now and then, and may stop the search.
+    /// Searches all states of the scenario, or until the first violation. `goes_on` is called periodically, and stops
+    /// the search if it returns false.
     ///
     /// # Errors
-    /// The core does not play the opening any more.
+    /// If the core no longer follows the scenario's fixed opening steps.
     pub fn search(&self, goes_on: &mut dyn FnMut(&Progress) -> bool) -> Result<(Finding, Progress), String> {
         let mut search = Search::of_script(&self.script).map_err(|Broken { oracle, what }| {
             format!("the opening of {} fails: {oracle}: {what}", self.name)

@@ -146,12 +146,12 @@ pub(super) struct Found {
     pub(super) steps: Vec<(usize, Act<Vec<u8>>)>,
 }
 
-/// How far a search is.
+/// The progress of a search.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
     /// Distinct states of the cluster.
     pub states: usize,
-    /// So many of them have no successor that is not known yet.
+    /// The number of states whose successors are all known.
     pub expanded: usize,
     /// The fewest steps from the beginning to a state that is not expanded.
     pub depth: u32,

@@ -12,13 +12,13 @@ use raft_sim_world::trace::{OperationEnd, Record, Trace, What};
 
 use crate::story::{StoryOfPage, ends_of};
 
-/// The page of a history and of its check.
+/// Renders a key-value history and the result of its check as an HTML page.
 #[must_use]
 pub fn of_history(name: &str, history: &KvHistory, model: &KvModel, report: &Report) -> String {
     of_operations(name, history, model, report, |operation| Some(operation.key.to_string()))
 }
 
-/// The same for a history that was read from a file, whatever its model.
+/// Like [`of_history`], for a history with any model that was read from a file.
 #[must_use]
 pub fn of_history_file(name: &str, file: &HistoryFile, report: &Report) -> String {
     match file.content() {

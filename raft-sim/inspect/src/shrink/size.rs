@@ -9,10 +9,10 @@ use raft_sim_world::trace::{Arrival, Loss, Record, What, counted};
 /// With more kinds of fault, only their number is told.
 const KINDS_SHOWN: usize = 4;
 
-/// How much happens in a run; in its last life, if it has several.
+/// The size of a run. If the run has several lives (clusters that run one after the other), only the last life counts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Size {
-    /// Founders and spares.
+    /// The initial members and the spare nodes.
     pub nodes: u64,
     /// Events of the simulator. Each disk operation is one, and each timer of a client.
     pub events: u64,

@@ -6,12 +6,12 @@ use raft_sim_oracles::failure::FailureKind;
 use raft_sim_world::trace::{DiskAction, Facts, Record, Role, Trace, What};
 use serde::Serialize;
 
-/// A fact, and its part in the contradiction.
+/// A record of the trace that is evidence of the failure.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Fact {
-    /// The place of its record.
+    /// The index of the record in the trace.
     pub place: usize,
-    /// Its part in the contradiction.
+    /// The role that the record plays in the contradiction.
     pub label: &'static str,
 }
 

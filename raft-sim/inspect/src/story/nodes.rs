@@ -4,7 +4,7 @@ use std::fmt;
 
 use raft_sim_world::trace::{REPLICA_ENDS, Role, Trace, What};
 
-/// A node, as far as its records tell.
+/// The state of a node, reconstructed from the records of a trace.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeState {
     /// Whether its process runs.
@@ -25,7 +25,7 @@ pub struct NodeState {
     pub commit: u64,
 }
 
-/// The nodes after the record at `place`.
+/// Returns the state of each node just after the record with the index `place`.
 #[must_use]
 pub fn nodes_at(trace: &Trace, place: usize) -> Vec<NodeState> {
     let mut nodes = Vec::new();

@@ -1,6 +1,6 @@
 //! The rules that runs are checked against, in words: one for each oracle and each check of the simulator.
 
-/// A rule.
+/// The description of a rule that the simulator checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rule {
     /// The name of the oracle or check.
@@ -32,7 +32,7 @@ impl Rule {
 /// The source of the rules that are not from a paper.
 pub(super) const OWN: &str = "a rule of this project";
 
-/// The rule of an oracle.
+/// Looks up a rule by the name that a failure gives in its field `oracle`.
 #[must_use]
 pub fn rule_of(oracle: &str) -> Option<&'static Rule> {
     RULES.iter().chain(super::lasting::RULES).chain(super::groups::RULES).find(|rule| rule.oracle == oracle)

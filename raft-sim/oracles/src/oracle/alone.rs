@@ -16,7 +16,7 @@ use super::{
     vote_up_to_date,
 };
 
-/// The oracles of one node.
+/// The oracles that need to see only one node, as in the replay of a flight recording.
 #[derive(Clone, Debug)]
 pub struct Alone {
     identity: Identity,
@@ -43,7 +43,7 @@ impl Alone {
         alone
     }
 
-    /// The node takes a message, before it handles it.
+    /// Records that the node receives a message. Call this before the node handles it.
     ///
     /// # Errors
     /// Its sender contradicts what was sent before.
@@ -121,10 +121,10 @@ impl Alone {
         ack_durable::check_medium(&self.model, answer, told)
     }
 
-    /// A batch is durable. None is the one that was under way when the recording began.
+    /// Records that a batch is durable. `None` stands for the batch that was being written when the recording began.
     ///
     /// # Errors
-    /// It takes back what must never change.
+    /// If the batch reverts something that must never change.
     pub fn synced(&mut self, written: Option<Written>) -> Result<(), Failure> {
         self.is_known = true;
         let Some(written) = written else { return Ok(()) };

@@ -77,7 +77,8 @@ impl Oracles {
         Some((Term(server.current_term), Index(server.log.first()), last, Index(server.commit_index)))
     }
 
-    /// An event is over. The paper speaks last: if another oracle objects to the messages of this event, it says more.
+    /// Reports any deviation from the model of the Raft paper, at the end of an event. Call this last, because another
+    /// oracle that objects to the event's messages gives a more informative failure.
     ///
     /// # Errors
     /// The node did something that the paper does not allow.

@@ -44,8 +44,8 @@ impl Heard {
 }
 
 impl Oracles {
-    /// A member (`leader`) has heard another one say in this term that its disk has the log through this index: a leader in an
-    /// acknowledgement, or a follower in a commit index.
+    /// Records that `leader` has heard `member` claim, in a term, that its log is durable through an index. A leader
+    /// hears this in an acknowledgement, and a follower hears it in a commit index.
     pub fn took(&mut self, leader: Member, member: Member, acknowledged: LogId) {
         let last = self.heard.acknowledged.entry((leader, member)).or_default();
         *last = (*last).max(acknowledged);
@@ -62,7 +62,7 @@ impl Oracles {
         self.heard.acknowledged.retain(|(by, of), _| *by != hearer || members.names(*of));
     }
 
-    /// The disk of a node was set back to an older state. Its process is down.
+    /// Records that a node's disk was rolled back to an older state while its process is down.
     pub fn set_back(&mut self, node: usize) {
         let place = self.places[node];
         let model = &mut self.models[place];
@@ -94,7 +94,7 @@ impl Oracles {
         }
     }
 
-    /// A node that was set back got its newest disk again, and has promised nothing meanwhile.
+    /// Records that a rolled-back node got its newest disk back, and has promised nothing in the meantime.
     pub fn put_back(&mut self, node: usize) {
         let place = self.places[node];
         if let Some(newest) = self.heard.aside.remove(&place) {
@@ -102,8 +102,8 @@ impl Oracles {
         }
     }
 
-    /// Another node has told a node that was set back what it has heard of it. Perhaps it has heard a clone of it that took the same boot
-    /// number.
+    /// Records that the node `by` has told a rolled-back node what it has heard from that node. `has_heard_twin` means
+    /// that `by` may have heard from a clone of the node that used the same boot number.
     pub fn told(&mut self, node: usize, by: usize, has_heard_twin: bool) {
         let (place, hearer) = (self.places[node], self.models[self.places[by]].member);
         if has_heard_twin {
@@ -127,12 +127,13 @@ impl Oracles {
         }
     }
 
-    /// Whether an answer with this nonce is to the last start of a node.
+    /// Whether an answer with this nonce belongs to the node's latest start.
     pub fn is_answer_to(&self, node: usize, nonce: Nonce) -> bool {
         nonce == Nonce(0) || self.heard.nonces.get(&self.places[node]) == Some(&nonce)
     }
 
-    /// Another node has named these members to a node that was set back. Its own disk may be from before they joined.
+    /// Records that another node has told a rolled-back node about these members. The rolled-back disk may date from
+    /// before they joined.
     pub fn named(&mut self, node: usize, configuration: &Configuration) {
         let place = self.places[node];
         let me = self.models[place].member.id;
@@ -140,10 +141,11 @@ impl Oracles {
         self.heard.named.entry(place).or_default().extend(others);
     }
 
-    /// A node that was set back goes on, and has not noticed it.
+    /// Records that a rolled-back node continues without having noticed the rollback.
     ///
     /// # Errors
-    /// A member has told it of a promise that its disk lacks. Or a member was named to it that it never asked.
+    /// If a member has told the node of a promise that its disk lacks, or if the node was told about a member and never
+    /// asked that member.
     pub fn goes_on(&self, node: usize) -> Result<(), Failure> {
         let place = self.places[node];
         let member = self.models[place].member;

@@ -39,7 +39,7 @@ impl OnMedium<'_> {
 }
 
 impl Oracles {
-    /// A batch has changed what is durable of a member that runs.
+    /// Records that a batch of the shared log has changed the durable state of a running member.
     pub fn shared_synced(&mut self, node: usize, medium: &OnMedium<'_>) -> Result<(), Failure> {
         let place = self.places[node];
         let image = &self.models[place].image;
@@ -58,7 +58,7 @@ impl Oracles {
         self.hard_state_became(place, self.next_record(place, medium))
     }
 
-    /// A replica starts. `is_hit`: damage may have taken some of its data.
+    /// Records that a replica starts. `is_hit` means that damage may have destroyed some of its data.
     pub fn shared_started(
         &mut self,
         node: usize,
@@ -88,7 +88,8 @@ impl Oracles {
         self.recovered_as(node, Recovered { member, boot, state, base, log, last, snapshot }, image)
     }
 
-    /// As `delivered`. A rollback forgets the votes that nobody has heard, but here one may still be on its way.
+    /// Like `delivered`, for a shared log. After a rollback, the oracles forget the votes that no node has received,
+    /// but here such a vote may still be in flight.
     pub fn shared_delivered(&mut self, node: usize, envelope: &Envelope) {
         if let Message::VoteAnswer(answer) = &envelope.message
             && answer.decision.is_granted()
@@ -113,7 +114,7 @@ impl Oracles {
             .map(|(_, appended)| &*appended.configuration)
     }
 
-    /// A member takes an entry as committed, and may not have told anybody.
+    /// Records that a member considers an entry committed, even if it has not told any other node.
     pub fn claims_commit(&mut self, node: usize, index: Index) -> Result<(), Failure> {
         self.takes_as_committed(self.places[node], index)
     }

@@ -54,8 +54,9 @@ impl Oracles {
         self.forgets(member);
     }
 
-    /// A node has a new data directory, of this member. The promises of the old member stay with the old member. Call this when the
-    /// directory is made, or not at all: a recovery finds the member, too.
+    /// Records that a node has a new data directory, which belongs to `member`. The promises of the old member stay
+    /// with the old member. Call this when the directory is created, or not at all, because a recovery also finds the
+    /// new member.
     pub fn replaced(&mut self, node: usize, member: Member) {
         if self.models[self.places[node]].member == member {
             return;

@@ -18,7 +18,7 @@ pub struct Replay {
     pub rounds: u64,
     /// The time of the first event, and of the last one.
     pub covered: Option<(Instant, Instant)>,
-    /// How many checkpoints were equal.
+    /// How many checkpoints matched the recording.
     pub checkpoints: u64,
     /// The last of them, with the number of its event.
     pub last: Option<(u64, Checkpoint)>,
@@ -48,7 +48,10 @@ impl Replay {
         }
     }
 
-    /// Checks that this recording begins with the state in which the one before it ended, if it is the next one of the same boot.
+    /// Checks that this recording begins in the state in which `before` ended, and sets `failure` if it does not.
+    ///
+    /// The check applies only if this is the next recording of the same boot, `before` is complete, and this replay has
+    /// no failure yet.
     pub fn check_follows(&mut self, before: &Replay) {
         let (head, earlier) = (&self.head, &before.head);
         let is_next = (head.member, head.boot, head.number)

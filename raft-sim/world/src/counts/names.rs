@@ -10,15 +10,15 @@ macro_rules! counts {
         #[allow(missing_docs)] // The names in reports say it.
         pub enum Tally { $($old,)* $($new,)* }
 
-        /// The counts in order, by their names in reports.
+        /// All counters in order, each with its name in reports.
         pub const COUNTS: &[(Tally, &str)] = &[$((Tally::$old, $old_name),)* $((Tally::$new, $new_name),)*];
 
-        /// Something that happened in a run.
+        /// A kind of event that a run counts.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
         #[allow(missing_docs)] // The names in reports say it.
         pub enum Effect { $(#[serde(rename = $old_name)] $old),* }
 
-        /// The effects in order, by their names in reports.
+        /// All effects in order, each with its name in reports.
         pub const EFFECTS: &[(Effect, &str)] = &[$((Effect::$old, $old_name)),*];
     };
 }

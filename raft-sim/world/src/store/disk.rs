@@ -9,13 +9,15 @@ use crate::disk::{DiskError, SECTOR, VirtualDisk};
 /// The longest file, so that a wrong offset is an error and takes no memory.
 const FILE_BYTES_MAX: u64 = 1 << 30;
 
-/// A directory on the virtual disk of one process. Clones are handles of the same one.
+/// A directory on the simulated disk of one process. Clones are handles to the same directory.
 ///
-/// It behaves as POSIX allows. After a power loss, each sector of 512 bytes that was written since its file's last
-/// [`sync`](Disk::sync) is old or new, or in some runs half of each, and so is the file's length. Each name that has changed since
-/// the last [`sync_directory`](Disk::sync_directory) is old or new. A write that fails may have written a part.
+/// It behaves as POSIX allows. After a power loss, each 512-byte sector that was written since its file's last
+/// [`sync`](Disk::sync) has either its old or its new content. In some runs, such a sector can also be torn: half old
+/// and half new. The file's length can also be the old or the new one. Each change of a name since the last
+/// [`sync_directory`](Disk::sync_directory) either survives or is undone. A failed write may have written part of its
+/// data.
 ///
-/// After the end of its process, every operation fails and has no effect.
+/// Once its process has ended, every operation fails and has no effect.
 #[derive(Clone, Default)]
 pub struct Disk(Arc<Mutex<State>>);
 
@@ -79,10 +81,11 @@ pub enum Mishap {
 }
 
 impl Disk {
-    /// Creates an empty file, in the place of one with this name.
+    /// Creates an empty file, replacing any file with this name.
     ///
     /// # Errors
-    /// This and all other methods: a fault has struck, the process has ended, or a file that is named does not exist.
+    /// If the simulator injects a fault, the process has ended, or a named file does not exist. The same applies to all
+    /// other methods.
     pub fn create(&self, file: &str) -> io::Result<()> {
         self.begin(|_| Operation::Growth)?.files.create(file, 0);
         Ok(())
@@ -98,7 +101,7 @@ impl Disk {
         Ok(self.alive()?.files.read(file).ok_or(ErrorKind::NotFound)?.len() as u64)
     }
 
-    /// So many bytes from an offset on, or fewer if the file ends before.
+    /// Reads `count` bytes at `offset`, or fewer if the file ends first.
     pub fn read(&self, file: &str, offset: u64, count: u64) -> io::Result<Vec<u8>> {
         let state = self.alive()?;
         let bytes = state.files.read(file).ok_or(ErrorKind::NotFound)?;
@@ -121,7 +124,7 @@ impl Disk {
         result
     }
 
-    /// Cuts a file, or fills it with zeros.
+    /// Truncates a file, or extends it with zeros.
     pub fn set_len(&self, file: &str, length: u64) -> io::Result<()> {
         if length > FILE_BYTES_MAX {
             return Err(ErrorKind::FileTooLarge.into());
@@ -131,7 +134,8 @@ impl Disk {
         state.files.set_len(file, length as usize).map_err(missing)
     }
 
-    /// Makes the bytes and the length of a file durable, but not its name. After a failure, a later sync still writes them.
+    /// Makes the content and the length of a file durable, but not its name. If a sync fails, a later sync still writes
+    /// the data.
     pub fn sync(&self, file: &str) -> io::Result<()> {
         let operation = |files: &VirtualDisk| match (files.durable(file), files.read(file)) {
             (Some(durable), Some(written)) if durable.len() < written.len() => Operation::SyncOfGrowth,
@@ -141,7 +145,7 @@ impl Disk {
         state.files.settle_length(file).and_then(|()| state.files.sync(file)).map_err(missing)
     }
 
-    /// Gives a file another name, in the place of one with that name.
+    /// Renames a file, replacing any file with the new name.
     pub fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         self.begin(|_| Operation::Other)?.files.rename(from, to).map_err(missing)
     }
@@ -151,7 +155,7 @@ impl Disk {
         self.begin(|_| Operation::Other)?.files.remove(file).map_err(missing)
     }
 
-    /// Makes all names durable.
+    /// Makes all creations, renames and removals durable, like an fsync of the directory.
     pub fn sync_directory(&self) -> io::Result<()> {
         self.begin(|_| Operation::Sync)?.files.sync_directory();
         Ok(())

@@ -20,16 +20,17 @@ thread_local! {
 
 type Open<M> = Arc<dyn Fn(&Disk) -> Result<M, StoreError> + Send + Sync>;
 
-/// The state machine of a `Check::on_disk`. It gives out a shared reference to yours.
+/// The wrapper in which `Check::on_disk` runs your `DiskMachine`. It dereferences to your state machine.
 ///
-/// In a process, its store is on that process's disk. Outside of one, the store has a disk of its own without faults, and each
-/// command is a batch. Such a store says what the right answers are.
+/// In a simulated process, the store is on that process's disk. The simulator also uses instances outside of any
+/// process, to compute the expected answers. Such an instance has its own fault-free disk, and commits each command as
+/// a separate batch.
 pub struct Simulated<M> {
     open: Open<M>,
     machine: OnceCell<M>,
 }
 
-/// The view of a [`Simulated`].
+/// The snapshot image of a [`Simulated`], which wraps the `View` of your state machine.
 #[derive(Clone)]
 pub struct View<V>(V);
 
@@ -45,7 +46,7 @@ impl Disk {
 }
 
 impl<M: DiskMachine> Simulated<M> {
-    /// For `Check::with_clients`: `open` is as in `Check::on_disk`.
+    /// Wraps a store for `Check::with_clients`. `open` opens the store on a simulated disk, as in `Check::on_disk`.
     pub fn new(open: impl Fn(&Disk) -> Result<M, StoreError> + Send + Sync + 'static) -> Simulated<M> {
         Simulated { open: Arc::new(open), machine: OnceCell::new() }
     }

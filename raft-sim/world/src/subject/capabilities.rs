@@ -5,10 +5,12 @@ use crate::schedule::{self, Change, Deception, Fault, FaultKind, MESSAGE_KINDS, 
 use crate::swarm::plan::Plan;
 use crate::swarm::{Settings, Setup, Spec, Wishes, draw_spec};
 
-/// What a [`Subject`](super::Subject) can do beyond elections, commands and queries. The default is nothing.
+/// The features that a [`Subject`](super::Subject) supports beyond elections, commands and queries. By default it has
+/// none.
 ///
-/// Each subject gets kills, power losses, pauses, slow machines, clocks that drift and jump ahead, disks that stall, fail or are full, and
-/// links that cut, lose, delay, double, and deliver old datagrams again.
+/// Whatever its capabilities, a process can be killed or paused, and its machine can lose power or be slow. Clocks
+/// drift and jump ahead. Disks stall, fail or fill up. Links are cut, and they lose, delay and duplicate datagrams, and
+/// deliver old ones again.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Capabilities {
     changes_members: bool,
@@ -20,40 +22,43 @@ pub struct Capabilities {
 }
 
 impl Capabilities {
-    /// It takes [`Request::Members`](super::Request::Members), and reports its role and its members. Some runs then have nodes that are no members at first.
+    /// Declares that the process handles [`Request::Members`](super::Request::Members), and reports the facts `Role`
+    /// and `Members`. Some runs then have spare nodes, which are not members at first.
     #[must_use]
     pub fn changes_members(self) -> Capabilities {
         Capabilities { changes_members: true, ..self }
     }
 
-    /// It takes [`Request::Transfer`](super::Request::Transfer), and reports its role.
+    /// Declares that the process handles [`Request::Transfer`](super::Request::Transfer), and reports the fact `Role`.
     #[must_use]
     pub fn transfers(self) -> Capabilities {
         Capabilities { transfers: true, ..self }
     }
 
-    /// It takes [`Request::Snapshot`](super::Request::Snapshot).
+    /// Declares that the process handles [`Request::Snapshot`](super::Request::Snapshot).
     #[must_use]
     pub fn snapshots(self) -> Capabilities {
         Capabilities { snapshots: true, ..self }
     }
 
-    /// It takes [`Request::FetchSnapshot`](super::Request::FetchSnapshot).
+    /// Declares that the process handles [`Request::FetchSnapshot`](super::Request::FetchSnapshot).
     #[must_use]
     pub fn fetches_snapshots(self) -> Capabilities {
         Capabilities { fetches_snapshots: true, ..self }
     }
 
-    /// It drops datagrams with a flipped bit, and those for another node. Some runs then have such datagrams.
+    /// Declares that the process drops datagrams that have a flipped bit or are meant for another node. Some runs then
+    /// deliver such datagrams.
     #[must_use]
     pub fn checks_datagrams(self) -> Capabilities {
         Capabilities { checks_datagrams: true, ..self }
     }
 
-    /// The names that it gives to [`Io::send`](super::Io::send). Some faults then cut or hold back only one kind of message.
+    /// Declares the names of the kinds of message that the process passes to [`Io::send`](super::Io::send). Some faults
+    /// then drop or delay only one kind of message.
     ///
     /// # Panics
-    /// If there are more than 27.
+    /// If there are more than 27 names.
     #[must_use]
     pub fn messages(self, names: &[&'static str]) -> Capabilities {
         assert!(

@@ -15,9 +15,11 @@ use crate::env::{Crash, Env, number};
 use crate::rules::raft::{Rules, View};
 use crate::trace::{Facts, What};
 
-/// The machine of a process: its clock, its links, its disk, its clients, and the rules. Times are in microseconds.
+/// A process's access to its simulated machine: the clock, the network, the disk, the clients and the rule checker.
+/// Times are in microseconds.
 ///
-/// The process may be killed in any call that acts. Such a call does not return: it unwinds, as a panic does.
+/// The simulator may kill the process in any call that has an effect. That call then does not return, but unwinds like
+/// a panic.
 pub struct Io<'a> {
     pub(super) env: &'a mut Env,
     pub(super) node: usize,
@@ -31,8 +33,9 @@ pub struct Io<'a> {
     pub(super) acts: u32,
 }
 
-/// A disk operation has failed, or found no room. It may have had a part of its effect, and after a failed sync no later one makes the same
-/// bytes durable.
+/// A disk operation failed, or the disk was full.
+///
+/// The operation may have taken effect in part. After a failed sync, a later sync does not make the same bytes durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DiskFailed;
@@ -59,9 +62,9 @@ impl Io<'_> {
     }
 }
 
-/// What a process is told.
+/// Methods that read the environment.
 impl Io<'_> {
-    /// This node.
+    /// The id of this node, counted from 1.
     #[must_use]
     pub fn id(&self) -> u64 {
         self.node as u64 + 1
@@ -73,19 +76,20 @@ impl Io<'_> {
         (1..=self.env.setup.voters.into()).collect()
     }
 
-    /// The shortest time without a leader after which a node should campaign. Faults and bounds are measured in it.
+    /// The minimum time without a leader after which a node should start an election. The simulator scales its faults
+    /// and time limits to this value.
     #[must_use]
     pub fn election_timeout(&self) -> u64 {
         self.env.setup.settings.election_timeout
     }
 
-    /// The priority of this node in elections. In most runs, that of each node is 0.
+    /// The election priority of this node. In most runs, all nodes have priority 0.
     #[must_use]
     pub fn priority(&self) -> u8 {
         self.env.setup.priorities.get(self.node).copied().unwrap_or(0)
     }
 
-    /// This machine's clock. It never goes back, and has an offset and a rate of its own.
+    /// The time on this machine's clock. The clock never goes back, but has its own offset and rate.
     #[must_use]
     pub fn now(&self) -> u64 {
         self.env.machines[self.node].clock.at(self.env.now)
@@ -96,10 +100,11 @@ impl Io<'_> {
         self.port.random.next_u64()
     }
 
-    /// Chooses a setting by the seed: the same on each node and at each start. The page of a run shows it.
+    /// Picks one of `values`, depending on the seed and on `name`. The result is the same on each node and at each
+    /// start, and the run's HTML page shows it.
     ///
     /// # Panics
-    /// If there is no value.
+    /// If `values` is empty.
     pub fn setting<T: Copy + fmt::Debug>(&mut self, name: &str, values: &[T]) -> T {
         assert!(!values.is_empty(), "the setting {name} needs a value");
         let is_drawn = self.rig.as_ref().is_none_or(|rig| rig.draws_settings());
@@ -120,14 +125,18 @@ impl Io<'_> {
     }
 }
 
-/// What a process does.
+/// Methods that have an effect.
 impl Io<'_> {
-    /// Asks for [`handle_timer`](super::Subject::handle_timer) when the clock shows this time, in place of an earlier such request.
+    /// Requests a call of [`handle_timer`](super::Subject::handle_timer) when this machine's clock reaches `at`. There
+    /// is only one timer, so this replaces any earlier request.
     pub fn set_timer(&mut self, at: u64) {
         self.port.timer = Some(at);
     }
 
-    /// Sends a datagram of any length. `about` is for the page of a run; its name is one of [`Capabilities::messages`](super::Capabilities::messages).
+    /// Sends a datagram of any length to the node `to`.
+    ///
+    /// `about` describes the message for the run's HTML page. Its `name` should be one of those given to
+    /// [`Capabilities::messages`](super::Capabilities::messages).
     pub fn send(&mut self, to: u64, bytes: &[u8], about: Facts) {
         self.act_or_crash();
         let (from, kind) = (self.node, self.capabilities.kind_of(about.name));
@@ -148,7 +157,8 @@ impl Io<'_> {
         }
     }
 
-    /// Ends a command or a query. Nothing happens if this process has not got it, or has ended it before.
+    /// Replies to a command or a query. Does nothing if this process did not receive the request, or has already
+    /// replied to it.
     pub fn reply(&mut self, id: u64, reply: Reply) {
         self.act_or_crash();
         match self.rig {
@@ -157,7 +167,7 @@ impl Io<'_> {
         }
     }
 
-    /// Tells the rules what has happened. A fact that breaks one ends the run.
+    /// Reports a fact to the rule checker. If the fact violates a rule, the run ends.
     pub fn report(&mut self, fact: Fact<'_>) {
         if self.view.knows(self.node, &fact) {
             return;
@@ -171,13 +181,14 @@ impl Io<'_> {
         self.tell(Deed::Fact(fact));
     }
 
-    /// Performs disk operations in their order, and waits for them. The process gets no call for as long as they take, but
-    /// what it sends in the present one is not delayed.
+    /// Performs disk operations in order, and waits for them. The simulator does not call the process again until their
+    /// simulated time has passed, but datagrams that the process sends in the current call are not delayed.
     ///
-    /// A write has whole [sectors](crate::disk::SECTOR), and lies inside its file or at its end. Any other fails the run.
+    /// A write must consist of whole [sectors](crate::disk::SECTOR), and must lie inside its file or start at the
+    /// file's end. Any other write fails the run.
     ///
     /// # Errors
-    /// One has failed, and the later ones were left out.
+    /// If an operation fails. The remaining operations are then skipped.
     pub fn perform(&mut self, ops: &[DiskOp]) -> Result<(), DiskFailed> {
         ops.iter().try_for_each(|op| {
             self.act();
@@ -189,8 +200,10 @@ impl Io<'_> {
         })
     }
 
-    /// Begins disk operations, as [`perform`](Io::perform) would on another thread. Returns the number with which
-    /// [`handle_disk`](super::Subject::handle_disk) is called after the last one. Several jobs run side by side.
+    /// Starts disk operations in the background, as if another thread called [`perform`](Io::perform).
+    ///
+    /// Returns a job number, which is passed to [`handle_disk`](super::Subject::handle_disk) after the last operation.
+    /// Several jobs can run concurrently.
     pub fn submit(&mut self, ops: Vec<DiskOp>) -> u64 {
         self.act_or_crash();
         self.port.last_job += 1;
@@ -198,7 +211,7 @@ impl Io<'_> {
         self.port.last_job.into()
     }
 
-    /// Ends the process, as after a failed disk. It starts again after a while.
+    /// Terminates the process, for example after a disk failure. The simulator restarts it after a while.
     pub fn exit(&mut self) -> ! {
         self.act();
         end(End::Crash(Crash::Kill { down: None }))

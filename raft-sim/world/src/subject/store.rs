@@ -7,31 +7,34 @@ use serde::Serialize;
 
 use crate::kv::Kv;
 
-/// What a [`Subject`](super::Subject) replicates. It is also a [`StateMachine`], for hosts of our `Replica`.
+/// The key-value store that a [`Subject`](super::Subject) replicates. It also implements [`StateMachine`], so that you
+/// can test your own host around `Replica`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Store(Kv);
 
 impl Store {
-    /// Applies the command at this index of the log, and returns the response. Bytes that are no command change nothing, and have an empty one.
+    /// Applies the command at this log index, and returns the response. Bytes that are not a valid command change
+    /// nothing, and get an empty response.
     pub fn apply(&mut self, index: u64, command: &[u8]) -> Vec<u8> {
         postcard::from_bytes(command)
             .map(|command| encode(&self.0.apply(Index(index), command)))
             .unwrap_or_default()
     }
 
-    /// Answers a query. Bytes that are no query have an empty answer.
+    /// Answers a query. Bytes that are not a valid query get an empty answer.
     #[must_use]
     pub fn query(&self, query: &[u8]) -> Vec<u8> {
         postcard::from_bytes(query).map(|query| encode(&self.0.query(query))).unwrap_or_default()
     }
 
-    /// The whole state, for a snapshot.
+    /// Serializes the entire state, for a snapshot.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         encode(&self.0)
     }
 
-    /// The state of a snapshot. None if the bytes are not from [`to_bytes`](Store::to_bytes).
+    /// Restores the state from a snapshot that [`to_bytes`](Store::to_bytes) wrote. Returns `None` if the bytes cannot
+    /// be decoded.
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Store> {
         postcard::from_bytes(bytes).ok().map(Store)

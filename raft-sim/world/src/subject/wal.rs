@@ -11,7 +11,10 @@ use crate::disk::SECTOR;
 
 const FILE: &str = "wal";
 
-/// Records that survive a crash whole or not at all, in the file `wal`. It is never cut: runs are short.
+/// A write-ahead log on the simulated disk, for a Raft library that has no storage of its own.
+///
+/// Each record survives a crash entirely or not at all. The records are in the file `wal`, which is never compacted
+/// because runs are short.
 #[derive(Debug)]
 pub struct Wal {
     /// Where the next record goes.
@@ -21,10 +24,13 @@ pub struct Wal {
 }
 
 impl Wal {
-    /// Reads all records, and makes them durable: a process that was killed may have left the last one in the cache.
+    /// Opens or creates the log, and returns it with all its records.
+    ///
+    /// It also makes the records durable, because a killed process may have left the last record in the page cache
+    /// only.
     ///
     /// # Errors
-    /// The disk failed. End the process.
+    /// If a disk operation fails. Call [`Io::exit`] in that case.
     pub fn open(io: &mut Io<'_>) -> Result<(Wal, Vec<Vec<u8>>), DiskFailed> {
         let file = io.disk().read(FILE);
         let bytes = file.unwrap_or_default();
@@ -42,8 +48,10 @@ impl Wal {
         Ok((wal, records))
     }
 
-    /// The operations that add a record and sync it, for [`Io::perform`] or [`Io::submit`]. They must be done before those of the next
-    /// record begin. If they fail, end the process: later records would be lost.
+    /// Returns the disk operations that append a record and sync it. Pass them to [`Io::perform`] or [`Io::submit`].
+    ///
+    /// They must complete before the operations of the next record begin. If they fail, call [`Io::exit`], because
+    /// later records would be lost.
     #[must_use]
     pub fn append(&mut self, record: &[u8]) -> Vec<DiskOp> {
         let body = [&(record.len() as u64).to_le_bytes(), record].concat();

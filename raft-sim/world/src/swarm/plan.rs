@@ -14,7 +14,9 @@ use crate::text_file;
 
 pub(crate) use file::VERSION;
 
-/// Everything that a run starts from: a [`Setup`], and the additions to it. [`run_plan`](crate::run::run_plan) runs it.
+/// The complete description of a run, which [`run_plan`](crate::run::run_plan) executes.
+///
+/// A plan consists of a [`Setup`] and of *additions*: optional features of a run for which `Setup` has no fields.
 ///
 /// # The file
 /// `raft-sim setup SEED` prints it. It is the JSON of a [`Setup`], with two more keys:
@@ -23,21 +25,26 @@ pub(crate) use file::VERSION;
 /// - `deployment` has the additions: distances and links, continuous load, large states, state machines that are slow or on disk, small disks,
 ///   learners, and further faults. `swarm/spec.rs` in the source describes each key. An addition that is left out is off.
 ///
-/// If all additions are off, both keys are left out, and release 0.1.0 can read the file. A setting that is left out has the default of the
-/// present version. A number of `network`, `disk` or `crash` is 0 then, except that `asymmetry` is 1, and `load` needs all its fields. Times are
-/// in microseconds, and probabilities (`_ppm`) in parts per million.
+/// If all additions are off, both keys are omitted, and release 0.1.0 can read the file. An omitted setting takes the
+/// default of the current version. An omitted number in `network`, `disk` or `crash` is 0, except for `asymmetry`,
+/// which is 1. All fields of `load` are required. Times are in microseconds, and probabilities (`_ppm`) in parts per
+/// million.
 ///
 /// `shrink` writes `"skips_healing": true` for a history that is not linearizable, so that the run ends soon after the wrong answer. Remove that
 /// line from a regression test, so that it checks progress too.
 ///
-/// `deployment.has_walks` adds the random walks of the seed: one for every 850 `events`, and 24 at most. `deployment.walk`, which `shrink`
-/// writes, is a single walk in place of the run. It has the seed of its `settings`, `is_of_pair` for a walk of two links, and up to 1,000 `steps`.
-/// A step has a move (`what`), its node (`at`), and the seed of all chance until the next step (`dice`); with `inputs`, only that many events follow it.
-/// As with any seed, a later version may draw something else from these numbers. The keys `aimed_ppm`, `aims_from`, `makes_trials` and `recorded`, and
-/// the fault `drill`, are read and have no effect.
+/// `deployment.has_walks` adds the seed's *random walks*, which are short tests of random interleavings after the run.
+/// There is one walk for every 850 `events`, and at most 24. `shrink` can write `deployment.walk`, a single walk that
+/// replaces the run. That walk has the seed of its `settings`, up to 1,000 `steps`, and `is_of_pair` if it is a walk of
+/// two links. Each step has a move (`what`), a node (`at`), and the seed of all random decisions until the next step
+/// (`dice`). If a step has `inputs`, only that many events follow it. As with any seed, a later version may generate
+/// something else from these numbers.
 ///
-/// The functions that take a [`Setup`] run it with its seed's additions if it differs from that seed's setup at most in `events` and
-/// `decisions`, and otherwise with none.
+/// The keys `aimed_ppm`, `aims_from`, `makes_trials` and `recorded`, and the fault `drill`, are accepted but have no
+/// effect.
+///
+/// Some functions take a [`Setup`] instead of a plan. If that setup equals the one that its seed generates, apart from
+/// `events` and `decisions`, they run it with the seed's additions. Otherwise they run it without additions.
 ///
 /// # Example
 /// ```
@@ -59,16 +66,18 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// What a seed means.
+    /// Returns the plan that a seed generates.
     #[must_use]
     pub fn of_seed(seed: u64) -> Plan {
         draw_as(seed, &mut Choices::seeded(seed), &Wishes::default())
     }
 
-    /// Reads and validates the file of a plan or a setup, in UTF-8 or UTF-16, with or without a byte order mark.
+    /// Reads and validates a file that contains a plan or a setup. The file may be UTF-8 or UTF-16, with or without a
+    /// byte order mark.
     ///
     /// # Errors
-    /// The file can't be read. Or, as [`io::ErrorKind::InvalidData`], it has an unknown version or no valid plan.
+    /// If the file cannot be read. If it has an unknown version or is not a valid plan, the error is
+    /// [`io::ErrorKind::InvalidData`].
     #[inline]
     pub fn read(file: &Path) -> io::Result<Plan> {
         let invalid = |what: String| io::Error::new(io::ErrorKind::InvalidData, what);
@@ -83,7 +92,7 @@ impl Plan {
         &self.setup
     }
 
-    /// Each addition that is on, in words for people.
+    /// Returns a short description of each addition that is on.
     #[must_use]
     pub fn additions(&self) -> Vec<String> {
         self.deployment.parts()
@@ -92,13 +101,13 @@ impl Plan {
     /// Checks that a run can start from this plan, even if it was edited.
     ///
     /// # Errors
-    /// The first number that is not allowed.
+    /// If a value is not allowed. The error describes the first such value.
     pub fn validate(&self) -> Result<(), ConfigError> {
         self.setup.validate()?;
         Spec::from(self.clone()).validate_additions()
     }
 
-    /// The plan as JSON that fits on a screen, like [`Setup::to_text`].
+    /// Formats the plan as compact, readable JSON, like [`Setup::to_text`].
     #[must_use]
     #[inline]
     pub fn to_text(&self) -> String {

@@ -13,7 +13,8 @@ use crate::choices::Draw;
 /// The largest segment that is drawn.
 const SEGMENT_BYTES_MAX: u64 = 256 << 10;
 
-/// The settings of a node, as plain numbers. Times are in microseconds. One that a file leaves out has its standard value.
+/// The settings of a node, as plain numbers. Times are in microseconds. A setting that a file omits has its default
+/// value.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[allow(missing_docs)] // The names are those of the settings of raft-core.

@@ -14,52 +14,55 @@ use crate::schedule::{Fault, FaultKind};
 /// The longest span in a setup, in microseconds: about 19 hours. Sums and products of a few spans then fit into a number.
 pub(super) const SPAN_MAX: u64 = 1 << 36;
 
-/// What a run starts from, without the additions of a [`Plan`](super::plan::Plan). As JSON it can be printed, edited and run again.
+/// The cluster, load and faults of a run, without the additions of a [`Plan`](super::plan::Plan). You can print it as
+/// JSON, edit it and run it again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "super::plan::Plan")]
 pub struct Setup {
-    /// The source of the decisions during the run.
+    /// The seed of the random decisions during the run.
     pub seed: u64,
     /// How the faults were drawn.
     pub mode: Mode,
-    /// Commands and states are so many times as long as those of the built-in key-value store. All limits and rates in bytes are as many
-    /// times higher.
+    /// The factor by which commands and states are larger than those of the built-in key-value store. All limits and
+    /// rates in bytes are multiplied by the same factor.
     #[serde(skip_serializing_if = "is_one")]
     pub scale: u64,
-    /// The number of members that found the cluster. All of them are voters.
+    /// The initial number of members. All of them are voters.
     pub voters: u8,
     /// The number of further nodes. Each has an initialised directory without members, and waits to be added.
     #[serde(skip_serializing_if = "is_zero")]
     pub spares: u8,
-    /// The run consists of this many clusters, one after the other, each from its first start. They share the events, the horizon
-    /// and the faults.
+    /// The run consists of this many *lives*: clusters that run one after the other, each from its first start. The
+    /// events, the horizon and the faults are divided among them.
     pub lives: u32,
-    /// The chaos ends after this many events.
+    /// The fault phase ends after this many events.
     pub events: u64,
-    /// The chaos ends at this time at the latest, in microseconds.
+    /// The fault phase ends at this time at the latest, in microseconds.
     pub horizon: u64,
-    /// The run ends with the chaos: what the clients saw until then is judged, and progress is not. `shrink` sets this.
+    /// The run ends with the fault phase. What the clients saw until then is checked, but progress is not. `shrink`
+    /// sets this.
     #[serde(skip_serializing_if = "is_zero")]
     pub skips_healing: bool,
-    /// After the chaos, no node reaches another one for this many microseconds. Then the nodes are healed.
+    /// After the fault phase, all nodes are isolated from each other for this many microseconds. Then they are healed.
     pub outage: u64,
-    /// One node is cut off for the last eighth of the chaos, so that it has much to catch up with when it is healed.
+    /// One node is cut off for the last eighth of the fault phase, so that it is far behind when it is healed.
     pub laggard: bool,
     /// Some of the healed nodes still have a full disk for a while, and some have a clock that was just corrected.
     pub leftovers: bool,
     /// At the end, one voter of the healed nodes does not hear its leader for a while.
     #[serde(skip_serializing_if = "is_zero")]
     pub bad_link: bool,
-    /// At the end, the leader is lost for ever.
+    /// At the end, the leader is lost permanently.
     #[serde(skip_serializing_if = "is_zero")]
     pub loses_leader: bool,
-    /// At the end, all members but one are lost, and the cluster is founded anew. Then the others come back.
+    /// At the end, all members but one are lost, and the cluster is recovered by a forced bootstrap. Then the other
+    /// nodes come back.
     #[serde(skip_serializing_if = "is_zero")]
     pub loses_quorum: bool,
-    /// All nodes run an earlier version at first, and the cluster has its feature level.
+    /// All nodes run an earlier version at first, and the cluster has the feature level of that version.
     #[serde(skip_serializing_if = "is_zero")]
     pub old_version: bool,
-    /// Clocks break the bound of the leases, and stale reads under a lease are counted instead of failing the run.
+    /// Clocks drift more than leases allow, so stale reads under a lease are counted instead of failing the run.
     #[serde(skip_serializing_if = "is_zero")]
     pub excuses_stale_reads: bool,
     /// The limits and times of every node.
@@ -74,13 +77,13 @@ pub struct Setup {
     pub load: LoadSetup,
     /// By node: how much faster than true time its clock runs, in parts per million.
     pub clock_ppm: Vec<i32>,
-    /// By node: its priority as a leader. The nodes after the last one have none.
+    /// By node: its election priority. Nodes beyond the end of the list have none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub priorities: Vec<u8>,
     /// The faults, in order of time.
     pub faults: Vec<Fault>,
-    /// If present, the run takes these decisions and the default answer for all others. The seed then decides only the nodes' election
-    /// timeouts. [`Decisions`] lists the streams.
+    /// If present, the run makes these decisions, and uses the default answer for all others. The seed then determines
+    /// only the nodes' election timeouts. [`Decisions`] lists the streams.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub decisions: Option<Decisions>,
 }
@@ -113,13 +116,13 @@ impl Setup {
         self.decisions.clone().map_or_else(|| Choices::seeded(self.seed), Choices::recorded)
     }
 
-    /// The number of nodes: founders and spares.
+    /// The number of nodes: the initial voters and the spares.
     #[must_use]
     pub fn nodes(&self) -> u8 {
         self.voters + self.spares
     }
 
-    /// Whether some nodes may be no members, or no longer.
+    /// Whether the run can have nodes that are not yet members, or no longer members.
     #[must_use]
     pub fn has_changes(&self) -> bool {
         Spec::from(self.clone()).has_changes()
@@ -131,7 +134,7 @@ impl Setup {
         Spec::from(self.clone()).has_set_backs()
     }
 
-    /// Whether the clocks are as good as the nodes are told, so that their leases must hold.
+    /// Whether the clocks stay within the drift that the nodes are configured for, so that their leases must be safe.
     #[must_use]
     pub fn keeps_leases(&self) -> bool {
         Spec::from(self.clone()).keeps_leases()
@@ -140,7 +143,7 @@ impl Setup {
     /// Checks that a run can start from this setup, even if it was edited.
     ///
     /// # Errors
-    /// The first number that is not allowed.
+    /// If a value is not allowed. The error describes the first such value.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let Setup { settings, network, disk, crash, load, clock_ppm, faults, .. } = self;
         let spans = [
@@ -304,11 +307,11 @@ pub enum Mode {
     Swarm,
     /// Every kind is on.
     Everything,
-    /// Latency only: every failure is a false alarm or a plain bug.
+    /// Only latency, so any failure is either a false alarm or a bug that needs no fault.
     Control,
     /// Latency only, and losses for a while.
     Losses,
-    /// Latency only, and links that take less than is sent.
+    /// Only latency, and links whose bandwidth is too low for the traffic.
     Jam,
 }
 
@@ -341,17 +344,18 @@ pub struct NetworkSetup {
     pub corrupt_ppm: u32,
     /// Datagrams that reach another node.
     pub misdirect_ppm: u32,
-    /// How many bytes a link takes in a second; 0: any number. More bytes wait at the sender.
+    /// The bandwidth of a link, or 0 for no limit. Excess bytes wait at the sender.
     pub bytes_per_second: u64,
     /// How many bytes may wait for a link. Datagrams beyond this are lost.
     pub queue_bytes: u64,
     /// Messages that are followed by a message of another cluster whose members have the same numbers.
     pub foreign_ppm: u32,
-    /// The faults that the links of the healed core still have, while the core must converge.
+    /// The network faults that continue among the healed nodes while they must converge.
     pub noise: Noise,
 }
 
-/// The faults that a cluster must tolerate. Probabilities are in parts per million of datagrams.
+/// The network faults that continue after the healing, and that a cluster must tolerate. Probabilities are in parts per
+/// million of datagrams.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Noise {
@@ -412,7 +416,7 @@ pub struct DiskSetup {
     pub bytes_per_second: u64,
 }
 
-/// Crashes that are drawn during the run. Probabilities are in parts per million, times in microseconds.
+/// The random crashes during a run. Probabilities are in parts per million, times in microseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct CrashSetup {
@@ -422,11 +426,11 @@ pub struct CrashSetup {
     pub disk_ppm: u32,
     /// Before or inside a disk operation of a recovery.
     pub recovery_ppm: u32,
-    /// When a piece of a long transfer (ten or more pieces) arrives. One end of the transfer crashes.
+    /// When a chunk of a long transfer (ten or more chunks) arrives. The sender or the receiver crashes.
     pub transfer_ppm: u32,
     /// In a hot window (a write is under way, or the node campaigns), a crash is this many times as likely.
     pub hot: u32,
-    /// The part of these crashes that are power losses.
+    /// The fraction of these crashes that are power losses.
     pub power_ppm: u32,
     /// The average time for which the node stays down.
     pub down: u64,
@@ -438,7 +442,7 @@ pub struct CrashSetup {
 pub struct LoadSetup {
     /// The number of clients.
     pub clients: u32,
-    /// The number of keys. Few keys are hot keys.
+    /// The number of keys. With fewer keys, operations conflict more often.
     pub keys: u32,
     /// The average time between an answer and the next operation.
     pub think: u64,
@@ -450,13 +454,13 @@ pub struct LoadSetup {
     pub timeout: u64,
     /// How often a client tries an operation at most. After a timeout, it tries another node.
     pub attempts: u32,
-    /// The part of the clients that have no session, in parts per million.
+    /// The fraction of the clients that have no session, in parts per million.
     pub sessionless_ppm: u32,
-    /// The part of the clients that stay with one node, whatever it answers, in parts per million.
+    /// The fraction of the clients that stay with one node, whatever it answers, in parts per million.
     pub sticking_ppm: u32,
     /// Weights of put, delete, compare-and-set, increment, get.
     pub weights: [u32; 5],
-    /// The longest time of a request or an answer on its way.
+    /// The longest network delay of a request or an answer.
     pub latency: u64,
     /// Commands are padded by up to this many bytes.
     pub padding: u64,

@@ -5,8 +5,9 @@ use serde_json::{Value, json};
 use super::{CrashSetup, DiskSetup, NetworkSetup, Settings, Setup};
 
 impl Setup {
-    /// The setup as JSON that fits on a screen: a line for each part, for each fault and for each stream of decisions. Settings with their
-    /// standard value are left out, and so are the zeros of links, disks and crashes.
+    /// Formats the setup as compact, readable JSON, with one line for each section, each fault and each stream of
+    /// decisions. Settings that have their default value are omitted, and so are zeros in `network`, `disk` and
+    /// `crash`.
     #[must_use]
     #[inline]
     pub fn to_text(&self) -> String {

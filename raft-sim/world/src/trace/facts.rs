@@ -4,7 +4,7 @@ use raft_core::message::{ForwardOutcome, Message, Reception};
 use raft_core::{Index, LogId, Term};
 use serde::Serialize;
 
-/// The fields of a message that matter to a reader. A field that the message does not have is absent.
+/// The fields of a message that a trace shows. A field that the message does not have is `None`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Facts {
     /// The kind of the message.
@@ -12,14 +12,15 @@ pub struct Facts {
     /// Its term.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub term: Option<u64>,
-    /// The entry that it is about: the candidate's last one, the one before an append's entries, the one through which the logs
-    /// agree, the one that is missing, the last one of a snapshot.
+    /// The index of the entry that the message refers to. Depending on the message, that is the candidate's last entry,
+    /// the entry before those of an append, the entry through which the logs agree, the missing entry, or the last
+    /// entry of a snapshot.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub index: Option<u64>,
     /// The term of that entry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub index_term: Option<u64>,
-    /// How many entries it has, or bytes of a snapshot.
+    /// The number of entries in the message, or of snapshot bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub count: Option<u64>,
     /// The commit index of a leader.

@@ -3,7 +3,8 @@
 /// The incarnation of a node's first disk is this much above the node's number.
 const FIRST_DISK: u64 = 0x100;
 
-/// Writes terms, entries and members as words.
+/// Spells out the core's short names for terms, entries and members. For example, `t3.i17` becomes "entry 17 of term
+/// 3".
 #[must_use]
 pub fn plain(text: &str) -> String {
     let is_part = |letter: char| letter.is_ascii_alphanumeric() || letter == '.';

@@ -9,7 +9,8 @@ use super::{Record, Trace, What};
 const EXPRESSION: &str = r"(?<event>.*)\n(?<host>\S*) (?<clock>{.*})";
 
 impl Trace {
-    /// Everything that happened to a node. The first line is the expression with which ShiViz reads the rest.
+    /// Formats the records of the nodes as a log for the visualizer ShiViz. The first line is the regular expression
+    /// with which ShiViz parses the rest.
     #[must_use]
     pub fn shiviz(&self) -> String {
         let nodes = self.records.iter().filter_map(|record| record.node).max().unwrap_or(0);

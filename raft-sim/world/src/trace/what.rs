@@ -26,7 +26,7 @@ pub enum What {
         #[serde(flatten)]
         facts: Facts,
     },
-    /// The node received a message, whole.
+    /// The node received a complete message.
     Received {
         /// Its number.
         message: u32,
@@ -43,7 +43,7 @@ pub enum What {
         why: Loss,
     },
 
-    /// The node has another role, term or leader.
+    /// The node's role, term or leader changed.
     Role {
         /// Its role.
         role: Role,
@@ -69,7 +69,7 @@ pub enum What {
         /// Their term.
         term: u64,
     },
-    /// The node's log lost its end.
+    /// The end of the node's log was truncated.
     Truncated {
         /// The first entry that is gone.
         from: u64,
@@ -100,7 +100,7 @@ pub enum What {
         /// The first entry that is left in the log.
         log_start: u64,
     },
-    /// The newest configuration in the node's log is another one.
+    /// The latest configuration in the node's log changed.
     Members {
         /// The index of its entry.
         index: u64,
@@ -111,7 +111,8 @@ pub enum What {
         /// The members that only receive the log.
         learners: Vec<u8>,
     },
-    /// The node's disk was damaged, so it neither votes by its log nor campaigns; or it is repaired.
+    /// The node starts or stops abstaining. A node whose disk was damaged abstains until it is repaired: it does not
+    /// campaign, and does not vote on the basis of its log.
     Abstains {
         /// Whether it abstains from now on.
         on: bool,
@@ -156,7 +157,7 @@ pub enum What {
         /// The last entry of its log.
         last: u64,
     },
-    /// The process stands still.
+    /// The process is paused.
     Paused {
         /// Until this time.
         until: u64,
@@ -210,7 +211,7 @@ pub enum What {
         nodes: Vec<u8>,
         /// When it is over.
         until: u64,
-        /// Whether it is no fault, but what an operator does.
+        /// Whether this is an action of the operator rather than a fault.
         #[serde(skip_serializing_if = "std::ops::Not::not")]
         operator: bool,
     },
@@ -219,7 +220,7 @@ pub enum What {
         /// The healed nodes.
         core: Vec<u8>,
     },
-    /// Something that has no kind of its own.
+    /// An event that has no variant of its own.
     Note {
         /// What it is about.
         about: &'static str,
@@ -238,7 +239,7 @@ pub enum What {
     },
 }
 
-/// What a record is about, in five kinds that can be shown or hidden.
+/// The category of a record. Each of the five categories can be shown or hidden.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
@@ -358,7 +359,7 @@ pub enum Loss {
     Down,
     /// A bit had flipped, and the receiver noticed it.
     Corrupted,
-    /// The receiver could not join its parts, or does not know this kind of message.
+    /// The receiver could not reassemble the message from its fragments, or does not know this kind of message.
     Unreadable,
 }
 
@@ -383,7 +384,7 @@ impl Loss {
 pub enum DiskAction {
     /// A file was created.
     Create,
-    /// Bytes were written. A power loss can still take them.
+    /// Bytes were written. A power loss can still destroy them.
     Write,
     /// A file was synced.
     Sync,

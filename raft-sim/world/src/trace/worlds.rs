@@ -4,21 +4,21 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// What a run simulates.
+/// The kind of simulation, or *world*, that a run belongs to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum WorldKind {
-    /// One replica, or one process of a subject, on each machine.
+    /// One replica, or one process of the system under test, on each machine.
     #[default]
     Replica,
-    /// The whole node, under faults that last.
+    /// The complete node, under faults that persist.
     Lasting,
-    /// Many groups on each node.
+    /// Multi-Raft, with several groups on each node.
     Groups,
 }
 
 impl WorldKind {
-    /// The command that runs this world in a checkout.
+    /// The cargo command that runs this simulation in a checkout of the repository.
     pub fn command(self) -> &'static str {
         match self {
             WorldKind::Replica => "cargo sim",
@@ -37,20 +37,21 @@ impl WorldKind {
     }
 }
 
-/// The part of a report that its frozen fields have no room for. The world of replicas leaves it at its default.
+/// Further results of a multi-Raft run or a run with persistent faults, for which `RunReport` has no fields. A run of
+/// single replicas leaves it at its default.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WorldReport {
     /// The world of the run.
     pub kind: WorldKind,
     /// The text of the plan's file.
     pub plan: String,
-    /// How often each thing happened that only this world counts.
+    /// The counters that only this kind of simulation has, by name.
     pub counts: BTreeMap<&'static str, u64>,
     /// Faults, tasks and leaders, each with its time.
     pub story: Vec<String>,
     /// The group in which the run failed.
     pub group: Option<usize>,
-    /// The known defect of the product that explains the failure.
+    /// The known issue of the library that explains the failure.
     pub known_defect: Option<&'static str>,
     /// What the run could not apply or check. Each is a clause that can follow "in 3 runs".
     pub caveats: Vec<&'static str>,

@@ -1,4 +1,5 @@
-//! Clients of the key-value store: hot keys, unique values, and a history that is checked.
+//! The clients of the built-in key-value store. They contend for hot keys and write unique values, and their history is
+//! checked for linearizability.
 
 use std::sync::Arc;
 

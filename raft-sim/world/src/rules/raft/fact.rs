@@ -4,17 +4,19 @@ use raft_sim_oracles::failure::Act;
 
 use crate::trace::Role;
 
-/// Something that has happened in a process, in the terms of the Raft paper. Nodes are counted from 1.
+/// An event in a process, in the terms of the Raft paper. Pass it to [`Io::report`](crate::subject::Io::report). Nodes
+/// are numbered from 1.
 ///
-/// Without any fact, the answers of the clients and progress are still judged; with more, a failure shows sooner, and its page shows more.
-/// Begin with `Role`: the rules for all others need it. A subject that has snapshots and reports `Appended` or `Applied` must report
-/// `Restored` too.
+/// If you report no facts, the simulator still checks the clients' answers and the cluster's progress. With more facts,
+/// it detects a failure sooner, and the HTML page shows more. Begin with `Role`, because the rules for all other facts
+/// need it. A process that has snapshots and reports `Appended` or `Applied` must also report `Restored`.
 ///
-/// Report the facts of one step in the order of this list. `Role`, `Restored`, `Appended`, `Committed` and `Members` may repeat what is known.
+/// Report the facts of one step in the order of the variants below. It is harmless to report `Role`, `Restored`,
+/// `Appended`, `Committed` or `Members` again when nothing has changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Fact<'a> {
-    /// The process has read its disk. The facts about its snapshot, its log and its members follow.
+    /// The process has recovered its state from its disk. Report its snapshot, its log and its members next.
     Recovered {
         /// Its term.
         term: u64,
@@ -23,21 +25,22 @@ pub enum Fact<'a> {
         /// The last index of its log, or of its snapshot.
         last: u64,
     },
-    /// Its present role and term.
+    /// The node's current role and term.
     Role {
         /// The role.
         role: Role,
         /// The term.
         term: u64,
     },
-    /// Its state is that of a snapshot, from its disk or from a leader.
+    /// The node has restored its state from a snapshot, which came from its disk or from a leader.
     Restored {
         /// The last index that the snapshot covers.
         index: u64,
         /// The term of that entry.
         term: u64,
     },
-    /// An entry is in its log. If another one was there, that and all later ones are gone.
+    /// An entry is in the node's log. If the log had a different entry at this index, that entry and all later ones
+    /// were removed.
     Appended {
         /// The index.
         index: u64,
@@ -46,21 +49,21 @@ pub enum Fact<'a> {
         /// Bytes that are the same on each node that has the entry.
         content: &'a [u8],
     },
-    /// It sends a vote, or asks for votes and so votes for itself. A pre-vote is no vote.
+    /// The node sends a vote, or requests votes and thereby votes for itself. Do not report pre-votes.
     Voted {
         /// In this term.
         term: u64,
         /// For this node.
         candidate: u64,
     },
-    /// It tells its leader that its log is durable.
+    /// The node tells its leader that its log is durable through an index.
     Acknowledged {
         /// The term of the leader.
         term: u64,
         /// Through this index.
         through: u64,
     },
-    /// Its commit index.
+    /// The node's current commit index.
     Committed {
         /// The index.
         through: u64,
@@ -72,16 +75,17 @@ pub enum Fact<'a> {
         /// Bytes that are the same on each node that applies the entry.
         content: &'a [u8],
     },
-    /// The members that it goes by. Needed with [`changes_members`](crate::subject::Capabilities::changes_members).
+    /// The membership that the node currently uses. Required with
+    /// [`changes_members`](crate::subject::Capabilities::changes_members).
     Members {
         /// The members that vote.
         voters: &'a [u64],
-        /// While a joint change is under way, the voters before it.
+        /// During joint consensus, the voters of the old configuration.
         outgoing: &'a [u64],
         /// The members that only receive the log.
         learners: &'a [u64],
     },
-    /// It answers a query from its state.
+    /// The node answers a query from its state machine.
     Read {
         /// The id of the query.
         id: u64,
