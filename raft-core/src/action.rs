@@ -13,9 +13,10 @@ use crate::snapshot::{Chunk, SnapshotMeta};
 use crate::types::{ChangeId, Index, LogId, Member, ReadId, Span, Term};
 use crate::write::Persist;
 
-/// Work for the host. Each action may be performed the moment it is seen.
+/// Work that the host must perform. The host may perform each action as soon as it has polled it.
 ///
-/// Exhaustive on purpose: a new kind of work breaks the build of every host, so that no host ignores it.
+/// This enum is deliberately exhaustive: a new kind of work causes a compile error in every host, so that no host
+/// ignores it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use]
 pub enum Action {
@@ -24,27 +25,31 @@ pub enum Action {
     Send(Envelope),
     /// Perform the write, sync it, and pass its [`durable`](Persist::durable) to `handle_durable`.
     Persist(Persist),
-    /// Write a piece of an incoming snapshot to a file of its own, in parallel with all other work, and sync it. Then call
-    /// `handle_received`, or `handle_no_room`. Only the installation of the snapshot waits for this write.
+    /// Write a chunk of an incoming snapshot to the snapshot's own file, in parallel with all other work, and sync it.
+    /// Then call `handle_received`, or `handle_no_room` if the disk is full. Only the installation of the snapshot
+    /// waits for this write.
     Receive(Chunk),
-    /// Apply these entries in order, once, and confirm with `handle_applied`. They are committed, and durable here.
+    /// Apply these entries in order, exactly once, and confirm with `handle_applied`. They are committed, and are
+    /// durable on this node.
     Apply(Entries),
-    /// Replace the state machine's state with this snapshot, and confirm with `handle_applied` of its last index. The snapshot is
-    /// durable here: it was just received, or it was on the disk at the start. No `Apply` comes before this confirmation.
+    /// Replace the state machine's state with this snapshot, then call `handle_applied` with the snapshot's last index.
+    /// The snapshot is durable on this node: it was just received, or it was on disk at startup. No `Apply` follows
+    /// until the host has made that call.
     Restore(SnapshotMeta),
     /// Read data back from the disk. Pass every result to `handle_loaded`, failures too.
     Load(LoadRequest),
-    /// The read may be answered from a state applied through the index.
+    /// The read is confirmed. Answer it once the state machine has applied all entries through this index.
     ReadReady(ReadId, Index, ReadBasis),
     /// The read can't be answered. It had no effect.
     ReadFailed(ReadId, Refused),
-    /// Another entry is committed at the proposal's index, or an entry of a later term before it, so the proposal can never commit.
+    /// The proposal can never commit: a different entry was committed at its index, or an entry of a later term was
+    /// committed at a lower index.
     Lost(LogId),
     /// The proposal's deadline passed, or a snapshot covers its index. It may have committed, may still commit, or may never
     /// commit. No other outcome is reported, but its entry may still come in an [`Action::Apply`].
     Unknown(LogId),
-    /// A membership change that this node accepted has ended. Each accepted change ends in exactly one of these, unless the core
-    /// stops: then it gives out no action any more.
+    /// A membership change that this node accepted has ended. Each accepted change produces exactly one such action,
+    /// unless the core stops first, because a stopped core returns no more actions.
     ChangeEnded(ChangeId, ChangeOutcome),
     /// The node's role, term or leader changed.
     RoleChanged(RoleChange),
@@ -55,23 +60,24 @@ pub enum Action {
 pub enum ReadBasis {
     /// After the read began, a majority answered the leader.
     Round,
-    /// The leader has a lease. That is true only if the clocks are as good as [`Config::lease_drift_ppm`](crate::Config::lease_drift_ppm)
-    /// says.
+    /// The leader held a lease. The read is linearizable only if the clocks stay within the bound of
+    /// [`Config::lease_drift_ppm`](crate::Config::lease_drift_ppm).
     Lease,
 }
 
 /// How a membership change ended. See [`Raft::change_membership`](crate::Raft::change_membership).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ChangeOutcome {
-    /// The cluster has the members of the target.
+    /// The change is complete. The cluster has the requested members.
     Done,
     /// It was cancelled. The cluster has the members that it had before.
     Cancelled,
     /// The new voters did not catch up within `catch_up_timeout`, or too few voters replied in that time. The
     /// cluster has the members that it had before.
     TimedOut,
-    /// This node leads no longer. The next leader completes a change whose joint configuration it has, and leaves any other
-    /// change where it was. To be sure, repeat the call at the next leader: a target that is reached already is done at once.
+    /// This node lost the leadership before the change ended. The next leader completes the change if its log contains
+    /// the joint configuration, and otherwise leaves the change unfinished. To be sure of the result, repeat the call
+    /// at the next leader. If the cluster already has the requested members, that call completes immediately.
     LeaderChanged,
 }
 
@@ -127,11 +133,12 @@ pub enum WaitsFor {
     Disk,
     /// Acknowledgements of a majority for the entries above the commit index.
     Acknowledgements,
-    /// The repair of its damaged disk through this index. None until a leader has sent the index.
+    /// The repair of its damaged log through this index. The index is `None` until a leader has sent it.
     Repair(Option<Index>),
     /// Its state machine, which has committed entries or a snapshot to apply.
     StateMachine,
-    /// A snapshot of its leader, in place of its damaged state: see [`Raft::request_snapshot`](crate::Raft::request_snapshot).
+    /// A snapshot from its leader, to replace its damaged state. See
+    /// [`Raft::request_snapshot`](crate::Raft::request_snapshot).
     Snapshot,
 }
 
@@ -164,7 +171,7 @@ pub struct PeerProgress {
     pub matched: Index,
 }
 
-/// A node's state, for people and metrics.
+/// A summary of a node's state, for operators and metrics.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
     /// The node.
@@ -177,7 +184,7 @@ pub struct Status {
     pub vote: Option<Member>,
     /// The leader of that term, if known.
     pub leader: Option<Member>,
-    /// Its disk was damaged and is not repaired yet.
+    /// Whether the node abstains from elections, because its disk has lost data and has not been repaired yet.
     pub abstaining: bool,
     /// The condition that it waits for.
     pub waits_for: WaitsFor,
@@ -189,7 +196,7 @@ pub struct Status {
     pub durable: Index,
     /// The commit index, as far as this node knows.
     pub commit: Index,
-    /// All entries through this index were handed out to apply.
+    /// All entries through this index have been handed to the host to be applied.
     pub applying: Index,
     /// All entries through this index were confirmed by `handle_applied`.
     pub applied: Index,

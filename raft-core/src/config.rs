@@ -203,7 +203,7 @@ impl Default for Config {
     }
 }
 
-/// A setting that can't work, and why.
+/// An invalid setting, and the reason why it is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConfigError {
     /// The field.
@@ -232,7 +232,7 @@ impl Config {
     /// Checks the settings against each other.
     ///
     /// # Errors
-    /// The first setting that can't work.
+    /// Returns the first invalid setting.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let rules = [
             (self.heartbeat_interval.0 > 0, "heartbeat_interval", "must be above zero"),

@@ -1,4 +1,4 @@
-//! Why a node does not do what is expected of it, for people and their tools.
+//! Reports that explain why a node is not leading, voting, committing or applying, for operators and their tools.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -9,12 +9,14 @@ use crate::message::VoteDecision;
 use crate::raft::StopCause;
 use crate::types::{Index, Member, Span};
 
-/// All that a node knows about its own progress: see [`Raft::diagnose`](crate::Raft::diagnose). Its text has a line for each subject.
+/// Everything that a node knows about its own progress, as returned by [`Raft::diagnose`](crate::Raft::diagnose). The
+/// `Display` text has one line for each topic.
 #[derive(Clone, Debug)]
 pub struct Diagnosis {
     /// The summary that hosts use.
     pub status: Status,
-    /// Its cluster is idle, and sends nothing: see [`Config::quiescence`](crate::Config::quiescence).
+    /// Whether the node is quiescent: its cluster is idle and sends no messages. See
+    /// [`Config::quiescence`](crate::Config::quiescence).
     pub is_quiet: bool,
     /// The configuration in force, and the index of its entry.
     pub configuration: (Index, Configuration),
@@ -26,13 +28,14 @@ pub struct Diagnosis {
     pub peers: Vec<PeerReport>,
     /// Messages that wait until a write is durable.
     pub held: Vec<HeldMessage>,
-    /// Why the node does not lead.
+    /// `Ok` if the node is the leader, and otherwise the reason why it is not.
     pub leads: Result<(), Obstacle>,
-    /// Why it would not vote for a candidate of the next term whose log has everything.
+    /// `Ok` if the node would vote for an up-to-date candidate of the next term, and otherwise the reason why it would
+    /// not.
     pub votes_now: Result<(), Obstacle>,
-    /// Why not all of its log is committed, as far as it knows.
+    /// `Ok` if the node knows that its entire log is committed, and otherwise the reason why it is not.
     pub commits: Result<(), Obstacle>,
-    /// Why not all that is committed is applied.
+    /// `Ok` if the node has applied all committed entries, and otherwise the reason why it has not.
     pub applies: Result<(), Obstacle>,
 }
 
@@ -43,13 +46,13 @@ pub struct PeerReport {
     pub member: Member,
     /// How it is sent entries.
     pub mode: PeerMode,
-    /// The match index: the logs agree through here, and the peer's is durable.
+    /// The match index: the peer's log agrees with the leader's, and is durable, through this index.
     pub matched: Index,
     /// The next entry to send.
     pub next: Index,
-    /// Appends without an acknowledgement.
+    /// The number of appends that the peer has not acknowledged yet.
     pub appends: usize,
-    /// The bytes of entries in them.
+    /// The bytes of entries in those appends.
     pub bytes: u64,
     /// The usual time from an append to its acknowledgement. None before the first one.
     pub round_trip: Option<Span>,
@@ -62,9 +65,9 @@ pub struct PeerReport {
 pub enum PeerMode {
     /// One append at a time, until the leader knows where the logs agree.
     Probe,
-    /// Appends ahead of their acknowledgements.
+    /// Appends are pipelined: the leader sends more without waiting for acknowledgements.
     Pipeline,
-    /// A snapshot.
+    /// The peer is being sent a snapshot.
     Snapshot,
 }
 
@@ -75,42 +78,44 @@ pub struct HeldMessage {
     pub message: &'static str,
     /// Its receiver.
     pub to: Member,
-    /// The number of the write in this boot.
+    /// The sequence number of the write that it waits for, counted since the node started.
     pub write: u64,
 }
 
-/// What keeps a node from something.
+/// What prevents a node from leading, voting, committing or applying.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Obstacle {
     /// It has stopped.
     Stopped(StopCause),
-    /// It has just started, and asks the others what they have heard of it.
+    /// The node has just started, and is asking the other members whether its disk was rolled back.
     Recall,
-    /// Its disk was damaged, and is not repaired yet: through this index, if a leader has told.
+    /// The node abstains because its disk was damaged and has not been repaired yet. The field is the index that the
+    /// repair must reach, once a leader has sent it.
     Abstains(Option<Index>),
-    /// It is no voter, as far as it knows.
+    /// The node is not a voter, as far as it knows.
     NoVoter,
-    /// Another node leads.
+    /// This member is the leader.
     Follows(Member),
     /// It knows no leader.
     NoLeader,
-    /// It heard a leader this long ago, or started, and is patient.
+    /// The node heard from a leader, or started, this long ago. That is too recent for it to vote for another node.
     LeaderHeard(Span),
     /// It has no majority of votes.
     Votes,
-    /// It campaigns after this span, unless a leader is heard.
+    /// The node will start an election after this time, unless it hears from a leader.
     Timer(Span),
-    /// A write is not durable: its number in this boot, and for how long the disk has had it.
+    /// A write is not durable yet. The fields are the write's sequence number since the node started, and how long it
+    /// has been in progress.
     Disk(u64, Span),
-    /// No majority has answered this leader for so long.
+    /// This leader has had no reply from a majority for this long.
     NoQuorum(Span),
-    /// A majority has answered, and not acknowledged everything.
+    /// A majority is replying, but has not acknowledged all entries yet.
     Acknowledgements,
-    /// Its leader has not confirmed more.
+    /// The node's leader has not reported a higher commit index.
     LeaderCommit(Member),
     /// The state machine has entries or a snapshot to apply.
     StateMachine,
-    /// Entries are read back from the disk.
+    /// Entries are being read back from disk.
     Load,
     /// The state machine is damaged, and waits for a snapshot of the leader.
     Snapshot,

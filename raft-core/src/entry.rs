@@ -24,12 +24,13 @@ pub struct Entry {
     pub payload: Payload,
 }
 
-/// The content of an entry. Append-only: the position of a variant is its number on disk and on the wire.
+/// The content of an entry. New variants are added only at the end, because the position of a variant is its number on
+/// disk and on the wire.
 ///
 /// A node refuses a message with an entry of an unknown kind. It never skips an entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Payload {
-    /// Nothing: a new leader's first entry. Its commit also commits all entries before it (Raft §8, thesis §6.4).
+    /// The empty first entry of a new leader. Committing it also commits all entries before it (Raft §8, thesis §6.4).
     Noop,
     /// A command for the state machine.
     ///
@@ -53,7 +54,8 @@ impl Entry {
         Entry { payload: Payload::Command(Bytes::copy_from_slice(command)), ..*self }
     }
 
-    /// Its size for all limits in bytes: the payload plus a fixed allowance, so that a million empty entries are not free.
+    /// The entry's size in bytes, as counted by all limits. It is the payload plus a fixed overhead, so that empty
+    /// entries count too.
     #[must_use]
     #[inline]
     pub fn size(&self) -> u64 {

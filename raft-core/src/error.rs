@@ -22,25 +22,26 @@ pub enum Refused {
     },
     /// A limit is reached; try again when earlier work is done.
     Busy(Limit),
-    /// No answer came in time. The request had no effect.
+    /// The request timed out, and had no effect.
     TimedOut,
     /// Leadership changed before the answer came.
     LeaderChanged,
     /// The membership change is refused, for this reason.
     Membership(MembershipRefused),
-    /// No other voter can take over the leadership now: none was heard within an election timeout, or the requested server is not a
-    /// voter.
+    /// No other voter can take over the leadership now. Either no suitable voter has replied within an election
+    /// timeout, or the requested server is not a voter.
     NoSuccessor,
-    /// No other node can send a snapshot: this node leads. Hand the leadership over before, or restart this node, which rebuilds its state
-    /// from its disk.
+    /// This node is the leader, so no other node can send it a snapshot. Transfer the leadership first, or restart this
+    /// node, which then rebuilds its state from its disk.
     Leads,
-    /// No other node can send a snapshot: this node is the only voter. Restart it, which rebuilds its state from its disk.
+    /// This node is the only voter, so no other node can send it a snapshot. Restart this node, which then rebuilds its
+    /// state from its disk.
     SoleVoter,
     /// The snapshot is refused, for this reason.
     Snapshot(&'static str),
     /// The command can't be encoded, or its encoding can't be decoded.
     Unencodable,
-    /// The cluster has a lower feature level than this request needs. See
+    /// The request needs this feature level, and the cluster's level is lower. See
     /// [`Raft::change_feature_level`](crate::Raft::change_feature_level).
     FeatureLevel(FeatureLevel),
     /// The node or the replica has stopped, after a shutdown or a failure.
@@ -90,7 +91,7 @@ impl core::error::Error for Refused {}
 /// Why a leader refuses a membership change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MembershipRefused {
-    /// Another change is under way. Wait for its end, or cancel it.
+    /// Another change is in progress. Wait for it to end, or cancel it.
     UnderWay,
     /// The leader has not committed an entry of its term yet. Try again in a moment.
     NotReady,
@@ -98,15 +99,16 @@ pub enum MembershipRefused {
     NoVoters,
     /// The target names a server twice: with two incarnations, or as a voter and a learner.
     Twice(NodeId),
-    /// The members and their addresses take more bytes than a snapshot's metadata may have.
+    /// The list of members and their addresses is too large for a snapshot's metadata.
     TooLarge,
-    /// Too few of the target's voters were heard within an election timeout, and the cluster would stand still. New voters count as
-    /// heard. Set [`Target::is_forced`](crate::Target::is_forced) to change it all the same.
+    /// Too few of the target's voters have replied within an election timeout, so the cluster would have no quorum
+    /// after the change. Voters that are new to the cluster count as having replied. Set
+    /// [`Target::is_forced`](crate::Target::is_forced) to make the change anyway.
     NoQuorum,
-    /// The change can't be cancelled: it is not under way, or its joint configuration is in the log.
+    /// The change can't be cancelled, because it is not in progress or its joint configuration is already in the log.
     TooLate,
-    /// This member does not know the new feature level, or was not heard within an election timeout. Start it with a newer version, or
-    /// remove it.
+    /// This member does not support the new feature level, or has not replied within an election timeout. Run a newer
+    /// version on it, or remove it.
     OldVersion(Member),
 }
 
@@ -138,21 +140,23 @@ pub enum Limit {
     /// or the [state machine](crate::replica::Replica::apply_wait), the [links or the disks](crate::replica::Replica::handle_link)
     /// could not complete another proposal in time.
     Proposals,
-    /// The leader hands its leadership over. It takes proposals again if that fails.
+    /// The leader is transferring its leadership. It accepts proposals again if the transfer fails.
     Handover,
-    /// [`Config::reads_max`](crate::Config::reads_max).
+    /// The number of pending reads has reached [`Config::reads_max`](crate::Config::reads_max).
     Reads,
-    /// [`Config::uncommitted_bytes_max`](crate::Config::uncommitted_bytes_max).
+    /// The uncommitted entries have reached [`Config::uncommitted_bytes_max`](crate::Config::uncommitted_bytes_max).
     UncommittedBytes,
+    /// The entries that are not durable yet have reached
     /// [`Config::unsynced_bytes_max`](crate::Config::unsynced_bytes_max).
     UnsyncedBytes,
-    /// The leader's disk is behind: its oldest write has been under way for this long.
+    /// The leader's disk is too slow: its oldest unfinished write has been in progress for this long.
     OldestWrite(Span),
-    /// The disk of this node has little room left: see [`Raft::handle_disk_low`](crate::Raft::handle_disk_low).
+    /// This node's disk is low on free space. See [`Raft::handle_disk_low`](crate::Raft::handle_disk_low).
     DiskReserve,
+    /// The number of requests in progress has reached
     /// [`ReplicaConfig::tickets_max`](crate::replica::ReplicaConfig::tickets_max).
     Tickets,
-    /// Forwarded commands that the leader has not answered yet: 4,096 at most.
+    /// Too many forwarded commands are waiting for the leader's answer. The limit is 4,096.
     Forwards,
     /// The command was forwarded, and the leader has reached one of its own limits.
     OfLeader,
@@ -188,10 +192,11 @@ impl fmt::Display for Limit {
 pub enum Violation {
     /// A message for another cluster, epoch or member, or from this member itself.
     Misaddressed,
-    /// A request from a server that is in the configuration with another incarnation: its disk was lost, and it is no member yet.
+    /// A request from a server whose id is in the configuration with a different incarnation. The server has lost its
+    /// disk, and has not been added as a new member yet.
     Stranger(Member),
-    /// A message with a lower boot than an earlier message of this peer. The peer's disk was restored from an old backup, or
-    /// the message is very old.
+    /// A message with a lower boot number than an earlier message from this peer. Either the peer's disk was restored
+    /// from an old backup, or the message is very old.
     BootWentBack {
         /// The peer.
         member: Member,
@@ -200,7 +205,8 @@ pub enum Violation {
         /// The boot in the message.
         seen: Boot,
     },
-    /// A message whose boot is further above the peer's last one than restarts can explain; see [`Boot::AHEAD_MAX`].
+    /// A message whose boot number is further above the peer's last known boot number than restarts can explain. See
+    /// [`Boot::AHEAD_MAX`].
     ImpossibleBoot {
         /// The peer.
         member: Member,
@@ -211,7 +217,7 @@ pub enum Violation {
     },
     /// A term beyond [`Term::MAX`], or more than [`Term::AHEAD_MAX`] ahead of this node's.
     ImpossibleTerm(Term),
-    /// Entries that are not consecutive, or whose terms fall or are above the message's term.
+    /// Entries that are not consecutive, or whose terms decrease or exceed the message's term.
     MalformedEntries(LogId),
     /// Two leaders in one term (Raft §5.2, Election Safety).
     TwoLeaders {
@@ -238,7 +244,7 @@ pub enum Violation {
     },
     /// An acknowledgement of an index beyond the end of the leader's log.
     AcknowledgedBeyondLog(Member),
-    /// A piece outside its snapshot, or a piece of an impossible snapshot.
+    /// A snapshot chunk that lies outside its snapshot, or that belongs to a snapshot with impossible metadata.
     MalformedSnapshot(LogId),
     /// A leader's snapshot is longer than this node accepts; see
     /// [`Config::snapshot_bytes_max`](crate::config::Config::snapshot_bytes_max).
@@ -253,8 +259,8 @@ pub enum Violation {
     /// A complete snapshot arrived, and its digest is wrong: the sender's disk, or its state machine's `write`, can't be
     /// trusted. The node requests the snapshot again.
     SnapshotDigest(Member),
-    /// A member's state differs from the state here after the same entries, and no majority of the voters agrees on one. So nobody
-    /// knows which one is wrong.
+    /// A member's state differs from this node's state after the same entries. No majority of the voters agrees on a
+    /// state, so it is unknown which state is wrong.
     StatesDiffer {
         /// The member.
         member: Member,
@@ -263,7 +269,8 @@ pub enum Violation {
         /// The member's digest.
         theirs: StateDigest,
     },
-    /// A message for the replica, not for the core: a forward, its answer, or a digest.
+    /// A message that only a `Replica` handles was passed to `Raft`: a forwarded command, the answer to one, or a state
+    /// digest.
     NotForTheCore,
 }
 
@@ -277,9 +284,10 @@ pub enum Severity {
     /// disk is an old copy, the case is as serious as [`SafetyBroken`](Severity::SafetyBroken). With a transport that drops
     /// such old messages, the cause is always the old copy.
     OldMessageOrDisk,
-    /// Proof that a member lacks data that it confirmed, or has a state that is not the leader's: a disk was lost, restored or
-    /// copied, or there is a bug. Confirmed writes of clients may be lost, and members may disagree for ever. Stop writing, keep all data directories, and find
-    /// the member whose disk is not its own latest one.
+    /// Proof that a member lacks data that it acknowledged, or that its state differs from the leader's. Either a disk
+    /// was lost, restored or copied, or there is a bug. Acknowledged client writes may be lost, and members may diverge
+    /// permanently. Stop writing, keep all data directories, and find the member that is not running on its own, most
+    /// recent data.
     SafetyBroken,
 }
 
@@ -357,10 +365,10 @@ impl fmt::Display for Violation {
 
 impl core::error::Error for Violation {}
 
-/// A node can't start from the data on its disk. The error names the file, the offset and the cure.
+/// Why a node can't start from the data on its disk. The `Display` text names the file, the offset and the remedy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestoreError {
-    /// The settings can't work.
+    /// The settings are invalid.
     Config(ConfigError),
     /// The directory was never initialised.
     NotInitialised,
@@ -371,7 +379,9 @@ pub enum RestoreError {
         /// What is wrong.
         what: String,
     },
-    /// Synced data is damaged. Recover as a damaged node, which abstains until it is repaired.
+    /// Data that was synced is damaged. To have the other members repair the log, recover with
+    /// [`OnDamage::Abstain`](crate::journal::OnDamage::Abstain). The node then abstains from elections until it is
+    /// repaired.
     Damaged {
         /// The file.
         file: String,
@@ -386,8 +396,10 @@ pub enum RestoreError {
         /// The slot in both files.
         slot: u64,
     },
-    /// Data is damaged at the only voter, so no other copy exists. Force a bootstrap. The node judges by the newest configuration
-    /// that is left on its disk. If the damage took a newer one with other voters, move the directory aside and replace the member.
+    /// Data is damaged at the only voter, so no peer can repair it. Use a forced bootstrap.
+    ///
+    /// The node decides that it is the only voter from the newest configuration that is left on its disk. If the damage
+    /// destroyed a newer configuration with other voters, move the directory aside and replace the member instead.
     SoleVoterDamaged {
         /// The file.
         file: String,

@@ -9,19 +9,22 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::{Boot, Incarnation, Index, LogId, Member, NodeId, Nonce, Span, Term};
 
-/// The promises that one member has heard from a peer. If the peer's disk lacks one, it was rolled back.
+/// The promises (terms, votes and acknowledgements) that a member has received from one peer. If the peer's disk lacks
+/// one of them, that disk was rolled back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Heard {
-    /// The highest boot.
+    /// The peer's highest boot number.
     pub boot: Boot,
-    /// The nonce of that boot, or zero if it is not known. If it is another one, two starts have used the same boot number.
+    /// The nonce of that boot, or zero if it is unknown. A different nonce shows that two starts have used the same
+    /// boot number.
     pub nonce: Nonce,
-    /// The highest term in a message that waited until its term was durable.
+    /// The highest term in a message that the peer sends only once its term is durable.
     pub term: Term,
-    /// The last entry of which it said in that term that its disk has it; zero if there is none. A follower says so with an
-    /// acknowledgement, and a leader with its commit index ([`FeatureLevel::DURABLE_COMMITS`](crate::FeatureLevel::DURABLE_COMMITS)).
+    /// The last entry that the peer reported as durable in that term, or zero if there is none. A follower reports this
+    /// with an acknowledgement, and a leader with its commit index
+    /// ([`FeatureLevel::DURABLE_COMMITS`](crate::FeatureLevel::DURABLE_COMMITS)).
     pub acknowledged: LogId,
-    /// It voted for this member in that term.
+    /// Whether the peer voted for this member in that term.
     pub voted: bool,
 }
 
@@ -45,13 +48,13 @@ impl Heard {
     }
 }
 
-/// What a node knows beyond its own log. It is written with each batch of the log, and costs no sync of its own. So after a
-/// restart it may be a little old.
+/// What a node knows about the cluster in addition to its log. It is written with each batch of the log and needs no
+/// sync of its own, so it may be slightly out of date after a restart.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Knowledge {
     /// The entries through this index are committed.
     pub commit: Index,
-    /// Another member votes too, and can repair this one.
+    /// Whether the cluster has another voter, which could repair this member.
     pub has_other_voters: bool,
     /// The promises of the other members.
     pub heard: Vec<(Member, Heard)>,

@@ -12,11 +12,11 @@
 //!
 //! `docs/reference/formats.md` describes every byte. Recovery relies on these rules:
 //!
-//! - One batch is under way at a time. Each batch stores the number of the last batch that was durable when it was written
-//!   (`synced_to`). Damage at or below the highest `synced_to` is an error. Only one batch may follow, and it may be torn: one of
-//!   its sectors is unwritten.
-//! - Data that still counts is never overwritten in place, and no segment is used twice.
-//! - A loss is detected by another file than the lost one: a hard-state record names the segment in use.
+//! - Only one batch is in progress at a time. Each batch stores the number of the last batch that was durable when it
+//!   was written (`synced_to`). Damage at or below the highest `synced_to` is an error. Only one batch may follow that
+//!   point, and it may be torn, which means that one of its sectors is unwritten.
+//! - Live data is never overwritten in place, and no segment is reused.
+//! - The loss of a file is detected through a different file: a hard-state record names the segment in use.
 
 mod directory;
 mod epoch;
@@ -72,13 +72,14 @@ pub(crate) use snapshot::can_hold;
 pub use snapshot::{RestorePlan, SnapshotPlan, SnapshotSource, SnapshotWriteError, WrittenSnapshot};
 pub use unfinished::Unfinished;
 
-/// The unit that a disk writes whole or not at all.
+/// The unit that a disk writes atomically.
 pub const SECTOR_BYTES: u64 = 512;
 
 /// An operation on the data directory. The host performs operations in order; the first failure poisons the journal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DiskOp {
-    /// Creates a file of this length, full of zeros, and replaces an old one. A file of length 0 grows as it is written.
+    /// Creates a zero-filled file of this length, replacing any existing file of that name. A file of length 0 grows as
+    /// it is written.
     Create {
         /// The file's name in the data directory.
         file: String,
@@ -133,7 +134,7 @@ impl JournalConfig {
     /// Checks the settings.
     ///
     /// # Errors
-    /// The first setting that can't work.
+    /// Returns the first invalid setting.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let rules = [
             (self.segment_bytes.is_multiple_of(SECTOR_BYTES), "segment_bytes", "must be a multiple of 512"),
@@ -153,12 +154,12 @@ pub type Files = BTreeMap<String, Vec<u8>>;
 /// [`Files`], borrowed.
 pub type View<'a> = BTreeMap<&'a str, &'a [u8]>;
 
-/// What to do about damage below the `synced_to` mark.
+/// What recovery does about damage to data that was synced, which is data at or below the `synced_to` mark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnDamage {
     /// Return [`RestoreError::Damaged`].
     Refuse,
-    /// Write a durable abstaining hard state, then keep what is whole and has no hole before it; peers repair the rest.
+    /// Durably mark the node as abstaining, and keep the intact data up to the first gap. Peers repair the rest.
     Abstain,
 }
 
@@ -171,16 +172,18 @@ pub struct RecoveryReport {
     pub rewritten: u64,
     /// Damaged copies of hard-state slots.
     pub hard_state_copies_damaged: u64,
-    /// Damaged copies of identity, founding set and segment headers whose other copy was good.
+    /// Damaged copies of the identity, the initial configuration or a segment header, whose second copy was intact.
     pub copies_repaired: u64,
     /// Where the log was cut because of damage: (file, offset). Only with [`OnDamage::Abstain`].
     pub damaged_at: Option<(String, u64)>,
-    /// Snapshot files that the log does not name: a crash ended their transfer, or their writing.
+    /// Snapshot files that the log does not refer to, because a crash interrupted their transfer or their writing.
     pub orphans: u64,
 }
 
-/// Work on the files of incoming snapshots, beside the batches: it writes and syncs pieces, or removes a file that is not needed
-/// any more. One job is under way at a time. No batch waits for a job, unless it installs the job's snapshot.
+/// Operations on the files of incoming snapshots, which run in parallel with batches.
+///
+/// A job writes and syncs chunks, or removes a file that is no longer needed. Only one job is in progress at a time. No
+/// batch waits for a job, unless the batch installs that job's snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use]
 pub struct ReceiveJob {

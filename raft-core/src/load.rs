@@ -9,7 +9,7 @@ use crate::entry::Entry;
 use crate::snapshot::SnapshotMeta;
 use crate::types::{Index, LogId};
 
-/// A request to read data back from the disk. `handle_loaded` takes every result, failures too.
+/// A request to read data back from disk. Pass every result to `handle_loaded`, including failures.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoadRequest {
     /// Numbers the requests of this boot.
@@ -30,16 +30,17 @@ pub enum Wanted {
         /// The first entry of each term in the range; the first of them is at or before `from`. An entry with another term at
         /// one of these indexes was overwritten later: leave it out.
         term_starts: Vec<LogId>,
-        /// The size of the entries at most, in bytes ([`Entry::size`]). At least one entry is read.
+        /// The maximum total size of the entries, in bytes ([`Entry::size`]). At least one entry is read, whatever its
+        /// size.
         bytes_max: u64,
     },
-    /// A piece of a snapshot.
+    /// A chunk of a snapshot.
     Chunk {
-        /// The snapshot that the piece belongs to.
+        /// The snapshot that the chunk belongs to.
         snapshot: SnapshotMeta,
-        /// Where the piece starts, in bytes of content.
+        /// The byte offset of the chunk in the snapshot's content.
         offset: u64,
-        /// The length of the piece at most. It is shorter at the snapshot's end.
+        /// The maximum length of the chunk. The last chunk of a snapshot may be shorter.
         bytes_max: u64,
     },
 }
@@ -47,9 +48,9 @@ pub enum Wanted {
 /// The result of a [`LoadRequest`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Loaded {
-    /// Consecutive entries from the first requested one on, at least one.
+    /// One or more consecutive entries, starting with the first requested entry.
     Entries(Vec<Entry>),
-    /// The piece or its beginning, at least one byte.
+    /// The requested chunk, or a prefix of it with at least one byte.
     Chunk(Bytes),
     /// The data is not there any more: a newer snapshot replaced it.
     Gone,

@@ -38,7 +38,7 @@ pub struct Configuration {
 const INLINE_VOTERS: usize = 9;
 
 impl Configuration {
-    /// A single configuration of voters, which know the latest feature level.
+    /// Creates a non-joint configuration with these voters, at the latest feature level.
     #[must_use]
     pub fn of_voters(voters: impl IntoIterator<Item = Member>) -> Configuration {
         let voters = voters.into_iter().collect();

@@ -29,16 +29,18 @@ pub struct Envelope {
     pub from_boot: Boot,
     /// The receiver.
     pub to: Member,
-    /// In an answer, the boot that sent the question; an answer to an earlier boot is dropped. In a question, zero.
+    /// In a reply, the boot number from the request, so that a node can drop replies to requests from before its
+    /// restart. In a request, zero.
     pub to_boot: Boot,
     /// The message.
     pub message: Message,
 }
 
-/// A message without its addresses. Append-only: the position of a variant is its number on the wire.
+/// A message without its addresses. New variants are added only at the end, because the position of a variant is its
+/// number on the wire.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
-    /// The question whether the receiver would vote for the sender (thesis §9.6). It changes nothing at the receiver.
+    /// Asks whether the receiver would vote for the sender (thesis §9.6). It changes nothing at the receiver.
     PreVote(PreVote),
     /// The answer to a pre-vote.
     PreVoteAnswer(PreVoteAnswer),
@@ -70,27 +72,30 @@ pub enum Message {
     Forward(Forward),
     /// The leader's answer to a Forward. Handled by the replica.
     ForwardAnswer(ForwardAnswer),
-    /// A piece of the leader's snapshot (Raft §7, InstallSnapshot).
+    /// A chunk of the leader's snapshot (Raft §7, InstallSnapshot).
     SnapshotChunk(SnapshotChunk),
     /// How much of the snapshot the follower has received. An AppendAcknowledgement confirms the installation.
     SnapshotChunkAnswer(SnapshotChunkAnswer),
     /// The leader asks its successor to campaign at once (thesis §3.10).
     TimeoutNow(TimeoutNow),
-    /// The answer to a pre-vote or a [`Wake`] of a server that was removed and does not know it.
+    /// Tells a server that it was removed from the cluster, in reply to its pre-vote or its [`Wake`].
     NotMember(NotMember),
-    /// A follower with a higher priority asks its leader for the leadership. With priority 0 it says that it can't serve now.
+    /// A follower with a higher priority asks its leader for the leadership. With priority 0, the message instead says
+    /// that the follower can't serve clients now.
     Claim(Claim),
-    /// A member that has started asks what the receiver has heard of it: its disk may be an older copy.
+    /// A member that has just started asks which promises the receiver has seen from it, to detect whether its own disk
+    /// was rolled back.
     Recall(Recall),
-    /// The answer to a Recall, and to messages of a boot that another one has replaced.
+    /// The reply to a `Recall`, and to messages from a boot that a later boot has superseded.
     RecallAnswer(RecallAnswer),
     /// The digest of the sender's state, for all other members. Handled by the replica.
     StateDigest(StateDigest),
     /// A follower whose state machine is damaged asks its leader for a snapshot.
     SnapshotRequest(SnapshotRequest),
-    /// A heartbeat of a leader that has nothing to do, and will send none soon. Its followers need not wait for one.
+    /// A heartbeat from an idle leader that is about to stop sending heartbeats. Its followers need not expect another
+    /// one.
     Quiesce(Heartbeat),
-    /// Somebody wants something of the sender, which was quiet, or hears no leader. The receiver wakes too.
+    /// Wakes a quiescent receiver. The sender was quiescent and has received a request, or hears from no leader.
     Wake(Wake),
 }
 
@@ -99,7 +104,7 @@ pub enum Message {
 pub struct PreVote {
     /// The sender's term. The sender would campaign in the next term.
     pub term: Term,
-    /// Numbers the pre-votes of this boot, so that an answer to an earlier one does not count.
+    /// The sequence number of the pre-vote within this boot, so that a reply to an earlier pre-vote does not count.
     pub round: Round,
     /// The sender's last entry.
     pub last: LogId,
@@ -110,7 +115,7 @@ pub struct PreVote {
 pub struct PreVoteAnswer {
     /// The answering node's term.
     pub term: Term,
-    /// The round of the question.
+    /// The round of the request.
     pub round: Round,
     /// How the receiver would vote.
     pub decision: VoteDecision,
@@ -189,7 +194,7 @@ pub struct AppendAcknowledgement {
 pub struct AppendRejection {
     /// The leader's term.
     pub term: Term,
-    /// The round of the question.
+    /// The round of the rejected append.
     pub round: Round,
     /// The entry that the follower lacks: the append's previous entry or, if the reorder buffer has later entries, the last
     /// one missing before them.
@@ -219,10 +224,11 @@ pub struct HeartbeatAnswer {
     pub term: Term,
     /// The highest round received.
     pub round: Round,
-    /// The follower is quiet: it has nothing to do, and waits for no heartbeat. See [`Message::Quiesce`].
+    /// Whether the follower is quiescent: it is idle and expects no heartbeat. See [`Message::Quiesce`].
     pub is_quiet: bool,
-    /// The latest feature level that the follower knows, in the lowest eight bits. The other bits are zero, unless the follower has
-    /// leases on and the cluster is at [`FeatureLevel::LEASE_GRANTS`]. Then they say for how long it will elect no other leader.
+    /// The lowest eight bits hold the latest feature level that the follower supports. If the follower has leases on
+    /// and the cluster is at [`FeatureLevel::LEASE_GRANTS`], the other bits say for how long the follower will not vote
+    /// for another node. Otherwise they are zero.
     pub feature_level: FeatureLevel,
 }
 
@@ -231,7 +237,7 @@ pub struct HeartbeatAnswer {
 pub struct StaleTerm {
     /// The term of the node that answers.
     pub term: Term,
-    /// The round of the question, zero if it had none.
+    /// The round of the request, or zero if it had none.
     pub round: Round,
 }
 
@@ -240,7 +246,7 @@ pub struct StaleTerm {
 pub struct ReadIndex {
     /// The follower's term.
     pub term: Term,
-    /// Numbers the questions of this boot.
+    /// The sequence number of the request within this boot.
     pub round: Round,
 }
 
@@ -249,9 +255,10 @@ pub struct ReadIndex {
 pub struct ReadIndexAnswer {
     /// The leader's term.
     pub term: Term,
-    /// The round of the question.
+    /// The round of the request.
     pub round: Round,
-    /// The follower may answer reads that it accepted before the question from a state applied through this index.
+    /// The read index. Once the follower has applied this index, it may answer the reads that it accepted before
+    /// sending the request.
     pub index: Index,
 }
 
@@ -260,7 +267,7 @@ pub struct ReadIndexAnswer {
 pub struct Abstention {
     /// The damaged node's term.
     pub term: Term,
-    /// Numbers the questions of this boot.
+    /// The sequence number of the request within this boot.
     pub round: Round,
 }
 
@@ -269,7 +276,7 @@ pub struct Abstention {
 pub struct AbstentionAnswer {
     /// The leader's term.
     pub term: Term,
-    /// The round of the question.
+    /// The round of the request.
     pub round: Round,
     /// The leader's last index when it answered.
     pub last: Index,
@@ -280,7 +287,8 @@ pub struct AbstentionAnswer {
 pub struct Forward {
     /// The term of the leader that the sender follows. A leader accepts only commands of its own term.
     pub term: Term,
-    /// Numbers the forwards of this boot: (from, boot, request) identifies a command for ever.
+    /// The sequence number of the forwarded command within this boot. The sender, its boot number and this number
+    /// identify a command uniquely.
     pub request: u64,
     /// The command, as the replica encodes it.
     pub command: Bytes,
@@ -291,7 +299,7 @@ pub struct Forward {
 pub struct ForwardAnswer {
     /// The term of the node that answers.
     pub term: Term,
-    /// The request of the question.
+    /// The `request` number of the forwarded command.
     pub request: u64,
     /// The leader's decision.
     pub outcome: ForwardOutcome,
@@ -304,7 +312,8 @@ pub enum Reception {
     GoesOn,
     /// The beginning is missing: it never arrived, or the received bytes do not match the snapshot's digest.
     LacksBeginning,
-    /// The disk has no room for the snapshot, and the received pieces are deleted. The leader may start again later.
+    /// The disk has no space for the snapshot, and the received chunks have been deleted. The leader may start again
+    /// later.
     NoRoom,
 }
 
@@ -339,12 +348,12 @@ pub struct SnapshotChunk {
     pub term: Term,
     /// The leader's round.
     pub round: Round,
-    /// The snapshot that the piece belongs to.
+    /// The snapshot that the chunk belongs to.
     pub snapshot: Box<SnapshotMeta>,
-    /// Where the piece starts, in bytes of content.
+    /// The byte offset of the chunk in the snapshot's content.
     pub offset: u64,
-    /// The piece. It is empty if the snapshot is. After a complete snapshot, an empty piece requests the confirmation that it
-    /// is installed.
+    /// The chunk's bytes, which are empty if the snapshot is empty. After a complete snapshot, an empty chunk asks the
+    /// follower to confirm that the snapshot is installed.
     pub bytes: Bytes,
 }
 
@@ -377,7 +386,8 @@ pub struct NotMember {
     pub term: Term,
     /// The round of the pre-vote, or 0 in the answer to a [`Wake`].
     pub round: Round,
-    /// A committed entry that the sender of the question lacks. The configuration as of this entry does not name that server.
+    /// A committed entry that the removed server lacks. The configuration as of this entry does not include that
+    /// server.
     pub committed: LogId,
 }
 
@@ -411,7 +421,7 @@ pub struct Recall {
 pub struct RecallAnswer {
     /// The answering node's term. The receiver does not adopt it.
     pub term: Term,
-    /// The nonce of the question; zero if there was no question.
+    /// The nonce of the `Recall`, or zero if this message does not reply to one.
     pub nonce: Nonce,
     /// What the answering node has heard of the receiver.
     pub heard: Heard,
@@ -442,6 +452,7 @@ impl fmt::Display for StateDigest {
 pub struct SnapshotRequest {
     /// The leader's term.
     pub term: Term,
-    /// The snapshot must cover all entries through this index: the follower has applied them. 0: it needs no snapshot any more.
+    /// The snapshot must cover all entries through this index, because the follower has applied them. 0 means that the
+    /// follower no longer needs a snapshot.
     pub least: Index,
 }

@@ -117,13 +117,13 @@ pub use status::Standing;
 pub use stop::{HostError, StopCause};
 use term::TermCheck;
 
-/// The state machine of one member.
+/// The consensus algorithm for one member, without I/O. The manual calls it the *core*.
 ///
-/// Every method is of one of four kinds:
-/// - `handle_*` takes an event: a message, a finished write, applied entries; `tick` takes the time;
-/// - plain verbs take a user's command: `propose`, `read`;
-/// - `poll_action` returns the next action for the host;
-/// - nouns are getters.
+/// There are four kinds of methods:
+/// - `handle_*` reports an event, such as a message, a finished write or applied entries. `tick` reports the time.
+/// - Plain verbs, such as `propose` and `read`, take a user's request.
+/// - `poll_action` returns the next action for the host.
+/// - Nouns are getters.
 ///
 /// After every event, poll until no action is left. The host may perform each action at once, in any interleaving with further
 /// events: an action that depends on a write is given out only once that write is durable.
@@ -145,16 +145,16 @@ impl Clone for Raft {
 }
 
 impl Raft {
-    /// Creates a member from the state on its disk. It starts as a follower, and behaves as if a leader's message had just
-    /// arrived.
+    /// Creates a member from the state on its disk. It starts as a follower, and behaves as if it had just heard from a
+    /// leader.
     ///
-    /// Nodes of one process may share their settings.
+    /// Several nodes in one process may share one `Arc<Config>`.
     ///
-    /// `seed` is used for election jitter, and to tell this start from others with the same boot number: draw another one for each
-    /// start.
+    /// `seed` randomizes election timeouts, and distinguishes this start from others with the same boot number. Use a
+    /// new random seed for each start.
     ///
     /// # Errors
-    /// [`RestoreError::Config`] if the settings can't work, or [`RestoreError::OldVersion`].
+    /// [`RestoreError::Config`] if the settings are invalid, or [`RestoreError::OldVersion`].
     pub fn new(
         config: impl Into<Arc<Config>>,
         disk: Restored,
@@ -393,7 +393,7 @@ impl Raft {
         self.note_idleness();
     }
 
-    /// A write and all writes before it are synced. Calls are cumulative and idempotent.
+    /// Reports that a write and all earlier writes are synced. Calls are cumulative and idempotent.
     pub fn handle_durable(&mut self, now: Instant, done: Durable) {
         self.node.advance(now);
         let was_vote_durable = self.node.durability.hard_state_is_durable();
@@ -423,7 +423,7 @@ impl Raft {
         self.tick_role();
     }
 
-    /// The disk has a part of an incoming snapshot, or all of it, as [`Action::Receive`] requested.
+    /// Reports that part or all of an incoming snapshot is on disk, as [`Action::Receive`] requested.
     pub fn handle_received(&mut self, now: Instant, received: Received) {
         self.node.advance(now);
         if self.node.stopped.is_none()
@@ -434,8 +434,9 @@ impl Raft {
         }
     }
 
-    /// The disk has no room for the snapshot of this transfer ([`Chunk::transfer`](crate::snapshot::Chunk::transfer)), and its
-    /// written part is removed. The leader receives an answer, and may try again after an election timeout.
+    /// Reports that the disk has no space for the snapshot of this transfer
+    /// ([`Chunk::transfer`](crate::snapshot::Chunk::transfer)), and that the partly written file has been removed. The
+    /// node tells the leader, which may try again after an election timeout.
     pub fn handle_no_room(&mut self, now: Instant, transfer: u64) {
         self.node.advance(now);
         if self.node.stopped.is_none()
@@ -446,7 +447,7 @@ impl Raft {
         }
     }
 
-    /// The host has applied the entries through this index, which makes room for more.
+    /// Reports that the host has applied the entries through this index, so that more entries can be handed out.
     #[inline]
     pub fn handle_applied(&mut self, through: Index) {
         self.node.applying.confirm(through);
@@ -454,9 +455,13 @@ impl Raft {
         self.node.next_output = self.node.next_output.min(Output::Restore);
     }
 
-    /// The disk has less room than the host keeps in reserve, or has enough again. While it has too little, this node takes no
-    /// proposals, of its own clients and of followers. All other work goes on: votes, reads, changes of the members, and what a leader
-    /// sends. A restart ends this, so the host must say it again. A leader hands over to a voter that has room. A quiet one does so
+    /// Reports whether the disk's free space is below the host's reserve.
+    ///
+    /// While space is low, this node refuses proposals, both from its own clients and from followers. All other work
+    /// continues: votes, reads, membership changes and replication from a leader. The flag does not survive a restart,
+    /// so the host must report it again.
+    ///
+    /// A leader with low space transfers its leadership to a voter that has space. A quiescent leader does so only
     /// after [`wake`](Raft::wake).
     pub fn handle_disk_low(&mut self, is_low: bool) {
         self.node.is_disk_low = is_low;
@@ -524,11 +529,11 @@ impl Raft {
         Ok(id)
     }
 
-    /// Replaces the settings while the node runs. A timer that runs already keeps its end.
+    /// Replaces the settings while the node runs. A timer that is already running keeps its deadline.
     ///
     /// # Errors
-    /// The new settings can't work, and the old ones stay. That includes another `election_timeout` while leases are on, because a
-    /// leader of release 0.1.2 or earlier counts on this node's timeout.
+    /// The new settings are invalid, and the old settings stay in effect. Changing `election_timeout` while leases are
+    /// on is an error too, because a leader of release 0.1.2 or earlier relies on this node's timeout.
     pub fn reconfigure(&mut self, now: Instant, config: impl Into<Arc<Config>>) -> Result<(), ConfigError> {
         let config = config.into();
         config.validate()?;
@@ -569,10 +574,12 @@ impl Raft {
         }
     }
 
-    /// When the next [`tick`](Raft::tick) has an effect; none while only messages or the disk can change anything.
+    /// Returns when [`tick`](Raft::tick) must be called next, or `None` if only a message or a disk event can change
+    /// anything.
     ///
-    /// The time is on the host's clock, and is right as long as that clock is not set back. A host whose clock may be set back
-    /// must call this again after each event, and must tick at least once in a heartbeat interval.
+    /// The time is on the host's clock, and is correct as long as that clock does not go backwards. If the clock can go
+    /// backwards, the host must call this method again after each event, and must tick at least once per heartbeat
+    /// interval.
     #[must_use]
     pub fn next_tick(&self) -> Option<Instant> {
         let node = &self.node;

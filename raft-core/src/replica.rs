@@ -262,16 +262,16 @@ pub struct Replica<S: StateMachine> {
 }
 
 impl<S: StateMachine> Replica<S> {
-    /// Starts a member that calls its state machine itself, from `poll_action`. So the state machine must be quick; if it is not,
-    /// take [`detached`](Replica::detached).
+    /// Starts a member that calls its state machine directly from `poll_action`. The state machine must therefore be
+    /// fast. For a slow state machine, use [`detached`](Replica::detached).
     ///
-    /// The member starts from the data on its disk. `state` is the empty state. A snapshot on the disk replaces it, and then
-    /// the entries of the log are applied as soon as they are known to be committed.
+    /// The member starts from the data on its disk. Pass the empty state as `state`. A snapshot on disk replaces that
+    /// state, and the log entries are then applied as soon as they are known to be committed.
     ///
-    /// `seed` is a random number. Draw another one for each start: it tells two starts apart that have the same boot number.
+    /// Use a new random `seed` for each start. It distinguishes two starts that have the same boot number.
     ///
     /// # Errors
-    /// Settings that can't work, or a disk that this version can't start from.
+    /// The settings are invalid, or this version can't start from the data on the disk.
     pub fn new(
         config: ReplicaConfig,
         journal: Journal,
@@ -333,7 +333,7 @@ impl<S: StateMachine> Replica<S> {
         })
     }
 
-    /// Takes a message from the network.
+    /// Handles a message from the network.
     ///
     /// # Errors
     /// A peer broke a rule of Raft, or the message is impossible. The message is dropped.
@@ -370,17 +370,17 @@ impl<S: StateMachine> Replica<S> {
         result
     }
 
-    /// Takes what [`Links::poll_room`](crate::wire::Links::poll_room) has returned.
+    /// Reports a result of [`Links::poll_room`](crate::wire::Links::poll_room).
     ///
-    /// While a peer has a link, a burst of commands is held here, and goes on as fast as the cluster takes it. A command that was held for a
-    /// quarter of `proposal_timeout` is refused, and a little sooner at a follower or during an overload. Its own `proposal_timeout` begins
-    /// when it goes on.
+    /// While a peer has a link, the replica queues a burst of commands, and releases them as fast as the cluster can
+    /// process them. A command is refused after it has been queued for a quarter of `proposal_timeout`, or a little
+    /// sooner at a follower or during an overload. A command's own `proposal_timeout` starts when it leaves the queue.
     pub fn handle_link(&mut self, now: Instant, peer: Member, room: Option<u64>) {
         self.advance(now);
         self.raft.handle_link(now, peer, room);
     }
 
-    /// Takes the time. May be called at any time, any number of times.
+    /// Advances the time. May be called at any moment, any number of times.
     pub fn tick(&mut self, now: Instant) {
         if self.stopped.is_some() {
             return;
@@ -409,7 +409,7 @@ impl<S: StateMachine> Replica<S> {
         self.raft.next_tick().into_iter().chain(own).min()
     }
 
-    /// The batch under way is synced.
+    /// Reports that all operations of the current disk batch are done and synced.
     pub fn handle_batch_done(&mut self, now: Instant) {
         if self.stopped.is_some() {
             return;
@@ -422,7 +422,7 @@ impl<S: StateMachine> Replica<S> {
         self.notice_stop();
     }
 
-    /// The operations of a [`ReceiveJob`](crate::journal::ReceiveJob) are done.
+    /// Reports that the operations of a [`ReceiveJob`](crate::journal::ReceiveJob) are done.
     pub fn handle_receive_done(&mut self, now: Instant) {
         if self.stopped.is_some() {
             return;
@@ -435,8 +435,9 @@ impl<S: StateMachine> Replica<S> {
         self.notice_stop();
     }
 
-    /// The disk had no room for a [`ReceiveJob`](crate::journal::ReceiveJob), after `performed` of its operations. The node
-    /// reports this to the leader and goes on. For every other failure of the disk, call [`Replica::handle_disk_failed`].
+    /// Reports that the disk ran out of space during a [`ReceiveJob`](crate::journal::ReceiveJob), after `performed` of
+    /// its operations. The node tells the leader and keeps running. For any other disk failure, call
+    /// [`Replica::handle_disk_failed`].
     pub fn handle_no_room(&mut self, now: Instant, performed: usize) {
         if self.stopped.is_some() {
             return;
@@ -448,20 +449,23 @@ impl<S: StateMachine> Replica<S> {
         self.notice_term();
     }
 
-    /// An operation of a batch failed. From here on, the node sends and writes nothing; only replies still come out.
+    /// Reports that a disk operation has failed. From now on, the node sends and writes nothing. Keep polling to get
+    /// the replies to its open requests.
     pub fn handle_disk_failed(&mut self, now: Instant) {
         self.advance(now);
         self.stop(StopReason::DiskFailed);
     }
 
-    /// The disk has less room than the host keeps in reserve, or has enough again. While it has too little, this node refuses proposals,
-    /// also those that it would forward, but for commands that [free room](StateMachine::frees_room). See [`Raft::handle_disk_low`].
+    /// Reports whether the disk's free space is below the host's reserve.
+    ///
+    /// While space is low, this node refuses proposals, including those that it would forward. Commands that
+    /// [free space](StateMachine::frees_room) are still accepted. See [`Raft::handle_disk_low`].
     pub fn handle_disk_low(&mut self, is_low: bool) {
         self.raft.handle_disk_low(is_low);
     }
 
-    /// Confirms the last batch on the disk, if no other write follows. Call it when the node is idle, and before a shutdown;
-    /// then poll. See [`Journal::seal`].
+    /// Requests a durable record that the last batch was synced, unless another write follows. Call this when the node
+    /// is idle and before a shutdown, and then poll. See [`Journal::seal`].
     pub fn seal(&mut self) {
         self.journal.seal();
     }
@@ -472,7 +476,7 @@ impl<S: StateMachine> Replica<S> {
         self.journal.is_idle()
     }
 
-    /// The next action for the host. Each action may be performed the moment it is seen.
+    /// Returns the next action for the host, which may perform it immediately.
     #[must_use]
     pub fn poll_action(&mut self) -> Option<ActionOf<S>> {
         loop {
@@ -530,16 +534,17 @@ impl<S: StateMachine> Replica<S> {
         &self.raft
     }
 
-    /// The state, as applied so far: for stale reads.
+    /// The state as applied so far, for stale reads.
     ///
     /// # Panics
-    /// This method and the next two, if the replica is [detached](Replica::detached).
+    /// This method, `state_mut` and `sessions` panic if the replica is [detached](Replica::detached).
     #[must_use]
     pub fn state(&self) -> &S {
         &self.applier().state
     }
 
-    /// The state, for methods that need `&mut`. A change that is not made by a log entry breaks all guarantees.
+    /// The state, for methods that need `&mut`. Changing the replicated state other than through a log entry breaks all
+    /// guarantees.
     #[must_use]
     pub fn state_mut(&mut self) -> &mut S {
         &mut self.applier_mut().state

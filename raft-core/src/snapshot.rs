@@ -35,16 +35,17 @@ impl SnapshotMeta {
     }
 }
 
-/// A piece of an incoming snapshot. Pieces of one transfer are written in order, without gaps.
+/// A chunk of an incoming snapshot. The chunks of one transfer are written in order, without gaps.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Chunk {
-    /// Numbers the transfers of this boot. Another attempt at the same snapshot is another transfer.
+    /// Identifies the transfer among those since the node started. A new attempt to send the same snapshot gets a new
+    /// number.
     pub transfer: u64,
-    /// The snapshot that the piece belongs to. The piece at offset 0 begins the snapshot's file anew.
+    /// The snapshot that the chunk belongs to. The chunk at offset 0 starts the snapshot's file from scratch.
     pub snapshot: SnapshotMeta,
-    /// Where the piece starts, in bytes of content.
+    /// The byte offset of the chunk in the snapshot's content.
     pub offset: u64,
-    /// The piece. It is empty only if the whole snapshot is.
+    /// The chunk's bytes. They are empty only if the entire snapshot is empty.
     pub bytes: Bytes,
 }
 
@@ -55,7 +56,7 @@ pub struct Received {
     pub transfer: u64,
     /// The content before this offset, in bytes, is written and synced.
     pub through: u64,
-    /// The whole snapshot is written and synced, its file and its directory too.
+    /// Whether the entire snapshot is written, and both its file and its directory are synced.
     pub is_whole: bool,
 }
 
@@ -98,22 +99,25 @@ pub struct Discard {
     pub through: LogId,
 }
 
-/// The output for a state machine's image. The state machine sees no errors: the caller handles a failed disk.
+/// The destination to which a state machine writes a snapshot. Writes return no errors, because the caller handles a
+/// disk failure.
 pub trait Sink {
     /// Writes the next bytes.
     fn write(&mut self, bytes: &[u8]);
 }
 
-/// The input from which a state machine reads its image back.
+/// The source from which a state machine reads a snapshot.
 pub trait Source {
-    /// Fills the buffer as far as there are bytes, and returns their number. It is below the buffer's length only at the end.
+    /// Reads bytes into the buffer, and returns how many were read. The buffer is filled completely, except at the end
+    /// of the input.
     ///
     /// # Errors
     /// The bytes can't be read, or differ from the bytes that were written.
     fn read(&mut self, buffer: &mut [u8]) -> Result<usize, SourceError>;
 }
 
-/// Writes a value in postcard: the body of a [`StateMachine::write`](crate::replica::StateMachine::write).
+/// Writes a value in the postcard encoding. Use it to implement
+/// [`StateMachine::write`](crate::replica::StateMachine::write).
 ///
 /// # Panics
 /// If the value's own `Serialize` fails.
@@ -139,7 +143,7 @@ pub fn write_value<T: Serialize>(value: &T, out: &mut dyn Sink) {
     postcard::serialize_with_flavor(value, Into(out)).expect("a state machine's image can be serialized");
 }
 
-/// Reads a value of [`write_value`] to the end of the source: the body of a
+/// Reads a value that [`write_value`] wrote, consuming the entire source. Use it to implement
 /// [`StateMachine::restore`](crate::replica::StateMachine::restore).
 ///
 /// # Errors

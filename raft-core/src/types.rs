@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct NodeId(pub u64);
 
-/// Identifies a data directory of a server. It is drawn with the directory, so a server with a wiped disk is a new member.
+/// Identifies a server's data directory. It is chosen at random when the directory is created, so a server with a wiped
+/// disk is a new member.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Incarnation(pub u64);
 
@@ -23,14 +24,15 @@ pub struct Member {
     pub incarnation: Incarnation,
 }
 
-/// The number of times that a data directory was recovered. The journal increments and syncs it before the node sends a message.
+/// A boot number, which counts how often a data directory has been opened by recovery, as happens at every start. The
+/// journal increments and syncs it before the node sends a message.
 ///
 /// Zero means "unknown" in an envelope's `to_boot`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Boot(pub u64);
 
-/// A random number of one start of a member. A copied data directory may be started twice with one boot number, but not with one
-/// nonce. Zero means "unknown".
+/// A random number that identifies one start of a member. Two copies of a data directory can start with the same boot
+/// number, but they get different nonces. Zero means "unknown".
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Nonce(pub u64);
 
@@ -77,8 +79,8 @@ pub struct LogId {
     pub index: Index,
 }
 
-/// The number of a heartbeat or question. An answer to a leader's round proves that the leader still led when that round
-/// began (thesis §6.4).
+/// The sequence number of a round of heartbeats, or of a request. A reply to a leader's round proves that the sender of
+/// that round was still the leader when the round began (thesis §6.4).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Round(pub u64);
 
@@ -98,7 +100,7 @@ pub struct Instant(pub u64);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Span(pub u64);
 
-/// The number of a membership change at the leader that accepted it. Numbers count the changes of one boot.
+/// Identifies a membership change at the leader that accepted it. The numbering starts again when the node restarts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ChangeId(pub u64);
 
@@ -135,22 +137,25 @@ impl Round {
 impl FeatureLevel {
     /// The newest level that this version knows.
     pub const LATEST: FeatureLevel = FeatureLevel(4);
-    /// From this level on, idle clusters fall quiet: see [`Config::quiescence`](crate::Config::quiescence).
+    /// From this level on, idle clusters can stop sending heartbeats. See
+    /// [`Config::quiescence`](crate::Config::quiescence).
     pub const QUIESCENCE: FeatureLevel = FeatureLevel(1);
     /// From this level on, clients can close their sessions.
     pub const CLOSED_SESSIONS: FeatureLevel = FeatureLevel(1);
-    /// From this level on, a leader commits only what its own disk has too. So its commit index is a promise, and its followers
-    /// can tell it that its disk was set back.
+    /// From this level on, a leader commits only entries that are also durable on its own disk. Its commit index then
+    /// proves what its disk held, so its followers can tell it when that disk has been rolled back.
     pub const DURABLE_COMMITS: FeatureLevel = FeatureLevel(2);
-    /// From this level on, the length of a response decides nothing when it is applied: the leader closes the sessions that are above
-    /// [`session_bytes_max`](crate::replica::ReplicaConfig::session_bytes_max). So a release may change the type of the responses.
+    /// From this level on, the leader closes sessions through the log when they exceed
+    /// [`session_bytes_max`](crate::replica::ReplicaConfig::session_bytes_max). Applying an entry no longer depends on
+    /// the encoded length of a response, so a new release may change the response type.
     pub const LOGGED_EXPIRY: FeatureLevel = FeatureLevel(3);
-    /// From this level on, the nodes of raft-net pass echoes on, and a leader hands over to a voter that reaches more members.
+    /// From this level on, raft-net's nodes relay connectivity probes (*echoes*), and a leader transfers its leadership
+    /// to a voter that can reach more members.
     pub const ECHOES: FeatureLevel = FeatureLevel(3);
     /// From this level on, [`Links`](crate::wire::Links) offers each peer a link.
     pub const LINKS: FeatureLevel = FeatureLevel(3);
-    /// From this level on, followers tell their leader for how long they will elect nobody else. Below it a leader can't know that, so
-    /// it has no [lease](crate::Config::lease_drift_ppm) and confirms each read with a quorum.
+    /// From this level on, followers tell their leader for how long they will not vote for another node. Below this
+    /// level, a leader has no [lease](crate::Config::lease_drift_ppm), and confirms each read with a quorum.
     pub const LEASE_GRANTS: FeatureLevel = FeatureLevel(4);
     /// From this level on, the entry that opens a session carries the leader's
     /// [`sessions_max`](crate::replica::ReplicaConfig::sessions_max), so members may differ in that setting.
@@ -158,10 +163,11 @@ impl FeatureLevel {
 }
 
 impl Boot {
-    /// A message's boot may be this far above the sender's last known boot: one restart a second for two years, or for twelve days if
-    /// each of them finds that the disk was set back.
+    /// How far a message's boot number may be above the sender's last known boot number. This allows one restart a
+    /// second for two years, or for twelve days if every restart detects that the disk was rolled back.
     pub const AHEAD_MAX: u64 = 1 << 26;
-    /// The highest boot that is accepted from a member without a known boot: one restart a second for a century.
+    /// The highest boot number that is accepted from a member whose boot number is not known yet. This allows one
+    /// restart a second for a century.
     pub const FIRST_HEARD_MAX: Boot = Boot(1 << 32);
 }
 
@@ -179,8 +185,8 @@ impl Term {
     /// of the integers that later terms do not overflow.
     pub const MAX: Term = Term(1 << 62);
 
-    /// A message may be this many terms ahead of its receiver: a hundred elections a second for a year. So peers accept every
-    /// term that a node adopts, and no single message brings a node near [`Term::MAX`].
+    /// How many terms a message may be ahead of its receiver. This allows a hundred elections a second for a year, so
+    /// peers accept every term that a node adopts, yet no single message can bring a node near [`Term::MAX`].
     pub const AHEAD_MAX: u64 = 1 << 32;
 }
 

@@ -1,13 +1,14 @@
-//! From messages to datagrams and back: checksummed, versioned and canonical.
+//! Converts messages to datagrams and back. The encoding is checksummed, versioned and canonical.
 //!
-//! A host takes [`Links`], which also repairs losses and finds the rate of each path. Without a link, [`Encoder`] turns an [`Envelope`]
-//! into datagrams that all leave at once, and [`Decoder`] turns datagrams into envelopes. Each receiver returns exactly
-//! the envelope that was sent. Damage, another format, a second encoding of the same message and bytes left over
-//! are a [`WireError`]. `docs/reference/formats.md` shows every byte.
+//! A host should use [`Links`], which also retransmits lost datagrams and adapts to the rate of each path. Without
+//! links, [`Encoder`] turns an [`Envelope`] into datagrams that are all sent at once, and [`Decoder`] turns datagrams
+//! into envelopes. The receiver gets exactly the envelope that was sent. Damage, an unknown format, a non-canonical
+//! encoding and trailing bytes are each a [`WireError`]. `docs/reference/formats.md` describes every byte.
 //!
 //! Architecture Invariant: a length that a datagram claims never causes an allocation.
 //!
-//! Absent: the sender that a datagram names is not proven. The transport provides secrecy and authenticity.
+//! This module does not authenticate the sender that a datagram names. The transport must provide confidentiality and
+//! authenticity.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -55,7 +56,7 @@ pub struct WireConfig {
     pub joining_bytes_max: usize,
 }
 
-/// Room for the header of a piece and a little of its content.
+/// The smallest allowed `datagram_bytes_max`, which fits the header of a fragment and a little content.
 pub const DATAGRAM_BYTES_MIN: usize = 128;
 
 /// The highest loss for [`Encoder::expect_loss`].
@@ -71,7 +72,7 @@ impl WireConfig {
     /// Checks the sizes against each other.
     ///
     /// # Errors
-    /// The first setting that can't work.
+    /// Returns the first invalid setting.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let rules = [
             (self.datagram_bytes_max >= DATAGRAM_BYTES_MIN, "datagram_bytes_max", "must be at least 128"),
@@ -89,9 +90,10 @@ impl WireConfig {
 
 /// Turns messages into datagrams.
 ///
-/// One encoder serves all peers of a node for a whole boot. It numbers the messages that it splits, and (member, boot,
-/// number) identifies such a message for ever. The same message gets the same number again, so the receiver joins the datagrams of
-/// all its copies. A megabyte hardly ever crosses a lossy link whole, but each of its datagrams does within a few tries.
+/// One encoder serves all peers of a node until the node restarts. It numbers the messages that it splits into
+/// fragments, and the member, its boot number and that number identify such a message uniquely. A retransmitted message
+/// gets the same number again, so the receiver can combine fragments from all copies. This matters on a lossy path,
+/// where a megabyte rarely arrives complete in one attempt, but each fragment arrives within a few attempts.
 ///
 /// **A new host should use [`Links`] instead.** An encoder has no congestion control, so a follower that catches up over a slow line can
 /// delay heartbeats until the leader is deposed.
@@ -136,12 +138,14 @@ impl Encoder {
         Encoder { config, numbers: Numbers::default(), loss_percent: 0, whole: Vec::new(), piece: Vec::new() }
     }
 
-    /// From now on, a message of several datagrams gets so many more that it arrives although the links lose this share of them by
-    /// chance. 0, the default, adds none. For 64 KiB, 1 % costs 9 % more datagrams, and 5 % costs 21 % more. A short
-    /// message gets at most twice as many.
+    /// Adds enough parity datagrams to each fragmented message for it to survive a random loss of `percent` of its
+    /// datagrams.
     ///
-    /// It does not help a link that loses datagrams because it is full. A decoder of release 0.1.0 takes the additional datagrams
-    /// for [malformed](WireError::Malformed), and reads the others as before.
+    /// 0, the default, adds none. For a message of 64 KiB, a loss of 1 % costs 9 % more datagrams, and 5 % costs 21 %
+    /// more. For a short message, the number of datagrams at most doubles.
+    ///
+    /// Parity does not help against losses that are caused by congestion. A decoder of release 0.1.0 reports the parity
+    /// datagrams as [malformed](WireError::Malformed), and reads the others as before.
     ///
     /// # Errors
     /// The loss is above [`LOSS_PERCENT_MAX`]. Nothing is changed.
@@ -153,7 +157,8 @@ impl Encoder {
         Ok(())
     }
 
-    /// Calls `send` for each datagram of the message: in order, but a repeat begins in the middle.
+    /// Calls `send` for each datagram of the message, in order. For a retransmitted message, the sequence starts in the
+    /// middle of the message.
     ///
     /// # Errors
     /// [`WireError::TooLarge`] for a message above `message_bytes_max`. Then nothing is sent.
@@ -213,9 +218,9 @@ impl Encoder {
 
 /// Turns datagrams into messages. Its memory is limited, whatever arrives.
 ///
-/// Half-joined messages are stored per claimed sender: for each of at most [`JOINING_PEERS_MAX`] peers, at most
-/// `joining_bytes_max` bytes and [`JOINING_MESSAGES_MAX`] messages, each until no piece of it has come for [`JOINING_SPAN`].
-/// Raft retransmits what is lost.
+/// Partly reassembled messages are stored per claimed sender, for at most [`JOINING_PEERS_MAX`] senders. Each sender is
+/// limited to `joining_bytes_max` bytes and [`JOINING_MESSAGES_MAX`] messages. A message is discarded when none of its
+/// fragments has arrived for [`JOINING_SPAN`]. Raft retransmits what is lost.
 #[derive(Clone, Debug)]
 pub struct Decoder {
     config: WireConfig,
@@ -234,10 +239,10 @@ impl Decoder {
         Decoder { config, joining }
     }
 
-    /// Takes a datagram. Returns `Ok(Some)` when it completes a message, `Ok(None)` when more pieces are missing.
+    /// Handles a datagram. Returns `Ok(Some)` if it completes a message, and `Ok(None)` if fragments are still missing.
     ///
-    /// `now` is used only for the age of half-joined messages. If the clock runs backwards, they stay longer,
-    /// within the other limits.
+    /// `now` is used only for the age of partly reassembled messages. If the clock runs backwards, they are kept
+    /// longer, within the other limits.
     ///
     /// # Errors
     /// The datagram, or the message that it completes, is invalid and already discarded. Count the error and go on.
@@ -278,19 +283,19 @@ impl Decoder {
         }
     }
 
-    /// Bytes of all half-joined messages, of all peers.
+    /// The bytes of all partly reassembled messages, from all peers.
     #[must_use]
     pub fn joining_bytes(&self) -> usize {
         self.joining.bytes()
     }
 
-    /// The number of half-joined messages, of all peers.
+    /// The number of partly reassembled messages, from all peers.
     #[must_use]
     pub fn joining_messages(&self) -> usize {
         self.joining.messages()
     }
 
-    /// The number of half-joined messages that were discarded so far, because of their age or a limit.
+    /// The number of partly reassembled messages that have been discarded so far, because of their age or a limit.
     #[must_use]
     pub fn abandoned(&self) -> u64 {
         self.joining.abandoned()
@@ -310,7 +315,8 @@ pub enum WireError {
     Malformed,
     /// A message above `message_bytes_max`.
     TooLarge,
-    /// A piece that contradicts another piece of the same message, or a packet of two other members.
+    /// A fragment that contradicts another fragment of the same message, or a packet that belongs to the link between
+    /// two other members.
     Inconsistent,
 }
 
@@ -356,7 +362,7 @@ impl fmt::Display for WireError {
 
 impl core::error::Error for WireError {}
 
-/// All bytes of a message in one piece, without the header of a datagram; for tests and transcripts.
+/// Encodes a message into a single buffer without a datagram header, for tests and transcripts.
 #[must_use]
 pub fn to_bytes(envelope: &Envelope) -> Vec<u8> {
     let mut bytes = Vec::new();
@@ -365,7 +371,7 @@ pub fn to_bytes(envelope: &Envelope) -> Vec<u8> {
     bytes
 }
 
-/// The reverse of [`to_bytes`]: the only message with these bytes.
+/// Decodes the output of [`to_bytes`]. Each message has exactly one valid encoding.
 ///
 /// # Errors
 /// [`WireError::Malformed`] for anything that [`to_bytes`] never returns.

@@ -20,7 +20,8 @@ pub struct HardState {
     pub term: Term,
     /// This node's vote in that term.
     pub vote: Option<Member>,
-    /// The disk lost data that the node had promised to keep. The node abstains until its disk is repaired.
+    /// Whether the disk has lost data that the node had promised to keep. If so, the node abstains from elections until
+    /// it is repaired.
     pub abstaining: bool,
 }
 
@@ -38,7 +39,8 @@ pub struct Write {
     pub install: Option<Box<SnapshotMeta>>,
     /// Discards the beginning of the log, which a durable snapshot covers.
     pub discard_through: Option<Box<Discard>>,
-    /// Another start has used this boot number already: the next one takes a higher one. Written with the hard state.
+    /// A boot number that another start of this member has already used, so that the next start must take a higher one.
+    /// It is written with the hard state.
     pub used_boot: Option<Boot>,
 }
 
@@ -82,15 +84,16 @@ pub struct Persist {
 }
 
 impl Persist {
-    /// The proof that this write, and all writes before it, are synced. Pass it on only when they are. Nothing else makes a
-    /// [`Durable`].
+    /// Returns the proof that this write and all earlier writes are synced. Pass it to the core only once they are.
+    /// This is the only way to create a [`Durable`].
     #[must_use]
     pub fn durable(&self) -> Durable {
         Durable { boot: self.boot, number: self.number }
     }
 }
 
-/// The proof that a write and all writes before it are synced. A repeated proof, and one of another boot, have no effect.
+/// The proof that a write and all earlier writes are synced. The core ignores a repeated proof, and a proof from a
+/// different boot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Durable {
     pub(crate) boot: Boot,
@@ -104,7 +107,7 @@ pub struct Identity {
     pub cluster: ClusterId,
     /// The cluster's epoch.
     pub epoch: Epoch,
-    /// The member: its number, and the incarnation drawn with the directory.
+    /// The member: its id, and the incarnation that was chosen when the directory was created.
     pub member: Member,
 }
 

@@ -10,11 +10,12 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::Entry;
 
-/// Entries in a shared block of memory. The disk, each follower and the state machine get the same block, and a clone copies
-/// no entry.
+/// A sequence of entries in a shared allocation. The disk, each follower and the state machine share that allocation,
+/// and cloning copies no entries.
 ///
-/// A part of a run keeps the whole block in memory. The commands of a decoded run share a second block. If a log is cut within such a run, the
-/// commands that were cut off stay in memory as long as those before them: less than one append for each term.
+/// A subrange keeps the entire allocation alive. The commands of a sequence that was decoded from a message share a
+/// second allocation. If the log is truncated within such a sequence, the removed commands stay in memory as long as
+/// the commands before them do. This costs less than one append per term.
 #[derive(Clone, Default)]
 pub struct Entries {
     /// None for an empty run, which needs no memory.
@@ -24,10 +25,10 @@ pub struct Entries {
 }
 
 impl Entries {
-    /// `count` entries, from the position `from` on.
+    /// Returns `count` entries, starting at position `from` of this sequence.
     ///
     /// # Panics
-    /// If the run has fewer entries.
+    /// If the range extends beyond the end of the sequence.
     #[must_use]
     #[inline]
     pub fn part(&self, from: usize, count: usize) -> Entries {

@@ -29,8 +29,10 @@ pub trait Directory {
     fn read_borrowed(&self, file: &str, offset: u64, bytes: u64) -> Result<Cow<'_, [u8]>, ReadFailed> {
         self.read(file, offset, bytes).map(Cow::Owned)
     }
-    /// Whether the disk is known to have room for so many more bytes. Only then does a recovery keep a snapshot that has arrived
-    /// in part, so that its transfer goes on. That file may be what has filled the disk.
+    /// Whether the disk is known to have space for this many more bytes.
+    ///
+    /// Recovery keeps a partly received snapshot, so that its transfer can resume, only if this returns `true`.
+    /// Otherwise it removes the file, which may be what has filled the disk.
     fn has_room(&self, _bytes: u64) -> bool {
         false
     }
@@ -41,7 +43,7 @@ pub trait Directory {
 pub enum ReadFailed {
     /// There is no such file.
     Missing,
-    /// The disk refused, with this message.
+    /// The read failed, with this error message.
     Failed(String),
 }
 
@@ -56,7 +58,8 @@ impl fmt::Display for ReadFailed {
 
 impl core::error::Error for ReadFailed {}
 
-/// Reads bytes of files for a plan: (file, offset, bytes), as [`Directory::read`] does.
+/// A function that reads bytes from a file. Its arguments are the file name, the offset and the length, as for
+/// [`Directory::read`].
 pub type ReadBytes<'a> = dyn FnMut(&str, u64, u64) -> Result<Vec<u8>, ReadFailed> + 'a;
 
 /// A part of `bytes`. The numbers come from a disk, so they may be beyond the end.
@@ -86,8 +89,10 @@ impl Directory for Files {
     }
 }
 
-/// Performs operations on files in memory: for tests, and for hosts that keep nothing. On a disk the first error ends the node:
-/// see [`Journal::handle_failure`](super::Journal::handle_failure).
+/// Performs operations on in-memory files, for tests and for hosts that persist nothing.
+///
+/// A host with a real disk must stop the node at the first error. See
+/// [`Journal::handle_failure`](super::Journal::handle_failure).
 ///
 /// # Panics
 /// If an operation writes to a file that was never created, which no journal does.

@@ -13,24 +13,26 @@ use crate::membership::Configuration;
 use crate::types::{Epoch, Index, LogId, Term};
 use crate::write::{HardState, Persist, Restored, Write, WriteNumber};
 
-/// A cluster that was founded anew from the data of one member. Show it to the operator.
+/// The report of a forced bootstrap from one member's data: what is kept and what may be lost. Show it to the operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use = "nothing has changed before the operations are performed"]
 pub struct FoundedAnew {
     /// The new epoch.
     pub epoch: Epoch,
-    /// The members until now. Wipe the disks of all others, and add them as new members: with this epoch in the
-    /// [`Identity`](crate::Identity) of their new directories.
+    /// The membership before the bootstrap. Wipe the disks of all other members and add them as new members, with the
+    /// new epoch in the [`Identity`](crate::Identity) of their new directories.
     pub before: Configuration,
-    /// The last entry that is kept. Later entries are lost, though clients may have got answers to them.
+    /// The last entry that is kept. Later entries are lost, even if they were acknowledged to clients.
     pub last: LogId,
-    /// The entries through this index were committed, as far as this member knew. Those after it count as committed from now on, though
-    /// clients may have been told that they are lost.
+    /// The commit index that this member knew. The kept entries after it count as committed from now on, even if
+    /// clients were told that they are lost.
     pub known_commit: Index,
-    /// The member abstained: its disk was damaged or set back and not yet repaired, and it may lack entries below `last` too; or it had
-    /// stopped because its epoch was over ([`StopReason::EpochOver`](crate::replica::StopReason::EpochOver)), and lacks nothing.
+    /// Whether the member was abstaining, which has two possible causes. If its disk was damaged or rolled back and not
+    /// yet repaired, it may also lack entries below `last`. If it had stopped because its epoch was over
+    /// ([`StopReason::EpochOver`](crate::replica::StopReason::EpochOver)), it lacks nothing.
     pub abstained: bool,
-    /// The operations to perform, in order, on the data directory. After a crash in between, begin again.
+    /// The operations to perform on the data directory, in order. After a crash partway through, repeat the forced
+    /// bootstrap from the start.
     pub ops: Vec<DiskOp>,
 }
 
@@ -67,10 +69,10 @@ impl fmt::Display for FoundedAnew {
     }
 }
 
-/// Why a cluster can't be founded anew from this directory.
+/// Why a forced bootstrap from this directory is not possible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FoundAnewError {
-    /// Never returned: the only voter can found its cluster anew too.
+    /// Never returned, because a forced bootstrap is allowed for the only voter too.
     OnlyVoter,
     /// The newest configuration of its log does not name the member, so it may lack any number of entries.
     NoMember,
@@ -89,23 +91,29 @@ impl fmt::Display for FoundAnewError {
 
 impl core::error::Error for FoundAnewError {}
 
-/// Founds a cluster anew after a majority of its voters is lost for ever (not only out of reach), with this member as the only voter, in a
-/// new epoch. Other members are added then as ever ([`change_membership`](crate::Raft::change_membership)). **Acknowledged writes may be
-/// lost.** Of the members that are left, take the one whose log has the highest last entry ([`Restored::last`]).
+/// Plans a forced bootstrap, which makes this member the only voter of a new epoch. **Acknowledged writes may be
+/// lost.**
 ///
-/// No member of the cluster may run. `journal` and `restored` are from [`Recovery::salvage`](super::Recovery::salvage), or from an ordinary
-/// recovery. Perform the operations that are returned, then start the member as ever. `random` is a random number: two members that are founded anew by mistake
-/// get different epochs.
+/// Use this only after a majority of the voters is permanently lost, not merely unreachable. Of the surviving members,
+/// choose the one whose log has the highest last entry ([`Restored::last`]). Afterwards, add other members as usual
+/// with [`change_membership`](crate::Raft::change_membership).
 ///
-/// All sessions expire. This needs no state machine, and so **the indexes of lost entries are used again**, and a store that is ahead of
-/// its log stays so. [`Bootstrap`](crate::replica::Bootstrap) has neither limit.
+/// All members of the cluster must be stopped. `journal` and `restored` come from
+/// [`Recovery::salvage`](super::Recovery::salvage), or from an ordinary recovery. Perform the returned operations, and
+/// then start the member normally. `random` is a random number, so that two members that are both bootstrapped by
+/// mistake get different epochs.
 ///
-/// Members that come back from the dead stop as soon as they reach a member of the new epoch, **also if they were well and only cut off**.
-/// If that was a mistake, shut the new cluster down, and found it anew once more from the best of them. Those that reach no member of the new epoch may go on as a
-/// second cluster, if they are a majority of the old one: nobody can prevent that. So wipe their disks.
+/// All sessions expire. This function needs no state machine, which has two drawbacks: **the indexes of lost entries
+/// are reused**, and a store that is ahead of its log stays ahead. [`Bootstrap`](crate::replica::Bootstrap) has neither
+/// drawback.
+///
+/// Old members that come back stop as soon as they reach a member of the new epoch, **even if they were healthy and
+/// only partitioned**. If the bootstrap was a mistake, shut down the new cluster, and force another bootstrap from the
+/// most up-to-date old member. Old members that reach no member of the new epoch can continue as a second cluster if
+/// they are a majority of the old cluster. Nothing can prevent that, so wipe their disks.
 ///
 /// # Errors
-/// Nothing is to be written: see [`FoundAnewError`].
+/// See [`FoundAnewError`]. After an error, there are no operations to perform.
 pub fn found_anew(journal: Journal, restored: &Restored, random: u64) -> Result<FoundedAnew, FoundAnewError> {
     let founding = Founding::anew(restored, random)?;
     let payload = Payload::Configuration(Box::new(founding.configuration.clone()));

@@ -56,12 +56,12 @@ pub struct LogMark {
     pub synced_to: u64,
 }
 
-/// One record.
+/// One record in the hard-state files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HardStateRecord {
     /// The digest of the directory's identity.
     pub identity_digest: u64,
-    /// Numbers the records from 0; the highest wins.
+    /// The sequence number of the record, starting at 0. The record with the highest number is current.
     pub sequence: u64,
     /// The boot that wrote it.
     pub boot: Boot,

@@ -41,8 +41,10 @@ impl IdentityRecord {
     }
 }
 
-/// The operations that initialise an empty directory. They write a first hard state, the identity and, for a founding member, the
-/// founding configuration. A member with an empty configuration joins a cluster.
+/// Returns the operations that initialise an empty directory.
+///
+/// They write a first hard state, the identity and, for an initial member of a new cluster, the initial configuration
+/// `founding`. Pass an empty configuration for a member that will join an existing cluster.
 ///
 /// The identity is written last. A directory without an identity is not initialised, whatever else a crash left there, and these
 /// operations may be performed on it again.

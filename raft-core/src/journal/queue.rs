@@ -28,17 +28,21 @@ use crate::snapshot::{Chunk, Received, SnapshotMeta};
 use crate::types::{Boot, Index, Span};
 use crate::write::{Durable, Identity, Persist, image};
 
-/// The write queue of a node: group commit, and no writes after the first failure.
+/// A node's write queue. It groups writes into batches that share a sync, and stops writing after the first failure.
 ///
 /// ```text
 /// submit -> queue -> poll_batch -> (the host) -> handle_batch_done -> Durable
 /// ```
 ///
 /// # What is on disk at each step of a batch
-/// A batch is, in this order: a new segment, if the old one is full; one hard-state record, in both files, both synced; the log's
-/// records, as one checksummed batch, synced. Only the last hard state of a batch is written. It is durable before any of the
-/// batch's log records is written: a hard state may promise more than the log shows, never less. Truncations and appends of one
-/// batch are whole or absent together, so an old suffix can't come back after new entries.
+/// A batch performs these steps in order:
+/// 1. It creates a new segment, if the current segment is full.
+/// 2. It writes one hard-state record to both hard-state files, and syncs both.
+/// 3. It writes the log records under one checksum, and syncs them.
+///
+/// Only the last hard state of a batch is written. It is durable before any of the batch's log records is written, so
+/// the hard state may be ahead of the log, but never behind it. The truncations and appends of one batch are atomic, so
+/// a truncated suffix can't reappear after new entries.
 ///
 /// The queue is bounded by the core (`unsynced_bytes_max`).
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -198,7 +202,8 @@ impl Journal {
     /// Queues a write. A poisoned journal drops it, and never returns its `Durable`.
     ///
     /// # Panics
-    /// If the write is of another boot, or does not fit the writes before it: recovery would refuse the journal.
+    /// If the write belongs to another boot, or does not follow on from the writes before it. Recovery would reject the
+    /// resulting journal.
     pub fn submit(&mut self, persist: Persist) {
         if self.is_poisoned {
             return;
@@ -263,14 +268,14 @@ impl Journal {
         SnapshotPlan::new(self.identity, serial)
     }
 
-    /// A plan was carried out: from now on, a write may name the snapshot. If no write does, the file is removed when a newer
-    /// snapshot becomes current.
+    /// Reports that a planned snapshot has been written, so that a later write may refer to it. If no write does, the
+    /// file is removed when a newer snapshot becomes current.
     pub fn handle_snapshot_written(&mut self, written: &WrittenSnapshot) {
         self.snapshots.planned = None;
         self.snapshots.complete.insert(written.serial, written.snapshot.clone().into());
     }
 
-    /// A plan was carried out, but the snapshot is not needed any more: its file is removed.
+    /// Reports that a planned snapshot has been written but is no longer needed. Its file is removed.
     pub fn handle_snapshot_refused(&mut self, written: &WrittenSnapshot) {
         self.snapshots.planned = None;
         if !self.is_poisoned {
@@ -290,10 +295,10 @@ impl Journal {
         if self.must_roll { 0 } else { room }
     }
 
-    /// Takes a piece of an incoming snapshot. A poisoned journal drops it.
+    /// Queues a chunk of an incoming snapshot. A poisoned journal drops it.
     ///
     /// # Panics
-    /// If the piece is neither the next one of its transfer nor the first one of another transfer.
+    /// If the chunk is neither the next chunk of its transfer nor the first chunk of a new transfer.
     pub fn receive(&mut self, chunk: &Chunk) {
         if !self.is_poisoned {
             self.snapshots.receive(self.identity, chunk);
@@ -316,14 +321,16 @@ impl Journal {
         if self.is_poisoned { None } else { self.snapshots.poll_job() }
     }
 
-    /// The job under way is done. Returns how much of an incoming snapshot is on the disk, for the core.
+    /// Reports that the current receive job is done. Returns how much of an incoming snapshot is on disk, which the
+    /// host passes to the core.
     #[must_use]
     pub fn handle_receive_done(&mut self) -> Option<Received> {
         if self.is_poisoned { None } else { self.snapshots.job_done() }
     }
 
-    /// The disk had no room for the job under way, of which so many operations were performed. Returns the transfer that this
-    /// ends, for the core. Any other failure is a failure of the disk: see [`Journal::handle_failure`].
+    /// Reports that the disk ran out of space during the current receive job, after `performed` of its operations.
+    /// Returns the number of the aborted transfer, which the host passes to the core. For any other disk failure, call
+    /// [`Journal::handle_failure`].
     #[must_use]
     pub fn handle_no_room(&mut self, performed: usize) -> Option<u64> {
         if self.is_poisoned { None } else { self.snapshots.job_failed(performed) }
@@ -544,7 +551,7 @@ impl Journal {
         ops.push(DiskOp::Sync { file: position.file.clone() });
     }
 
-    /// The batch under way is synced. Hand the result to the core.
+    /// Reports that the current batch is synced. Pass the result to the core.
     #[must_use]
     pub fn handle_batch_done(&mut self) -> Option<Durable> {
         if self.is_poisoned {
@@ -560,7 +567,8 @@ impl Journal {
         done.durable
     }
 
-    /// An operation failed: the journal writes nothing any more in this process, because a second sync would prove nothing.
+    /// Reports that an operation has failed, which *poisons* the journal. It writes nothing more in this process,
+    /// because a sync that succeeds after a failed sync does not prove that the data is on disk.
     pub fn handle_failure(&mut self) {
         self.is_poisoned = true;
         self.under_way = None;

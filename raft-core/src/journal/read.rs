@@ -1,4 +1,4 @@
-//! Reads a data directory without a [`Journal`](super::Journal), for oracles and for people.
+//! Reads a data directory without a [`Journal`](super::Journal), for test checkers and inspection tools.
 //!
 //! Nothing here uses what a running journal has in memory: the results depend on the bytes only. Nothing is changed.
 
@@ -38,8 +38,10 @@ pub fn hard_state_of(a: Option<&[u8]>, b: Option<&[u8]>) -> Option<HardStateReco
     hard_state::newest(a, b)
 }
 
-/// The newest hard-state record, where `known` was the newest one earlier. Reads only the slots after it, for an oracle that
-/// calls this often. Records are written one after the other, so none is skipped.
+/// Returns the newest hard-state record, given a record `known` that was the newest earlier.
+///
+/// This reads only the slots after `known`, which suits a checker that calls it often. Records are written in sequence,
+/// so none is skipped.
 #[must_use]
 pub fn hard_state_since(known: HardStateRecord, a: Option<&[u8]>, b: Option<&[u8]>) -> HardStateRecord {
     let mut newest = known;
@@ -59,8 +61,8 @@ pub struct SegmentReader {
 }
 
 impl SegmentReader {
-    /// Starts at the first batch. None while the segment's header is not intact: it does not count yet, or it is
-    /// damaged.
+    /// Creates a reader at the segment's first batch. Returns `None` if the segment's header is not intact, either
+    /// because it has not been written yet or because it is damaged.
     #[must_use]
     pub fn open(bytes: &[u8]) -> Option<SegmentReader> {
         let header = segment::read_header(bytes).header()?;
@@ -112,10 +114,10 @@ pub struct Written {
     pub records: Vec<Record>,
 }
 
-/// Reads a batch of the directory's journal from the bytes of its operations, without the files before it.
+/// Decodes what a batch writes from its operations alone, without reading the existing files.
 ///
 /// # Errors
-/// The name of the file whose new bytes are no record.
+/// Returns the name of the file whose new bytes are not a valid record.
 pub fn written(identity: Identity, ops: &[DiskOp]) -> Result<Written, String> {
     let mut written = Written::default();
     for op in ops {
@@ -182,7 +184,7 @@ pub fn contents(files: &View<'_>) -> Result<Contents, RestoreError> {
 /// Reads a whole snapshot file, and checks its checksums and its digest.
 ///
 /// # Errors
-/// Why it is not a snapshot of this directory, in words.
+/// A description of why the file is not a valid snapshot of this directory.
 pub fn snapshot(directory: &dyn Directory, identity: Identity, file: u64) -> Result<SnapshotMeta, String> {
     // This layout takes the heads of both.
     snapshot::verify(Home::new(identity, file), directory, Layout::Early).map_err(|unread| match unread {
@@ -211,7 +213,7 @@ pub fn durable_log(files: &View<'_>) -> Result<Vec<LogId>, RestoreError> {
     }
 }
 
-/// The content of a directory in words: one line for each record, batch and fault.
+/// Describes the content of a directory as text, with one line for each record, batch and fault.
 #[must_use]
 #[inline] // So only a crate that calls it compiles it.
 pub fn dump(files: &View<'_>) -> String {

@@ -28,8 +28,8 @@ pub enum Record {
         /// The entries, consecutive.
         entries: Vec<Entry>,
     },
-    /// Reserved, without effect. The mark of a hard-state record does more than a record of the log could (see
-    /// [`Journal::seal`](super::Journal::seal)).
+    /// Reserved, and has no effect. A batch is sealed by the mark in a hard-state record instead, which protects more
+    /// than a log record could. See [`Journal::seal`](super::Journal::seal).
     Seal,
     /// The snapshot in this file is current, and the log is empty after it.
     Install {
@@ -45,9 +45,10 @@ pub enum Record {
         /// The snapshot, and the last discarded entry.
         discard: Box<Discard>,
     },
-    /// What the node knows beyond its log. The last one of a batch; it changes nothing in the log.
+    /// What the node knows about the cluster in addition to its log. This is the last record of a batch, and does not
+    /// change the log.
     Knowledge {
-        /// All of it: an older record has nothing more.
+        /// The complete value, which supersedes all older records.
         knowledge: Knowledge,
     },
 }

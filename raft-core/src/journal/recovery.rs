@@ -98,7 +98,7 @@ use crate::snapshot::Resumed;
 use crate::types::{Boot, Epoch, LogId};
 use crate::write::{HardState, Identity, Restored};
 
-/// A recovery under way.
+/// Crash recovery, which opens a data directory at every start.
 ///
 /// # How it survives its own crash
 /// After a failed sync, reads may return bytes from a cache that no later sync writes to the disk. So the segment in which the
@@ -138,12 +138,12 @@ pub struct Recovery {
 pub type CrashRecovery = Recovery;
 
 impl Recovery {
-    /// Reads a directory, with no more than one segment in memory at a time, and plans the operations that make it safe to build
-    /// on. Nothing is changed yet.
+    /// Reads a directory, and plans the operations that make it safe to write to again. This changes nothing yet, and
+    /// holds at most one segment in memory at a time.
     ///
     /// # Errors
-    /// A [`RestoreError`]; each one has its own cure. With [`OnDamage::Abstain`], a damaged log is an error only for a sole
-    /// voter. A directory with [unfinished work](Unfinished) is refused.
+    /// A [`RestoreError`], whose text gives the remedy. With [`OnDamage::Abstain`], a damaged log is an error only for
+    /// a sole voter. A directory with [unfinished work](Unfinished) is refused.
     pub fn start(
         config: JournalConfig,
         directory: &dyn Directory,
@@ -180,9 +180,10 @@ impl Recovery {
         Recovery::of(config, found, None, resumed)
     }
 
-    /// The recovery before a forced bootstrap by [`found_anew`](super::found_anew). No damage of the log, its snapshots or the hard
-    /// state is an error, also at an only voter. It keeps the newest snapshot that is whole, and all whole entries that follow it
-    /// without a hole.
+    /// Starts the recovery that precedes a forced bootstrap by [`found_anew`](super::found_anew).
+    ///
+    /// Damage to the log, the snapshots or the hard state is never an error here, even at the only voter. The recovery
+    /// keeps the newest intact snapshot, and all intact entries that follow it without a gap.
     ///
     /// The operations mark the directory as [`Unfinished::Bootstrap`], and those of the forced bootstrap remove the mark.
     ///
@@ -215,11 +216,13 @@ impl Recovery {
         Recovery::of(config, found, Some(Unfinished::Bootstrap), None)
     }
 
-    /// The recovery of a new directory before [`restore`](crate::replica::restore) or [`begin_with`](crate::replica::begin_with),
-    /// which replace all that it holds, and remove its mark.
+    /// Starts the recovery of a new directory before [`restore`](crate::replica::restore) or
+    /// [`begin_with`](crate::replica::begin_with). Those functions replace the directory's contents, and remove its
+    /// marker file.
     ///
     /// # Errors
-    /// The directory is not marked as [`Unfinished::Restore`]; or as for [`start`](Recovery::start).
+    /// The errors of [`start`](Recovery::start). It is also an error if the directory is not marked as
+    /// [`Unfinished::Restore`].
     pub fn for_restore(config: JournalConfig, directory: &dyn Directory) -> Result<Recovery, RestoreError> {
         config.validate().map_err(RestoreError::Config)?;
         let found = Found::read(directory, config.recovered_bytes_max)?;
@@ -315,7 +318,8 @@ impl Recovery {
         &self.report
     }
 
-    /// The file of a snapshot whose transfer goes on, and how many bytes of its content are kept.
+    /// The file of a partly received snapshot whose transfer will resume, and the number of content bytes that are
+    /// kept.
     #[must_use]
     pub fn resumed(&self) -> Option<(&str, u64)> {
         self.resumed_file.as_deref().zip(self.restored.resumed.as_ref().map(|resumed| resumed.received))

@@ -34,7 +34,8 @@ pub(crate) struct Cursor {
     pub(super) last_segment: u64,
 }
 
-/// A piece of a file to check, on any thread. Pass the result to [`Scrubber::finish`](crate::replica::Scrubber::finish).
+/// A job that verifies one part of a file, on any thread. Pass the result to
+/// [`Scrubber::finish`](crate::replica::Scrubber::finish).
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct ScrubJob {
@@ -66,8 +67,8 @@ pub struct DamagedFile {
 }
 
 impl ScrubJob {
-    /// Reads and checks the piece. `read` returns bytes of a file of the data directory. It should bypass the cache of the operating
-    /// system, which hides the damage of a disk.
+    /// Reads and verifies the part of the file. `read` returns bytes of a file in the data directory. It should bypass
+    /// the operating system's page cache, which would hide damage on the disk.
     pub fn run(&self, read: &mut ReadBytes<'_>) -> Scrubbed {
         let mut next = self.at;
         let checked = match self.at.file {

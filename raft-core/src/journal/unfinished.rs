@@ -9,7 +9,8 @@ use alloc::vec::Vec;
 use super::DiskOp;
 use crate::error::RestoreError;
 
-/// Work on a directory that has begun, and not ended. No node starts from such a directory: repeat the work.
+/// An operation on a data directory that was started but not finished, as recorded by a marker file. No node starts
+/// from such a directory until the operation has been repeated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Unfinished {
@@ -20,7 +21,7 @@ pub enum Unfinished {
 }
 
 impl Unfinished {
-    /// The mark among these names of files, if there is one.
+    /// Returns the unfinished operation whose marker file is among these file names, if any.
     #[must_use]
     pub fn among(names: &[String]) -> Option<Unfinished> {
         [Unfinished::Bootstrap, Unfinished::Restore]
@@ -28,7 +29,7 @@ impl Unfinished {
             .find(|work| names.iter().any(|name| name == work.file()))
     }
 
-    /// The operations that mark a directory.
+    /// Returns the disk operations that create the marker file.
     #[must_use]
     pub fn begin(self) -> Vec<DiskOp> {
         let file = self.file().to_owned();
@@ -39,7 +40,7 @@ impl Unfinished {
         [DiskOp::Remove { file: self.file().to_owned() }, DiskOp::SyncDirectory]
     }
 
-    /// The error for all but a repetition of this work.
+    /// The error for any use of the directory other than repeating this operation.
     #[must_use]
     pub fn refusal(self) -> RestoreError {
         let what = match self {

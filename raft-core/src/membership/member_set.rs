@@ -10,10 +10,11 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::collections;
 use crate::types::Member;
 
-/// Members in ascending order, each once.
+/// A set of members, in ascending order.
 ///
-/// The set is one block of memory with 16 bytes for each member; an empty set has none. The smallest node of a tree takes more
-/// memory than a cluster of seven members, and every message and every commit reads the whole set. A change copies the set.
+/// The set is a single allocation of 16 bytes per member, and an empty set allocates nothing. A tree would be a poor
+/// fit: its smallest node takes more memory than seven members, and every message and every commit reads the whole set.
+/// Each insertion or removal copies the set.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct MemberSet(Box<[Member]>);
 

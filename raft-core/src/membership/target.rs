@@ -9,9 +9,9 @@ use super::{Configuration, MemberSet};
 use crate::collections::inserted;
 use crate::types::Member;
 
-/// The members that a cluster should have: the whole set, whatever it has now.
+/// The desired membership of a cluster. It lists all members, not the difference from the current membership.
 ///
-/// A server with a wiped disk is a new [`Member`]: a target with its new incarnation replaces it.
+/// A server with a wiped disk is a new [`Member`]. To replace the old member, list the server with its new incarnation.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Target {
     /// The members that vote. New ones catch up as learners first.
@@ -21,8 +21,8 @@ pub struct Target {
     /// The address of each member, in the format of the host's transport. The core never reads it. A member without an address here
     /// keeps the one that it has.
     pub addresses: BTreeMap<Member, String>,
-    /// Changes the members even if too few of the voters were heard lately. Then the cluster may stand still until more of them
-    /// are up.
+    /// Whether to make the change even if too few of the voters have replied recently. The cluster may then be
+    /// unavailable until more of them are up.
     pub is_forced: bool,
 }
 

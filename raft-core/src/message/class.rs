@@ -20,9 +20,9 @@ pub enum MessageClass {
     RequestAnswer,
     /// Any node answers a sender whose term is over.
     StaleTerm,
-    /// A member that has started asks what others have heard of it.
+    /// A member that has just started asks which promises the others have seen from it.
     Recall,
-    /// Any node tells what it has heard of the receiver.
+    /// Any node reports the promises that it has seen from the receiver.
     RecallAnswer,
     /// A member tells the others about its state. Nobody answers.
     Comparison,
@@ -206,7 +206,7 @@ impl Message {
         }
     }
 
-    /// Whether this message answers a question. An answer must name the boot that sent the question.
+    /// Whether this message is a reply. A reply must carry the boot number of the request's sender.
     #[must_use]
     pub fn is_answer(&self) -> bool {
         match self.class() {

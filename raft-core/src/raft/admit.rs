@@ -9,8 +9,10 @@ use crate::types::{Boot, Nonce, Span, Term};
 use crate::write::Identity;
 
 impl Raft {
-    /// Whether a message is addressed to this node, in this cluster and, if it is an answer, in this boot.
-    /// `Ok(false)` means that it must be dropped, as an answer to a question of an earlier boot is.
+    /// Checks that a message is addressed to this node in this cluster and, if it is a reply, to this boot.
+    ///
+    /// `Ok(false)` means that the message must be dropped, for example because it replies to a request from before a
+    /// restart.
     ///
     /// # Errors
     /// The message is for another cluster, epoch or member, or its sender, boot or term is impossible.

@@ -16,8 +16,8 @@ const COMMAND_STEPS: u64 = 3;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Advice {
-    /// The voters need more than half of an election timeout to answer. Elections take many tries, and fail for good once an answer
-    /// takes two election timeouts.
+    /// The voters take more than half of an election timeout to reply. Elections need many attempts, and never succeed
+    /// once a reply takes two election timeouts.
     #[non_exhaustive]
     LongRoundTrip {
         /// The last round trip that was measured.
@@ -36,24 +36,25 @@ pub enum Advice {
         /// How long a command at the farthest member may take.
         command: Span,
     },
-    /// Clients wrote more than `pinned_bytes_max` while a follower caught up, and it has to begin anew.
+    /// Clients wrote more than `pinned_bytes_max` while a follower was catching up, so the follower must start over.
     #[non_exhaustive]
     FollowerOvertaken {
         /// The follower.
         member: Member,
     },
-    /// The state is longer than `snapshot_bytes_max`. The log grows until a snapshot fits.
+    /// The state is larger than `snapshot_bytes_max`. The log is not compacted until a snapshot fits within that limit.
     #[non_exhaustive]
     StateTooLong {
         /// The length of the last snapshot that was refused.
         bytes: u64,
     },
-    /// No snapshot has room for the members and their addresses. The log grows until one has.
+    /// The list of members and their addresses does not fit in a snapshot's metadata. The log is not compacted until
+    /// the list fits.
     TooManyMembers,
 }
 
 impl Advice {
-    /// The field of [`Config`](crate::Config) to raise on all members; none if no setting helps.
+    /// The field of [`Config`](crate::Config) to raise on all members, or `None` if no setting helps.
     #[must_use]
     pub fn setting(&self) -> Option<&'static str> {
         match self {
@@ -114,7 +115,7 @@ impl Leader {
 }
 
 impl Raft {
-    /// What an operator should change, by what this node has met lately. Ask now and then.
+    /// Returns what an operator should change, based on what this node has observed recently. Call it periodically.
     #[must_use]
     pub fn advice(&self) -> Option<Advice> {
         let (round_trip, overtaken) = match &self.role {

@@ -22,7 +22,8 @@ impl Raft {
         self.node.uses_checkpoints
     }
 
-    /// Whether the current snapshot is the checkpoint of a [state on disk](crate::replica::store), and no copy of it.
+    /// Whether the current snapshot is only a checkpoint of a [state on disk](crate::replica::store), rather than a
+    /// full copy of that state.
     #[must_use]
     pub fn has_checkpoint(&self) -> bool {
         self.node.has_checkpoint()

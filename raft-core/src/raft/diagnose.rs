@@ -14,8 +14,10 @@ use crate::types::{Boot, Index, Instant, Member};
 const SILENT_HEARTBEATS: u64 = 2;
 
 impl Raft {
-    /// All that this node knows about its own progress, and what keeps it from leading, voting, committing and applying. `now` is the
-    /// present reading of the host's clock. Print it, or read its fields. It allocates; [`Raft::status`] is for every event.
+    /// Reports the node's progress, and what prevents it from leading, voting, committing and applying.
+    ///
+    /// `now` is the current reading of the host's clock. Print the result, or read its fields. This method allocates,
+    /// so use [`Raft::status`] for a check after every event.
     #[must_use]
     pub fn diagnose(&self, now: Instant) -> Diagnosis {
         let now = self.node.time_at(now);

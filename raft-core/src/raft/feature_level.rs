@@ -23,13 +23,14 @@ impl Raft {
     /// Raises or lowers the feature level of the cluster, if this node leads. The change ends in exactly one
     /// [`Action::ChangeEnded`](crate::Action::ChangeEnded).
     ///
-    /// After all members run a new version, raise the level to [`FeatureLevel::LATEST`]. Before that, the cluster does not use what the old
-    /// version does not know, and each member may return to it. Afterwards the way back is longer: lower the level, wait until
-    /// [`needed_feature_level`](Raft::needed_feature_level) is as low on all members, then replace the versions.
+    /// Once all members run a new version, raise the level to [`FeatureLevel::LATEST`]. Until then, the cluster uses no
+    /// feature that the old version lacks, and any member can be downgraded to that version. After the level is raised,
+    /// a downgrade takes three steps: lower the level, wait until [`needed_feature_level`](Raft::needed_feature_level)
+    /// has fallen to it on all members, and then install the old version.
     ///
     /// # Errors
-    /// [`MembershipRefused::OldVersion`] names a member that does not know the level, or was not heard lately. Otherwise as
-    /// [`change_membership`](Raft::change_membership).
+    /// [`MembershipRefused::OldVersion`] names a member that does not support the level, or has not replied recently.
+    /// The other errors are those of [`change_membership`](Raft::change_membership).
     pub fn change_feature_level(&mut self, now: Instant, level: FeatureLevel) -> Result<ChangeId, Refused> {
         let (node, leader) = self.expect_leader(now)?;
         leader.check_change(node)?;
@@ -48,8 +49,8 @@ impl Raft {
         self.node.feature_level()
     }
 
-    /// The lowest feature level of a version that can start from this node's disk. It falls some time after the level of the cluster was
-    /// lowered: once a snapshot has replaced the entries before.
+    /// The feature level that a version must support to start from this node's disk. After the cluster's level is
+    /// lowered, this value falls only once a snapshot has replaced the entries from before that change.
     #[must_use]
     pub fn needed_feature_level(&self) -> FeatureLevel {
         self.node.needed_feature_level()

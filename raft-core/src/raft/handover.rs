@@ -46,14 +46,21 @@ pub(super) struct Handover {
 }
 
 impl Raft {
-    /// Hands the leadership over to a voter, or to the best one: it can serve, and has the longest log. Meanwhile this node takes no proposals: for an
-    /// election timeout and a round trip, or a little longer if the successor has only just caught up. The end is an
-    /// [`Action::RoleChanged`](crate::Action::RoleChanged), or nothing if the transfer fails. Another call replaces the successor.
+    /// Transfers the leadership to the voter `to`. With `None`, the successor is the voter with the longest log among
+    /// those that can serve clients.
+    ///
+    /// During the transfer, this node refuses proposals. That lasts for up to an election timeout plus a round trip, or
+    /// a little longer if the successor has only just caught up. A successful transfer ends in an
+    /// [`Action::RoleChanged`](crate::Action::RoleChanged), and a failed transfer produces no action. A second call
+    /// replaces the successor.
     ///
     /// # Errors
-    /// [`Refused::NotLeader`], [`Refused::Stopped`], or [`Refused::NoSuccessor`] if the server is no other voter, was not heard within an
-    /// election timeout, or waits for the repair of its disk or of its state machine. Also if this node's state machine keeps up
-    /// and the server can't serve: it installs a snapshot, its state machine is behind, or its disk is low.
+    /// [`Refused::NotLeader`], [`Refused::Stopped`], or [`Refused::NoSuccessor`] in these cases:
+    /// - The server is this node, or is not a voter.
+    /// - The server has not replied within an election timeout.
+    /// - The server is waiting for the repair of its disk or its state machine.
+    /// - This node's state machine keeps up with the log, and the server can't serve clients: it is installing a
+    ///   snapshot, its state machine lags, or its disk space is low.
     pub fn transfer_leadership(&mut self, now: Instant, to: Option<NodeId>) -> Result<(), Refused> {
         self.request_handover(now, to, LeaveReason::Requested)
     }
@@ -84,8 +91,11 @@ impl Raft {
         Ok(())
     }
 
-    /// Gives the leadership up: like [`transfer_leadership`](Raft::transfer_leadership) to the best successor, but this node follows
-    /// after an election timeout even if the successor was not elected. It also goes if no other voter can serve.
+    /// Gives up the leadership.
+    ///
+    /// This works like [`transfer_leadership`](Raft::transfer_leadership) to the best successor, with two differences.
+    /// This node becomes a follower after an election timeout even if the successor was not elected, and it accepts a
+    /// successor that can't serve clients yet.
     ///
     /// # Errors
     /// See [`transfer_leadership`](Raft::transfer_leadership).
@@ -101,10 +111,14 @@ impl Raft {
         leader.handover.filter(|it| leader.has_answered(&self.node, it.to)).map(|it| (it.to, it.reason))
     }
 
-    /// The host knows that this leader is gone: its connection was refused, or its machine was removed. A follower of it then votes at
-    /// once, and campaigns within a heartbeat interval instead of an election timeout. The next message of the leader undoes this. It
-    /// has no effect on nodes in other roles, and on followers of another leader. It has none at all while this node has leases on
-    /// ([`Config::lease_drift_ppm`](crate::Config::lease_drift_ppm)) or a lease may still rest on it, so a wrong report can't break a lease.
+    /// Reports that a leader is known to be gone, for example because a connection to it was refused or its machine was
+    /// removed.
+    ///
+    /// A follower of that leader then grants votes immediately, and starts an election within a heartbeat interval
+    /// instead of an election timeout. The next message from the leader undoes this. The call has no effect on nodes in
+    /// other roles, or on followers of another leader. It also has no effect while this node has leases on
+    /// ([`Config::lease_drift_ppm`](crate::Config::lease_drift_ppm)) or a lease that it granted may still be running,
+    /// so a wrong report can't break a lease.
     pub fn handle_leader_gone(&mut self, now: Instant, leader: Member) {
         self.node.advance(now);
         if self.leader() == Some(leader) {

@@ -96,7 +96,7 @@ pub enum LeaveReason {
     DamagedState,
     /// Its state machine is far behind the log.
     SlowStateMachine,
-    /// Its disk is far behind those of a majority.
+    /// Its disk lags far behind the disks of a majority.
     SlowDisk,
     /// Its disk is nearly full.
     LowDisk,
@@ -110,7 +110,7 @@ pub enum LeaveReason {
     HigherTerm,
 }
 
-/// The end of a leadership: see [`Raft::last_leadership_end`].
+/// When and why a node stopped being the leader. See [`Raft::last_leadership_end`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct LeadershipEnd {
@@ -178,8 +178,10 @@ impl fmt::Display for LeaveReason {
 }
 
 impl Raft {
-    /// Why this node last stopped leading. None if it has not since it started. Only the former leader knows the reason, so ask each
-    /// member and take the highest term.
+    /// Why this node last stopped being the leader, or `None` if that has not happened since it started.
+    ///
+    /// Only the former leader knows the reason. To explain the latest leader change, ask every member and take the
+    /// result with the highest term.
     #[must_use]
     pub fn last_leadership_end(&self) -> Option<LeadershipEnd> {
         self.node.policy.as_ref()?.last_end

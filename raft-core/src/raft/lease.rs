@@ -130,8 +130,8 @@ impl Leader {
 }
 
 impl Raft {
-    /// Whether this node leads and would answer a read alone at this reading of its clock: see
-    /// [`Config::lease_drift_ppm`](crate::Config::lease_drift_ppm).
+    /// Whether this node is the leader and holds a lease at `now`, so that it would answer a read without contacting a
+    /// quorum. See [`Config::lease_drift_ppm`](crate::Config::lease_drift_ppm).
     #[must_use]
     pub fn has_lease(&self, now: Instant) -> bool {
         let Role::Leader(leader) = &self.role else { return false };

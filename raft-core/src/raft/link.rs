@@ -15,8 +15,8 @@ use crate::types::{Instant, Member, Nonce};
 pub(crate) const ROOM_BYTES_MAX: u64 = 16 << 20;
 
 impl Raft {
-    /// Takes what [`Links::poll_room`](crate::wire::Links::poll_room) has returned: the bytes that the link to a peer has room for, or
-    /// none if the peer has no link any more.
+    /// Reports a result of [`Links::poll_room`](crate::wire::Links::poll_room). `room` is the number of bytes that the
+    /// link to `peer` can accept, or `None` if the peer no longer has a link.
     pub fn handle_link(&mut self, now: Instant, peer: Member, room: Option<u64>) {
         self.node.advance(now);
         self.node.links.retain(|(member, _)| *member != peer);

@@ -76,7 +76,7 @@ impl Loads {
 }
 
 impl Raft {
-    /// Takes the result of a request. The host must report each request exactly once.
+    /// Reports the result of a load request. The host must report each request exactly once.
     ///
     /// [`Loaded::Damaged`] stops the node. [`Loaded::Gone`] stops it too if the data must be there. A restart then finds the
     /// damage and repairs it. A result of the wrong kind or an empty result also stops the node, with a [`HostError`]. See

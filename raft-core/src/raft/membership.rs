@@ -112,18 +112,23 @@ enum Step {
 }
 
 impl Raft {
-    /// Changes the members of the cluster to those of the target, if this node leads: any set of voters and learners to any other.
+    /// Changes the cluster's membership to `target`, if this node is the leader. The target may have any set of voters
+    /// and learners.
     ///
-    /// New voters first receive the log as learners, for [`catch_up_timeout`](crate::Config::catch_up_timeout) at most. The change
-    /// ends in exactly one [`Action::ChangeEnded`]. A leader that is not among the new voters completes the change, and then hands
-    /// its leadership over. The voters change only once those of the target that answer could elect a leader, and a majority of them
-    /// keeps up with the log and can serve. If voters that stay prevent that for `proposal_timeout`, the change ends as `TimedOut`.
+    /// New voters first receive the log as learners, for at most [`catch_up_timeout`](crate::Config::catch_up_timeout).
+    /// The change ends in exactly one [`Action::ChangeEnded`]. A leader that is not among the new voters completes the
+    /// change, and then transfers its leadership.
     ///
-    /// A quiet leader has heard nobody lately, and refuses to take voters away. The call wakes the cluster: repeat it.
+    /// The voters change only once the target's responsive voters could elect a leader, and a majority of the target's
+    /// voters keeps up with the log and can serve clients. If existing voters that stay in the cluster prevent this for
+    /// `proposal_timeout`, the change ends as `TimedOut`.
+    ///
+    /// A quiescent leader has had no recent replies, so it refuses to remove voters. The refused call wakes the
+    /// cluster, so retry it.
     ///
     /// # Errors
-    /// [`Refused::NotLeader`], [`Refused::Membership`] with the reason, [`Refused::Busy`] while the leadership is handed over, or
-    /// [`Refused::Stopped`]. Then nothing has changed.
+    /// [`Refused::NotLeader`], [`Refused::Membership`] with the reason, [`Refused::Busy`] during a leadership transfer,
+    /// or [`Refused::Stopped`]. After an error, the membership is unchanged.
     pub fn change_membership(&mut self, now: Instant, mut target: Target) -> Result<ChangeId, Refused> {
         let (node, leader) = self.expect_leader(now)?;
         leader.check_change(node)?;
@@ -143,12 +148,13 @@ impl Raft {
         Ok(leader.begin_change(node, target, feature_level))
     }
 
-    /// Gives a change up, as long as its new voters still catch up. The change then ends as
+    /// Cancels a membership change whose new voters are still catching up. The change then ends as
     /// [`Cancelled`](ChangeOutcome::Cancelled).
     ///
     /// # Errors
-    /// [`Refused::NotLeader`], [`Refused::Stopped`], or [`MembershipRefused::TooLate`]: the change has ended, or its joint
-    /// configuration is in the log and the change will be completed.
+    /// [`Refused::NotLeader`], [`Refused::Stopped`], or [`MembershipRefused::TooLate`]. `TooLate` means that the change
+    /// has already ended, that it does not change the voters, or that its joint configuration is in the log and it will
+    /// be completed.
     pub fn cancel_change(&mut self, now: Instant, id: ChangeId) -> Result<(), Refused> {
         let (node, leader) = self.expect_leader(now)?;
         let too_late = Refused::Membership(MembershipRefused::TooLate);

@@ -5,20 +5,21 @@ use super::progress::Fetched;
 use super::role::Role;
 use crate::entry::entries_size;
 
-/// Bytes of entries, commands and snapshots that a node keeps in memory, with a field for each bound: see [`Raft::memory`]. The
-/// data structures around them do not count.
+/// The bytes of entries, commands and snapshots that a node keeps in memory, as returned by [`Raft::memory`]. Each
+/// field names the settings that bound it. The overhead of the data structures is not counted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Memory {
     /// Entries of the log. `cache_bytes_max` bounds the applied ones. On top of that, `apply_bytes_max` bounds the committed ones
     /// that wait to be applied, and `uncommitted_bytes_max` the uncommitted ones. Entries that are not durable yet always stay.
     pub log: u64,
-    /// Entries of writes that are not durable yet; most of them are also entries of the log. `unsynced_bytes_max` bounds them at
-    /// a leader, and the leader's `window_bytes_max` at a follower; with a link, the higher of the two.
+    /// Entries in writes that are not durable yet. Most of them are also counted in `log`. The bound is
+    /// `unsynced_bytes_max` at a leader, and the leader's `window_bytes_max` at a follower. For a follower with a link,
+    /// it is the higher of the two.
     pub unsynced: u64,
     /// Entries in the reorder buffer: at most `reorder_bytes_max`.
     pub early: u64,
-    /// Pieces of an incoming snapshot that the disk does not have yet: at most `unsynced_bytes_max` and one piece, and
-    /// `reorder_bytes_max` for pieces that arrived before their predecessors.
+    /// Chunks of an incoming snapshot that are not on disk yet. The bound is `unsynced_bytes_max` plus one chunk, plus
+    /// `reorder_bytes_max` for chunks that arrived out of order.
     pub incoming: u64,
     /// Data that was read back from the disk: at most `window_bytes_max`, `append_bytes_max` or `chunk_bytes_max` for each follower,
     /// `chunk_bytes_max` more for each one that asked for a snapshot, and `apply_bytes_max` for the state machine.

@@ -30,8 +30,10 @@ const SILENCE_TIMEOUTS: u64 = 16;
 const STALL_TIMEOUTS: u64 = 128;
 
 impl Raft {
-    /// Whether the current snapshot is pinned: a follower makes progress in receiving it or catches up on entries that it covers, and the log
-    /// after it is not too long yet. Meanwhile the node accepts no newer snapshot, which would make the follower begin anew.
+    /// Whether the current snapshot is pinned, which means that the node accepts no newer snapshot.
+    ///
+    /// A snapshot is pinned while a follower makes progress in receiving it, or catches up on entries that it covers,
+    /// unless the log after the snapshot has grown too long. A newer snapshot would force that follower to start over.
     #[must_use]
     pub fn is_snapshot_pinned(&self) -> bool {
         let Role::Leader(leader) = &self.role else { return false };

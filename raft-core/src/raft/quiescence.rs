@@ -30,14 +30,14 @@ use crate::types::{Boot, FeatureLevel, Instant, Member, Round};
 pub(super) const WAKE_ROUND: Round = Round(0);
 
 impl Raft {
-    /// Whether this node is quiet: it sends nothing, and needs no tick until something happens.
+    /// Whether this node is quiescent: it sends no messages, and needs no tick until the next event.
     #[must_use]
     pub fn is_quiet(&self) -> bool {
         self.node.is_quiet
     }
 
-    /// Wakes a quiet node, and with it its cluster: the host will want something of it soon. The methods that request something do so by
-    /// themselves.
+    /// Wakes a quiescent node, and through it the cluster. Call this ahead of an expected request. Methods that make a
+    /// request wake the node themselves.
     #[inline]
     pub fn wake(&mut self, now: Instant) {
         self.node.advance(now);

@@ -14,13 +14,15 @@ use crate::types::{Index, LogId};
 const TRAILING_BYTES_MAX: u64 = 8 << 20;
 
 impl Raft {
-    /// Takes a snapshot of the host's state machine. The snapshot is complete, checked and synced, and so is its directory. The
-    /// entries that it covers are discarded, except for `trailing_entries`, and for those that a follower is catching up on.
+    /// Reports a snapshot that the host has taken of its state machine, and compacts the log.
+    ///
+    /// The snapshot must be complete, verified and synced, and its directory must be synced too. The entries that it
+    /// covers are discarded, except for `trailing_entries` and any entries that a follower is catching up on.
     ///
     /// # Errors
-    /// [`Refused::Stopped`], or [`Refused::Snapshot`] with the reason: the snapshot is not newer than the current one, covers
-    /// entries that are not applied, or has another configuration than the log; or the current one is pinned
-    /// ([`is_snapshot_pinned`](Raft::is_snapshot_pinned)).
+    /// [`Refused::Stopped`], or [`Refused::Snapshot`] with the reason. A snapshot is refused if it is not newer than
+    /// the current snapshot, covers entries that are not applied, or has a different configuration than the log. It is
+    /// also refused while the current snapshot is pinned ([`is_snapshot_pinned`](Raft::is_snapshot_pinned)).
     pub fn offer_snapshot(&mut self, now: crate::Instant, snapshot: SnapshotMeta) -> Result<(), Refused> {
         self.node.advance(now);
         if self.node.stopped.is_some() {
@@ -124,15 +126,15 @@ impl Raft {
         self.node.log.term_count()
     }
 
-    /// The term and the index of the log's entry at an index; none before the log's beginning, and beyond its end.
+    /// The term and index of the log entry at `index`, or `None` if the index is outside the log.
     #[must_use]
     #[inline]
     pub fn id_at(&self, index: Index) -> Option<LogId> {
         self.node.log.id_at(index)
     }
 
-    /// The configurations of the log, each with the index of its entry, from the one in force at the log's beginning. The last one
-    /// is in force. The founding configuration has index 0.
+    /// The configurations in the log, each with the index of its entry. The first was in force at the start of the log,
+    /// and the last is in force now. The cluster's initial configuration has index 0.
     #[must_use]
     pub fn configurations(&self) -> &[(Index, Configuration)] {
         self.node.configurations.all()
@@ -144,8 +146,11 @@ impl Raft {
         self.node.live_configurations()
     }
 
-    /// The configuration in force as of an index. None before the log's beginning, and none if this server joined later and the log
-    /// has no configuration up to there: nobody told it the founding one. So it takes no snapshot that covers so little.
+    /// The configuration that was in force at `index`, or `None` if the index is before the start of the log.
+    ///
+    /// The result is also `None` if this server joined an existing cluster and its log has no configuration entry up to
+    /// `index`, because a joining server is never told the initial configuration. Such a server can't take a snapshot
+    /// at that index.
     #[must_use]
     pub fn configuration_at(&self, index: Index) -> Option<&Configuration> {
         self.node.configurations.at(index)

@@ -37,13 +37,16 @@ pub(super) struct Requester {
 }
 
 impl Raft {
-    /// The host's state machine is damaged, and the log on the disk is whole. A snapshot of the leader replaces the state: it comes as
-    /// [`Action::Restore`](crate::Action::Restore), and then the entries after it. No entry is handed out before, and none twice. If a snapshot replaces the state
-    /// already, no other one is requested. The host still confirms what it was handed before, with [`Raft::handle_applied`].
+    /// Requests a snapshot from the leader, to replace a damaged state machine whose log on disk is intact.
     ///
-    /// The request lasts until it is fulfilled or the node restarts, whoever leads meanwhile. If this node becomes the leader, it hands
-    /// the leadership over. If nobody takes it, the node stops with [`StopCause::Damaged`](crate::StopCause::Damaged): a restart rebuilds the
-    /// state from the disk.
+    /// The snapshot arrives as [`Action::Restore`](crate::Action::Restore), followed by the entries after it. No entry
+    /// is handed out before the snapshot, and no entry is handed out twice. If a snapshot is already replacing the
+    /// state, no second snapshot is requested. The host must still confirm the entries that it received earlier, with
+    /// [`Raft::handle_applied`].
+    ///
+    /// The request stays active across leader changes, until it is fulfilled or the node restarts. If this node becomes
+    /// the leader, it transfers the leadership. If no voter takes over, the node stops with
+    /// [`StopCause::Damaged`](crate::StopCause::Damaged), and a restart rebuilds the state from disk.
     ///
     /// # Errors
     /// [`Refused::Leads`], [`Refused::SoleVoter`] or [`Refused::Stopped`]. Then nothing has changed.
@@ -72,8 +75,8 @@ impl Raft {
         self.role.expect_follower().election_deadline = self.node.random_deadline();
     }
 
-    /// The index that the next snapshot should reach, if a follower asked for one and the current one is older. The host of a leader then
-    /// takes one as soon as it has applied that much.
+    /// The index that the next snapshot should cover, if a follower has asked for a snapshot and the current snapshot
+    /// is too old. The leader's host should take a snapshot as soon as it has applied that index.
     #[must_use]
     pub fn requested_snapshot(&self) -> Option<Index> {
         let Role::Leader(leader) = &self.role else { return None };

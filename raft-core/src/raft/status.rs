@@ -164,7 +164,7 @@ impl Raft {
         self.node.is_outside() && !self.node.hard_state.abstaining
     }
 
-    /// The cluster, the epoch and the member that this node is.
+    /// This node's cluster, epoch and member identity.
     #[must_use]
     pub fn identity(&self) -> Identity {
         self.node.identity
@@ -187,7 +187,7 @@ impl Raft {
         self.node.applicable()
     }
 
-    /// The log's entries from an index on, as far as they are in memory, for people and tools.
+    /// The log entries from `from` on that are in memory, for debugging and tools.
     pub fn entries(&self, from: Index) -> impl Iterator<Item = &Entry> {
         self.node.log.iter_from(from)
     }

@@ -8,24 +8,25 @@ use super::{Node, Raft};
 use crate::action::Action;
 use crate::types::{Epoch, FeatureLevel, LogId, Member};
 
-/// Why a core stopped, for good. It gives out no action any more.
+/// Why the consensus core has stopped permanently. A stopped core returns no more actions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StopCause {
     /// The host reported a failed disk.
     DiskFailed,
-    /// Data that was read back is damaged, or is missing although it must be there. Or the state machine is damaged
-    /// ([`Raft::request_snapshot`]), this node leads, and no other voter took over.
+    /// Data that was read back from disk is damaged or unexpectedly missing. This is also the cause if the state
+    /// machine is damaged ([`Raft::request_snapshot`]) while this node is the leader, and no other voter takes over.
     Damaged,
-    /// The host broke the contract. That is a bug of the host, and no sign of a bad disk.
+    /// The host broke the API contract. This is a bug in the host, and does not indicate a bad disk.
     Host(HostError),
-    /// The disk was set back to an older state, or another process runs on a copy of it: a member has heard more of this node than
-    /// the disk holds. The disk is marked. After a restart the other members repair it.
+    /// The disk was rolled back to an older state, or another process runs on a copy of it: a member has seen promises
+    /// from this node that the disk does not contain. The node has durably marked itself as abstaining. After a
+    /// restart, the other members repair it.
     SetBack {
-        /// That member.
+        /// The member that has seen those promises.
         witness: Member,
     },
-    /// Most voters were lost, and the cluster was founded anew without this node: see
-    /// [`found_anew`](crate::journal::found_anew). The disk is marked.
+    /// A forced bootstrap has started a new epoch without this node, as is done after most voters are lost. See
+    /// [`found_anew`](crate::journal::found_anew). The node has durably marked itself as abstaining.
     EpochOver {
         /// The new epoch.
         epoch: Epoch,
@@ -43,17 +44,17 @@ pub enum StopCause {
         /// The entry of the leader.
         theirs: LogId,
     },
-    /// The [`Replica`](crate::replica::Replica) around the core can't go on. See
+    /// The [`Replica`](crate::replica::Replica) that contains this core has stopped. See
     /// [`Replica::stopped`](crate::replica::Replica::stopped) for the reason.
     Replica,
 }
 
-/// A rule of the contract that a host broke. If the core went on, it would repeat the same request without end.
+/// How a host broke the API contract. The core stops, because it would otherwise repeat the same request forever.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum HostError {
-    /// A load of entries was answered with a piece of a snapshot, or the other way round.
+    /// A request for entries was answered with a snapshot chunk, or the other way round.
     LoadedOtherKind,
-    /// A load was answered with nothing. An answer has at least one entry, or one byte.
+    /// A load request was answered with no data. An answer must have at least one entry or one byte.
     LoadedNothing,
 }
 
@@ -78,7 +79,7 @@ impl Raft {
         self.node.stopped
     }
 
-    /// The disk failed. From now on the node gives out no action, and refuses every request.
+    /// Reports that the disk has failed. From now on, the node returns no actions and refuses every request.
     pub fn handle_disk_failed(&mut self) {
         self.stop(StopCause::DiskFailed);
     }

@@ -10,7 +10,8 @@ use crate::types::ChangeId;
 
 /// Work for the host.
 ///
-/// Exhaustive on purpose: a new kind of work breaks the build of every host, so that no host ignores it.
+/// This enum is deliberately exhaustive: a new kind of work causes a compile error in every host, so that no host
+/// ignores it.
 #[derive(Clone, Debug)]
 #[must_use]
 pub enum ReplicaAction<R, A, I> {
@@ -36,6 +37,6 @@ pub enum ReplicaAction<R, A, I> {
     RoleChanged(RoleChange),
 }
 
-/// An action of a replica of a state machine.
+/// The [`ReplicaAction`] type for the state machine `S`.
 pub type ActionOf<S> =
     ReplicaAction<<S as StateMachine>::Response, <S as StateMachine>::Answer, <S as StateMachine>::Image>;

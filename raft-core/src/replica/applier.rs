@@ -20,7 +20,8 @@ use crate::types::{FeatureLevel, Index, LogId, Span};
 /// What a session adds to a snapshot beside its responses, at most.
 const SESSION_BYTES: u64 = 64;
 
-/// The state machine and the sessions of a [detached](super::Replica::detached) replica. It [runs](Applier::run) the replica's work.
+/// Holds the state machine and the sessions of a [detached](super::Replica::detached) replica, and [runs](Applier::run)
+/// that replica's work.
 #[derive(Clone, Debug)]
 pub struct Applier<S> {
     pub(super) state: S,
@@ -97,7 +98,8 @@ impl<S: StateMachine> Applier<S> {
         &self.state
     }
 
-    /// The state, for methods that need `&mut`. A change that is not made by a log entry breaks all guarantees.
+    /// The state, for methods that need `&mut`. Changing the replicated state other than through a log entry breaks all
+    /// guarantees.
     #[must_use]
     pub fn state_mut(&mut self) -> &mut S {
         &mut self.state
@@ -127,7 +129,8 @@ impl<S: StateMachine> Applier<S> {
         }
     }
 
-    /// Makes a state on disk durable. Call it before a shutdown: then the next start applies nothing again.
+    /// Makes a state on disk durable. Call this before a shutdown, so that the next start does not have to apply any
+    /// entries again.
     ///
     /// # Errors
     /// The store fails, or has failed before.

@@ -49,17 +49,17 @@ impl<I> fmt::Debug for Backup<I> {
 }
 
 impl<I> Backup<I> {
-    /// The state has all entries through this one, and no others.
+    /// The last entry that the backup's state contains.
     #[must_use]
     pub fn last(&self) -> LogId {
         self.last
     }
 
-    /// Writes the backup, in pieces of about 64 KiB. `taken_at` is the time since 1970: [`restore`] advances the replicated time by
-    /// what has passed since then.
+    /// Writes the backup, in chunks of about 64 KiB. `taken_at` is the current time since the Unix epoch. [`restore`]
+    /// advances the replicated time by the time that has passed since then.
     ///
     /// # Errors
-    /// The store can't be read. What was written is then refused as cut off.
+    /// The store can't be read. A restore rejects the partial output as truncated.
     pub fn write(&self, taken_at: Duration, out: &mut dyn Sink) -> Result<(), StoreError> {
         let mut blocks = Writer::begin(self.last, taken_at, out);
         (self.write)(&self.image, &mut blocks)?;
@@ -69,8 +69,8 @@ impl<I> Backup<I> {
 }
 
 impl<S: StateMachine> Applier<S> {
-    /// Freezes the state as it is, for a backup. Like a stale read, it may be old. Do not call this while the replica
-    /// [is damaged](Replica::is_damaged).
+    /// Freezes the current state for a backup. Like a stale read, the backup may lack recent writes. Do not call this
+    /// while the replica [is damaged](Replica::is_damaged).
     ///
     /// # Errors
     /// The store fails, or has failed before. Call [`Replica::handle_applier_failed`].
@@ -82,22 +82,26 @@ impl<S: StateMachine> Applier<S> {
 }
 
 impl<S: StateMachine> Replica<S> {
-    /// As [`Applier::backup`]. None while the state is damaged, or if the replica is [detached](Replica::detached).
+    /// Freezes the current state for a backup, like [`Applier::backup`]. Returns `None` while the state is damaged, or
+    /// if the replica is [detached](Replica::detached).
     #[must_use]
     pub fn backup(&mut self) -> Option<Backup<S::Image>> {
         self.applier.as_mut().filter(|_| !self.is_damaged)?.backup().ok()
     }
 }
 
-/// Makes a backup the beginning of a new cluster's log. Returns the last entry of the backup.
+/// Restores a backup as the initial state of a new cluster. Returns the last entry of the backup.
 ///
-/// No index of the old cluster is used again: see [`index_after_loss`], which gets `now` and `random`. The replicated time advances by
-/// the time since the backup, unless one of the two clocks is plainly wrong.
+/// No log index of the old cluster is reused: `now` and `random` are passed to [`index_after_loss`]. The replicated
+/// time advances by the age of the backup, unless the clock was obviously wrong at the backup or is obviously wrong
+/// now.
 ///
 /// 1. Mark an empty directory with [`Unfinished::Restore`](crate::journal::Unfinished), and
 ///    [`initialise`](crate::journal::initialise) it with this member as the only voter.
-/// 2. Perform the operations of [`Recovery::for_restore`](crate::journal::Recovery::for_restore), which gives `journal` and `restored`.
-/// 3. Call this. `state` is the empty state, or has a new store. `perform` does one operation on the directory.
+/// 2. Perform the operations of [`Recovery::for_restore`](crate::journal::Recovery::for_restore), which gives `journal`
+///    and `restored`.
+/// 3. Call this function. `state` must be the empty state, or a state machine with a new store. `perform` performs one
+///    operation on the directory.
 ///
 /// # Errors
 /// [`BootstrapError`]. After an error or a crash, begin again at step 2, with the same store.

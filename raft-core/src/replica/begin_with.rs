@@ -9,20 +9,24 @@ use crate::snapshot::Sink;
 use crate::types::{Index, LogId};
 use crate::write::Restored;
 
-/// Makes `state` the beginning of a new member's log, as if all entries through `last` had been applied to it. There are no sessions.
-/// If the state is that of a lost cluster, take the index from [`index_after_loss`](super::index_after_loss). A store must be
-/// [open](super::store::DiskMachine::open); it is only read, and the member starts with a new one.
+/// Makes `state` the initial state of a new member, as if all entries through `last` had been applied to it.
 ///
-/// The member must be the only one of a new cluster, and must not have run yet: `journal` and `restored` are from
-/// [`Recovery::finish`](crate::journal::Recovery::finish) of the directory that [`initialise`](crate::journal::initialise) wrote, and the
-/// operations of the recovery are performed. `perform` does one operation on this directory. After an error or a crash, wipe the directory;
-/// one that is marked as for [`restore`](super::restore) can be used again.
+/// The member starts without client sessions. If the state comes from a lost cluster, take the index from
+/// [`index_after_loss`](super::index_after_loss). If the state has a store, the store must be
+/// [open](super::store::DiskMachine::open). It is only read, and the member must start with a new store.
+///
+/// The member must be the only member of a new cluster, and must not have run yet. Create its directory with
+/// [`initialise`](crate::journal::initialise), perform the operations of a recovery, and take `journal` and `restored`
+/// from [`Recovery::finish`](crate::journal::Recovery::finish). `perform` performs one operation on this directory.
+/// After an error or a crash, wipe the directory. A directory that was marked as for [`restore`](super::restore) can be
+/// reused without wiping.
 ///
 /// # Errors
-/// `perform` failed; or the state machine wrote other bytes the second time than the first; or the index is near 2^62 or above.
+/// `perform` failed, the state machine wrote different bytes in its second pass than in its first, or the index is near
+/// or above 2^62.
 ///
 /// # Panics
-/// If the log is not empty, and the directory is not marked.
+/// If the log is not empty and the directory is not marked for a restore.
 pub fn begin_with<S: StateMachine, E>(
     (journal, restored): (Journal, &Restored),
     state: &S,

@@ -46,10 +46,13 @@ const AHEAD_MAX: Index = Index((1 << 62) - (1 << 53));
 /// below 2^53, which programs with only floating-point numbers can count to.
 const PLAUSIBLE_MICROS: Range<u64> = 1_750_000_000_000_000..1 << 52;
 
-/// The index after which a cluster goes on that has lost the entries after `last`. `now` is the time since 1970.
+/// Returns the index after which a cluster should continue when it has lost the entries after `last`. `now` is the time
+/// since the Unix epoch.
 ///
-/// Clients may know the lost indexes, also those of an earlier restore of the same data. No cluster has a million entries a second, so
-/// the microseconds since 1970 are above all of them. If the clock is plainly wrong, a random multiple of 2^32 indexes is left out.
+/// Lost indexes must not be reused, because clients may have seen them. That includes the indexes of an earlier restore
+/// of the same data. No cluster writes a million entries a second, so the number of microseconds since the Unix epoch
+/// is above all of those indexes. If the clock is obviously wrong, a random multiple of 2^32 indexes is skipped
+/// instead.
 #[must_use]
 pub fn index_after_loss(last: Index, now: Duration, random: u64) -> Index {
     let by_clock = plausible_micros(now).filter(|now| *now > last.0);
@@ -60,27 +63,27 @@ pub(super) fn plausible_micros(since_1970: Duration) -> Option<u64> {
     u64::try_from(since_1970.as_micros()).ok().filter(|micros| PLAUSIBLE_MICROS.contains(micros))
 }
 
-/// Why a forced bootstrap or a restore has failed. Remove the cause, and repeat it.
+/// Why a forced bootstrap or a restore has failed. Fix the cause, and repeat the operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum BootstrapError {
     /// The directory can't be read.
     Directory(RestoreError),
-    /// The directory is of no member.
+    /// The directory does not belong to a member of the cluster.
     Member(FoundAnewError),
     /// The store can't be used with this directory.
     Misfit(Misfit),
-    /// The index to go on after is not in this range.
+    /// The index after which the log should continue is outside the allowed range.
     #[non_exhaustive]
     Index {
         /// The index.
         ahead: Index,
-        /// The lowest one that is possible.
+        /// The lowest allowed index.
         least: Index,
-        /// The highest one.
+        /// The highest allowed index.
         most: Index,
     },
-    /// The state can't be read, made or stored.
+    /// The state can't be read, rebuilt or stored.
     State(String),
     /// An operation on the directory has failed, with this message.
     Disk(String),
@@ -122,10 +125,14 @@ pub(super) type Perform<'a> = dyn FnMut(DiskOp) -> Result<(), String> + 'a;
 /// writes.**
 pub type ForcedBootstrap<S> = Bootstrap<S>;
 
-/// A forced bootstrap: makes the member of a directory the only voter of a new epoch, with all that is whole in its snapshots, its log
-/// and its store. The directory may be that of a last survivor, damaged or not, or a copy. **Acknowledged writes may be lost.**
+/// A forced bootstrap, which makes the owner of a data directory the only voter of a new epoch. **Acknowledged writes
+/// may be lost.**
 ///
-/// All sessions expire, and no index is used again. See [`found_anew`](crate::journal::found_anew) for what the old members do.
+/// The member keeps all intact data from its snapshots, its log and its store. The directory may be that of the last
+/// surviving member, damaged or not, or a copy of it.
+///
+/// All sessions expire, and no log index is reused. See [`found_anew`](crate::journal::found_anew) for what happens to
+/// the old members.
 pub struct Bootstrap<S> {
     recovery: Recovery,
     founding: Founding,
@@ -143,9 +150,11 @@ impl<S> fmt::Debug for Bootstrap<S> {
 }
 
 impl<S: StateMachine> Bootstrap<S> {
-    /// Reads a directory, and opens the store. Nothing is changed yet. No member of the cluster may run.
+    /// Plans a forced bootstrap: reads the directory and opens the store, without changing either. All members of the
+    /// cluster must be stopped.
     ///
-    /// `state` and `config` are those of a start: the empty state, or the member's store. `random` is a random number.
+    /// Pass the same `state` and `config` as for a normal start, so `state` is the empty state or has the member's
+    /// store. `random` is a random number.
     ///
     /// # Errors
     /// [`BootstrapError`].
@@ -176,7 +185,8 @@ impl<S: StateMachine> Bootstrap<S> {
         Ok(Bootstrap { recovery, founding, report, applier, config: config.clone(), is_repeated })
     }
 
-    /// What is kept, and what may be lost. Show it to somebody who can decide. It has no operations.
+    /// Describes what the bootstrap keeps and what may be lost. Show it to the operator who decides whether to proceed.
+    /// The report's `ops` field is empty.
     pub fn report(&self) -> &FoundedAnew {
         &self.report
     }
@@ -187,10 +197,11 @@ impl<S: StateMachine> Bootstrap<S> {
         self.recovery.identity()
     }
 
-    /// Applies the log to the state, and begins a new log after `ahead`: see [`index_after_loss`]. Then start the member as ever.
+    /// Applies the log to the state, and begins a new log after the index `ahead`, which [`index_after_loss`] provides.
+    /// Afterwards, start the member normally.
     ///
-    /// The [replicated time](StateMachine::time) advances by `lost_time`. If that is at least the time since the last entry that is
-    /// kept, no client sees a time again. `perform` does one operation on the directory.
+    /// The [replicated time](StateMachine::time) advances by `lost_time`. If that is at least the time since the last
+    /// surviving entry, no client sees the time go backwards. `perform` performs one operation on the directory.
     ///
     /// # Errors
     /// [`BootstrapError`]. After an error or a crash, begin again with [`plan`](Bootstrap::plan).

@@ -34,7 +34,8 @@ impl<S: StateMachine> Replica<S> {
         self.refuse_on_error(ticket, result)
     }
 
-    /// Proposes a command, here or at the leader; ends in [`Outcome::Done`] once it is applied *here*.
+    /// Proposes a command, which a follower forwards to the leader if forwarding is on. The request ends in
+    /// [`Outcome::Done`] once the command is applied on *this* member.
     ///
     /// A command of a session is applied at most once, however often it is proposed under one sequence number.
     pub fn propose(&mut self, now: Instant, request: Option<SessionRequest>, command: S::Command) -> Ticket {
@@ -56,7 +57,7 @@ impl<S: StateMachine> Replica<S> {
         self.refuse_on_error(ticket, result)
     }
 
-    /// A linearizable query, on any member; ends in [`Outcome::Answer`].
+    /// Starts a linearizable query, on any member. The request ends in [`Outcome::Answer`].
     pub fn query(&mut self, now: Instant, query: S::Query) -> Ticket {
         let ticket = self.tickets.issue();
         let result = self.start_read(now, ticket, query);

@@ -24,8 +24,10 @@ pub struct Origin {
     pub request: u64,
 }
 
-/// A command of the replica. Append-only: the position of a variant is its number on disk and on the wire. A new meaning
-/// needs a new variant, and a node stops at a variant that it does not know.
+/// A command as the replica stores it in the log.
+///
+/// New variants are added only at the end, because the position of a variant is its number on disk and on the wire. A
+/// new meaning needs a new variant, and a node stops when it meets an unknown variant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Logged<'a>")]
 pub enum ReplicaCommand<'a> {
@@ -170,7 +172,7 @@ impl<'a> ReplicaCommand<'a> {
         Ok(bytes)
     }
 
-    /// Encodes the command, as all feature levels read it.
+    /// Encodes the command. The encoding is the same at all feature levels.
     ///
     /// # Errors
     /// None in practice: these types always have an encoding. The `Result` keeps this function free of panics.

@@ -86,7 +86,7 @@ impl ReplicaConfig {
     /// Checks the settings.
     ///
     /// # Errors
-    /// The first setting that can't work.
+    /// Returns the first invalid setting.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let rules = [
             (self.sessions_max > 0, "sessions_max"),

@@ -37,9 +37,9 @@ const ENTRIES_SHARE: u64 = 15;
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum DetachError {
-    /// As for [`Replica::new`].
+    /// An error that [`Replica::new`] can return too.
     Restore(RestoreError),
-    /// The state on disk does not fit the log, and can't be repaired.
+    /// The state on disk does not match the log, and can't be repaired.
     Misfit(Misfit),
 }
 
@@ -133,12 +133,15 @@ impl<S: StateMachine> Applier<S> {
 }
 
 impl<S: StateMachine> Replica<S> {
-    /// As [`new`](Replica::new), but the replica never calls the state machine. So heartbeats, votes and appends do not wait for it.
-    /// A state [on disk](super::store) needs such a replica, which opens its store here.
+    /// Starts a member like [`new`](Replica::new), but returns the state machine in a separate applier.
     ///
-    /// The host keeps the applier, on any thread. After the actions, it takes [`poll_work`](Replica::poll_work) to
-    /// [`Applier::run`], and the result to [`handle_worked`](Replica::handle_worked). There is no `RestoreSnapshot` action, and the
-    /// applier has `state`, `state_mut` and `sessions`.
+    /// The replica never calls the state machine, so a slow state machine does not delay heartbeats, votes or appends.
+    /// A state [on disk](super::store) requires a detached replica, and this function opens its store.
+    ///
+    /// The host may keep the applier on any thread. After polling all actions, the host passes the work from
+    /// [`poll_work`](Replica::poll_work) to [`Applier::run`], and passes the result to
+    /// [`handle_worked`](Replica::handle_worked). A detached replica returns no `RestoreSnapshot` action. Call `state`,
+    /// `state_mut` and `sessions` on the applier instead of the replica.
     ///
     /// At most `apply_bytes_max` of entries wait in memory for the applier, and later entries are read back from the disk. When the
     /// [backlog](Replica::apply_wait) is too long, new commands are refused. At a leader, a committed command within
@@ -210,7 +213,8 @@ impl<S: StateMachine> Replica<S> {
         Ok(())
     }
 
-    /// The next work for the applier, unless it has one. Call it whenever all actions are polled. It causes no action.
+    /// Returns the next work for the applier, or `None` if there is none or the previous work is unfinished. Call this
+    /// each time after polling all actions. The call produces no new actions.
     #[must_use]
     pub fn poll_work(&mut self) -> Option<Work<S>> {
         if self.stopped.is_some() || self.backlog.as_ref()?.is_out {
@@ -256,10 +260,10 @@ impl<S: StateMachine> Replica<S> {
         (!entries.is_empty() || !queries.is_empty()).then_some(Task::Apply { entries, queries })
     }
 
-    /// Takes the result of the last work.
+    /// Reports the result of the work that `poll_work` last returned.
     ///
     /// # Panics
-    /// If it is not that.
+    /// If no work is outstanding.
     pub fn handle_worked(&mut self, now: Instant, worked: Worked<S>) {
         let backlog = self.backlog.as_mut().filter(|backlog| backlog.is_out);
         backlog.expect("each work has one result").is_out = false;
@@ -291,7 +295,7 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
-    /// The applier has panicked, or its store has failed outside of a work. The node stops.
+    /// Reports that the applier has panicked, or that its store has failed outside of `Applier::run`. The node stops.
     pub fn handle_applier_failed(&mut self, now: Instant, error: StoreError) {
         self.advance(now);
         self.stop(error.into());
@@ -367,11 +371,14 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
-    /// About how long a new command would wait for the state machine, at its present pace; at least as long as the present work has
-    /// taken. It is zero until the state machine has had no rest for an eighth of `proposal_timeout`, so that a short stall refuses nothing.
+    /// Estimates how long a new command would wait for the state machine, at its current speed.
     ///
-    /// Above half of `proposal_timeout`, commands are refused with [`Limit::Proposals`](crate::Limit::Proposals); while a query waits for the state machine, also
-    /// above two thirds of `read_timeout`.
+    /// The estimate is at least the time that the current work has taken so far. It is zero until the state machine has
+    /// been continuously busy for an eighth of `proposal_timeout`, so that a short stall causes no refusals.
+    ///
+    /// Commands are refused with [`Limit::Proposals`](crate::Limit::Proposals) while the estimate is above half of
+    /// `proposal_timeout`. While a query is waiting for the state machine, they are also refused above two thirds of
+    /// `read_timeout`.
     #[must_use]
     pub fn apply_wait(&self) -> Span {
         self.wait_after(Span(self.wait_max().0 / 4))

@@ -148,7 +148,7 @@ impl Digests {
 }
 
 impl<S: StateMachine> Replica<S> {
-    /// The digest that this replica took after the entry at `index`, if it took one lately. See
+    /// The state digest that this replica computed after the entry at `index`, if it computed one there recently. See
     /// [`ReplicaConfig::digest_every`](super::ReplicaConfig::digest_every).
     #[must_use]
     pub fn digest_at(&self, index: Index) -> Option<StateDigest> {

@@ -71,18 +71,20 @@ const MARK: u8 = 0xFF;
 /// const COMMANDS: Format<Put> = Format::VERSIONED;
 /// ```
 pub trait Versioned: Serialize + DeserializeOwned {
-    /// The type of the release before.
+    /// The type that the previous release stored.
     type Previous;
-    /// Its format: [`Format::FIRST`], or [`Format::VERSIONED`] if it has replaced a type too.
+    /// The format of the previous type: [`Format::FIRST`], or [`Format::VERSIONED`] if that type has a predecessor too.
     const PREVIOUS: Format<Self::Previous>;
-    /// What a stored value of the previous type means now.
+    /// Converts a stored value of the previous type to this type.
     fn upgrade(previous: Self::Previous) -> Self;
-    /// The nearest value of the previous type, if there is one.
+    /// Converts this value to the closest value of the previous type, if there is one.
     ///
-    /// It is stored in place of this value only if [`upgrade`](Versioned::upgrade) gives this value back, so nothing is lost. Members
-    /// that still run the release before can read it, and that allows a rolling upgrade.
+    /// The result is stored instead of this value only if [`upgrade`](Versioned::upgrade) turns it back into this
+    /// value, so nothing is lost. Members that still run the previous release can read the result, which allows a
+    /// rolling upgrade.
     ///
-    /// Return `None` rather than invent a field that this type has dropped: the release before would take it for true.
+    /// If this type has dropped a field, return `None` rather than invent a value for it, because the previous release
+    /// would treat the invented value as real.
     fn downgrade(&self) -> Option<Self::Previous>;
 }
 
@@ -95,7 +97,7 @@ pub struct Format<T> {
 }
 
 impl<T: Serialize + DeserializeOwned> Format<T> {
-    /// The value in postcard. This is the default.
+    /// The plain postcard encoding of the value. This is the default.
     pub const FIRST: Format<T> = Format {
         version: 1,
         encode: |value, room| {
@@ -105,7 +107,7 @@ impl<T: Serialize + DeserializeOwned> Format<T> {
         decode: |bytes| decode_all(bytes).map_err(Unreadable::Bytes),
     };
 
-    /// Writes a state: the body of a [`StateMachine::write`](super::StateMachine::write).
+    /// Writes a state. Use it to implement [`StateMachine::write`](super::StateMachine::write).
     ///
     /// With [`Format::VERSIONED`], up to three encodings of the value and one copy of it are in memory meanwhile.
     ///
@@ -118,7 +120,8 @@ impl<T: Serialize + DeserializeOwned> Format<T> {
         out.write(&self.encode(value).expect("a state machine's image can be serialized"));
     }
 
-    /// Reads a state of this version or an earlier one: the body of a [`StateMachine::restore`](super::StateMachine::restore).
+    /// Reads a state of this version or an earlier version. Use it to implement
+    /// [`StateMachine::restore`](super::StateMachine::restore).
     ///
     /// # Errors
     /// The source fails, or its bytes are not exactly one such value.

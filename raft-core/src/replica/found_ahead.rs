@@ -11,17 +11,20 @@ use crate::snapshot::SourceError;
 use crate::types::Index;
 use crate::write::Restored;
 
-/// As [`found_anew`](crate::journal::found_anew), for state machines that show indexes to their clients, as versions or fencing
-/// tokens. The whole log is applied to `state`, which is the empty state, and replaced by a snapshot that ends at `ahead`. Choose an
+/// Performs a forced bootstrap like [`found_anew`](crate::journal::found_anew), but without reusing log indexes.
+///
+/// This is for state machines that expose indexes to their clients, as versions or fencing tokens. Pass the empty state
+/// as `state`. The entire log is applied to it, and is then replaced by a snapshot that ends at `ahead`. Choose an
 /// index that the lost members can't have reached.
 ///
-/// The operations of the recovery are performed, and `read` reads the directory. The returned operations hold the whole snapshot. A
-/// store is changed at once, before them.
+/// Perform the operations of the recovery before this call. `read` reads from the directory. The returned operations
+/// hold the entire snapshot in memory. A store is changed during this call, before those operations are performed.
 ///
-/// Prefer [`Bootstrap`](super::Bootstrap). It streams the snapshot, and takes a store that does not fit its log.
+/// Prefer [`Bootstrap`](super::Bootstrap), which streams the snapshot and accepts a store that does not match its log.
 ///
 /// # Errors
-/// As for `found_anew`; or the snapshot or the log can't be read; or `ahead` is not after the log, or is near 2^62 or above.
+/// The errors of `found_anew`. It is also an error if the snapshot or the log can't be read, or if `ahead` is not after
+/// the end of the log or is near or above 2^62.
 pub fn found_anew_ahead<S: StateMachine>(
     (journal, restored): (Journal, &Restored),
     random: u64,

@@ -30,10 +30,11 @@ impl<S: StateMachine> Replica<S> {
         self.raft.change_feature_level(now, level)
     }
 
-    /// Gives a change up while its new voters still catch up. See [`Raft::cancel_change`](crate::Raft::cancel_change).
+    /// Cancels a membership change whose new voters are still catching up. See
+    /// [`Raft::cancel_change`](crate::Raft::cancel_change).
     ///
     /// # Errors
-    /// It is too late, or this node does not lead.
+    /// The change can no longer be cancelled, or this node is not the leader.
     pub fn cancel_change(&mut self, now: Instant, id: ChangeId) -> Result<(), Refused> {
         self.advance(now);
         self.raft.cancel_change(now, id)
@@ -57,7 +58,7 @@ impl<S: StateMachine> Replica<S> {
         self.raft.step_down(now)
     }
 
-    /// The host knows that this leader is gone. See [`Raft::handle_leader_gone`](crate::Raft::handle_leader_gone).
+    /// Reports that a leader is known to be gone. See [`Raft::handle_leader_gone`](crate::Raft::handle_leader_gone).
     pub fn handle_leader_gone(&mut self, now: Instant, leader: Member) {
         self.advance(now);
         self.raft.handle_leader_gone(now, leader);
@@ -76,7 +77,7 @@ impl<S: StateMachine> Replica<S> {
         self.raft.handle_voters_low(are_low);
     }
 
-    /// Wakes a quiet cluster. See [`Raft::wake`](crate::Raft::wake).
+    /// Wakes a quiescent cluster. See [`Raft::wake`](crate::Raft::wake).
     pub fn wake(&mut self, now: Instant) {
         self.advance(now);
         self.raft.wake(now);
@@ -85,7 +86,7 @@ impl<S: StateMachine> Replica<S> {
     /// Replaces the core's settings. See [`Raft::reconfigure`](crate::Raft::reconfigure).
     ///
     /// # Errors
-    /// The new settings can't work, and the old ones stay.
+    /// The new settings are invalid, and the old settings stay in effect.
     pub fn reconfigure(&mut self, now: Instant, config: Config) -> Result<(), ConfigError> {
         self.advance(now);
         self.raft.reconfigure(now, config.clone())?;

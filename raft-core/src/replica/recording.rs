@@ -1,16 +1,17 @@
-//! A flight recorder: all that a replica was told, so that it can be run again, bit for bit.
+//! A flight recorder, which records all inputs of a replica so that its run can be replayed exactly.
 //!
-//! A replica is deterministic: the same calls give the same actions. So a recording has two things: an *image* of the replica, from
-//! which it can go on, and then each call of its methods, with the time that it was given. A [`Recorder`] wraps the replica of a host
-//! and writes both. A [`Player`] makes the same calls again.
+//! A replica is deterministic: the same calls give the same actions. A recording therefore has two parts. The first is
+//! an *image* of the replica's in-memory state, and the second lists each later method call with the time that was
+//! passed to it. A [`Recorder`] wraps a host's replica and writes both parts. A [`Player`] repeats the calls.
 //!
 //! ```text
 //! host -> Recorder -> Part -> (a thread of the host) -> file -> Reader -> Player -> the same actions
 //! ```
 //!
-//! Whenever the host has polled all actions, the recording gets a digest of them, and now and then a [`Checkpoint`] with the visible
-//! state. A replay compares both. It can differ for three reasons: the program is another build, the state machine is not
-//! deterministic, or the machine that recorded can't be trusted.
+//! Each time that the host has polled all actions, a digest of those actions is recorded, and periodically a
+//! [`Checkpoint`] of the visible state is recorded too. A replay compares both. It can diverge for three reasons: the
+//! program is a different build, the state machine is not deterministic, or the machine that made the recording is
+//! faulty.
 //!
 //! # The file
 //! ```text
@@ -54,20 +55,21 @@ pub use recorder::{Recorder, Tape};
 /// The beginning of every recording.
 pub const MAGIC: &[u8; 8] = b"RAFTtape";
 
-/// What a recording is of.
+/// The header of a recording, which identifies the program and the member that made it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
     /// The program, whose state machine a replay needs.
     pub program: String,
     /// Its version.
     pub version: String,
-    /// A digest of its executable, or 0. Another build of one version may behave in another way.
+    /// A digest of the program's executable, or 0. Different builds of the same version may behave differently.
     pub build: u64,
     /// The member.
     pub member: Member,
     /// Its boot.
     pub boot: Boot,
-    /// Numbers the recordings of a boot, from 1 on. Each begins where the one before it ends.
+    /// The sequence number of the recording within its boot, starting at 1. Each recording begins where the previous
+    /// one ends.
     pub number: u64,
     /// The time of day when the node's clock was at zero, in microseconds since 1970.
     pub clock_began_us: u64,

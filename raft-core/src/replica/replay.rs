@@ -17,7 +17,7 @@ use crate::write::Restored;
 /// So many bytes of the log are read at once.
 const LOAD_BYTES: u64 = 16 << 20;
 
-/// What a data directory holds.
+/// The result of replaying a data directory.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Replayed<S> {
@@ -25,7 +25,7 @@ pub struct Replayed<S> {
     pub state: S,
     /// The last entry that its snapshot covers, if it has one.
     pub snapshot: Option<LogId>,
-    /// How many stored responses of sessions the snapshot has.
+    /// The number of responses that the sessions in the snapshot have stored.
     pub responses: u64,
     /// How many commands were applied after the snapshot.
     pub commands: u64,
@@ -50,12 +50,15 @@ impl fmt::Debug for ReplayError {
 
 impl core::error::Error for ReplayError {}
 
-/// For a test that a state machine still reads what an earlier release has stored. Restores the snapshot of a data directory, reads its
-/// stored responses, and applies the whole log. `state` is the empty state, and `config` has the limits of the sessions.
+/// Replays a data directory, to test that a state machine can still read what an earlier release stored.
 ///
-/// Compare the state with what that release answered: a type may read old bytes without an error, and give them another meaning.
+/// This restores the directory's snapshot, decodes its stored responses, and applies the entire log. Pass the empty
+/// state as `state`. `config` provides the session limits.
 ///
-/// The directory is copied to memory, and not changed.
+/// Compare the resulting state with the answers of the earlier release, because a changed type may decode old bytes
+/// without an error and still give them a different meaning.
+///
+/// The directory is copied into memory, and is not changed.
 ///
 /// # Errors
 /// The directory is damaged, or the state machine can't read a part of it.

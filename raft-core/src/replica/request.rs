@@ -58,7 +58,7 @@ pub enum Outcome<R, A> {
     Closed,
     /// The answer to a query, and how it was confirmed.
     Answer(A, ReadBasis),
-    /// The command will never be applied by this request.
+    /// This request did not apply the command, and never will.
     Lost,
     /// The command may or may not be applied, now or later.
     Unknown,
@@ -69,7 +69,7 @@ pub enum Outcome<R, A> {
     Expired,
 }
 
-/// The outcome of a request to a state machine.
+/// The [`Outcome`] type for the state machine `S`.
 pub type OutcomeOf<S> = Outcome<<S as StateMachine>::Response, <S as StateMachine>::Answer>;
 
 /// The bits of a session's id below its epoch. Ids stay below 2^53, which every reader of JSON takes.

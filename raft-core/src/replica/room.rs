@@ -10,16 +10,17 @@ use crate::journal::Journal;
 use crate::raft::Raft;
 use crate::types::{Instant, LogId};
 
-/// The room that a replica takes on its disk, and will take. All in bytes.
+/// The disk space that a replica uses now and will need next, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DiskUse {
-    /// The current snapshot. It stays on the disk until the next one is whole.
+    /// The size of the current snapshot, which stays on disk until the next snapshot is complete.
     pub snapshot: u64,
-    /// A snapshot that is taken now. Without [`StateMachine::snapshot_bytes`], all commands since the current one count as new data.
-    /// For a state on disk it is 0: no room is kept for the copy that a follower may need.
+    /// The estimated size of a snapshot taken now. Without [`StateMachine::snapshot_bytes`], all commands since the
+    /// current snapshot count as new data. For a state on disk this is 0, so no space is reserved for the full copy
+    /// that a follower may need.
     pub next_snapshot: u64,
-    /// What the log can grow by before it needs another file.
+    /// How much the log can grow before it needs a new segment file.
     pub segment_room: u64,
 }
 
@@ -29,7 +30,7 @@ impl<S: StateMachine> Replica<S> {
         self.applier.as_ref().map_or(self.glance.snapshot_bytes, Applier::snapshot_bytes)
     }
 
-    /// The room that this replica takes on its disk, and will take.
+    /// The disk space that this replica uses now and will need next.
     #[must_use]
     pub fn disk_use(&self) -> DiskUse {
         let snapshot = self.journal.snapshot().map_or(0, |snapshot| snapshot.length);
@@ -43,8 +44,9 @@ impl<S: StateMachine> Replica<S> {
         DiskUse { snapshot, next_snapshot, segment_room: self.journal.segment_room() }
     }
 
-    /// The disk had no room for a [`SnapshotJob`](super::SnapshotJob), and the host has removed its file. The node goes on with its
-    /// log, and takes no snapshot before the host calls [`take_snapshot`](Replica::take_snapshot).
+    /// Reports that the disk had no space for a [`SnapshotJob`](super::SnapshotJob), and that the host has removed the
+    /// job's file. The node keeps running without compacting its log, and takes no snapshot until the host calls
+    /// [`take_snapshot`](Replica::take_snapshot).
     pub fn handle_snapshot_put_off(&mut self) {
         self.put_off = self.put_off.max(self.snapshotting.take().or(Some(Form::Any)));
         self.journal.give_up_snapshot();

@@ -4,10 +4,10 @@ use super::{Replica, StateMachine};
 use crate::journal::{Cursor, DamagedFile, LogFile, ScrubJob, Scrubbed};
 use crate::types::{Instant, Span};
 
-/// Reads the snapshot and the log of a replica again and again, at a bounded rate.
+/// Detects disk damage early, by repeatedly reading a replica's snapshot and log at a limited rate.
 ///
-/// Without it, damage shows only at the next start. After a power cut that is the same moment for all members, and two damaged ones of
-/// three can't elect a leader.
+/// Without a scrubber, damage is noticed only at the next start. After a power cut, all members start at the same time,
+/// and a cluster of three can't elect a leader if two members then find damage.
 ///
 /// # Example
 /// ```
@@ -42,7 +42,8 @@ impl Scrubber {
     /// The default time between two rounds: ten minutes.
     pub const PAUSE: Span = Span(600_000_000);
 
-    /// A scrubber with the default pace. It begins with a pause, since a start has just read everything.
+    /// Creates a scrubber with the default rate and pause. It begins with a pause, because recovery has just read
+    /// everything.
     #[must_use]
     pub fn new(now: Instant) -> Scrubber {
         let (bytes_per_second, pause) = (Scrubber::BYTES_PER_SECOND, Scrubber::PAUSE);
@@ -55,7 +56,7 @@ impl Scrubber {
         self.wait = self.wait.map(|_| (now, Span(0)));
     }
 
-    /// When to [poll](Scrubber::poll) next. None while a job is under way.
+    /// When to [poll](Scrubber::poll) next. Returns `None` while a job is in progress, or if the rate is 0.
     #[must_use]
     pub fn next_tick(&self) -> Option<Instant> {
         self.wait.filter(|_| self.bytes_per_second > 0).map(|(from, wait)| from.plus(wait))
@@ -75,8 +76,8 @@ impl Scrubber {
         job
     }
 
-    /// Takes the result of the last job. Returns the damage that it has found, unless the replica has replaced the file meanwhile.
-    /// A read that has failed counts as damage.
+    /// Reports the result of the last job. Returns the damage that the job found, unless the replica has since replaced
+    /// the file. A failed read counts as damage.
     #[must_use]
     pub fn finish<S: StateMachine>(
         &mut self,
@@ -97,11 +98,13 @@ impl Scrubber {
 }
 
 impl<S: StateMachine> Replica<S> {
-    /// Replaces a damaged file by a snapshot of this node's state, as soon as that has all entries which the file may hold. The node goes
-    /// on meanwhile, and needs no other member. A follower that lacks those entries then gets the snapshot.
+    /// Replaces a damaged file with a snapshot of this node's state, as soon as the state contains all entries that the
+    /// file may hold. The node keeps running meanwhile, and needs no other member. A follower that lacks those entries
+    /// receives the snapshot instead.
     ///
-    /// The repair writes a snapshot, and may begin a segment. Leave it to a later round if the disk has no room for a segment, or if the
-    /// read has failed for a reason that says nothing of the file, such as a lack of file descriptors.
+    /// The repair writes a snapshot, and may create a log segment. Postpone it to a later scrub round if the disk has
+    /// no space for a segment, or if the read failed for a reason unrelated to the file, such as a lack of file
+    /// descriptors.
     pub fn repair(&mut self, damaged: &DamagedFile) {
         self.repair_file(damaged.file);
     }

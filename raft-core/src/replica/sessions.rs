@@ -16,7 +16,8 @@ use super::{SessionId, SessionRequest};
 use crate::invariant::{Checked, check};
 use crate::types::{FeatureLevel, Index};
 
-/// Each stored response counts this many bytes more than its length, so that a million empty ones are not free.
+/// The overhead that is added to the length of each stored response, so that empty responses count towards the limit
+/// too.
 pub const RESPONSE_OVERHEAD_BYTES: u64 = 32;
 
 /// The decision about a session's command.
@@ -58,7 +59,8 @@ struct Session {
 }
 
 impl Sessions {
-    /// An empty table. The limits count for entries that carry none, and must then be the same on all members.
+    /// Creates an empty table. The limits apply to entries that do not carry limits of their own, and must then be the
+    /// same on all members.
     #[must_use]
     pub fn new(sessions_max: usize, bytes_max: u64) -> Sessions {
         Sessions {
@@ -94,7 +96,8 @@ impl Sessions {
         id
     }
 
-    /// Decides about the command of the entry at `index`. Every use keeps a session from expiring, even a refused one.
+    /// Decides whether the command of the entry at `index` must be applied. Every claim counts as a use of the session
+    /// and so postpones its expiry, even if the command is refused.
     ///
     /// # Panics
     /// If `index` is not above the index of every earlier use.

@@ -51,9 +51,14 @@ pub(super) struct DueSnapshot {
 }
 
 impl<S: StateMachine> Replica<S> {
-    /// Requests a snapshot, even if the policy does not require one yet. The replica takes it as soon as there is something
-    /// new to cover, no snapshot is being written or restored, no follower is receiving the current one, and a slow disk
-    /// has not kept two earlier ones from being recorded or removed.
+    /// Requests a snapshot, even if none is due yet.
+    ///
+    /// The replica takes the snapshot as soon as all of these conditions hold:
+    /// - There are applied entries that the current snapshot does not cover.
+    /// - No snapshot is being written or restored.
+    /// - No follower is receiving the current snapshot.
+    /// - The disk is keeping up: fewer than two earlier snapshots are waiting to be recorded in the log, and no removal
+    ///   of a snapshot file is waiting for an earlier job.
     pub fn take_snapshot(&mut self) {
         self.snapshot_wanted = true;
         self.put_off = None;
@@ -61,15 +66,16 @@ impl<S: StateMachine> Replica<S> {
         self.refused.iter_mut().for_each(|refused| refused.again_at = 0);
     }
 
-    /// The state of this node's state machine is damaged, and its disk is whole: requests a snapshot of the leader, which replaces the
-    /// state. See [`Raft::request_snapshot`](crate::Raft::request_snapshot).
+    /// Requests a snapshot from the leader, to replace a damaged state machine whose log on disk is intact. See
+    /// [`Raft::request_snapshot`](crate::Raft::request_snapshot).
     ///
-    /// A restart forgets the request, and trusts a store again: remove a damaged one before.
+    /// Until the snapshot has replaced the state, the node applies no entries and answers no queries. Every client
+    /// request still ends, at the latest at its timeout.
     ///
-    /// Until then, the node applies nothing and answers no query. Each request still ends: at the latest when its time is over.
+    /// A restart forgets the request and trusts an on-disk store again, so remove a damaged store before restarting.
     ///
     /// # Errors
-    /// No other node can send one, or this node has stopped. The state stays in use.
+    /// No other node can send a snapshot, or this node has stopped. The current state stays in use.
     pub fn request_snapshot(&mut self, now: Instant) -> Result<(), Refused> {
         self.advance(now);
         self.raft.request_snapshot(now)?;
@@ -85,7 +91,7 @@ impl<S: StateMachine> Replica<S> {
         self.is_damaged
     }
 
-    /// What an operator should change, by what this node has met lately. Ask now and then.
+    /// Returns what an operator should change, based on what this node has observed recently. Call it periodically.
     #[must_use]
     pub fn advice(&self) -> Option<Advice> {
         // A start with damage keeps any whole snapshot, also one that was refused. No follower takes that.
@@ -209,7 +215,7 @@ impl<S: StateMachine> Replica<S> {
         })
     }
 
-    /// The snapshot is complete and synced, its directory too.
+    /// Reports that a snapshot has been written completely, and that its file and its directory are synced.
     pub fn handle_snapshot_written(&mut self, now: Instant, written: &WrittenSnapshot) {
         self.snapshotting = None;
         if self.stopped.is_some() {
@@ -239,8 +245,9 @@ impl<S: StateMachine> Replica<S> {
         self.notice_term();
     }
 
-    /// The snapshot could not be written, and the disk is not the cause: the state machine's `write` gives different bytes
-    /// for the same image. The node stops, because no member could check such a snapshot.
+    /// Reports that a snapshot could not be written for a reason other than the disk, such as a state machine whose
+    /// `write` gives different bytes for the same image. The node stops, because no member could verify such a
+    /// snapshot.
     pub fn handle_snapshot_failed(&mut self, now: Instant, what: &str) {
         self.advance(now);
         self.snapshotting = None;
@@ -260,7 +267,8 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
-    /// Takes the state that a [`RestoreJob`] read, or its error. After an error the node stops, and a restart finds the damage.
+    /// Reports the state that a [`RestoreJob`] read, or its error. After an error the node stops, and a restart finds
+    /// the damage.
     pub fn handle_restored(
         &mut self,
         now: Instant,
@@ -326,7 +334,8 @@ impl<S: StateMachine> Replica<S> {
         Ok(())
     }
 
-    /// Takes the result of a [`LoadJob`]. Damage stops the node; a restart repairs it with the help of its peers.
+    /// Reports the result of a [`LoadJob`]. If the data is damaged, the node stops, and its peers repair it after a
+    /// restart.
     pub fn handle_loaded(&mut self, now: Instant, outcome: LoadOutcome) {
         if self.stopped.is_some() {
             return;

@@ -17,19 +17,20 @@ use crate::types::{Epoch, FeatureLevel, LogId, Member};
 /// the snapshot. Replace both members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StopReason {
-    /// The host reported a failed disk. Only a recovery shows which of the last writes are on the disk.
+    /// The host reported a disk failure. It is unknown which of the last writes reached the disk until the node
+    /// restarts and recovers.
     DiskFailed,
     /// Data that was read back from the disk differs from the written data, or can't be read. After a restart, the node
     /// recovers as a damaged node, which its peers repair.
     Damaged,
-    /// The data directory was rolled back to an older state, or another process runs on a copy of it. The directory is marked. After a
-    /// restart, the other members repair it.
+    /// The data directory was rolled back to an older state, or another process runs on a copy of it. The node has
+    /// durably marked itself as abstaining. After a restart, the other members repair it.
     SetBack {
         /// A member that has seen a term, vote or log position from this node that the directory does not contain.
         witness: Member,
     },
-    /// Most voters were lost, and the cluster was founded anew without this node: see
-    /// [`found_anew`](crate::journal::found_anew). The directory is marked.
+    /// A forced bootstrap has started a new epoch without this node, as is done after most voters are lost. See
+    /// [`found_anew`](crate::journal::found_anew). The node has durably marked itself as abstaining.
     EpochOver {
         /// The new epoch.
         epoch: Epoch,
@@ -47,7 +48,8 @@ pub enum StopReason {
         /// The entry of the leader.
         theirs: LogId,
     },
-    /// A snapshot can't be written or read, or a state on disk can't be used. The disk is at fault, or the state machine.
+    /// A snapshot can't be written or read, or a state on disk can't be used. Either the disk or the state machine is
+    /// at fault.
     Snapshot {
         /// What is wrong.
         what: String,
@@ -66,8 +68,8 @@ pub enum StopReason {
         /// What is wrong with it.
         what: String,
     },
-    /// A majority of the voters has another state after the same entries. Either `apply` is not deterministic, or the members have
-    /// other versions or session limits, or this machine or its data directory can't be trusted.
+    /// A majority of the voters has a different state after the same entries. Either `apply` is not deterministic, or
+    /// the members have different versions or session limits, or this machine or its data directory can't be trusted.
     Differs {
         /// The digest here.
         ours: StateDigest,

@@ -1,20 +1,22 @@
-//! State machines whose state is on disk: [`DiskMachine`] is the contract, and [`OnDisk`] makes a [`StateMachine`] of one.
+//! State machines that keep their state on disk. Implement [`DiskMachine`], and wrap it in [`OnDisk`] to get a
+//! [`StateMachine`].
 //!
 //! ```text
 //!  log    base ─── checkpoint ─────────── durable in the store ─── applied ─── last
 //!                  the store was synced   a restart goes on here
 //! ```
 //!
-//! The log is cut behind a *checkpoint*: a snapshot without content, which is written after the store was synced. A whole snapshot
-//! is written only for a follower that needs one, and the next checkpoint replaces it.
+//! The log is compacted up to a *checkpoint*, which is a snapshot without content that is written after the store has
+//! been synced. A full snapshot is written only for a follower that needs one, and the next checkpoint replaces it.
 //!
-//! The sessions are in the store because a store may become durable at any batch, and a response cannot be computed again without the
-//! state before it.
+//! Client sessions are kept in the store too, because a store may become durable after any batch, and a response cannot
+//! be recomputed without the state that preceded it.
 //!
 //! # Full snapshots
 //!
-//! A full snapshot is a file on both sides. It is sent after it has been written, and installed after it has arrived, because its
-//! length and digest come first and any piece may be needed again.
+//! A full snapshot is a file at both the sender and the receiver. It is sent only after it has been written completely,
+//! and installed only after it has arrived completely, because its length and digest are sent first and any chunk may
+//! have to be sent again.
 //!
 //! During the transfer, the leader does not compact its log, but still syncs its store after each `snapshot_after_bytes`. It abandons
 //! the transfer if the log outgrows both the snapshot and `pinned_bytes_max`, or if the follower is silent, either for
@@ -175,17 +177,19 @@ pub trait DiskMachine {
     /// See [`StateMachine::RESPONSES`].
     const RESPONSES: Format<Self::Response> = Format::FIRST;
 
-    /// The first call after a start. Returns what the marks of all surviving batches add up to; for a new store, the default.
+    /// Opens the store. This is the first call after a start. Returns the combined marks of all batches that the store
+    /// still has, or `Stored::default()` for a new store.
     fn open(&mut self) -> Result<Stored, StoreError>;
-    /// Applies a committed command, as a part of the present batch. `index` grows from call to call.
+    /// Applies a committed command as part of the current batch. `index` grows from call to call.
     fn apply(&mut self, index: Index, command: Self::Command) -> Result<Self::Response, StoreError>;
-    /// Ends the batch, which may have no command, and stores the mark with it. It need not be durable yet.
+    /// Ends the current batch, and stores the mark atomically with it. The batch may contain no commands, and need not
+    /// be durable yet.
     fn commit(&mut self, mark: &Mark) -> Result<(), StoreError>;
     /// Makes all batches durable.
     fn sync(&mut self) -> Result<(), StoreError>;
-    /// Answers a query from all batches, durable or not.
+    /// Answers a query from the state after all committed batches, whether or not they are durable.
     fn query(&self, query: Self::Query) -> Result<Self::Answer, StoreError>;
-    /// A view of the state, for a follower that needs a copy.
+    /// Returns an immutable view of the current state, for a follower that needs a full copy.
     fn freeze(&self) -> Result<Self::View, StoreError>;
     /// Writes the state in a view piece by piece, without the library's own records (the notes of each [`Mark`]). It runs on
     /// another thread, in parallel with `apply`.
@@ -193,11 +197,13 @@ pub trait DiskMachine {
     /// It must write the same bytes each time, because a host may run it twice for one snapshot: raft-net does so unless
     /// [`state_bytes`](DiskMachine::state_bytes) is at most half of the free space above its reserve.
     fn write(view: &Self::View, out: &mut dyn Sink) -> Result<(), StoreError>;
-    /// Replaces the whole state by the bytes of [`write`](DiskMachine::write), and all notes by those of the mark: atomically and
-    /// durably. If `input` fails, return its error and keep the old state: the node may go on.
+    /// Atomically and durably replaces the entire state with the bytes that [`write`](DiskMachine::write) produced, and
+    /// all notes with the notes of `mark`.
+    ///
+    /// If reading `input` fails, return that error and keep the old state, because the node may keep running.
     fn install(&mut self, input: &mut dyn Source, mark: &Mark) -> Result<(), StoreError>;
 
-    /// See [`StateMachine::digest`]. Only a digest that is kept up to date is cheap enough.
+    /// See [`StateMachine::digest`]. Maintain the digest incrementally, because a scan of the store is too slow.
     fn digest(&self) -> Option<u64> {
         None
     }
@@ -216,7 +222,7 @@ pub trait DiskMachine {
     fn time(&self) -> Option<Time> {
         None
     }
-    /// See [`StateMachine::advance`]. It is a part of the present batch.
+    /// See [`StateMachine::advance`]. Its changes are part of the current batch.
     fn advance(&mut self, _now: Now) -> Result<(), StoreError> {
         Ok(())
     }
@@ -243,7 +249,8 @@ impl<E: core::error::Error> From<E> for StoreError {
     }
 }
 
-/// It does not implement `Error` itself, since then it could not be made of all errors.
+/// `StoreError` does not implement `Error` itself, because that would conflict with its conversion from every error
+/// type.
 impl From<StoreError> for alloc::boxed::Box<dyn core::error::Error + '_> {
     fn from(error: StoreError) -> Self {
         error.0.into()

@@ -201,11 +201,11 @@ impl Now {
     }
 }
 
-/// Takes the stamp from the bytes of an entry. The rest is a [`ReplicaCommand`](super::command::ReplicaCommand), or empty in an
-/// entry that only wakes the state machine.
+/// Splits the bytes of an entry into its time stamp, if it has one, and the rest. The rest is a
+/// [`ReplicaCommand`](super::command::ReplicaCommand), or is empty if the entry only wakes the state machine.
 ///
 /// # Errors
-/// The stamp is cut off.
+/// The stamp is truncated.
 #[inline]
 pub fn split_stamp(bytes: &[u8]) -> Result<(Option<Span>, &[u8]), postcard::Error> {
     match bytes {

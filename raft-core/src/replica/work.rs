@@ -14,7 +14,8 @@ use crate::message::StateDigest;
 use crate::snapshot::{Source, SourceError};
 use crate::types::{Index, LogId};
 
-/// Work for the state machine: entries and queries, a snapshot to freeze or to read, or a sync. Give it to [`Applier::run`].
+/// A unit of work for the state machine: applying entries and answering queries, freezing or restoring a snapshot, or
+/// syncing the store. Pass it to [`Applier::run`].
 #[derive(Clone)]
 #[must_use]
 pub struct Work<S: StateMachine> {
@@ -84,7 +85,7 @@ pub(super) enum Done<R, A, I> {
 }
 
 impl<S: StateMachine> Work<S> {
-    /// Whether it reads a snapshot. No other work reads the data directory.
+    /// Whether this work restores a snapshot. No other kind of work reads the data directory.
     #[must_use]
     pub fn is_restore(&self) -> bool {
         matches!(self.task, Task::Restore(_))
@@ -134,10 +135,12 @@ impl Slice<'_> {
 }
 
 impl<S: StateMachine> Applier<S> {
-    /// Does a work, on any thread. `read` returns bytes of a file in the data directory, as for a [`RestoreJob`].
+    /// Performs a unit of work, on any thread. `read` returns bytes of a file in the data directory, as for a
+    /// [`RestoreJob`].
     ///
-    /// Clients get their answers when a work ends. So `is_time_up` is asked between two commands or queries, and should say yes
-    /// after some milliseconds. The rest comes again in the next work.
+    /// Clients get their answers only when this call returns. It therefore calls `is_time_up` between commands and
+    /// between queries, and that function should return `true` after a few milliseconds. Whatever is left is handed out
+    /// again as the next unit of work.
     pub fn run(
         &mut self,
         work: Work<S>,

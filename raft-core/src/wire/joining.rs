@@ -29,16 +29,16 @@ use super::parity::Groups;
 use crate::invariant::{Checked, check};
 use crate::types::{Boot, Instant, Member, Span};
 
-/// Senders of half-joined messages at most; the sender that was silent for longest is discarded first. The limit is above the
-/// size of a cluster, so that a few strangers do not push out the members.
+/// The maximum number of senders with partly reassembled messages. Above it, the sender that has been silent longest is
+/// discarded first. The limit exceeds the size of a cluster, so that a few unknown senders do not evict the members.
 pub const JOINING_PEERS_MAX: usize = 64;
 
-/// Half-joined messages of one sender at most; the oldest is discarded first. By default, fewer appends than this are
-/// under way to one follower.
+/// The maximum number of partly reassembled messages per sender. Above it, the oldest message is discarded first. With
+/// the default settings, fewer appends than this are in flight to one follower.
 pub const JOINING_MESSAGES_MAX: usize = 128;
 
-/// The time for which a half-joined message is stored after a piece of it has arrived. While its sender repeats it, it stays: a long
-/// message may need more copies than a link carries in this time.
+/// How long a partly reassembled message is kept after its latest fragment arrived. A message is therefore kept while
+/// its sender retransmits it, because a long message may need more copies than the path can carry in this time.
 pub const JOINING_SPAN: Span = Span::from_millis(10_000);
 
 /// The time between two searches for messages that are too old.

@@ -66,22 +66,23 @@ const ASK_AFTER: Span = Span::from_millis(500);
 /// The wait for an acknowledgement doubles with each probe, this often at most.
 const DOUBLINGS_MAX: u32 = 6;
 
-/// What a link has measured, and what it holds.
+/// The metrics of the link to one peer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LinkFigures {
-    /// Whether the peer answers in packets. If not, it is out of reach or has no links. An idle link, such as one between two followers,
-    /// tells what it last knew; one that carries only heartbeats is up while the peer is heard.
+    /// Whether the peer replies over the link. If not, the peer is unreachable or does not support links. An idle link,
+    /// such as one between two followers, reports its last known state. A link that carries only heartbeats is up as
+    /// long as messages arrive from the peer.
     pub is_up: bool,
-    /// The usual round trip, without the peer's disk. Zero before the first answer.
+    /// The typical round-trip time, excluding the peer's disk latency. Zero before the first reply.
     pub round_trip: Span,
-    /// The congestion window: so many bytes of entries, snapshots and forwards may be on the path.
+    /// The congestion window: how many bytes of entries, snapshots and forwarded commands may be in flight.
     pub window_bytes: u64,
-    /// Bytes of such messages that wait here, or are not acknowledged yet.
+    /// The bytes of entries, snapshots and forwarded commands that are queued or not acknowledged yet.
     pub queue_bytes: u64,
-    /// Packets with messages that were sent.
+    /// The number of packets with messages that have been sent.
     pub packets_sent: u64,
-    /// Those of them that count as lost.
+    /// How many of the sent packets are considered lost.
     pub packets_lost: u64,
 }
 

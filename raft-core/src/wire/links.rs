@@ -36,7 +36,7 @@ use crate::message::{Envelope, Message, MessageClass};
 use crate::raft::{ROOM_BYTES_MAX, Raft};
 use crate::types::{Boot, FeatureLevel, Instant, Member, Span, Term};
 
-/// The most peers with a link. Further ones are served without one.
+/// The maximum number of peers with a link. Messages to further peers are sent without a link.
 pub const LINKS_MAX: usize = 256;
 
 /// The core may have so many congestion windows unacknowledged: a loss holds up all entries behind it until its repair.
@@ -49,10 +49,11 @@ const OFFER_DOUBLINGS_MAX: u32 = 12;
 /// After so many messages in a row without a link, their sender gets urgent messages in both ways. A single one comes with each offer.
 const DOUBT_MESSAGES: u32 = 2;
 
-/// Carries the messages of one node to its peers. It repairs what is lost, and sends as much as each path carries, with no setting.
+/// Carries one node's messages to its peers, with retransmission and congestion control that need no tuning.
 ///
-/// Votes, heartbeats and answers leave at once. Entries, snapshots and forwarded commands leave as a congestion window allows. A peer
-/// that has only a [`Decoder`] gets what an [`Encoder`] would send it. `docs/explanation/design.md` says how it works.
+/// Votes, heartbeats and replies are sent immediately. Entries, snapshots and forwarded commands are sent as the
+/// congestion window allows. A peer that has only a [`Decoder`] receives what an [`Encoder`] would send it.
+/// `docs/explanation/design.md` explains how links work.
 ///
 /// After each event, a host does this, in this order:
 ///
@@ -63,10 +64,11 @@ const DOUBT_MESSAGES: u32 = 2;
 /// | the replica's actions | [`send`](Links::send), if it is a message |
 /// | [`poll_transmit`](Links::poll_transmit) | the network, which may be a stream |
 ///
-/// [`next_tick`](Links::next_tick) is an event too. When the replica stops, drop its links: nothing may be sent then.
-/// `examples/replica.rs` is such a host.
+/// Run the same steps when [`next_tick`](Links::next_tick) is due. When the replica stops, drop its links, because a
+/// stopped replica must send nothing. `examples/replica.rs` is such a host.
 ///
-/// Each link holds at most 32 MiB and four times `message_bytes_max` to send, and as much to receive. An idle one holds about a kilobyte.
+/// Each link buffers at most 32 MiB plus four times `message_bytes_max` for sending, and the same amount for receiving.
+/// An idle link takes about a kilobyte.
 ///
 /// # Limits
 ///
@@ -151,14 +153,19 @@ impl Links {
         }
     }
 
-    /// Tells the cluster's feature level. Below [`FeatureLevel::LINKS`] no link is offered, and those that are up stay. Without this call,
-    /// a peer of an earlier release works too, but it counts each offer as [malformed](WireError::Malformed).
+    /// Reports the cluster's feature level. Below [`FeatureLevel::LINKS`], no new link is offered, but links that are
+    /// already up stay up.
+    ///
+    /// Without this call, a peer of an earlier release still works, but it counts each offer of a link as
+    /// [malformed](WireError::Malformed).
     pub fn handle_feature_level(&mut self, level: FeatureLevel) {
         self.is_offering = level >= FeatureLevel::LINKS;
     }
 
-    /// The paths lose so many percent of their datagrams by chance. A link needs to know that only above 15 %, which it would take for
-    /// congestion. Peers without a link get [parity](Encoder::expect_loss).
+    /// Declares that the network randomly loses `percent` of the datagrams.
+    ///
+    /// A link needs this only for losses above 15 %, which it would otherwise mistake for congestion. Peers without a
+    /// link get [parity](Encoder::expect_loss) datagrams.
     ///
     /// # Errors
     /// The loss is above [`LOSS_PERCENT_MAX`](super::LOSS_PERCENT_MAX). Nothing is changed.
@@ -168,8 +175,10 @@ impl Links {
         Ok(())
     }
 
-    /// Takes a message of the core. One that its link has no room for is lost, like any other may be; so is a long one while its link
-    /// is given up.
+    /// Queues a message from the core for sending.
+    ///
+    /// The message is dropped if its link's buffer is full, which is safe because any message may be lost. A message
+    /// that needs several datagrams is also dropped while the link is down because the peer has gone silent.
     ///
     /// # Errors
     /// [`WireError::TooLarge`] for a message above `message_bytes_max`. Then nothing is sent.
@@ -230,7 +239,7 @@ impl Links {
         }
     }
 
-    /// Takes a datagram. The transport has found who has sent it.
+    /// Handles a datagram. `from` is the sender, as identified by the transport.
     ///
     /// # Errors
     /// The datagram, or a message that it completes, is invalid and already discarded. Count the error and go on.
@@ -286,7 +295,8 @@ impl Links {
         self.stale_packets
     }
 
-    /// News for the core: the bytes that the link to a peer has room for, or none if that peer has no link any more.
+    /// Returns the next update for the core: a peer and the number of bytes that its link can accept, or `None` in
+    /// place of that number if the peer no longer has a link.
     #[must_use]
     pub fn poll_room(&mut self) -> Option<(Member, Option<u64>)> {
         let peer = self.peers.iter_mut().find(|peer| peer.room() != peer.room)?;
@@ -294,7 +304,8 @@ impl Links {
         Some((peer.member, peer.room))
     }
 
-    /// The next message that has arrived. It may name another sender than the transport did: drop it then.
+    /// Returns the next message that has arrived. Drop the message if its envelope names a different sender than the
+    /// transport identified.
     #[must_use]
     pub fn poll_message(&mut self) -> Option<Envelope> {
         self.arrived.pop_front()
@@ -330,13 +341,13 @@ impl Links {
         Some(self.reading.plus(self.peers.iter().filter_map(due).min()?.since(self.now)))
     }
 
-    /// Drops all that is kept for the members that are no peers any more. Poll afterwards.
+    /// Drops all state for members for which `is_peer` returns `false`. Poll afterwards.
     pub fn retain_peers(&mut self, is_peer: &dyn Fn(Member) -> bool) {
         self.peers.iter_mut().filter(|peer| !is_peer(peer.member)).for_each(|peer| peer.link.give_up());
         self.peers.retain(|peer| is_peer(peer.member) || peer.room.is_some());
     }
 
-    /// Each peer that a message was sent to, or that has sent a packet.
+    /// The link metrics for each peer that has been sent a message, or has sent a packet.
     pub fn figures(&self) -> impl Iterator<Item = (Member, LinkFigures)> {
         self.peers.iter().map(|peer| (peer.member, peer.link.figures()))
     }

@@ -40,7 +40,7 @@ impl WrittenSnapshot {
 /// Why a snapshot was not written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SnapshotWriteError<E> {
-    /// The disk refused.
+    /// A disk operation failed.
     Disk(E),
     /// The content can't be a snapshot, for this reason.
     Content(String),
@@ -65,8 +65,8 @@ impl SnapshotPlan {
     /// Writes and syncs the file. Calls `content` twice: first to measure, then to write.
     ///
     /// # Errors
-    /// An error of `perform`; or the second call of `content` writes other bytes than the first, or the configuration is too
-    /// large for its block.
+    /// `perform` failed, the second call of `content` wrote different bytes than the first, or the configuration is too
+    /// large for the snapshot's metadata block.
     pub fn write<E>(
         &self,
         last: LogId,

@@ -25,7 +25,7 @@ impl<S: StateMachine> Recorder<S> {
     /// See [`Replica::handle_message`](crate::replica::Replica::handle_message).
     ///
     /// # Errors
-    /// As there.
+    /// The same as for the replica's method.
     pub fn handle_message(&mut self, now: Instant, envelope: Envelope) -> Result<(), Violation> {
         self.note(now, || Event::Message(Cow::Borrowed(&envelope)));
         self.replica.handle_message(now, envelope)
@@ -133,7 +133,7 @@ impl<S: StateMachine> Recorder<S> {
     /// See [`Replica::change_membership`](crate::replica::Replica::change_membership).
     ///
     /// # Errors
-    /// As there.
+    /// The same as for the replica's method.
     pub fn change_membership(&mut self, now: Instant, target: Target) -> Result<ChangeId, Refused> {
         self.note(now, || Event::ChangeMembership(Cow::Borrowed(&target)));
         self.replica.change_membership(now, target)
@@ -142,7 +142,7 @@ impl<S: StateMachine> Recorder<S> {
     /// See [`Replica::cancel_change`](crate::replica::Replica::cancel_change).
     ///
     /// # Errors
-    /// As there.
+    /// The same as for the replica's method.
     pub fn cancel_change(&mut self, now: Instant, id: ChangeId) -> Result<(), Refused> {
         self.note(now, || Event::CancelChange(id));
         self.replica.cancel_change(now, id)
@@ -151,7 +151,7 @@ impl<S: StateMachine> Recorder<S> {
     /// See [`Replica::transfer_leadership`](crate::replica::Replica::transfer_leadership).
     ///
     /// # Errors
-    /// As there.
+    /// The same as for the replica's method.
     pub fn transfer_leadership(&mut self, now: Instant, to: Option<NodeId>) -> Result<(), Refused> {
         self.note(now, || Event::Transfer(to));
         self.replica.transfer_leadership(now, to)
@@ -160,7 +160,7 @@ impl<S: StateMachine> Recorder<S> {
     /// See [`Replica::step_down`](crate::replica::Replica::step_down).
     ///
     /// # Errors
-    /// As there.
+    /// The same as for the replica's method.
     pub fn step_down(&mut self, now: Instant) -> Result<(), Refused> {
         self.note(now, || Event::StepDown);
         self.replica.step_down(now)
@@ -169,7 +169,7 @@ impl<S: StateMachine> Recorder<S> {
     /// See [`Replica::change_feature_level`](crate::replica::Replica::change_feature_level).
     ///
     /// # Errors
-    /// As there.
+    /// The same as for the replica's method.
     pub fn change_feature_level(&mut self, now: Instant, level: FeatureLevel) -> Result<ChangeId, Refused> {
         self.note(now, || Event::ChangeFeatureLevel(level));
         self.replica.change_feature_level(now, level)
@@ -190,7 +190,7 @@ impl<S: StateMachine> Recorder<S> {
     /// See [`Replica::reconfigure`](crate::replica::Replica::reconfigure).
     ///
     /// # Errors
-    /// As there.
+    /// The same as for the replica's method.
     pub fn reconfigure(&mut self, now: Instant, config: Config) -> Result<(), ConfigError> {
         self.note(now, || Event::Reconfigure(Cow::Borrowed(&config)));
         self.replica.reconfigure(now, config)
@@ -214,7 +214,7 @@ impl<S: StateMachine> Recorder<S> {
     /// See [`Replica::request_snapshot`](crate::replica::Replica::request_snapshot).
     ///
     /// # Errors
-    /// As there.
+    /// The same as for the replica's method.
     pub fn request_snapshot(&mut self, now: Instant) -> Result<(), Refused> {
         self.note(now, || Event::RequestSnapshot);
         self.replica.request_snapshot(now)

@@ -16,8 +16,10 @@ use crate::replica::{Applier, SessionRequest, StateMachine, Ticket, Work, Worked
 use crate::types::Instant;
 
 impl<S: StateMachine> Recorder<S> {
-    /// As [`record`](Recorder::record), for a detached replica whose applier has no work. A state on disk is not recorded: each
-    /// recording would begin with a copy of it. Returns false then.
+    /// Begins a recording like [`record`](Recorder::record), for a detached replica whose applier is idle.
+    ///
+    /// Returns `false` for a state on disk. Such a state is not recorded, because each recording would begin with a
+    /// full copy of it.
     pub fn record_detached(&mut self, head: Head, tape: Tape<S::Image>, applier: &Applier<S>) -> bool {
         self.record_seen(head, tape, || applier.see(Look::State))
     }
@@ -66,7 +68,7 @@ impl<S: StateMachine> Recorder<S> {
     /// See [`Replica::handle_worked`](crate::replica::Replica::handle_worked).
     ///
     /// # Panics
-    /// As there.
+    /// If no work is outstanding.
     pub fn handle_worked(&mut self, now: Instant, mut worked: Worked<S>) {
         self.seen = worked.seen.take().map(Box::new);
         if core::mem::take(&mut self.is_looking) {
@@ -88,8 +90,8 @@ impl<S: StateMachine> Recorder<S> {
         self.seen.take_if(|_| self.replica.stopped.is_some());
     }
 
-    /// See [`Replica::handle_applier_failed`](crate::replica::Replica::handle_applier_failed). A replay does the work that was under
-    /// way, and so repeats a panic.
+    /// See [`Replica::handle_applier_failed`](crate::replica::Replica::handle_applier_failed). A replay performs the
+    /// work that was in progress, and so reproduces a panic.
     pub fn handle_applier_failed(&mut self, now: Instant, error: StoreError) {
         self.note(now, || Further::ApplierFailed.into());
         self.replica.handle_applier_failed(now, error);

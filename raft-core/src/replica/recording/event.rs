@@ -16,9 +16,10 @@ use crate::replica::{SessionId, SessionRequest};
 use crate::snapshot::SnapshotMeta;
 use crate::types::{ChangeId, FeatureLevel, Index, LogId, Member, NodeId, Term};
 
-/// What a replica was told. Each variant is a call of the method of [`Replica`](crate::replica::Replica) that its text names.
+/// A recorded input of a replica. Each variant stands for a call of the [`Replica`](crate::replica::Replica) method
+/// that its description names.
 ///
-/// Variants are append-only.
+/// New variants are added only at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event<'a> {
     /// `handle_message`
@@ -29,8 +30,8 @@ pub enum Event<'a> {
     BatchDone,
     /// `handle_receive_done`
     ReceiveDone,
-    /// `handle_no_room`, after so many operations. With `u64::MAX`: `handle_snapshot_put_off`. The numbers below that
-    /// stand for [further](Event::further) calls.
+    /// `handle_no_room`, with the number of operations that were performed. `u64::MAX` stands for
+    /// `handle_snapshot_put_off`, and the large numbers below it encode [further](Event::further) calls.
     NoRoom(u64),
     /// `handle_disk_failed`
     DiskFailed,
@@ -56,7 +57,8 @@ pub enum Event<'a> {
     SnapshotWritten(u64, Cow<'a, SnapshotMeta>),
     /// `handle_snapshot_failed`
     SnapshotFailed(Cow<'a, str>),
-    /// `handle_restored`, with the snapshot's last entry. The state comes before it; None means that there was an error.
+    /// `handle_restored`, with the snapshot's last entry and the error text if the restore failed. After a successful
+    /// restore, the state precedes this event in the recording.
     Restored(LogId, Option<Cow<'a, str>>),
     /// `handle_loaded`
     Loaded(Cow<'a, LoadRequest>, Cow<'a, Loaded>),
@@ -83,7 +85,7 @@ pub enum Event<'a> {
         /// The digest of all actions since the recording's beginning.
         digest: u32,
     },
-    /// No call: the state after the last poll.
+    /// Not a call, but the visible state after the last poll.
     Checkpoint(Checkpoint),
 }
 
@@ -91,9 +93,10 @@ pub enum Event<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Further {
-    /// `poll_work`, which gave a work.
+    /// `poll_work`, which returned a unit of work.
     Work,
-    /// `handle_worked`, with how often the host let the work go on. For a work that reads a snapshot, there is [`Event::Restored`].
+    /// `handle_worked`, with the number of times that `is_time_up` let the work continue. Work that restores a snapshot
+    /// is recorded as [`Event::Restored`] instead.
     Worked(u32),
     /// `handle_applier_failed`
     ApplierFailed,
@@ -101,9 +104,10 @@ pub enum Further {
     RepairSegment(u64),
     /// `repair`, of the snapshot with this number.
     RepairSnapshot(u64),
-    /// `handle_link`, with the room. The next event is no call: it is an [`Event::LeaderGone`] that only names the peer.
+    /// `handle_link`, with its `room` argument. The next event is not a call, but an [`Event::LeaderGone`] that only
+    /// names the peer.
     Link(Option<u64>),
-    /// No call: the command of the next event is not held behind a burst.
+    /// Not a call, but a flag: the command of the next event does not wait in the queue behind a burst of commands.
     AtOnce,
     /// The host has found a voter that reaches more voters. The next event names it, as after [`Further::Link`].
     Outreached,

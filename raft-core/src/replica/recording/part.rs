@@ -15,7 +15,7 @@ use crate::snapshot::Sink;
 /// The state is cut into frames of this size.
 const PIECE_BYTES: usize = 256 << 10;
 
-/// A part of a recording. It is cheap to make; [`Part::write`] does the work, on any thread.
+/// A part of a recording. Creating a part is cheap, because [`Part::write`] encodes it later, on any thread.
 pub struct Part<I>(pub(super) Content<I>);
 
 pub(super) enum Content<I> {

@@ -18,7 +18,7 @@ use crate::snapshot::SourceError;
 use crate::types::{Index, Instant, LogId};
 use crate::write::Identity;
 
-/// A replica that goes on from a recorded image. [`Reader::player`](super::Reader::player) makes one.
+/// A replica that resumes from a recorded image. Create it with [`Reader::player`](super::Reader::player).
 pub struct Player<S: StateMachine> {
     replica: Replica<S>,
     outputs: Outputs,
@@ -38,7 +38,7 @@ pub struct OnDisk {
     pub hard_state: HardStateImage,
     /// The end of the log.
     pub last: LogId,
-    /// The batch under way makes this durable, and it is not done.
+    /// Whether a batch is still in progress, so that this state may not be durable yet.
     pub is_under_way: bool,
 }
 
@@ -53,10 +53,11 @@ impl<S: StateMachine<Query = ()>> Player<S> {
         Player { replica, outputs: Outputs::default(), about_peer: None, may_wait: true, work: None }
     }
 
-    /// Makes the call of an event. `restored` is the state that came with it. Polls and checkpoints are left to the caller.
+    /// Replays the call that an event stands for. `restored` is the state that was recorded with the event, if any. The
+    /// caller must handle poll and checkpoint events itself.
     ///
     /// # Errors
-    /// The violation that the recorded replica found, too.
+    /// The same violation that the recorded replica reported.
     pub fn tell(
         &mut self,
         now: Instant,
@@ -164,7 +165,7 @@ impl<S: StateMachine<Query = ()>> Player<S> {
         action
     }
 
-    /// The digest of all actions so far: [`Event::Polled`] has the same.
+    /// The digest of all actions so far, to compare with the digest in [`Event::Polled`].
     pub fn digest(&mut self) -> u32 {
         self.outputs.digest() as u32
     }
@@ -174,7 +175,8 @@ impl<S: StateMachine<Query = ()>> Player<S> {
         self.replica.checkpoint(self.replica.applier().see(Look::Digest).digests, self.outputs.digest())
     }
 
-    /// What the disk has, for an oracle that follows it from here on. Call it before the first event. None if that can't be told.
+    /// The state of the disk, for a checker that tracks it during the replay. Call this before the first event. Returns
+    /// `None` if the state can't be determined.
     #[must_use]
     pub fn on_disk(&self) -> Option<OnDisk> {
         let (hard_state, last, is_under_way) = self.replica.journal.on_disk()?;
@@ -188,9 +190,12 @@ impl<S: StateMachine<Query = ()>> Player<S> {
         self.replica.journal.identity()
     }
 
-    /// A digest of the whole state apart from sessions and state machine, whose digests are in the checkpoints. The next recording of the
-    /// same boot begins with the same: see [`Reader::image_digest`](super::Reader::image_digest). None if the recording ends where there
-    /// can be no image.
+    /// A digest of the replica's entire state, except for the sessions and the state machine, whose digests are in the
+    /// checkpoints.
+    ///
+    /// The next recording of the same boot begins with the same digest: see
+    /// [`Reader::image_digest`](super::Reader::image_digest). Returns `None` if the recording ends at a point where no
+    /// image can be taken.
     #[must_use]
     pub fn image_digest(&self) -> Option<u64> {
         Image::of(&self.replica).map(|image| image.digest())
@@ -202,7 +207,7 @@ impl<S: StateMachine<Query = ()>> Player<S> {
         &self.replica
     }
 
-    /// The state machine, for one that keeps notes of its own.
+    /// The state machine, for access to data that it collects during the replay.
     #[must_use]
     pub fn state_mut(&mut self) -> &mut S {
         self.replica.state_mut()

@@ -35,7 +35,7 @@ pub struct Reader<'a> {
     ending: Option<Ending>,
 }
 
-/// An event, with the state that comes before it if it is [`Event::Restored`].
+/// A recorded event, together with the restored state if the event is [`Event::Restored`].
 #[derive(Debug)]
 pub struct Told<S> {
     /// The time that the replica was given.
@@ -49,7 +49,7 @@ pub struct Told<S> {
 /// How a recording ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ending {
-    /// After a whole frame.
+    /// After a complete frame.
     Whole,
     /// Inside a frame: the process was killed.
     Cut,
@@ -60,19 +60,19 @@ pub enum Ending {
 /// Why a recording can't be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FormatError {
-    /// It has no byte.
+    /// The file is empty.
     Empty,
-    /// It is another kind of file.
+    /// The file is not a recording.
     Foreign,
-    /// It has another format.
+    /// The recording has this unsupported format version.
     Format(u32),
     /// It ends, or is damaged, before its first event.
     NoImage(Ending),
-    /// What it contains does not fit this program: another version wrote it.
+    /// This program can't decode the contents, because another version wrote them.
     Unreadable {
-        /// Who wrote it.
+        /// The header, which identifies the program that wrote the recording.
         head: Option<Head>,
-        /// What does not fit.
+        /// What can't be decoded.
         what: String,
     },
 }
@@ -112,7 +112,8 @@ impl fmt::Display for Ending {
 }
 
 impl<'a> Reader<'a> {
-    /// Reads the head. That is the same in all formats, so it names the build that can replay the rest.
+    /// Reads the header of a recording. The header is the same in all format versions, so it can always name the build
+    /// that can replay the rest.
     ///
     /// # Errors
     /// [`FormatError`].
@@ -146,7 +147,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// What the recording is of.
+    /// The header of the recording.
     #[must_use]
     pub fn head(&self) -> &Head {
         &self.head

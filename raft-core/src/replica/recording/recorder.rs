@@ -25,8 +25,10 @@ const CHECKPOINT_EVERY: Span = Span(1_000_000);
 /// Takes the parts of a recording, in order. It returns false to end the recording.
 pub type Tape<I> = Box<dyn FnMut(Part<I>) -> bool + Send>;
 
-/// A replica whose calls are recorded while there is a [`Tape`]. It has those methods of [`Replica`] that change it, under the same
-/// names, and gives out a shared reference for all others. So a host can't tell its replica anything that is not recorded.
+/// A wrapper that records the calls to a replica while it has a [`Tape`].
+///
+/// It repeats the mutating methods of [`Replica`] under the same names, and gives out only a shared reference for all
+/// other methods. A host therefore can't give its replica any input that is not recorded.
 pub struct Recorder<S: StateMachine> {
     pub(super) replica: Replica<S>,
     pub(super) recording: Option<Recording<S::Image>>,
@@ -71,14 +73,16 @@ impl<S: StateMachine> Deref for Recorder<S> {
 }
 
 impl<S: StateMachine> Recorder<S> {
-    /// A replica that is not recorded.
+    /// Wraps a replica, without starting a recording.
     #[must_use]
     pub fn new(replica: Replica<S>) -> Recorder<S> {
         Recorder { replica, recording: None, seen: None, is_looking: false }
     }
 
-    /// Begins a recording. Call it right after [`Replica::new`], or after a poll that found no action. `head.number` is set here. A
-    /// snapshot that had arrived in part before the start is given up. While one comes in, the recording begins only after it.
+    /// Begins a recording. Call this right after [`Replica::new`], or after a poll that returned no action.
+    ///
+    /// This method sets `head.number`. A snapshot that was partly received before the node started is discarded. While
+    /// a snapshot is being received, the recording begins only after that transfer.
     ///
     /// # Panics
     /// If the replica is detached: call [`record_detached`](Recorder::record_detached).
@@ -105,9 +109,11 @@ impl<S: StateMachine> Recorder<S> {
         self.begin_anew();
     }
 
-    /// Ends the present recording and begins the next one, whose first event follows the last one of this one. Call it after a poll that
-    /// found no action. Returns false if it must wait: while a snapshot comes in, there is no image. A detached replica waits for its applier,
-    /// too: call this again before each `poll_work`.
+    /// Ends the current recording and begins the next, with no gap between their events. Call this after a poll that
+    /// returned no action.
+    ///
+    /// Returns `false` if the switch must wait, because no image can be taken while a snapshot is being received. A
+    /// detached replica must also wait for its applier, so call this again before each `poll_work`.
     pub fn begin_anew(&mut self) -> bool {
         let Some(recording) = &mut self.recording else { return false };
         recording.look = Some(Look::State);

@@ -52,8 +52,8 @@ impl<I> SnapshotJob<I> {
     /// this file, so the operations may run in parallel with the batches.
     ///
     /// # Errors
-    /// `perform` failed: call `handle_disk_failed`, or `handle_snapshot_put_off` if there was only no room. Or the state machine failed, or wrote different bytes the second time: call
-    /// `handle_snapshot_failed`.
+    /// If `perform` failed, call `handle_disk_failed`, or `handle_snapshot_put_off` if the disk was merely full. If the
+    /// state machine failed, or wrote different bytes in its second pass, call `handle_snapshot_failed`.
     pub fn write<E>(
         &self,
         perform: &mut dyn FnMut(DiskOp) -> Result<(), E>,
@@ -61,8 +61,11 @@ impl<I> SnapshotJob<I> {
         self.write_within(0, perform)
     }
 
-    /// The same file, from one pass over a state on disk if its copy is known to fit in so many bytes. The file is then created
-    /// empty, and grows. If it outgrows them after all, it is created again at its length, as by [`write`](SnapshotJob::write).
+    /// Writes the same file as `write`, but in a single pass if the state is on disk and its copy is known to fit in
+    /// `room_bytes`.
+    ///
+    /// The file is then created empty, and grows. If it outgrows `room_bytes` after all, it is created again at its
+    /// full length, as [`write`](SnapshotJob::write) does.
     ///
     /// # Errors
     /// As for `write`.

@@ -30,8 +30,10 @@ pub(in crate::replica) struct Owner {
     pub(in crate::replica) member: Member,
 }
 
-/// What a store keeps atomically with a batch: the index of the batch's last entry, and changes of the replica's *notes*. Notes are
-/// keys and values that only the replica understands. They hold the sessions of clients.
+/// The metadata that a store must save atomically with each batch: the index of the batch's last entry, and changes to
+/// the replica's *notes*.
+///
+/// Notes are key-value pairs that are opaque to the store. The replica keeps its client sessions in them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mark {
     index: Index,
@@ -57,13 +59,14 @@ impl Mark {
         self.index
     }
 
-    /// Each note that changes: its key, and its value, or none if it is to be removed. A key has 1 to 17 bytes.
+    /// The notes that change, as keys with their new values. A value of `None` means that the note must be removed. A
+    /// key has 1 to 17 bytes.
     pub fn notes(&self) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> {
         self.changes.iter().map(|(key, value)| (key.as_slice(), value.as_deref()))
     }
 }
 
-/// What the marks in a store add up to: the index of the last one, and all notes.
+/// The combined result of all marks in a store: the index of the last mark, and all current notes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stored {
     index: Index,
@@ -71,7 +74,7 @@ pub struct Stored {
 }
 
 impl Stored {
-    /// From an index and the keys and values of all notes, in any order.
+    /// Creates a value from the index of the last mark and all notes, as key-value pairs in any order.
     pub fn new(index: Index, notes: impl IntoIterator<Item = (Vec<u8>, Vec<u8>)>) -> Stored {
         Stored { index, notes: inserted(notes) }
     }

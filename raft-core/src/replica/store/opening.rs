@@ -22,9 +22,9 @@ use crate::types::{ClusterId, Index, LogId, Member};
 pub enum Misfit {
     /// The store failed to open.
     Failed(StoreError),
-    /// The notes of the store can't be read, or do not belong to its index.
+    /// The replica's notes in the store can't be read, or do not match the store's index.
     Unreadable(String),
-    /// The state is that of another member or cluster.
+    /// The store belongs to another member or cluster.
     #[non_exhaustive]
     Foreign {
         /// Its cluster.
@@ -32,7 +32,8 @@ pub enum Misfit {
         /// Its member.
         member: Member,
     },
-    /// The state has an entry that the log lacks: the log was damaged, or set back. The node abstains until it is repaired.
+    /// The state contains an entry that the log lacks, because the log was damaged or rolled back. The node abstains
+    /// from elections until it is repaired.
     #[non_exhaustive]
     Ahead {
         /// The last entry of the state.
@@ -40,7 +41,8 @@ pub enum Misfit {
         /// The last entry of the log.
         log: LogId,
     },
-    /// The state lacks entries that the log has discarded: the store was lost or set back, or has not kept what it had synced.
+    /// The state lacks entries that the log has already discarded. The store was lost or rolled back, or has lost data
+    /// that it had synced.
     #[non_exhaustive]
     Behind {
         /// The last entry of the state.
@@ -82,7 +84,7 @@ impl fmt::Display for Misfit {
 impl core::error::Error for Misfit {}
 
 impl<S: StateMachine> Replica<S> {
-    /// Why the state on disk is being replaced, if it did not fit the log at the start. Tell the operator.
+    /// Why the state on disk is being replaced, if it did not match the log at startup. Report this to the operator.
     #[must_use]
     pub fn misfit(&self) -> Option<&Misfit> {
         self.misfit.as_ref()
