@@ -33,9 +33,9 @@ pub struct Config {
     pub heartbeat_interval: Span,
     /// How long a leader waits for an acknowledgement before it retransmits, until it has measured the round trip.
     ///
-    /// After that, the leader waits twice the usual round trip: at least `retransmit_min`, and longer than this setting
-    /// only if round trips are that long. A follower with a link gets no retransmission, and is only asked which
-    /// entries it has.
+    /// After that, the leader waits twice the usual round trip, but at least `retransmit_min`. This setting then caps
+    /// the wait, except that the leader always waits longer than one round trip. A follower with a link gets no
+    /// retransmission, and is only asked which entries it has.
     pub retransmit_after: Span,
     /// The shortest wait before a retransmission, however short the measured round trip is.
     pub retransmit_min: Span,
@@ -48,8 +48,9 @@ pub struct Config {
     /// If a running voter has not yet answered, the node also waits up to two election timeouts before it accepts the
     /// leadership, because that voter may be the only one that knows of a rollback.
     ///
-    /// 0 turns the check off. In a cluster that has ever used the check, 0 means a third of the election timeout
-    /// instead. To go back to a backup, restore it as a new cluster: see `docs/how-to/operations.md`.
+    /// 0 turns the check off only in a cluster that has had 0 from its creation. Once a cluster has used the check, 0
+    /// means a third of the election timeout. To go back to a backup, restore it as a new cluster: see
+    /// `docs/how-to/operations.md`.
     pub recall_timeout: Span,
     /// The most bytes of entries in one append message, except that a single entry always fits.
     pub append_bytes_max: u64,
@@ -61,7 +62,7 @@ pub struct Config {
     pub window_appends_max: usize,
     /// The bytes of uncommitted entries above which a leader refuses proposals.
     ///
-    /// Above this limit, a follower keeps uncommitted entries that are durable only on disk.
+    /// Above this limit, a follower evicts uncommitted entries from memory once they are on disk.
     pub uncommitted_bytes_max: u64,
     /// The size of the largest command that a node accepts, including the header that the replica adds.
     /// `NodeConfig::new` adds 1 KiB for that header.
@@ -96,8 +97,8 @@ pub struct Config {
     pub chunks_in_flight_max: usize,
     /// The number of entries kept in the log behind a snapshot, so that a slightly lagging follower needs no snapshot.
     ///
-    /// Entries more than 8 MiB before the end of the log are discarded anyway, unless `cache_bytes_max` is too small
-    /// for the node to know their size.
+    /// Entries more than 8 MiB before the end of the log are discarded anyway. The node can measure only entries that
+    /// are in memory, so this cap does not apply if `cache_bytes_max` is too small to hold them.
     ///
     /// Log segments with overwritten entries can outlast a snapshot, until the log is compacted further. Leave disk
     /// space for those entries and one more segment.

@@ -110,7 +110,7 @@ use crate::secure::{ClusterSecret, KeyError, PrivateKey};
 #[doc(hidden)]
 pub use crate::compat::directory::*;
 pub(crate) use anew::found_anew_with;
-/// Makes one survivor the only voter. This function is also exported under its older name, [`recover`].
+/// Plans the recovery of a cluster from one survivor. This function is also exported under its older name, [`recover`].
 pub use anew::recover as plan_forced_bootstrap;
 pub use anew::{ForcedBootstrapPlan, FoundAnew, Recover, found_anew, recover};
 pub use beginning::{found_with, restore};

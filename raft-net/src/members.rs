@@ -197,10 +197,11 @@ where
     ///
     /// The call waits up to `catch_up_timeout` for earlier changes, and as long again for the new member to catch up.
     ///
-    /// Dropping the future does not end a change that has begun. The abandoned change is cancelled only if another
-    /// membership call is waiting for it. That call first gives the new member ten seconds to catch up, counted from
-    /// the drop, unless the member does not answer or the call removes it. An interrupted call can leave the new member
-    /// as a learner: repeat the call, or use [`remove_member`](Node::remove_member).
+    /// Dropping the future does not end a change that has begun. The abandoned change continues until it blocks another
+    /// membership call. It is then cancelled, but normally not earlier than ten seconds after the drop, so that the new
+    /// member can still catch up. It is cancelled sooner if the new member does not answer, or if the other call
+    /// removes that member. An interrupted call can leave the new member as a learner: repeat the call, or use
+    /// [`remove_member`](Node::remove_member).
     ///
     /// A new leader does not know whether its predecessor completed the change, and makes it again. So do not remove a
     /// member while a call to add it is pending, or the other way round.

@@ -337,9 +337,10 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
     ///
     /// `name` is the name that the failure shows: one of the simulator's rules, or an invariant that you have already added.
     ///
-    /// A run continues past a violation of your own invariants and of the checks on your state machine. If it violates
-    /// a rule of the simulated cluster, such as one of Raft's safety properties, it does not fail, but ends there. The
-    /// other rules are checked up to that point, but [`Clients::check`] is skipped. The output counts these runs.
+    /// If you turn off one of your invariants or a check on your state machine, a run continues past its violation. If
+    /// you turn off a rule of the simulated cluster, such as one of Raft's safety properties, a run that violates that
+    /// rule passes, but ends at the violation. The other rules are checked up to that point, but [`Clients::check`] is
+    /// skipped. The output counts these runs.
     ///
     /// # Panics
     /// If no rule has that name.

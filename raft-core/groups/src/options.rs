@@ -75,8 +75,8 @@ pub struct Options {
     ///
     /// Any group accepts new commands while less than a quarter of this memory is in use. Beyond that, a group accepts
     /// them only within its own share, so that busy groups cannot starve the others. A share is a quarter of the memory
-    /// divided by the number of replicas. For example, with 256 MiB and 1,024 replicas, every group may use the first
-    /// 64 MiB, and each has another 64 KiB for itself.
+    /// divided by the number of replicas. For example, with 256 MiB and 1,024 replicas, all groups draw on one pool of
+    /// 64 MiB, and each group has a share of 64 KiB.
     ///
     /// A group is *stuck* if its entries stay in memory, for example because its state machine hangs. While stuck
     /// groups hold a quarter of the memory, a command that is longer than its group's share is refused. Once half of
@@ -97,9 +97,9 @@ pub struct Options {
     /// there are more such peers than this limit, a peer may have to wait for a running transfer to end. A transfer
     /// that stalls for 3 election timeouts loses its turn.
     ///
-    /// A snapshot that never ends must not block the others. So the node starts one snapshot beyond the limit when each
-    /// running snapshot has lasted 768 election timeouts. If a follower needs the waiting snapshot, the node starts it
-    /// after only 3 election timeouts. This wait doubles for each further snapshot.
+    /// A snapshot that never ends must not block the others. So once all running snapshots have lasted 768 election
+    /// timeouts, the node starts one snapshot beyond the limit. If a follower needs the waiting snapshot, the node
+    /// starts it after only 3 election timeouts. Both waits double for each further snapshot.
     ///
     /// The copy of a store stays on the leader's disk until it has been sent, so a node keeps at most twice this number
     /// of copies for voters, and as many for new members. It writes one more if no transfer has advanced for 3 election
@@ -109,9 +109,9 @@ pub struct Options {
     /// back by this limit.
     ///
     /// Groups wake when a node fails or returns. The same limit applies to groups that repeat an election, and in
-    /// raft-net-groups to concurrent calls of `found` and `enter`. A group with a client request does not wait. While a
-    /// connection is congested, the limit is lower, leaders send only two heartbeats per election timeout, and leader
-    /// balancing pauses, so that the overload ends.
+    /// raft-net-groups to concurrent calls of `found` and `enter`. Commands and reads wake their group regardless of
+    /// the limit. While a connection is congested, the limit is lower, leaders send only two heartbeats per election
+    /// timeout, and leader balancing pauses, so that the overload ends.
     pub wakes_max: usize,
     /// The maximum size of a datagram between two nodes.
     pub datagram_bytes_max: usize,

@@ -96,7 +96,7 @@ pub enum LeaveReason {
     DamagedState,
     /// Its state machine is far behind the log.
     SlowStateMachine,
-    /// Its disk lags far behind the disks of a majority.
+    /// Its disk writes have repeatedly taken longer than an election timeout, while a majority was far ahead.
     SlowDisk,
     /// Its disk is nearly full.
     LowDisk,

@@ -15,8 +15,8 @@ use crate::types::Span;
 /// at the leader.
 ///
 /// During an overload, each of these waits is 0.6 s shorter, to leave time for a retry. A replica assumes an overload
-/// for 10 s after a command has timed out in the queue. It does the same when a forwarded command arrives at a queue
-/// that has not been empty for 1.25 s.
+/// for 10 s after a command has timed out in the queue. It also assumes an overload when a forwarded command arrives at
+/// a queue that has not been empty for 1.25 s.
 ///
 /// These times are for the default [`proposal_timeout`](Config::proposal_timeout) of 10 s, and scale with it.
 ///

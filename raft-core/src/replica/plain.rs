@@ -13,6 +13,8 @@ use crate::types::Index;
 /// The simplest way to write a state machine: a serde type with `apply` and `query`.
 ///
 /// Wrap the value in [`Plain`] to get a [`StateMachine`], with snapshots and digests derived from its serialization.
+/// Implement [`StateMachine`] yourself if some commands must be accepted while the disk is nearly full, because this
+/// trait has no [`frees_room`](StateMachine::frees_room).
 ///
 /// The state machine must be deterministic. Use `BTreeMap` rather than `HashMap`, whose order differs on each member.
 ///

@@ -75,7 +75,8 @@ impl GroupsConfig {
     ///
     /// A group has lower limits than a single [`Node`](raft_net::Node), and an idle group sends no heartbeats.
     /// [`Options::replica`] lists each difference. An encoded command, including the library's header, is limited to 1
-    /// MiB. Your part of it must therefore be slightly shorter, whereas a `Node` allows an extra 1 KiB for the header.
+    /// MiB. The header's size varies, so keep your part of a command below 1,023 KiB. A `Node` has a limit of 1,025
+    /// KiB, so that your part may have a full MiB.
     #[must_use]
     pub fn new(root: NodeConfig) -> GroupsConfig {
         let mut options = Options::default();

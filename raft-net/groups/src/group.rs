@@ -86,7 +86,8 @@ impl<S: Machine> Group<S> {
     /// of reads, the feed, membership changes and backups.
     ///
     /// Keep the client and clone it for further tasks, because each new client opens its own session. The client stays
-    /// on this node: once the replica has left the group, its calls fail with `ClientError::NotMember`.
+    /// on this node: once the replica has left the group, its calls fail with `ClientError::NotMember`. A stale backup
+    /// still succeeds.
     ///
     /// ```
     /// use raft_net_groups::raft_net::{Client, ClientError, Node};

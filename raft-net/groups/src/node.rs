@@ -162,11 +162,11 @@ impl<S: Machine> GroupNode<S> {
     /// ```
     ///
     /// # Errors
-    /// - [`CallError::EnterRefused`] if the move is impossible, for example because `instead_of` is not in the group,
-    ///   or because this node is already a voter and `instead_of` is still a member. A refused call keeps the replica
-    ///   that it has created, which you can [`remove`](GroupNode::remove). Repeating a finished move is not an error:
-    ///   the call succeeds whenever this node is a voter and `instead_of` is not a member, even if you have mistyped
-    ///   that id.
+    /// - [`CallError::EnterRefused`] if the move is impossible, as in two cases: this node is not yet a voter and
+    ///   `instead_of` is not a member, or this node is already a voter and `instead_of` is still a member. A refused
+    ///   call keeps the replica that it has created, which you can [`remove`](GroupNode::remove). Repeating a finished
+    ///   move is not an error: the call succeeds whenever this node is a voter and `instead_of` is not a member, even
+    ///   if you have mistyped that id.
     /// - [`CallError::NotEntered`] if the replica knows no leader after the [default timeout](Group::with_timeout) of a
     ///   call, or has not become a voter after `catch_up_timeout`.
     /// - The errors of [`join`](GroupNode::join), other than [`GroupError::Exists`].

@@ -31,7 +31,8 @@ impl<S: Machine> GroupNode<S> {
     ///
     /// Each backup is stored completely or not at all, even if the node crashes. Each call creates new groups, and an
     /// old replica may have the same tag. So save the result of [`list`](GroupNode::list) before you restore. After a
-    /// crash or an error, call `list` again, and skip each tag for which it shows a new group.
+    /// crash or an error, call `list` again. A group that is missing from the saved list has already been restored, so
+    /// skip its tag.
     ///
     /// # Errors
     /// [`GroupError::Stopped`] with the reason if a backup cannot be read or stored, and the errors of
@@ -81,11 +82,11 @@ impl<S: Machine> GroupNode<S> {
     ///
     /// # Errors
     /// - [`GroupError::HasMajority`] if the group needs no bootstrap, for example because an earlier call has
-    ///   succeeded. A reachable majority may still be unable to elect a leader, for example because its logs are
-    ///   damaged. The bootstrap is then allowed once the group has had no leader for eight election timeouts. The error
-    ///   also occurs just after the node's start, and when you repeat an interrupted bootstrap after the old voters
-    ///   have returned. In that last case, [`force_remove`](GroupNode::force_remove) the stopped replica, and
-    ///   [`enter`](GroupNode::enter) the group again.
+    ///   succeeded. You get this error while a majority of the voters is reachable, until the group has had no leader
+    ///   for eight election timeouts, as happens if their logs are damaged. You also get it just after the node's
+    ///   start, and when you repeat an interrupted bootstrap after the old voters have returned. In that last case,
+    ///   [`force_remove`](GroupNode::force_remove) the stopped replica, and [`enter`](GroupNode::enter) the group
+    ///   again.
     /// - [`GroupError::Stopped`] with the reason, or [`GroupError::NoData`], if the replica has no usable state.
     /// - [`GroupError::Unknown`] if this node has no replica of the group.
     pub async fn force_bootstrap(

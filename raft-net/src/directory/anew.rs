@@ -169,8 +169,9 @@ impl std::fmt::Debug for FoundAnew {
     }
 }
 
-/// Plans a forced bootstrap from the log alone. Prefer [`recover`], unless you have no state machine at hand, or want
-/// to choose the index at which the new log continues. [`journal::found_anew`] has the details.
+/// Plans a forced bootstrap from the log alone. Prefer [`plan_forced_bootstrap`](super::plan_forced_bootstrap), unless
+/// you have no state machine at hand, or want to choose the index at which the new log continues.
+/// [`journal::found_anew`] has the details.
 ///
 /// # Errors
 /// Returns a [`DirectoryError`], for example if a node is running on the directory.

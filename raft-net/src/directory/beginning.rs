@@ -26,24 +26,23 @@ use crate::clock::since_1970;
 /// and so fencing tokens, can then be lower than those issued after an earlier restore. The same can happen if this
 /// machine's clock is behind the clock that the earlier restore used.
 ///
-/// All sessions expire. New session ids have a random part, so a client of an earlier restore of the same backup is
-/// very unlikely to hit a session of this one: about 2^-47 times the number of entries in both clusters.
+/// All sessions expire. Session ids have a random part, so two restores of one backup are very unlikely to issue the
+/// same id. The probability is about 2^-47 multiplied by the number of entries in the two clusters.
 ///
 /// The replicated time advances by the age of the backup. It can still be behind a time that a client has seen if the
 /// backup was stale, or if the clock of either machine is wrong.
 ///
 /// # Errors
-/// Returns a [`DirectoryError`], for example if the backup is truncated or damaged. After an error or a crash, the
-/// directory has the file `unfinished-restore`, and no node starts from it. Leave that file, and call this function
-/// again with the same store.
+/// Returns a [`DirectoryError`], for example if the backup is truncated or damaged. After an error or a crash once
+/// writing has begun, the directory has the file `unfinished-restore`, and no node starts from it. Leave that file, and
+/// call this function again with the same store.
 pub fn restore<S: StateMachine>(
     config: &NodeConfig,
     state: S,
     mut backup: impl Read,
 ) -> Result<FoundingRecord, DirectoryError> {
     if config.cluster.is_some() {
-        let what =
-            "a restored cluster gets a new number; leave `NodeConfig::cluster` out until the result tells it";
+        let what = "a restored cluster gets a new id, so leave `NodeConfig::cluster` unset";
         return Err(DirectoryError::Founding(String::from(what)));
     }
     let (directory, address) = (&config.directory, config.addresses.get(&config.id).copied());

@@ -52,8 +52,8 @@ const UNCLOSED: &str = "the simulator deleted a group or destroyed its majority 
 ///   Until then, the group is checked like any other, also against your invariants.
 /// - Some runs have a data loss that no Raft can detect. A group that then violates a rule is not checked any further.
 /// - A store's disk loses unsynced data in a crash, but never fails or fills up.
-/// - The simulator draws 200 sample commands, and limits commands to four times the longest sample, plus 1 KiB. If your
-///   clients later send only longer commands, the run fails with the rule `availability`.
+/// - The simulator draws 200 sample commands, and limits commands to four times the longest sample, plus 1 KiB. Longer
+///   commands are refused, and if all later commands are refused, the run fails with the rule `availability`.
 ///
 /// The summary line reports the skipped checks.
 ///
