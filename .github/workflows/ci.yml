@@ -6,7 +6,7 @@ on:
     - cron: "17 2 * * *"
   workflow_dispatch:
 env:
-  # Clippy's lints, the limits in .ci/costs and the format of rustdoc's JSON all change with the compiler, so it is pinned.
+  # Clippy's lints and the limits in .ci/costs change with the compiler, so it is pinned.
   # This variable overrides the runner's default toolchain in every step and every folder.
   RUSTUP_TOOLCHAIN: 1.95.0
   # Only .ci/fuzz uses this toolchain.
