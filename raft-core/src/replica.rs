@@ -21,6 +21,8 @@ mod expiry;
 mod format;
 mod forward;
 mod found_ahead;
+#[allow(dead_code)]
+pub(crate) mod hash;
 mod invariants;
 mod membership;
 mod plain;

@@ -321,7 +321,8 @@ fn response_size(response: &Bytes) -> u64 {
 }
 
 fn response_digest(session: SessionId, sequence: u64, response: &Bytes) -> u64 {
-    digest_of([session.0, sequence, xxh3_64(response), 1])
+    // A hash map in a response is encoded in a different order on each member.
+    digest_of([session.0, sequence, super::hash::hash_unordered_bytes(response), 1])
 }
 
 fn digest_of<const N: usize>(words: [u64; N]) -> u64 {
