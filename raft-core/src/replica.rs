@@ -32,6 +32,7 @@ mod request;
 mod room;
 mod scrub;
 pub mod sessions;
+mod settling;
 #[cfg(feature = "groups")]
 mod shared;
 #[cfg(feature = "groups")]
@@ -47,6 +48,7 @@ mod tickets;
 mod time;
 mod work;
 
+use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -79,6 +81,7 @@ use self::digests::Digests;
 use self::expiry::Expiry;
 use self::forward::dedup::ForwardDedup;
 use self::sessions::Sessions;
+use self::settling::Unsettled;
 use self::snapshots::Form;
 use self::store::Misfit;
 use self::tickets::Tickets;
@@ -105,7 +108,8 @@ use crate::write::Restored;
 ///   `None`.
 ///
 /// A command without a session is applied each time that it is committed, so a retry after
-/// [`Unknown`](Outcome::Unknown) may apply it twice. A [`SessionRequest`] prevents that.
+/// [`Unknown`](Outcome::Unknown) may apply it twice. A [`SessionRequest`] prevents that. So does a
+/// [`query`](Self::query) at the same replica before the retry, because it settles the first attempt.
 ///
 /// # Example
 ///
@@ -232,6 +236,7 @@ pub struct Replica<S: StateMachine> {
     tickets: Tickets<S::Query>,
     admission: Admission,
     dedup: ForwardDedup,
+    unsettled: Option<Box<Unsettled>>,
     digests: Digests,
     /// Actions that are ready to be polled. One event adds a limited number of them; a host that polls keeps the queue empty.
     out: VecDeque<ReplicaAction<S::Response, S::Answer, S::Image>>,
@@ -315,6 +320,7 @@ impl<S: StateMachine> Replica<S> {
             tickets: Tickets::new(config.tickets_max),
             admission: Admission::default(),
             dedup: ForwardDedup::default(),
+            unsettled: None,
             digests,
             out: VecDeque::new(),
             applied: Index(0),
@@ -364,6 +370,11 @@ impl<S: StateMachine> Replica<S> {
             let admitted = self.raft.admit(&envelope);
             admitted
                 .and_then(|admitted| if admitted { self.handle_digest(&envelope, digest) } else { Ok(()) })
+        } else if matches!(envelope.message, Message::ReadIndex(_)) && self.raft.is_leader() {
+            self.raft.admit(&envelope).and_then(|admitted| {
+                let is_ignored = !admitted || self.is_read_early(&envelope);
+                if is_ignored { Ok(()) } else { self.raft.handle_message(now, envelope) }
+            })
         } else {
             self.raft.handle_message(now, envelope)
         };
@@ -405,8 +416,8 @@ impl<S: StateMachine> Replica<S> {
         if self.stopped.is_some() {
             return None;
         }
-        let own =
-            self.tickets.next_timer().into_iter().chain(self.next_wake()).chain(self.held_deadline()).min();
+        let own = [self.tickets.next_timer(), self.next_wake(), self.held_deadline(), self.barrier_due_at()];
+        let own = own.into_iter().flatten().min();
         let own = own.map(|timer| self.reading.plus(timer.since(self.now)));
         self.raft.next_tick().into_iter().chain(own).min()
     }
@@ -491,6 +502,9 @@ impl<S: StateMachine> Replica<S> {
             if self.admission.needs_poll() && self.poll_admission() {
                 continue;
             }
+            if self.barrier_due_at().is_some_and(|due| due <= self.now) {
+                self.propose_barrier();
+            }
             if self.tickets.has_sends()
                 && let Some(envelope) = self.poll_forward()
             {
@@ -573,7 +587,9 @@ impl<S: StateMachine> Replica<S> {
     /// Requests that have not ended, in order. A request whose reply is ready to be polled has ended.
     #[must_use]
     pub fn pending(&self) -> Vec<Ticket> {
-        self.tickets.open()
+        let mut open = self.tickets.open();
+        open.retain(|ticket| Some(*ticket) != self.tickets.barrier);
+        open
     }
 
     fn applier(&self) -> &Applier<S> {
@@ -629,6 +645,12 @@ impl<S: StateMachine> Replica<S> {
     fn end(&mut self, ticket: Ticket, outcome: OutcomeOf<S>) {
         let waiting = self.tickets.close(ticket).expect("each ticket ends once");
         assert!(waiting.may_end_in(&outcome, self.applied), "a client is told only what is certain");
+        if self.tickets.barrier == Some(ticket) {
+            return self.end_barrier(matches!(outcome, Outcome::Closed));
+        }
+        if matches!(outcome, Outcome::Unknown) {
+            self.note_unsettled(waiting.term());
+        }
         self.reply(ticket, outcome);
     }
 

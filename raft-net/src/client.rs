@@ -152,13 +152,13 @@ where
 
     /// Replicates a command, and returns the state machine's response once the command has been applied.
     ///
-    /// If you drop the future, the command may still be applied, at most once. [`Client`] has an example.
+    /// If you drop the future, the outcome is unknown, as below. [`Client`] has an example.
     ///
     /// # Errors
     /// - [`ClientError::Refused`]: the command was not applied, and never will be. The only exception is a later
     ///   [forced bootstrap](crate::directory::plan_forced_bootstrap), which can revive discarded entries.
-    /// - [`ClientError::UnknownOutcome`]: the command may have been applied, or may be applied later. Calling `propose`
-    ///   again sends a new command, which could be applied in addition.
+    /// - [`ClientError::UnknownOutcome`]: the command may have been applied, or may be applied later, at most once.
+    ///   The next [`query`](Client::query) settles that. Calling `propose` again sends a new command.
     pub async fn propose(&self, command: S::Command) -> Result<S::Response, ClientError> {
         let answer = self.call(Ask::Command(self.shared.id, AnyCommand::new::<S>(command))).await?;
         let Answer::Response(response) = answer else { unreachable!("a command ends in a response") };
@@ -168,8 +168,11 @@ where
     /// Performs a linearizable read: the answer reflects every command that was acknowledged before the call, by any
     /// node.
     ///
-    /// The query runs on this node's state, and writes nothing to the log. [`read`](Client::read) is cheaper if an
-    /// older answer will do.
+    /// The query also settles each earlier command of this node whose outcome is unknown, or whose future was dropped:
+    /// the answer includes that command, or the command is never applied. Only in this case can a query write to the
+    /// log and wait for a commit.
+    ///
+    /// The query runs on this node's state. [`read`](Client::read) is cheaper if an older answer will do.
     ///
     /// # Errors
     /// Returns [`ClientError::Refused`], for example if no leader was reachable within the timeout.

@@ -210,7 +210,8 @@ pub enum ProposeError {
     Refused(Refused),
     /// Another entry took the command's place in the log. This request will never apply it.
     Lost,
-    /// **The command may or may not be applied, now or later.** Only a session makes a retry safe.
+    /// **The command may or may not be applied, now or later.** Retry it in its session, or settle it with a
+    /// linearizable query at the same node.
     UnknownOutcome,
     /// The command's session has expired. If this was a retry, an earlier attempt may have been applied.
     Expired,
@@ -228,7 +229,7 @@ impl fmt::Display for ProposeError {
             }
             ProposeError::UnknownOutcome => write!(
                 f,
-                "unknown: it may or may not be applied, now or later; read before trying again, or retry in a session"
+                "unknown: it may or may not be applied, now or later; retry in a session, or settle it with a linearizable read at this node"
             ),
             ProposeError::Expired => write!(
                 f,

@@ -17,6 +17,7 @@ use raft_node::{Answer, Ask, ClientId, Unanswered};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 
+use crate::abandoned::{Abandoned, Watched};
 use crate::client::{Backend, GRACE};
 use crate::config::NodeConfig;
 use crate::contact::Contact;
@@ -62,6 +63,7 @@ pub(crate) struct Handle {
     clients: AtomicU64,
     /// Clients that were dropped while the event loop took no request.
     dropped: Mutex<Vec<ClientId>>,
+    abandoned: Arc<Abandoned>,
     /// Limits the stale queries that wait for the state machine.
     stale: Arc<Semaphore>,
     /// How long a call that repeats itself goes on by default.
@@ -84,7 +86,7 @@ impl Handle {
             let launch: Launch = Box::new(move |transport| {
                 let positions = Arc::default();
                 let status = event_loop::start(recovered, transport, inbox, told, Arc::clone(&positions))?;
-                let (clients, dropped) = Default::default();
+                let (clients, dropped, abandoned) = Default::default();
                 Ok(Arc::new(Handle {
                     requests,
                     status,
@@ -92,6 +94,7 @@ impl Handle {
                     positions,
                     clients,
                     dropped,
+                    abandoned,
                     stale,
                     patience,
                 }))
@@ -130,10 +133,10 @@ impl Handle {
         sequence: &Sequence,
         request: Option<SessionRequest>,
         command: AnyCommand,
-    ) -> Result<oneshot::Receiver<Result<AnyResponse, ProposeError>>, ProposeError> {
+    ) -> Result<Watched<Result<AnyResponse, ProposeError>>, ProposeError> {
         let (reply, answer) = oneshot::channel();
         let next = Request::ProposeNext(sequence.clone(), Proposal { request, command, reply });
-        self.requests.try_send(next).map(|()| answer).map_err(|error| {
+        self.requests.try_send(next).map(|()| self.abandoned.watch(answer)).map_err(|error| {
             *sequence.state() = raft_node::Sequence::Ended;
             match error {
                 TrySendError::Full(_) => ProposeError::Refused(Refused::Busy(Limit::Tickets)),
@@ -153,6 +156,7 @@ impl Handle {
     /// A linearizable query.
     pub(crate) fn query(&self, query: AnyQuery) -> Boxed<'_, Result<AnyAnswer, QueryError>> {
         Boxed::new(async move {
+            self.report_abandoned().await;
             let (reply, answer) = oneshot::channel();
             self.requests.send(Request::Query { query, reply }).await.map_err(|_| QueryError::Stopped)?;
             answer.await.unwrap_or(Err(QueryError::Stopped))
@@ -213,7 +217,16 @@ impl Handle {
         let (reply, answer) = oneshot::channel();
         self.requests.send(request(reply)).await.map_err(|_| ProposeError::Stopped)?;
         // The event loop ended without an answer. The command may be in the log.
-        answer.await.unwrap_or(Err(ProposeError::UnknownOutcome))
+        self.abandoned.watch(answer).await.unwrap_or(Err(ProposeError::UnknownOutcome))
+    }
+
+    /// Lets the next query settle the commands whose futures were dropped.
+    async fn report_abandoned(&self) {
+        if let Some(count) = self.abandoned.unreported() {
+            // If the node has stopped, the query fails too.
+            let _ = self.queue(Engine::abandon_commands).await;
+            self.abandoned.note_reported(count);
+        }
     }
 
     async fn stale_permit(&self) -> OwnedSemaphorePermit {
@@ -239,11 +252,16 @@ impl Backend for Handle {
             let answered = tokio::time::timeout(wait, async {
                 let may_be_stale = matches!(ask, Ask::Read(..) | Ask::Applied | Ask::StaleBackup);
                 let permit = if may_be_stale { Some(self.stale_permit().await) } else { None };
+                let is_command = matches!(ask, Ask::Command(..));
+                if let Ask::Query(_) = ask {
+                    self.report_abandoned().await;
+                }
                 let (reply, answer) = oneshot::channel();
                 let sent = self.requests.send(Request::Call { ask, time, permit, reply }).await;
                 sent.map_err(|_| Unanswered::Refused(Refused::Stopped))?;
                 error = lost(Refused::TimedOut);
-                answer.await.map_err(|_| lost(Refused::Stopped))?
+                let answer = if is_command { self.abandoned.watch(answer).await } else { answer.await };
+                answer.map_err(|_| lost(Refused::Stopped))?
             });
             answered.await.unwrap_or(Err(error))
         })

@@ -105,6 +105,7 @@
 //! receives a message only if that sender is the member that the message names.
 #![forbid(unsafe_code)]
 
+mod abandoned;
 mod alarm;
 mod backup;
 mod client;

@@ -209,7 +209,7 @@ where
     ///
     /// # Errors
     /// Returns a [`ProposeError`]. After [`UnknownOutcome`](ProposeError::UnknownOutcome) the command may still be
-    /// applied.
+    /// applied, until a linearizable [`query`](Node::query) at this node has settled it.
     pub async fn propose(&self, command: S::Command) -> Result<S::Response, ProposeError> {
         self.handle.propose(None, AnyCommand::new::<S>(command)).await.map(AnyResponse::open)
     }
@@ -263,7 +263,8 @@ where
         async move { sent?.await.unwrap_or(Err(ProposeError::UnknownOutcome)).map(AnyResponse::open) }
     }
 
-    /// Sends a query to the state machine.
+    /// Sends a query to the state machine. A linearizable query settles earlier commands, as
+    /// [`Client::query`](crate::Client::query) does.
     ///
     /// # Errors
     /// [`QueryError`]. A query changes nothing, so a retry is always safe.

@@ -62,6 +62,17 @@ impl Services {
             .expect("the group has a service")
     }
 
+    /// See [`Service::abandon`].
+    pub fn abandon<S: StateMachine + 'static>(
+        &mut self,
+        groups: &mut Groups<S>,
+        now: Instant,
+        group: GroupId,
+        call: Call,
+    ) {
+        self.serve(&mut Door { groups, now, group }, |service, door| service.abandon(call, door));
+    }
+
     /// Closes the session of a client that is no longer used.
     pub fn close<S: StateMachine + 'static>(
         &mut self,

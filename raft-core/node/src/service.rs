@@ -42,6 +42,7 @@ pub trait Server {
     fn open_session(&mut self) -> Result<Ticket, Refused>;
     fn close_session(&mut self, session: SessionId) -> Result<Ticket, Refused>;
     fn propose(&mut self, request: SessionRequest, command: &AnyCommand) -> Result<Ticket, Refused>;
+    fn abandon(&mut self, ticket: Ticket);
     fn query(&mut self, query: AnyQuery) -> Result<Ticket, Refused>;
     fn change_membership(&mut self, target: &Target) -> Result<ChangeId, Refused>;
     fn cancel_change(&mut self, change: ChangeId) -> Result<(), Refused>;
@@ -132,6 +133,11 @@ impl Service {
             Ask::StaleBackup => self.waits.insert(Index(0), call, Purpose::Backup, deadline),
         }
         call
+    }
+
+    /// Ends a command whose caller no longer waits. It gets no further try, and the next linearizable query settles it.
+    pub fn abandon(&mut self, call: Call, server: &mut dyn Server) {
+        self.clients.abandon(call, server);
     }
 
     /// Closes the session of a client that is no longer used. Nobody waits for its calls.

@@ -84,6 +84,7 @@ impl<S: StateMachine> Replica<S> {
     /// The state is applied through this entry. Ends the accepted forwards of earlier terms: their entries would have to follow it, and
     /// terms never fall within a log.
     pub(super) fn end_cut_off(&mut self, applied: LogId) {
+        self.settle_before(applied.term);
         for ticket in self.tickets.accepted_through(Index(u64::MAX)) {
             if matches!(self.tickets.get(ticket), Some(Waiting::Forwarded(it)) if it.term < applied.term) {
                 self.end(ticket, Outcome::Lost);
@@ -98,7 +99,7 @@ impl<S: StateMachine> Replica<S> {
             return;
         }
         let visible: Index = self.applied;
-        while let Some((ticket, query, basis)) = self.tickets.take_ready(visible) {
+        while let Some((ticket, query, basis)) = self.tickets.take_ready(visible, self.blocked_from()) {
             assert!(self.applier().applied() >= visible, "a query sees the state through its index");
             let answer = self.state().query(query);
             self.reply(ticket, Outcome::Answer(answer, basis));

@@ -58,6 +58,10 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// Starts a linearizable query, on any member. The request ends in [`Outcome::Answer`].
+    ///
+    /// The query settles each earlier command of this member that has ended in [`Outcome::Unknown`], was
+    /// [abandoned](Replica::abandon), or was open when the member restarted: the answer includes that command, or the
+    /// command is never applied. Such a query may have to wait for a commit.
     pub fn query(&mut self, now: Instant, query: S::Query) -> Ticket {
         let ticket = self.tickets.issue();
         let result = self.start_read(now, ticket, query);
@@ -104,6 +108,7 @@ impl<S: StateMachine> Replica<S> {
         let read = self.raft.read(now)?;
         let deadline = self.now.plus(self.config.raft.read_timeout);
         self.tickets.insert(ticket, Waiting::Reading { read, query, deadline });
+        self.note_query(ticket, deadline);
         Ok(())
     }
 

@@ -66,10 +66,16 @@ enum Logged<'a> {
     OpenWithLimit { _sessions_max: u64, origin: Option<Origin> },
 }
 
+/// An entry that changes nothing, because no session has this id. See `settling.rs`.
+pub(super) const BARRIER: ReplicaCommand<'static> =
+    ReplicaCommand::Close { session: SessionId(0), origin: None };
+
 /// The first byte of a command that opens a session.
 const OPEN: u8 = 0;
 /// The first byte of such a command that continues with the number of sessions that may stay open.
 const OPEN_WITH_LIMIT: u8 = 4;
+/// The first byte of a command that closes a session.
+const CLOSE: u8 = 2;
 /// The first byte of a command for the state machine.
 const COMMAND: u8 = 1;
 /// That of one at which no session expires, however long its response is: see `expiry.rs`.
@@ -121,6 +127,11 @@ pub(super) fn session_limit(command: &[u8]) -> Option<u64> {
     postcard::from_bytes(command.strip_prefix(&[OPEN_WITH_LIMIT])?).ok()
 }
 
+/// Whether these are the bytes of a [`BARRIER`], whatever its origin.
+pub(super) fn is_barrier(command: &[u8]) -> bool {
+    command.starts_with(&[CLOSE, 0])
+}
+
 #[inline]
 pub(super) fn has_logged_expiry(command: &[u8]) -> bool {
     command.first() == Some(&WITH_LOGGED_EXPIRY)
@@ -138,12 +149,19 @@ impl<'a> ReplicaCommand<'a> {
         }
     }
 
+    /// Whether this command only marks a position in the log.
+    #[must_use]
+    pub fn is_barrier(&self) -> bool {
+        matches!(self, ReplicaCommand::Close { session: SessionId(0), .. })
+    }
+
     /// The first feature level that has this command.
     #[must_use]
     #[inline]
     pub fn feature_level(&self) -> FeatureLevel {
         match self {
             ReplicaCommand::Open { .. } | ReplicaCommand::Command { .. } => FeatureLevel(0),
+            ReplicaCommand::Close { .. } if self.is_barrier() => FeatureLevel(0),
             ReplicaCommand::Close { .. } => FeatureLevel::CLOSED_SESSIONS,
         }
     }

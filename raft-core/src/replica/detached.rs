@@ -231,6 +231,7 @@ impl<S: StateMachine> Replica<S> {
 
     fn next_task(&mut self) -> Option<Task<S::Query>> {
         let due = self.take_due_snapshot();
+        let blocked = self.blocked_from();
         let backlog = self.backlog.as_mut()?;
         // While a copy keeps checkpoints away, what a store has not synced would grow, and with it the next sync and a restart.
         let is_sync_due = self.raft.uses_checkpoints()
@@ -243,7 +244,7 @@ impl<S: StateMachine> Replica<S> {
         let young = self.now.plus(Span(self.config.raft.read_timeout.0 / 2));
         let is_put_off = || self.now < backlog.queries_again && self.raft.is_outrun();
         if backlog.is_turn_of_queries && !self.is_damaged && !is_put_off() {
-            let queries = self.tickets.copy_ready(self.applied, young, WORK_MAX);
+            let queries = self.tickets.copy_ready(self.applied, blocked, young, WORK_MAX);
             if !queries.is_empty() {
                 return Some(Task::Apply { entries: Vec::new(), queries });
             }
@@ -255,8 +256,11 @@ impl<S: StateMachine> Replica<S> {
             return Some(Task::Restore(job));
         }
         let reaches = entries.last().map_or(self.applied, |entry| entry.index);
-        let queries =
-            if self.is_damaged { Vec::new() } else { self.tickets.copy_ready(reaches, young, WORK_MAX) };
+        let queries = if self.is_damaged {
+            Vec::new()
+        } else {
+            self.tickets.copy_ready(reaches, blocked, young, WORK_MAX)
+        };
         (!entries.is_empty() || !queries.is_empty()).then_some(Task::Apply { entries, queries })
     }
 

@@ -9,7 +9,7 @@ pub(super) mod dedup;
 use bytes::Bytes;
 
 use self::dedup::{Known, Request};
-use super::command::{Origin, ReplicaCommand, for_level, session_limit};
+use super::command::{Origin, ReplicaCommand, for_level, is_barrier, session_limit};
 use super::tickets::{ForwardState, Forwarded, Waiting};
 use super::{Outcome, OutcomeOf, Replica, ReplicaAction, StateMachine, Ticket};
 use crate::config::Config;
@@ -201,6 +201,9 @@ impl<S: StateMachine> Replica<S> {
             Known::New => {
                 let Some(decision) = self.decide(request, command, admitted_after) else { return };
                 self.dedup.record(request, decision.clone());
+                if is_barrier(command) {
+                    self.dedup.record_barrier(request);
+                }
                 decision
             }
         };
@@ -226,7 +229,9 @@ impl<S: StateMachine> Replica<S> {
         if let Err(refusal) = self.check_forwarded(request, command) {
             return Some(ForwardOutcome::Refused(refusal));
         }
-        let Some(held) = admitted_after else { return Some(ForwardOutcome::Refused(ForwardRefusal::Busy)) };
+        let Some(held) = admitted_after.filter(|_| !self.dedup.is_overtaken(request)) else {
+            return Some(ForwardOutcome::Refused(ForwardRefusal::Busy));
+        };
         let pace = self.check_pace(Some((request.from, held)));
         let (bytes, command) = (command.len() as u64, for_level(command, self.raft.feature_level()));
         Some(match pace.and_then(|()| self.propose_to_core(self.reading, command)) {

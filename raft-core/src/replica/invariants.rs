@@ -91,7 +91,7 @@ impl<S: StateMachine> Replica<S> {
     fn check_requests(&self) -> Checked {
         let is_told = !self.raft.has_notices();
         let mut reads = 0;
-        for (_, waiting) in self.tickets.iter() {
+        for (ticket, waiting) in self.tickets.iter() {
             match waiting {
                 Waiting::Held { .. } => {}
                 Waiting::Logged(id) => check(
@@ -110,7 +110,10 @@ impl<S: StateMachine> Replica<S> {
                 },
                 Waiting::Reading { .. } => reads += 1,
                 Waiting::Ready { index, .. } => check(
-                    *index > self.applied || self.is_damaged || self.backlog.is_some(),
+                    *index > self.applied
+                        || *ticket >= self.blocked_from()
+                        || self.is_damaged
+                        || self.backlog.is_some(),
                     "a query is answered once its index is applied",
                 )?,
             }

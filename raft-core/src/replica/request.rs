@@ -60,7 +60,8 @@ pub enum Outcome<R, A> {
     Answer(A, ReadBasis),
     /// This request did not apply the command, and never will.
     Lost,
-    /// The command may or may not be applied, now or later.
+    /// The command may or may not be applied, now or later. The next [query](super::Replica::query) at the same member
+    /// settles it.
     Unknown,
     /// The request was refused, and had no effect.
     Refused(Refused),

@@ -118,6 +118,15 @@ impl<Q> Waiting<Q> {
         }
     }
 
+    /// The only term in which this command can enter the log. None if it was not submitted, or is a query.
+    pub(super) fn term(&self) -> Option<Term> {
+        match self {
+            Waiting::Logged(id) => Some(id.term),
+            Waiting::Forwarded(forwarded) => Some(forwarded.term),
+            Waiting::Held { .. } | Waiting::Reading { .. } | Waiting::Ready { .. } => None,
+        }
+    }
+
     fn timer(&self) -> Option<Instant> {
         match self {
             Waiting::Logged(_) | Waiting::Reading { .. } => None,
@@ -173,6 +182,8 @@ pub(super) struct Tickets<Q> {
     ready: BTreeSet<(Index, Ticket)>,
     timers: BTreeSet<(Instant, Ticket)>,
     repeats: Repeats,
+    /// The replica's own request for a barrier, which does not count towards `tickets_max`. See `settling.rs`.
+    pub(super) barrier: Option<Ticket>,
 }
 
 impl<Q> Tickets<Q> {
@@ -193,6 +204,7 @@ impl<Q> Tickets<Q> {
             ready: self.ready.clone(),
             timers: self.timers.clone(),
             repeats: self.repeats,
+            barrier: self.barrier,
         }
     }
 
@@ -211,6 +223,7 @@ impl<Q> Tickets<Q> {
             ready: BTreeSet::new(),
             timers: BTreeSet::new(),
             repeats: Repeats::default(),
+            barrier: None,
         }
     }
 
@@ -229,12 +242,21 @@ impl<Q> Tickets<Q> {
         Ticket(self.issued)
     }
 
+    /// The ticket that is issued next.
+    pub(super) fn next(&self) -> Ticket {
+        Ticket(self.issued + 1)
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.open.len() == 0
     }
 
     pub(super) fn has_room(&self) -> bool {
-        self.open.len() < self.tickets_max
+        self.open.len() < self.open_max()
+    }
+
+    fn open_max(&self) -> usize {
+        self.tickets_max.saturating_add(self.barrier.is_some().into())
     }
 
     /// The number of the next forward. None while it would push the oldest unanswered forward out of the leader's window,
@@ -419,27 +441,34 @@ impl<Q> Tickets<Q> {
         }
     }
 
-    /// Takes out a query whose index is at most `applied`.
-    pub(super) fn take_ready(&mut self, applied: Index) -> Option<(Ticket, Q, ReadBasis)> {
-        let (index, ticket) = *self.ready.first()?;
-        if index > applied {
-            return None;
-        }
+    /// Takes out a query whose index is at most `applied`, and whose ticket is below `blocked`.
+    pub(super) fn take_ready(&mut self, applied: Index, blocked: Ticket) -> Option<(Ticket, Q, ReadBasis)> {
+        let (_, ticket) = *self.answerable(applied, blocked).next()?;
         let Waiting::Ready { query, basis, .. } = self.close(ticket)? else { return None };
         Some((ticket, query, basis))
     }
 
-    /// Copies of the first queries whose index is at most `applied`. They stay open, and their timers run on.
+    fn answerable(&self, applied: Index, blocked: Ticket) -> impl Iterator<Item = &(Index, Ticket)> {
+        self.ready.range(..=(applied, Ticket(u64::MAX))).filter(move |(_, ticket)| *ticket < blocked)
+    }
+
+    /// Copies of the first queries that [`take_ready`](Tickets::take_ready) would return. They stay open, and their timers run on.
     ///
     /// Those whose time lasts until `young` come first. Under an overload, the oldest one would expire while it is answered, and so would each after it.
-    pub(super) fn copy_ready(&self, applied: Index, young: Instant, most: usize) -> Vec<(Index, Ticket, Q)>
+    pub(super) fn copy_ready(
+        &self,
+        applied: Index,
+        blocked: Ticket,
+        young: Instant,
+        most: usize,
+    ) -> Vec<(Index, Ticket, Q)>
     where
         Q: Clone,
     {
         if self.ready.is_empty() {
             return Vec::new();
         }
-        let ready = || self.ready.range(..=(applied, Ticket(u64::MAX)));
+        let ready = || self.answerable(applied, blocked);
         let is_old =
             |(_, ticket): &&(Index, Ticket)| self.open.get(ticket).and_then(Waiting::timer) < Some(young);
         let ready = ready().skip_while(is_old).chain(ready().take_while(is_old)).take(most);

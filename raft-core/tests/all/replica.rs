@@ -10,6 +10,7 @@ mod digests;
 mod expiry;
 mod recording;
 mod scrub;
+mod settling;
 mod single;
 mod snapshots;
 mod time;

@@ -30,6 +30,9 @@ impl<S: Machine> Group<S> {
                 served.await
             };
         }
+        if let Ask::Query(_) = ask {
+            self.handle.report_abandoned();
+        }
         loop {
             let effect = if let Ask::Amend(_) = ask { Effect::Possible } else { Effect::None };
             let served = self.serve_once(ask.clone(), effect, began, limit);

@@ -59,7 +59,7 @@ impl std::error::Error for StartError {}
 /// | `Group(Stopped)` | Fix the cause and `restart`. If the other voters are a majority, `force_remove` and `enter` also work. After a failed `restore` or `force_bootstrap`, repeat that call if the message says so. |
 /// | `Group(TooManyGroups)` | Raise `groups_max`, or use another node. |
 /// | `Group(Starting)`, `Refused` | Nothing happened. Try again, unless the reason is permanent, as `TooLarge` is. |
-/// | `UnknownOutcome` | Repeat a command only with the same session and sequence number. |
+/// | `UnknownOutcome` | Repeat a command with the same session and sequence number, or settle it with a linearizable query at the same node. |
 /// | `Expired` | Read the state to learn whether an earlier attempt was applied, before you repeat the command in a new session. |
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -119,7 +119,7 @@ impl fmt::Display for CallError {
                 write!(f, "this node has left the group {group}; ask one of its members")
             }
             CallError::UnknownOutcome => f.write_str(
-                "unknown: the call may or may not take effect, now or later; read before making it again",
+                "unknown: the call may or may not take effect, now or later; a linearizable read at this node settles a command",
             ),
             CallError::Expired => raft_net::ProposeError::Expired.fmt(f),
             CallError::NotEntered(group) => write!(

@@ -118,7 +118,7 @@ impl<S: Machine> Group<S> {
     }
 
     /// Makes one attempt to apply a command, without a session. After [`CallError::UnknownOutcome`], the command may
-    /// still be applied.
+    /// still be applied, until a linearizable [`query`](Group::query) at this node has settled it.
     pub async fn propose(&self, command: S::Command) -> Result<S::Response, CallError> {
         self.apply(None, command).await
     }

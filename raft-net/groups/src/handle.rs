@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use raft_core::Refused;
 use raft_groups::{Event, GroupError, GroupId, Groups};
 use raft_net::StopReason;
+use raft_net::shared::Abandoned;
 use tokio::sync::{Semaphore, oneshot, watch};
 use tokio::time::{sleep, timeout};
 
@@ -31,6 +32,7 @@ pub(crate) struct Handle<S: Machine> {
     pub(crate) events: Mutex<(Events, bool)>,
     pub(crate) stopped: watch::Receiver<Option<StopReason>>,
     pub(crate) last_client: AtomicU64,
+    pub(crate) abandoned: Arc<Abandoned>,
     pub(crate) raft: raft_core::Config,
 }
 
@@ -82,11 +84,28 @@ impl<S: Machine> Handle<S> {
     ) -> Result<T, CallError> {
         let began = Instant::now();
         self.send(limit, request).await?;
-        match (timeout(limit.saturating_sub(began.elapsed()), answer).await, effect) {
+        let left = limit.saturating_sub(began.elapsed());
+        let answer = match effect {
+            Effect::Possible => timeout(left, self.abandoned.watch(answer)).await,
+            Effect::None => timeout(left, answer).await,
+        };
+        match (answer, effect) {
             (Ok(Ok(result)), _) => result,
             (_, Effect::Possible) => Err(CallError::UnknownOutcome),
             (Ok(Err(_)), Effect::None) => Err(CallError::Stopped),
             (Err(_), Effect::None) => Err(CallError::Refused(Refused::TimedOut)),
+        }
+    }
+
+    /// Lets the next query settle the commands whose callers no longer wait.
+    pub(crate) fn report_abandoned(&self) {
+        if let Some(count) = self.abandoned.unreported() {
+            let report = |engine: &mut Engine<S>| {
+                let now = engine.now();
+                engine.callers.abandon_commands(&mut engine.groups, now);
+            };
+            let _ = self.inputs.send(Input::Request(Box::new(report), None));
+            self.abandoned.note_reported(count);
         }
     }
 

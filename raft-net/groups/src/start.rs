@@ -51,6 +51,7 @@ pub(crate) async fn start<S: Machine, R: Machine>(
         events: Mutex::new((Events(first), false)),
         stopped,
         last_client: AtomicU64::new(0),
+        abandoned: Arc::default(),
         raft: config.options.replica.raft.clone(),
     };
     let pulse = Arc::<Pulse>::default();

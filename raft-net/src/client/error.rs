@@ -48,7 +48,8 @@ pub enum ClientError {
     /// **The command may or may not be applied, now or later.**
     ///
     /// An attempt had an unknown outcome, and the timeout expired, the node stopped or the session expired before a
-    /// retry could settle it.
+    /// retry could settle it. The next successful [`query`](crate::Client::query) at the same node does: its answer
+    /// includes the command, or the command is never applied. A read at another node gives no such guarantee.
     UnknownOutcome,
     /// The index in [`Freshness::After`](crate::Freshness::After) is beyond the end of the cluster's log.
     #[non_exhaustive]
@@ -105,7 +106,8 @@ pub enum Retry {
     Later,
     /// It is safe to repeat the request, but this replica can't serve it: for example, it has stopped or has left the group.
     Elsewhere,
-    /// The command may have been applied. Repeat it only if applying it twice does no harm; otherwise read the state first.
+    /// The command may have been applied. Repeat it only if applying it twice does no harm. Otherwise, first find out with a
+    /// [`query`](crate::Client::query) of the same client.
     IfIdempotent,
     /// The same request fails again until somebody changes it or removes the cause: for example, the command is too large.
     Never,
@@ -166,7 +168,7 @@ impl fmt::Display for ClientError {
                 last.0
             ),
             ClientError::UnknownOutcome => f.write_str(
-                "unknown: the command may or may not be applied, now or later; read before sending it again",
+                "unknown: the command may or may not be applied, now or later; a linearizable read at this node settles it",
             ),
             ClientError::NotMember => {
                 f.write_str("this node is no member of the group; ask one of its members")

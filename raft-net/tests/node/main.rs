@@ -36,4 +36,5 @@ mod tls_guards;
 mod tls_renewal;
 mod transport_custom;
 mod tutorial;
+mod unknown_outcomes;
 mod versions;

@@ -15,6 +15,7 @@ use raft_core::{Configuration, FeatureLevel, Incarnation, Index, Member, NodeId,
 use raft_groups::{EnterRefusal, Event, GroupId, Stop, Tapped};
 use raft_sim_oracles::failure::Breach;
 use raft_sim_oracles::oracle::{self, Oracles};
+use raft_sim_oracles::settled::Settled;
 use raft_sim_world::trace::What;
 
 use self::answers::Given;
@@ -43,6 +44,9 @@ pub(crate) struct GroupRecord {
     /// By the hash of each command in a session: where it was applied.
     pub(crate) once: BTreeMap<u64, Option<Index>>,
     commands: BTreeMap<Index, Given>,
+    pub(crate) settled: Settled,
+    /// The request of each command that `settled` follows, by the hash of the command.
+    pub(crate) requests: BTreeMap<u64, u64>,
     /// The latest time of its states under load.
     pub(crate) time: Time,
     /// The built-in service makes its snapshots this much longer.
@@ -126,6 +130,8 @@ impl Judge {
                 session: None,
                 once: BTreeMap::new(),
                 commands: BTreeMap::new(),
+                settled: Settled::default(),
+                requests: BTreeMap::new(),
                 time: Time::default(),
                 ballast: 0,
                 diverges: false,
@@ -361,6 +367,10 @@ impl GroupRecord {
             self.commands.entry(index).or_insert(Given { hash, at: env.now });
             let what = || What::Applied { index: index.0, command: format!("{hash:016x}") };
             env.record(self.number, node, what);
+            if let Some(Err(what)) = self.requests.remove(&hash).map(|request| self.settled.applied(request))
+            {
+                self.demand(env, false, "settled", node, || what);
+            }
         }
         if let Some(first) = command.and_then(|hash| Some(*self.once.get_mut(&hash)?.get_or_insert(index))) {
             self.demand(env, first == index, "exactly-once", node, || {

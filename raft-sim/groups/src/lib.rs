@@ -83,6 +83,7 @@
 //! - `exactly-once`: a command in a session is applied at one index.
 //! - `freshness`: a bounded read or a backup includes each command that its bound covers. If the bound is an age, those
 //!   are the commands that any replica had applied that long before the call.
+//! - `settled`: a command with an unknown outcome is not applied after a later linearizable read at its node has missed it.
 //! - `feed`: a page has exactly the commands that state machines were given between its indexes.
 //! - `asked-for`: a client's membership call changes nothing after it has succeeded.
 //! - `full-disk`: in the full-disk stages, the node may refuse work, but it starts and keeps running. During the

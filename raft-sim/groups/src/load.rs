@@ -9,6 +9,7 @@ use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_world::choices::{Choices, Draw};
 use raft_sim_world::trace::{OperationEnd, What};
 use send_wrapper::SendWrapper;
+use xxhash_rust::xxh3::xxh3_64;
 
 use self::sessions::{OPENING, Sessions};
 use crate::cluster::Cluster;
@@ -156,8 +157,13 @@ impl Load {
             cluster.env.record(group, None, called);
             cluster.env.record(group, node, || What::Requested { client, asks });
         }
+        let record = &mut cluster.judge.groups[group];
         if let Request::Command(bytes) = &mut request {
             bytes.resize(bytes.len() + padding as usize, b'.');
+            record.requests.insert(xxh3_64(bytes), number);
+            record.settled.command(number, node);
+        } else {
+            record.settled.read(number, node);
         }
         if cluster.uses_services() && cluster.env.dice.one_in(2) {
             calls::request(cluster, group, node, number, request);
@@ -207,6 +213,12 @@ impl Load {
             Ended::Unknown => (OperationEnd::Unknown, "requests: unknown"),
         };
         cluster.env.count(count);
+        let settled = &mut cluster.judge.groups[group].settled;
+        match how {
+            Ended::Response(_) | Ended::Answer(_) => settled.answered(number),
+            Ended::Refused => settled.refused(number),
+            Ended::Unknown => settled.unknown(number),
+        }
         if outcome == OperationEnd::Failed {
             cluster.env.report.requests.remove(&number);
         }

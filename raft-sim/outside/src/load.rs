@@ -178,8 +178,8 @@ impl World<'_> {
         } else {
             Request::Query { id, bytes }
         };
-        if is_write && self.plan.has_readers {
-            self.readers.note_write(id, key);
+        if self.plan.has_readers {
+            self.readers.note_request(id, machine, is_write, key);
         }
         let again = self.plan.is_bare.then(|| request.clone());
         self.clients

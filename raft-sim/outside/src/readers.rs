@@ -3,6 +3,7 @@
 //! | rule | |
 //! |---|---|
 //! | `freshness` | a read within a bound sees the last write that the bound covers |
+//! | `settled` | a write with an unknown outcome is not applied after a later linearizable read at its machine has missed it |
 //! | `feed` | a page has exactly the commands that state machines were given between its indexes, and a feed ends at no voter that stays |
 //!
 //! The rule of progress judges these requests as it does all others. A page that [stalls](Readers::stalls) is no answer.
@@ -10,6 +11,7 @@
 use std::collections::BTreeMap;
 
 use raft_sim_oracles::failure::{Breach, FailureKind};
+use raft_sim_oracles::settled::Settled;
 use raft_sim_world::choices::{Choices, Stream};
 use raft_sim_world::kv::{Command, Key, Query, Response, Versioned};
 use raft_sim_world::subject::{Reply, Request};
@@ -40,6 +42,7 @@ pub(crate) struct Readers {
     excuses: [Excuse; MACHINES_MAX],
     /// The next index of the feed.
     position: u64,
+    settled: Settled,
 }
 
 /// Why a machine may lack commands.
@@ -60,21 +63,44 @@ impl Readers {
     pub(crate) fn new(choices: &mut Choices) -> Readers {
         let (writes, acknowledged, applied, open, excuses) = Default::default();
         let chance = choices.stream("readers", 0, 0);
-        Readers { chance, writes, acknowledged, applied, open, excuses, position: 1 }
+        Readers {
+            chance,
+            writes,
+            acknowledged,
+            applied,
+            open,
+            excuses,
+            position: 1,
+            settled: Settled::default(),
+        }
     }
 
-    pub(crate) fn note_write(&mut self, id: u64, key: u64) {
-        self.writes.insert(id, key);
+    pub(crate) fn note_request(&mut self, id: u64, machine: usize, is_write: bool, key: u64) {
+        if is_write {
+            self.writes.insert(id, key);
+            self.settled.command(id, machine);
+        } else {
+            self.settled.read(id, machine);
+        }
     }
 
     pub(crate) fn note_end(&mut self, now: u64, id: u64, reply: &Reply) {
+        match reply {
+            Reply::Done(_) => self.settled.answered(id),
+            Reply::Refused => self.settled.refused(id),
+            Reply::Unknown | _ => self.settled.unknown(id),
+        }
         if let (Some(key), Reply::Done(bytes)) = (self.writes.remove(&id), reply) {
             self.acknowledged.extend(written(bytes).map(|(version, _)| (now, key, version)));
         }
     }
 
-    pub(crate) fn note_applied(&mut self, index: u64, response: &[u8]) {
-        self.applied.extend(written(response).map(|(_, value)| (index, value)));
+    /// Each write has the id of its request as its value.
+    pub(crate) fn note_applied(&mut self, index: u64, response: &[u8]) -> Result<(), Breach> {
+        let Some((_, value)) = written(response) else { return Ok(()) };
+        self.applied.insert(index, value);
+        let broken = |what| Breach::new(FailureKind::Invariant, "settled", format!("a machine {what}"));
+        self.settled.applied(value as u64).map_err(broken)
     }
 
     /// The writes that were acknowledged more than `age` ago.

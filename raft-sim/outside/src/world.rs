@@ -153,7 +153,11 @@ impl<'p> World<'p> {
                     ));
                 }
             }
-            Event::Applied(index, response) => self.readers.note_applied(index, &response),
+            Event::Applied(index, response) => {
+                if let Err(breach) = self.readers.note_applied(index, &response) {
+                    self.fail(breach);
+                }
+            }
             Event::Probes(from, to) => self.probe(from, to),
             Event::Exited(at) => self.exit(at),
         }

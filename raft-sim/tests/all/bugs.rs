@@ -38,6 +38,7 @@ const ORACLES: [&str; 119] = [
     "availability",
     "feed",
     "freshness",
+    "settled",
     "learner",
     "succession",
     "membership-change",

@@ -34,6 +34,11 @@ impl<S: StateMachine> Groups<S> {
         Ok(running.replica.propose_if(node.now, request, command, has_room))
     }
 
+    /// See [`Replica::abandon`]. It has no effect on a replica that does not run, because all of its tickets have ended.
+    pub fn abandon(&mut self, now: Instant, group: GroupId, ticket: Ticket) {
+        let _ = self.call(now, group, |replica, _| replica.abandon(ticket));
+    }
+
     /// See [`Replica::query`].
     pub fn query(&mut self, now: Instant, group: GroupId, query: S::Query) -> Result<Ticket, GroupError> {
         self.call(now, group, |replica, now| replica.query(now, query))

@@ -100,6 +100,10 @@ impl<S: StateMachine + 'static> Server for Door<'_, S> {
         self.request(|groups, now, group| groups.propose(now, group, Some(request), command.content()))
     }
 
+    fn abandon(&mut self, ticket: Ticket) {
+        self.groups.abandon(self.now, self.group, ticket);
+    }
+
     fn query(&mut self, query: AnyQuery) -> Result<Ticket, Refused> {
         self.request(|groups, now, group| groups.query(now, group, query.open()))
     }

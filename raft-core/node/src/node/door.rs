@@ -78,6 +78,10 @@ impl Server for Door<'_> {
         self.try_once(Some(request), command)
     }
 
+    fn abandon(&mut self, ticket: Ticket) {
+        self.replica.abandon(ticket);
+    }
+
     fn query(&mut self, query: AnyQuery) -> Result<Ticket, Refused> {
         Ok(self.replica.query(self.now, query))
     }

@@ -59,6 +59,11 @@ impl Node {
         call
     }
 
+    /// See [`Service::abandon`](crate::Service::abandon).
+    pub fn abandon_call(&mut self, now: Instant, call: Call) {
+        self.serve(now, |service, door| service.abandon(call, door));
+    }
+
     /// The job for a [`Served::Load`](crate::Served::Load). Make it before the next event, which may compact the log.
     #[must_use]
     pub fn load_page(&self, plan: Box<PagePlan>) -> FeedJob {

@@ -65,8 +65,8 @@ struct Tries {
     refused: Refused,
     /// An earlier try may be applied.
     is_uncertain: bool,
-    /// When the try began that is under way.
-    out_since: Option<Instant>,
+    /// The try that is under way, and when it began.
+    out: Option<(Ticket, Instant)>,
     pause: Span,
     deadline: Instant,
     /// The end of its pause, or else the deadline.
@@ -87,7 +87,7 @@ impl Clients {
             number: None,
             refused: Refused::TimedOut,
             is_uncertain: false,
-            out_since: None,
+            out: None,
             pause: PAUSE_MIN,
             deadline,
             wakes_at: deadline,
@@ -136,7 +136,7 @@ impl Clients {
         };
         match sent {
             Ok(ticket) => {
-                tries.out_since = Some(now);
+                tries.out = Some((ticket, now));
                 self.tickets.insert(ticket, Purpose::Try(call));
             }
             Err(refused) => self.pause(now, call, refused),
@@ -222,7 +222,7 @@ impl Clients {
 
     fn end_try(&mut self, now: Instant, call: Call, outcome: OutcomeOf<Erased>) {
         let Some(tries) = self.calls.get_mut(&call) else { return };
-        let took = tries.out_since.take().map_or(Span(0), |since| now.since(since));
+        let took = tries.out.take().map_or(Span(0), |(_, since)| now.since(since));
         let served = match outcome {
             Outcome::Done(response) => Served::Ended(call, Ok(Answer::Response(response))),
             Outcome::Answer(answer, _) => Served::Ended(call, Ok(Answer::Answer(answer))),
@@ -290,9 +290,19 @@ impl Clients {
         self.timers.insert((tries.wakes_at, call));
     }
 
+    /// Ends a call, although a try may be under way.
+    pub(super) fn abandon(&mut self, call: Call, server: &mut dyn Server) {
+        if let Some(Tries { request: Request::Command(..), out: Some((ticket, _)), .. }) =
+            self.calls.get(&call)
+        {
+            server.abandon(*ticket);
+        }
+        self.fail(call);
+    }
+
     fn fail(&mut self, call: Call) {
-        let Some(Tries { request, refused, is_uncertain, out_since, .. }) = self.remove(call) else { return };
-        let may_be_applied = matches!(request, Request::Command(..)) && (is_uncertain || out_since.is_some());
+        let Some(Tries { request, refused, is_uncertain, out, .. }) = self.remove(call) else { return };
+        let may_be_applied = matches!(request, Request::Command(..)) && (is_uncertain || out.is_some());
         let error = if may_be_applied { Unanswered::Unknown } else { Unanswered::Refused(refused) };
         self.ended.push_back(Served::Ended(call, Err(error)));
     }
@@ -310,7 +320,7 @@ impl Clients {
     pub(super) fn tick(&mut self, now: Instant, is_awaited: &dyn Fn(Call) -> bool, server: &mut dyn Server) {
         while let Some(&(_, call)) = self.timers.first().filter(|(at, _)| *at <= now) {
             if self.calls[&call].deadline <= now || !is_awaited(call) {
-                self.fail(call);
+                self.abandon(call, server);
             } else {
                 self.wake_at(call, Instant(u64::MAX));
                 self.send(now, call, server);

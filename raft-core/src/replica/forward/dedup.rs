@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::invariant::{Checked, check};
 use crate::message::ForwardOutcome;
-use crate::types::{Boot, Member, Term};
+use crate::types::{Boot, Index, Member, Term};
 
 /// The number of requests that a leader remembers for each peer. A follower has no unanswered request that is older than
 /// this, so a request below the window is a late copy of a finished one.
@@ -62,6 +62,18 @@ struct Peer {
     /// Requests below this number are out of the window. Invariant: no decision is stored below it.
     floor: u64,
     decisions: BTreeMap<u64, ForwardOutcome>,
+    /// The number of its latest barrier. Undecided requests below it are refused.
+    barrier: u64,
+    /// The entry of its last accepted request, in any boot.
+    accepted: Index,
+    /// The entry of the last accepted request of its earlier boots.
+    accepted_earlier: Index,
+}
+
+impl Peer {
+    fn new(boot: Boot, accepted: Index) -> Peer {
+        Peer { boot, floor: 0, decisions: BTreeMap::new(), barrier: 0, accepted, accepted_earlier: accepted }
+    }
 }
 
 impl ForwardDedup {
@@ -86,14 +98,9 @@ impl ForwardDedup {
     /// Records the decision about a request whose lookup returned [`Known::New`].
     pub(in crate::replica) fn record(&mut self, request: Request, decision: ForwardOutcome) {
         assert!(self.lookup(request) == Known::New, "a request is decided once");
-        if request.term > self.term {
-            self.term = request.term;
-            self.peers.clear();
-        }
-        let fresh = Peer { boot: request.boot, floor: 0, decisions: BTreeMap::new() };
-        let peer = self.peers.entry(request.from).or_insert_with(|| fresh.clone());
-        if request.boot > peer.boot {
-            *peer = fresh;
+        let peer = self.peer(request.term, request.from, request.boot).expect("a new request has a place");
+        if let ForwardOutcome::Accepted(id) = decision {
+            peer.accepted = id.index;
         }
         peer.decisions.insert(request.number, decision);
         let floor = request.number.saturating_sub(FORWARD_WINDOW - 1);
@@ -101,6 +108,40 @@ impl ForwardDedup {
             peer.floor = floor;
             peer.decisions = peer.decisions.split_off(&floor);
         }
+    }
+
+    /// The request that was just recorded is a barrier.
+    pub(in crate::replica) fn record_barrier(&mut self, request: Request) {
+        if let Some(peer) = self.peers.get_mut(&request.from) {
+            peer.barrier = peer.barrier.max(request.number);
+        }
+    }
+
+    /// Whether a later barrier of the same sender has arrived first.
+    pub(in crate::replica) fn is_overtaken(&self, request: Request) -> bool {
+        let peer = self.peers.get(&request.from).filter(|_| request.term == self.term);
+        peer.is_some_and(|peer| peer.boot == request.boot && request.number < peer.barrier)
+    }
+
+    /// From now on, no request of an earlier boot of this peer is accepted. Returns the entry of the last one that was.
+    pub(in crate::replica) fn note_boot(&mut self, term: Term, from: Member, boot: Boot) -> Index {
+        self.peer(term, from, boot).map_or(Index(0), |peer| peer.accepted_earlier)
+    }
+
+    /// The record of a peer, which starts over at a later term or boot. None if there are too many peers.
+    fn peer(&mut self, term: Term, from: Member, boot: Boot) -> Option<&mut Peer> {
+        if term > self.term {
+            self.term = term;
+            self.peers.clear();
+        }
+        if self.peers.len() >= FORWARD_PEERS_MAX && !self.peers.contains_key(&from) {
+            return None;
+        }
+        let peer = self.peers.entry(from).or_insert_with(|| Peer::new(boot, Index(0)));
+        if boot > peer.boot {
+            *peer = Peer::new(boot, peer.accepted);
+        }
+        Some(peer)
     }
 
     /// How many decisions there are beyond so many for each peer.

@@ -124,6 +124,12 @@ impl<S: StateMachine> Recorder<S> {
         self.replica.propose_encoded(now, request, body, may_wait)
     }
 
+    /// See [`Replica::abandon`](crate::replica::Replica::abandon).
+    pub fn abandon(&mut self, ticket: Ticket) {
+        self.note(self.replica.reading, || Event::Abandon(ticket));
+        self.replica.abandon(ticket);
+    }
+
     /// See [`Replica::query`](crate::replica::Replica::query).
     pub fn query(&mut self, now: Instant, query: S::Query) -> Ticket {
         self.note(now, || Event::Query);

@@ -12,7 +12,7 @@ use crate::config::Config;
 use crate::load::{LoadRequest, Loaded};
 use crate::membership::Target;
 use crate::message::Envelope;
-use crate::replica::{SessionId, SessionRequest};
+use crate::replica::{SessionId, SessionRequest, Ticket};
 use crate::snapshot::SnapshotMeta;
 use crate::types::{ChangeId, FeatureLevel, Index, LogId, Member, NodeId, Term};
 
@@ -87,6 +87,8 @@ pub enum Event<'a> {
     },
     /// Not a call, but the visible state after the last poll.
     Checkpoint(Checkpoint),
+    /// `abandon`
+    Abandon(Ticket),
 }
 
 /// The calls that have no [`Event`] of their own.

@@ -1,5 +1,6 @@
 //! A replica's whole state, so that a copy of it can go on elsewhere.
 
+use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
@@ -15,6 +16,7 @@ use crate::replica::detached::Backlog;
 use crate::replica::digests::Digests;
 use crate::replica::expiry::Expiry;
 use crate::replica::forward::dedup::ForwardDedup;
+use crate::replica::settling::Unsettled;
 use crate::replica::snapshots::{Form, RestoredState, TooLong};
 use crate::replica::store::Owner;
 use crate::replica::tickets::Tickets;
@@ -35,6 +37,7 @@ pub(super) struct Image {
     tickets: Tickets<()>,
     admission: Admission,
     dedup: ForwardDedup,
+    unsettled: Option<Box<Unsettled>>,
     digests: Digests,
     applied: Index,
     reading: Instant,
@@ -74,6 +77,7 @@ impl Image {
             tickets: replica.tickets.without_queries(),
             admission: replica.admission.clone(),
             dedup: replica.dedup.clone(),
+            unsettled: replica.unsettled.clone(),
             digests: replica.digests.clone(),
             applied: replica.applied,
             reading: replica.reading,
@@ -126,6 +130,7 @@ impl Image {
             tickets: self.tickets,
             admission: self.admission,
             dedup: self.dedup,
+            unsettled: self.unsettled,
             digests: self.digests,
             out: VecDeque::new(),
             applied: self.applied,

@@ -91,6 +91,7 @@ impl<S: StateMachine<Query = ()>> Player<S> {
                     may_wait,
                 );
             }
+            Event::Abandon(ticket) => replica.abandon(ticket),
             Event::Query => _ = replica.query(now, ()),
             Event::ChangeMembership(target) => drop(replica.change_membership(now, target.into_owned())),
             Event::CancelChange(id) => drop(replica.cancel_change(now, id)),

@@ -10,7 +10,7 @@ impl<Q> Tickets<Q> {
     }
 
     pub(in crate::replica) fn check_invariants(&self) -> Checked {
-        check(self.open.len() <= self.tickets_max, "the open requests are bounded")?;
+        check(self.open.len() <= self.open_max(), "the open requests are bounded")?;
         check(
             is_ascending(self.iter().map(|(ticket, _)| ticket.0).chain([self.issued + 1])),
             "the open requests have tickets that were issued, in order",

@@ -98,8 +98,9 @@ fn a_query_waits_for_its_index() {
     tickets.insert(ticket, reading);
     assert_eq!(tickets.next_timer(), None, "the core times it until the index is known");
     tickets.make_ready(ReadId(1), Index(7), ReadBasis::Round);
-    assert_eq!(tickets.take_ready(Index(6)), None);
+    assert_eq!(tickets.take_ready(Index(6), tickets.next()), None);
+    assert_eq!(tickets.take_ready(Index(7), ticket), None, "it is blocked");
     assert_eq!(tickets.next_timer(), Some(Instant(50)));
-    assert_eq!(tickets.take_ready(Index(7)), Some((ticket, "q", ReadBasis::Round)));
-    assert_eq!(tickets.take_ready(Index(7)), None);
+    assert_eq!(tickets.take_ready(Index(7), tickets.next()), Some((ticket, "q", ReadBasis::Round)));
+    assert_eq!(tickets.take_ready(Index(7), tickets.next()), None);
 }

@@ -40,6 +40,17 @@ impl Callers {
         self.perform_duties(groups, now);
     }
 
+    /// Tells the replicas of the commands whose callers no longer wait.
+    pub(crate) fn abandon_commands<S: Machine>(&mut self, groups: &mut Groups<S>, now: Instant) {
+        for ((group, ticket), _) in self.tries.extract_if(|_, reply| reply.is_closed()) {
+            groups.abandon(now, group, Ticket(ticket));
+        }
+        for ((group, call), _) in self.calls.iter().filter(|(_, reply)| reply.is_closed()) {
+            self.services.abandon(groups, now, *group, *call);
+        }
+        self.perform_duties(groups, now);
+    }
+
     /// Ends a single try.
     pub(super) fn handle_reply<S: Machine>(&mut self, group: GroupId, ticket: Ticket, outcome: OutcomeOf<S>) {
         let mut outcome = erase_outcome::<S>(outcome);

@@ -178,3 +178,27 @@ async fn a_group_refuses_the_record_of_a_root_member_as_a_newcomer() {
     assert_eq!(client.add_member(nodes[1].join(id, 0).await.unwrap()).await, Ok(()));
     stop_all(&nodes).await;
 }
+
+#[tokio::test]
+async fn a_read_settles_a_command_that_has_timed_out_or_was_dropped() {
+    let (cluster, haste) = (Cluster::initialised(1), Duration::from_millis(200));
+    let config = config(&cluster, 1);
+    let faults = config.disk.faults.clone();
+    let (node, _) = launch(&cluster, config, empty).await.unwrap();
+    let group = node.found(0).await.unwrap().with_timeout(Duration::from_secs(60));
+    let client = group.connect();
+    client.propose(0).await.unwrap();
+    for token in 1..=4 {
+        faults.delay_syncs(Duration::from_secs(1));
+        let has_no_outcome = match token {
+            1 => client.clone().with_timeout(haste).propose(token).await.is_err(),
+            2 => timeout(haste, client.propose(token)).await.is_err(),
+            3 => group.clone().with_timeout(haste).propose(token).await.is_err(),
+            _ => timeout(haste, group.propose(token)).await.is_err(),
+        };
+        assert!(has_no_outcome);
+        faults.delay_syncs(Duration::ZERO);
+        assert_eq!(client.query(()).await.unwrap().last(), Some(&token));
+    }
+    stop_all(&[node]).await;
+}

@@ -22,7 +22,10 @@ impl Service {
             ProposeError::Refused(refused) => self.refusal(refused),
             ProposeError::Lost => try_again("the leader was replaced before it could commit"),
             ProposeError::UnknownOutcome => {
-                let hint = "read the key before trying again, or use a request id: see POST /session";
+                let hint = format!(
+                    "read the key at node {} before trying again, since only its answer is final; or use a request id: see POST /session",
+                    self.node.status().raft.member.id.0
+                );
                 (false, Failure::new(Kind::Unknown, "nobody knows whether it was or will be applied", hint))
             }
             ProposeError::Expired => {

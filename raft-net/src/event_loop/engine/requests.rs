@@ -67,6 +67,20 @@ impl Engine {
         None
     }
 
+    /// Tells the node of the commands whose callers no longer wait.
+    pub(crate) fn abandon_commands(&mut self, now: raft_core::Instant) {
+        for (ticket, waiter) in &self.waiters {
+            if matches!(waiter, Waiter::Propose(reply, _) if reply.is_closed()) {
+                self.node.replica_mut().abandon(*ticket);
+            }
+        }
+        for (call, caller) in &self.callers {
+            if matches!(caller, Caller::Call(reply, Some(_)) if reply.is_closed()) {
+                self.node.abandon_call(now, *call);
+            }
+        }
+    }
+
     /// The cluster and its members, as this node knows them.
     pub(crate) fn record(&self) -> FoundingRecord {
         let raft = self.node.replica().raft();

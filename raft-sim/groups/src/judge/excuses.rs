@@ -98,7 +98,7 @@ impl GroupRecord {
         }
         // These rules remember what was committed before the rest.
         let is_of_history = failure.kind == FailureKind::Linearizability
-            || ["stale-read", "freshness"].contains(&&*failure.oracle);
+            || ["stale-read", "freshness", "settled"].contains(&&*failure.oracle);
         let may_follow = (!self.has_rested || is_of_history) && !NEVER_EXCUSED.contains(&&*failure.oracle);
         match self.exemption.filter(|_| may_follow) {
             _ if self.is_void => {}

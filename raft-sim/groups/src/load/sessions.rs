@@ -39,6 +39,8 @@ impl Sessions {
             return None;
         };
         record.once.insert(xxh3_64(command), None);
+        // A read at one node can't settle a command that is repeated at others.
+        record.requests.remove(&xxh3_64(command));
         let sequence = *self.sequences.entry(group).and_modify(|last| *last += 1).or_insert(1);
         let oldest = self.open.range((group, 0)..(group + 1, 0)).next();
         let unanswered = oldest.map_or(sequence, |(_, it)| it.0.sequence);
