@@ -2,8 +2,7 @@
 //!
 //! Commit b2acc02 also had the modules `action`, `config`, `entry`, `error`, `load`, `membership`, `raft`, `types`,
 //! `write` and `replica::snapshots` in its API. An alias can't have the name of a private module, so they are public
-//! where they are declared. For rustdoc they are private: `doc(hidden)` would take their types out of the description
-//! that `.ci/api` compares.
+//! where they are declared. For rustdoc they are private.
 //!
 //! Names of b2acc02 that were only renamed or moved still work as hidden aliases. Where that commit contradicts 0.1.0,
 //! 0.1.0 stands:
@@ -17,41 +16,6 @@
 //! - `Payload::FeatureLevel`, `Payload::Digest` and `StopReason::UnknownEntry` are gone; nothing wrote such entries.
 //! - In raft-sim, `Check::options` became `nodes`, `clients`, `events` and `faults`, answers must be `PartialEq`, and
 //!   `RunOptions::trace` is a `bool`.
-//!
-//! # How to extend a frozen type
-//!
-//! A program may match every variant and name every field of the public types of 0.1.0, in any crate of this workspace.
-//! These types therefore take no new variant, no new field and no `#[non_exhaustive]`. They grow as follows.
-//!
-//! - `Status`, `NodeStatus`: add a getter to `Raft`, `Replica` or `Node`. It returns one value, or an open struct about
-//!   one topic, as `Node::feature_levels` does.
-//! - `Action`, `ReplicaAction`: express a new task with the existing actions, or add a `poll_*` method that the host
-//!   must turn on, as `Replica::detached` turns on `poll_work`. An old host then never gets a task that it can't
-//!   perform.
-//! - `HeartbeatAnswer`, `AppendAcknowledgement`, `HardState`: a lease grant travels in the upper bits of
-//!   `feature_level`, and is stored beside the hard state (`raft/grant.rs`). An old program sees the plain level,
-//!   unless it has turned leases on.
-//! - The simulator's `Setup` and `RunOptions`: a `Plan`, which has private fields, holds a `Setup` and everything
-//!   newer, and `run_plan` runs it. A plan file is a setup file with more keys and a `version`. An old setup runs with
-//!   all additions off.
-//! - The simulator's `Effect`: the hidden enum `Tally` has all counters, and `Counts::to_map` reports them by name. The
-//!   coverage minimums of the newer counters are in `raft-sim/cli/src/floors/wider.rs`.
-//! - The simulator's `FaultKind`: newer faults are variants of the private enum `Further`.
-//! - The model checker's `Bounds`, `Event` and `Model`: `Scripted`, which has private fields, holds all newer faults
-//!   and settings.
-//!
-//! The following types **do not exist yet**. The first change that needs one should build it, make the code work with
-//! the new type, and put the conversions in `compat`.
-//!
-//! - For `Config` and the other settings: a `#[non_exhaustive]` struct `Options` that holds the `Config` and the new
-//!   settings, with `Default` and `From<Config>`, and a `with_options` beside each `new`. An old program gets the
-//!   default of each new setting, which must therefore suit it.
-//! - For `StopReason`, `StopCause` and the other reasons and errors: a `#[non_exhaustive]` enum with all reasons,
-//!   behind a new getter. Each new reason maps to the old variant whose remedy is safe for it, so that `stopped` is
-//!   still `Some` whenever the node has stopped.
-//! - For `Message`: a private enum of further messages. Such a message travels in the `command` of a `Forward`, after a
-//!   first byte that no command has, and only at a feature level that knows it. An old host carries it like any other
-//!   message.
 
 use alloc::vec::Vec;
 

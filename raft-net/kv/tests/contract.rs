@@ -5,8 +5,8 @@
 //! passes, and a removal or a change fails. **Do not change such a line to make a test pass**: it stands for
 //! somebody's script.
 //!
-//! With `RAFT_KV_RELEASE=PATH`, the `raft-kv` of a release is checked too. With that of `.ci/release b0c71e6`,
-//! this proves that these files describe 0.1.0.
+//! With `RAFT_KV_RELEASE=PATH`, the `raft-kv` of a release is checked too. With that of `.ci/release`,
+//! this proves that these files describe the last release.
 //!
 //! | step | facts |
 //! |---|---|

@@ -183,6 +183,25 @@ fn a_cluster_of_ef7c1de1_is_served_with_all_keys_members_and_sessions() {
     check_cluster_of("ef7c1de1", 3);
 }
 
+#[test]
+fn a_cluster_of_6c73b5b3_is_served_with_all_keys_members_and_sessions() {
+    check_cluster_of("6c73b5b3", 4);
+}
+
+#[test]
+fn a_cluster_that_6c73b5b3_recovered_is_served_with_all_keys_members_and_sessions() {
+    check_cluster_of("6c73b5b3-recovered", 4);
+}
+
+#[test]
+fn a_directory_that_6c73b5b3_recovered_and_never_started_is_served() {
+    let mut cluster = Cluster::unfounded(1);
+    unpack("6c73b5b3-recovered/never-started.tar.gz", cluster.directory.path());
+    serve(&mut cluster);
+    assert_eq!(listed(&cluster, 1), expected("6c73b5b3/expected.json")["keys"]);
+    assert_eq!(cluster.command(1, "SET size 5").status, 200);
+}
+
 fn check_backup_of(release: &str) {
     let mut cluster = Cluster::unfounded(1);
     let (backup, data) = (path(&format!("{release}/backup.jsonl")), cluster.data(1));
@@ -210,6 +229,12 @@ fn a_backup_of_d62c3969_is_restored_with_all_keys_and_versions() {
 #[test]
 fn a_backup_of_ef7c1de1_is_restored_with_all_keys_and_versions() {
     check_backup_of("ef7c1de1");
+}
+
+#[test]
+fn backups_of_6c73b5b3_are_restored_with_all_keys_and_versions() {
+    check_backup_of("6c73b5b3");
+    check_backup_of("6c73b5b3-recovered");
 }
 
 #[test]
@@ -262,6 +287,14 @@ fn a_recording_of_b0c71e6_does_not_keep_later_ones_from_being_replayed() {
     let shown = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{output:?}");
     assert!(shown.contains("raft-kv 0.1.0 recorded it") && shown.contains("ok: the same actions"), "{shown}");
+}
+
+#[test]
+fn a_replay_that_skips_every_part_does_not_succeed() {
+    let directory = crate::support::cluster::Directory::new();
+    std::fs::copy(path("b0c71e6/node-1.recording"), directory.path().join("recording.1")).unwrap();
+    let (code, said) = refused(&["replay", directory.write("recording", "").to_str().unwrap()]);
+    assert!(code == 2 && said.contains("nothing was checked"), "{said}");
 }
 
 #[test]

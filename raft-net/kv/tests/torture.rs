@@ -13,8 +13,7 @@
 //!
 //! `RAFT_KV_KEEP` keeps the data, logs and recordings of the nodes if the run fails.
 //!
-//! `RAFT_KV_TORTURE_OTHER=BINARY` names an earlier version of `raft-kv`: each node that was killed starts again with one version or the
-//! other. `.ci/release` builds one. `RAFT_KV_TORTURE_SEED` chooses other numbers; processes and sockets have a timing of their own, so a seed repeats the
+//! `RAFT_KV_TORTURE_SEED` chooses other numbers; processes and sockets have a timing of their own, so a seed repeats the
 //! plan and not the run. `RAFT_KV_TORTURE_HISTORY=FILE` keeps the history, for `cargo sim check FILE --model kv`.
 
 mod clients;
@@ -30,7 +29,7 @@ use std::time::Duration;
 use raft_net_support::form::{is_full, short_or_full};
 use raft_sim::check::{self, Budget, kv::KvModel};
 
-use crate::support::cluster::{eventually, http, version_of};
+use crate::support::cluster::{eventually, http};
 use crate::support::gate;
 use crate::support::hosts;
 use crate::support::relay::Weather;
@@ -74,19 +73,15 @@ fn long_nothing_acknowledged_is_lost_and_the_history_is_linearizable() {
     let nodes: Vec<SocketAddr> = (1..=NODES).map(|id| cluster.address(id)).collect();
     fill_logs(&nodes);
     let clients = Clients::start(&nodes, CLIENTS, seed, Reads::Linearizable);
-    // Release 0.1.0 loses changes of a watch that is cut.
-    let loses_changes =
-        std::env::var("RAFT_KV_TORTURE_OTHER").is_ok_and(|other| version_of(&other) == "0.1.0");
-    let watchers = (!loses_changes).then(|| Watchers::start(&nodes, seed));
+    let watchers = Watchers::start(&nodes, seed);
     let is_enough =
         |faults: &FaultCounts, fates: &Fates| missing(seconds, clients.told(), faults, fates).is_none();
     let (mut faults, mut recoveries) =
         Faults::new(seed).run_for(Duration::from_secs(seconds), is_enough, &mut cluster, &mut network);
     let told = clients.stop();
-    if let Some(compared) = watchers.map(Watchers::check) {
-        println!("watchers     {compared:?}");
-        assert!(compared.changes >= 5 * seconds && compared.connections >= seconds, "an invalid run");
-    }
+    let compared = watchers.check();
+    println!("watchers     {compared:?}");
+    assert!(compared.changes >= 5 * seconds && compared.connections >= seconds, "an invalid run");
     for id in 1..=NODES {
         cluster.wait_ready(id);
         eventually("the node takes writes", || {

@@ -4,18 +4,20 @@
 //! Each cluster in `node-N.tar.gz` began with nodes 1, 2 and 4. Node 3 was added before the snapshot, and node 4 was removed after it.
 //! `expected.json` has the keys, the digest, the members, and retries with their answers.
 //!
+//! - 6c73b5b3 stopped at entry 290 with 165 keys. It has deletions, failed `CAS` commands and sessions on both sides of the snapshot.
+//! - `6c73b5b3-recovered` continues that cluster. Nodes 2 and 3 committed five more keys and were lost, and node 1 was bootstrapped by
+//!   force; `never-started` is its directory at that moment. It then took writes and a snapshot, and new nodes 2 and 3 were added.
 //! - ef7c1de1 stopped at entry 287 with 167 keys. After the snapshot, the leadership moved, one session was closed and two were opened.
 //! - d62c3969 stopped at entry 273 with 168 keys. Deletions, session commands and failed `CAS` commands lie on both sides of the snapshot.
 //! - b0c71e6 stopped at entry 500 with 172 keys.
 //! - In b2acc02, `three-nodes` has snapshots, deletions and a session, and `one-node` has the key `colour` and no snapshot. `deletion` has
 //!   three nodes after a `DEL` in a session, of which only node 1 has a snapshot that covers the deletion.
 //!
-//! `stock-ef7c1de1.tar.gz` has two multi-Raft clusters after snapshots and replica moves, with one node killed, one member with a redb store,
-//! and five backups. `stock read-sample FOLDER` and `jobs read-sample FOLDER` check the archives of these programs; the latter changes the
-//! folder. In `raft-net/kv/tests/released`, `backup.jsonl` is a `raft-kv backup` of each release's cluster, and `node-1.recording` is the flight
+//! In `raft-net/kv/tests/released`, `backup.jsonl` is a `raft-kv backup` of each release's cluster, and `node-1.recording` is the flight
 //! recording of its node 1.
 
 mod crashes;
+mod jobs;
 mod names;
 mod store;
 mod versions;
@@ -26,10 +28,12 @@ use std::time::Duration;
 
 use raft_core::journal::{JournalConfig, OnDamage};
 use raft_core::{FeatureLevel, NodeId, Restored, Span};
+use raft_net::raft_redb::{OnDisk, Redb};
 use raft_net::secure::{ClusterSecret, ClusterSecrets};
 use raft_net::{Consistency, Faults, Node, NodeConfig, directory};
 use raft_net_support::archives::{expected, unpack};
 use raft_net_support::nodes::free_addresses;
+use serde_json::{Value, from_value};
 use tempfile::TempDir;
 
 use store::Store;
@@ -139,6 +143,51 @@ async fn nodes_of_d62c3969_start_with_all_keys_and_versions() {
 #[tokio::test]
 async fn nodes_of_ef7c1de1_start_with_all_keys_and_versions() {
     check_nodes_of("ef7c1de1").await;
+}
+
+#[tokio::test]
+async fn nodes_of_6c73b5b3_start_with_all_keys_and_versions() {
+    check_nodes_of("6c73b5b3").await;
+}
+
+#[tokio::test]
+async fn nodes_of_6c73b5b3_start_with_all_keys_and_versions_after_a_forced_bootstrap() {
+    check_nodes_of("6c73b5b3-recovered").await;
+}
+
+/// The member has a checkpoint, later commands, a session, and a job that is held for an hour.
+#[tokio::test]
+async fn a_stopped_and_a_killed_member_of_d62c3969_start_with_their_stores() {
+    let unpacked = TempDir::new().unwrap();
+    unpack("d62c3969/jobs-d62c3969.tar.gz", unpacked.path());
+    for root in ["stopped", "killed"].map(|name| unpacked.path().join(name)) {
+        let mut expected: Value =
+            serde_json::from_slice(&std::fs::read(root.join("expected.json")).unwrap()).unwrap();
+        let answers: Vec<(jobs::Query, jobs::Answer)> = from_value(expected["answers"].take()).unwrap();
+        let (request, command) = from_value(expected["retry"][0]["Do"].take()).unwrap();
+        let reply: jobs::Reply = from_value(expected["retry"][1].take()).unwrap();
+
+        let store = Redb::open(root.join("1.redb"), jobs::Queue).unwrap();
+        let node = Node::start(configs(&[root.join("1")]).remove(0), OnDisk(store)).await.unwrap();
+        let client = node.client().with_timeout(Duration::from_secs(60));
+        client.query(jobs::Query::Stats).await.unwrap();
+        assert_eq!(node.propose_in(request, command).await.unwrap(), reply);
+        assert_eq!(answers.len(), 84);
+        for (query, answer) in &answers {
+            assert_eq!(client.query(query.clone()).await.unwrap(), *answer, "{query:?}");
+        }
+
+        // The replicated time continues from where it was.
+        let deadline = answers.iter().find_map(|(_, answer)| {
+            let jobs::Answer::Job(Some(job)) = answer else { return None };
+            job.held.map(|(_, until)| until)
+        });
+        let taken =
+            client.propose(jobs::Command::Take { queue: "queue 0".into(), hide_ms: 1 }).await.unwrap();
+        let jobs::Reply::Taken { at, .. } = taken else { panic!("{taken:?}") };
+        assert!(deadline.unwrap().since(at) <= Duration::from_secs(3_600));
+        node.shutdown().await;
+    }
 }
 
 /// On real files. `crashes` has the losses of power.

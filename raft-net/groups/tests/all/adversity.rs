@@ -1,8 +1,5 @@
 //! Four processes with many groups of three voters, under kills, cuts and moves.
 //!
-//! With `RAFT_GROUPS_RELEASE=$(.ci/release groups)`, the nodes begin with the last release. Each kill then upgrades a node, and one node goes
-//! back for a while.
-//!
 //! The full form runs 1,000 groups for ten minutes. Processes get SIGKILL, connections are cut in one or both
 //! directions, and replicas move all the time. Each group's history must be linearizable, each replica must have each
 //! acknowledged write once, and no removed replica may return. A kill leaves the page cache intact, so power loss is
@@ -13,14 +10,12 @@
 pub(crate) mod ledger;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
-use raft_core::{ClusterId, FeatureLevel, NodeId};
-use raft_net::directory::{self, FoundingRecord};
+use raft_core::{ClusterId, NodeId};
 use raft_net_groups::GroupId;
 use raft_net_support::form::short_or_full;
 use raft_net_support::nodes::Cluster;
@@ -38,10 +33,8 @@ const AT_ONCE: usize = 50;
 fn long_each_group_stays_linearizable_under_kills_cuts_and_moves() {
     serve_if_child();
     let (groups, seconds, clients, movers) = short_or_full((20, 3, 8, 2), (1_000, 600, 48, 4));
-    let release = std::env::var_os("RAFT_GROUPS_RELEASE").map(PathBuf::from);
-    let cluster = if release.is_some() { cluster_of_release() } else { Cluster::initialised(4) };
-    let first = release.clone().unwrap_or_else(|| std::env::current_exe().unwrap());
-    let processes = NODES.map(|id| Mutex::new(Arc::new(Process::start_program(first.clone(), &cluster, id))));
+    let cluster = Cluster::initialised(4);
+    let processes = NODES.map(|id| Mutex::new(Arc::new(Process::start(&cluster, id))));
     let mut run =
         Run { cluster, processes, shards: Vec::new(), counts: Mutex::default(), hot: AtomicU64::new(0) };
     let began = Instant::now();
@@ -64,7 +57,6 @@ fn long_each_group_stays_linearizable_under_kills_cuts_and_moves() {
                 }
             });
         }
-        release.into_iter().for_each(|release| run.upgrade(release));
         let began = Instant::now();
         for round in (0..).take_while(|round| *round < 2 || began.elapsed().as_secs() < seconds) {
             run.hot.store(below(groups) as u64, SeqCst);
@@ -88,19 +80,6 @@ fn long_each_group_stays_linearizable_under_kills_cuts_and_moves() {
     for what in ["kills", "cuts that dropped payloads", "moves", "writes acknowledged", "reads answered"] {
         assert!(run.counts.lock().unwrap().get(what).is_some_and(|count| *count > 0), "no {what}");
     }
-}
-
-/// Directories at the feature level of release 0.1.2.
-fn cluster_of_release() -> Cluster {
-    let cluster = Cluster::initialised(4);
-    let members = NODES.map(|id| {
-        std::fs::remove_dir_all(cluster.directory(id)).unwrap();
-        directory::generate(&cluster.directory(id), id).unwrap()
-    });
-    let record = FoundingRecord::new(members.into()).unwrap();
-    let record = FoundingRecord { feature_level: FeatureLevel::LINKS, ..record };
-    NODES.iter().for_each(|id| directory::bootstrap(&cluster.directory(*id), &record).unwrap());
-    cluster
 }
 
 struct Run {
@@ -156,27 +135,6 @@ impl Run {
             self.count("moves", 1);
         }
         sleep(timeouts(0, 1) / 2);
-    }
-
-    /// Replaces the release node by node. At each step, all groups must serve, and a new node passes membership calls to old leaders.
-    fn upgrade(&self, release: PathBuf) {
-        let own = std::env::current_exe().unwrap();
-        for (id, program) in [(1, &own), (2, &own), (2, &release), (3, &own), (2, &own), (4, &own)] {
-            self.process(NodeId(id)).kill();
-            let process = Process::start_program(program.clone(), &self.cluster, NodeId(id));
-            *self.processes[id as usize - 1].lock().unwrap() = Arc::new(process);
-            in_parallel(self.shards.len(), AT_ONCE, |number| {
-                let shard = &self.shards[number];
-                let _moving = shard.moving.lock().unwrap();
-                let nodes = *shard.nodes.lock().unwrap();
-                nodes[..3].iter().for_each(|node| _ = self.insist(*node, &Order::Read(shard.id)));
-                if nodes[..3].contains(&NODES[0]) {
-                    let is_done = self.insist(NODES[0], &Order::RemoveStranger(shard.id)) == [1];
-                    self.count(if is_done { "member calls answered" } else { "member calls unanswered" }, 1);
-                }
-            });
-            self.count("steps of the upgrade", 1);
-        }
     }
 
     fn strike(&self, round: usize) {

@@ -13,6 +13,7 @@ mod on_disk;
 mod process;
 mod recovery;
 mod references;
+mod released;
 #[cfg(unix)]
 mod reports;
 mod site;

@@ -44,8 +44,6 @@ pub(crate) enum Order {
     Read(GroupId),
     List,
     CountLeaders,
-    /// Asks the leader to remove a node that is no member. Release 0.1.2 does not know this order.
-    RemoveStranger(GroupId),
     /// Drop what goes to these nodes from now on. The answer counts what the last such order has dropped.
     Cut(Vec<NodeId>),
 }
@@ -70,15 +68,10 @@ pub(crate) struct Process {
 impl Process {
     /// The child runs the test of the calling thread, which must begin with [`serve_if_child`].
     pub(crate) fn start(cluster: &Cluster, id: NodeId) -> Process {
-        Process::start_program(env::current_exe().unwrap(), cluster, id)
-    }
-
-    /// The same with the test program of any version that has this test.
-    pub(crate) fn start_program(program: PathBuf, cluster: &Cluster, id: NodeId) -> Process {
         let (addresses, secret) =
             (cluster.addresses.values().copied().collect(), cluster.secrets.current.to_text());
         let setup: Setup = (cluster.directory(id), id, addresses, secret.to_string());
-        let mut command = Command::new(program);
+        let mut command = Command::new(env::current_exe().unwrap());
         command.env(SETUP, serde_json::to_string(&setup).unwrap());
         let process = Process::spawn(command);
         process.ask(&Order::CountLeaders).expect("the node starts");
@@ -221,11 +214,6 @@ impl Server {
             Order::Read(id) => client(id).query(()).await?,
             Order::List => node.list().await?.iter().map(|seat| seat.group.0).collect(),
             Order::CountLeaders => vec![node.figures().await?.replicas.leaders as u64],
-            Order::RemoveStranger(id) => {
-                let client = node.group(id).connect();
-                let removed = tokio::time::timeout(election_timeout(), client.remove_member(NodeId(99)));
-                vec![u64::from(matches!(removed.await, Ok(Ok(()))))]
-            }
             Order::Cut(nodes) => vec![std::mem::replace(&mut *self.cuts.0.lock().unwrap(), (nodes, 0)).1],
         })
     }

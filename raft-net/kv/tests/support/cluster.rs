@@ -108,13 +108,6 @@ fn run_program(program: &str, arguments: &[&str]) -> Output {
     panic!("{arguments:?} does not end: {}", std::fs::read_to_string(&err).unwrap());
 }
 
-/// The version number of a `raft-kv`.
-pub(crate) fn version_of(program: &str) -> String {
-    let said = String::from_utf8(run_program(program, &["--version"]).stdout).unwrap();
-    let version = said.trim_end().strip_prefix("raft-kv ");
-    String::from(version.unwrap_or_else(|| panic!("{program} is no raft-kv: {said:?}")))
-}
-
 /// Runs the program, which must fail: its exit code and what it says.
 pub(crate) fn refused(arguments: &[&str]) -> (i32, String) {
     let output = run(arguments);

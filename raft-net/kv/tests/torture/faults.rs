@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::network::{Fates, Network};
 use super::recordings::Replayed;
-use crate::support::cluster::{Cluster, PROGRAM, run, try_http, try_http_within};
+use crate::support::cluster::{Cluster, run, try_http, try_http_within};
 use crate::support::dice::Dice;
 use crate::support::relay::Weather;
 
@@ -52,8 +52,6 @@ pub(crate) struct FaultCounts {
     pub(crate) bridges: u64,
     /// Some hear the others, and are not heard.
     pub(crate) one_way: u64,
-    /// Starts with another version.
-    pub(crate) other_versions: u64,
     pub(crate) weathers: u64,
     /// What nodes did before they ended, from their recordings.
     pub(crate) replayed: Replayed,
@@ -302,13 +300,7 @@ impl Faults {
             match trouble {
                 Trouble::Down => {
                     self.counts.replayed.check(cluster, *id);
-                    if let Ok(other) = std::env::var("RAFT_KV_TORTURE_OTHER") {
-                        let is_other = self.dice.percent(50);
-                        self.counts.other_versions += u64::from(is_other);
-                        cluster.program = if is_other { other } else { String::from(PROGRAM) };
-                    }
                     cluster.launch(*id);
-                    cluster.program = String::from(PROGRAM);
                 }
                 Trouble::Stopped => signal("CONT", cluster.pid(*id)),
                 Trouble::Cut => network.set_cut(*id, &all(cluster), false),

@@ -1,4 +1,4 @@
-//! Names and paths of b2acc02 that were renamed or moved. They are hidden, so `.ci/api` does not see them.
+//! Names and paths of b2acc02 that were renamed or moved.
 #![allow(deprecated, reason = "a program of that time")]
 
 use std::any::TypeId;
@@ -60,7 +60,7 @@ fn old_functions_do_what_they_did() {
     assert_eq!(raft_core::entry::last_id(raft_core::LogId::default(), &entries), entries[0].id());
 }
 
-/// `.ci/api` does not see the traits of a future either. This test fails by not compiling.
+/// This test fails by not compiling.
 #[test]
 fn futures_that_were_sync_stay_so() {
     fn is_sync(_: impl Send + Sync) {}
