@@ -7,11 +7,6 @@
 #[cfg(feature = "redb")]
 mod redb;
 
-// `.ci/api` appends the module of raft-sim-world to this file, and only a glob import may then repeat its names.
-mod shared {
-    pub use raft_sim_world::store::{Disk, DiskMachine, Mark, Simulated, StoreError, Stored, View};
-}
-
+pub use raft_sim_world::store::{Disk, DiskMachine, Mark, Simulated, StoreError, Stored, View};
 #[cfg(feature = "redb")]
 pub use redb::open_redb;
-pub use shared::*;

@@ -39,6 +39,7 @@ mod watched;
 use std::fmt::Debug;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -187,6 +188,7 @@ where
     ///
     /// The closure receives a random generator ([`Draw`]) and the number of the client, counted from 0. See the example of
     /// [`Check`].
+    #[must_use = "a check tests nothing until `run` is called"]
     pub fn new(prototype: S, ask: F) -> Check<S, Drawn<F>> {
         Check::with_clients(prototype, Drawn(ask))
     }
@@ -205,6 +207,7 @@ where
     ///
     /// Clients send equally many commands and queries. The closures must take all their randomness from the [`Draw`] that
     /// they receive. See the example on the [front page](crate).
+    #[must_use = "a check tests nothing until `run` is called"]
     pub fn plain<F, G>(prototype: T, command: F, query: G) -> Check<Plain<T>, Mixed<F, G>>
     where
         F: FnMut(&mut Draw<'_>) -> T::Command + Clone + Send,
@@ -237,6 +240,7 @@ where
     /// - A sync that follows a failed sync still writes the data, which Linux does not promise.
     /// - An invariant sees a single store that applies the log on its own, and reads it with `DiskMachine::query`. A failure
     ///   cannot print that state, so give the reason with [`try_invariant`](Check::try_invariant).
+    #[must_use = "a check tests nothing until `run` is called"]
     pub fn on_disk<F, G>(
         open: impl Fn(&Disk) -> Result<M, StoreError> + Send + Sync + 'static,
         command: F,
@@ -254,6 +258,7 @@ impl<S: Machine> Check<S, ()> {
     /// Creates a check for any state machine, from its initial state and two closures that generate commands and queries.
     ///
     /// Clients send equally many commands and queries. Use [`new`](Check::new) for another ratio.
+    #[must_use = "a check tests nothing until `run` is called"]
     pub fn mixed<F, G>(prototype: S, command: F, query: G) -> Check<S, Mixed<F, G>>
     where
         F: FnMut(&mut Draw<'_>) -> S::Command + Clone + Send,
@@ -265,6 +270,7 @@ impl<S: Machine> Check<S, ()> {
 
 impl<S: Machine, C: Clients<S>> Check<S, C> {
     /// Creates a check from the initial state and your own model of the clients. See the example of [`Clients`].
+    #[must_use = "a check tests nothing until `run` is called"]
     pub fn with_clients(mut prototype: S, clients: C) -> Check<S, C> {
         let machine = xxh3_64(format!("{prototype:?}").as_bytes());
         let driver = Driver::new(Some(machine), prototype.store().is_some());
@@ -492,6 +498,18 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
         quietly(|| run_with(setup.seed, Some(plan), &options, prototype, |_| self.kit(setup.scale)))
     }
 
+    /// Performs one run. It is exempt unless a command was answered, because queries alone never change the state.
+    fn requiring_commands(mut self, run: impl FnOnce(Self) -> RunReport) -> RunReport {
+        self.rules.has_response = Arc::default();
+        let has_response = Arc::clone(&self.rules.has_response);
+        let mut report = run(self);
+        if !has_response.load(Ordering::Relaxed) {
+            report.trace.world.caveats.push("no command was answered");
+            report.trace.world.is_exempt = true;
+        }
+        report
+    }
+
     fn kit(&self, scale: u64) -> Kit<S, C> {
         Kit::new(self.prototype.clone(), self.clients.clone(), self.rules.clone(), scale)
     }
@@ -530,15 +548,17 @@ impl<S: Machine + Send, C: Clients<S>> Check<S, C> {
     /// | `RAFT_SIM_SEEDS=N` | the number of seeds |
     /// | `RAFT_SIM_START=N` | the first seed |
     /// | `RAFT_SIM_SHRINK_SECONDS=N` | the time limit for shrinking |
-    /// | `RAFT_SIM_REPLAY=FILE` | replays this file instead of running seeds; a file from another mode is an error |
-    /// | `RAFT_SIM_CHECK=N` | runs only the Nth check of the test |
+    /// | `RAFT_SIM_REPLAY=FILE` | replays this file instead of running seeds, in the test that wrote it or that the command line names; a file from another mode is an error |
+    /// | `RAFT_SIM_CHECK=N` | with `RAFT_SIM_REPLAY`: the Nth check of the test replays the file, and the others are skipped |
     ///
     /// # Panics
     /// If a run fails. The message gives the violated rule, the size of the shrunk run, the path of an HTML page that shows
     /// the run, and the command that replays it. It may also have a line that starts with `lost:`, which names the
     /// event after which the run almost always fails.
     ///
-    /// Also if there is no seed to run, or if an environment variable is not a number.
+    /// Also if there is no seed to run, if an environment variable is not a number, or if nothing was tested. At least one run
+    /// must answer a command, and must not be exempt from a rule or ended by a known issue. If no seed gives such a run, up
+    /// to 20 further seeds are tried before the test fails with the rule `vacuity`.
     pub fn run(&self) -> Summary {
         self.driver.run(&|wishes| self.world(wishes), &|small, is_over| self.why(small, is_over), "")
     }
@@ -547,6 +567,9 @@ impl<S: Machine + Send, C: Clients<S>> Check<S, C> {
     ///
     /// Use it to test that a rule catches a deliberate bug, as in the example of [`try_invariant`](Check::try_invariant).
     /// Unlike [`run`](Check::run), it does not shrink the run, and it ignores `RAFT_SIM_REPLAY`.
+    ///
+    /// # Panics
+    /// If nothing was tested, as [`run`](Check::run) does.
     #[must_use]
     pub fn first_failure(&self) -> Option<RunReport> {
         self.driver.first_failure(&*self.world(self.driver.wishes.clone()))
@@ -557,7 +580,7 @@ impl<S: Machine + Send, C: Clients<S>> Check<S, C> {
         let (sample, copy) = (self.clone().copier(), self.clone().copier());
         worlds::new(
             move |seed| plan_of(seed, &wishes, sample().scale()),
-            move |plan, options| copy().run_plan(plan, options),
+            move |plan, options| copy().requiring_commands(|check| check.run_plan(plan, options)),
         )
     }
 

@@ -60,6 +60,10 @@ pub(crate) fn run(arguments: &ReplayArguments) -> Result<(), Fatal> {
         let json = json!({"file": path.display().to_string(), "skipped": error.to_string()});
         show(&json, format!("{}: nothing to replay: {error}\n\n", path.display()));
     }
+    if before.is_none() {
+        let what = "none of its parts can be replayed by this build, so nothing was checked";
+        return Err(Fatal::new(Exit::Usage, format!("{}: {what}", arguments.file.display())));
+    }
     Ok(())
 }
 

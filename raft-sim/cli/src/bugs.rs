@@ -122,6 +122,11 @@ pub(crate) fn main(arguments: &BugsArguments) -> Result<u8, String> {
     for Bug { name, title, impossible, .. } in bugs.extract_if(.., |bug| bug.impossible.is_some()) {
         out!("{name} ({title}) is impossible: {}\n", impossible.unwrap_or_default());
     }
+    if bugs.is_empty() {
+        return Err(
+            "none of these bugs can be planted, so nothing would be checked; name another bug".to_owned()
+        );
+    }
     let mut workspace = Workspace::new("bugs")?;
     if arguments.outside {
         workspace.package = "raft-sim-outside";

@@ -172,6 +172,10 @@ impl ExploreArguments {
         let (verdict, progress, took) = self.watch(name, |goes_on| explore(bounds, goes_on))?;
         let row = |result: &str| print_row(name, &progress, took, result);
         match verdict {
+            Verdict::Holds if progress.steps == 0 => {
+                row("nothing can happen within these bounds; raise --timeouts");
+                Ok(FailureKind::Gate.exit_code())
+            }
             Verdict::Holds => {
                 row(HOLDS);
                 Ok(EXIT_OK)

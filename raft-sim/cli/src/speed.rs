@@ -67,6 +67,9 @@ pub(crate) fn main(arguments: &SpeedArguments) -> Result<u8, String> {
     let mut results: Results = serde_json::from_str(&text).map_err(|error| {
         format!("{}: {error}; it must name plans, as in {{\"plan.json\": {{}}}}", path.display())
     })?;
+    if results.is_empty() {
+        return Err(format!("{} names no plan; name one, as in {{\"plan.json\": {{}}}}", path.display()));
+    }
     let mut exit = EXIT_OK;
     for (name, recorded) in &mut results {
         let runs = run_all(&path.with_file_name(name))?;

@@ -43,6 +43,7 @@ pub fn report(
         group: own.group,
         known_defect: None,
         caveats: Vec::from_iter(is_excused.then_some(EXCUSED)),
+        is_exempt: is_excused,
         story: own.story(detailed),
         counts: own.counts,
     })

@@ -79,7 +79,7 @@ impl From<oracle::Failure> for Failure {
     }
 }
 
-/// A [`Failure`] while its run goes on. That type is frozen, and this one has room for more.
+/// A [`Failure`] while its run goes on. It has further fields.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct Breach {

@@ -20,6 +20,8 @@ use super::{Summary, leaks, process, settings};
 
 /// The events of the run that is repeated in a new process.
 const REPEATED_EVENTS: u64 = 3_000;
+/// The most seeds that are added to a test in which every run was exempt.
+const EXTRA_SEEDS_MAX: u64 = 20;
 
 /// Makes the world of a test, in which seeds follow these wishes.
 pub(super) type Worlds<'a> = &'a dyn Fn(Wishes) -> Box<dyn World + 'a>;
@@ -42,13 +44,20 @@ pub(super) struct Driver {
 #[derive(Default)]
 struct Swept {
     summary: Summary,
-    has_requests: bool,
+    /// Whether any run has neither an exemption nor a known defect.
+    is_conclusive: bool,
     /// The runs that a rule has ended which is turned off.
     ended_early: u64,
     /// By caveat: the number of runs that have it.
     caveats: BTreeMap<String, u64>,
     /// The lowest seed that fails.
     failed: Option<RunReport>,
+}
+
+impl Swept {
+    fn caveats_in_words(&self) -> String {
+        self.caveats.iter().map(|(caveat, runs)| format!("; in {runs} of the runs, {caveat}")).collect()
+    }
 }
 
 impl Driver {
@@ -59,9 +68,10 @@ impl Driver {
 
     /// Runs the test, and panics if it fails. `mode` follows "passed" in the line of success.
     pub(super) fn run(&self, worlds: Worlds<'_>, why: AskWhy<'_>, mode: &str) -> Summary {
-        let Some(check) = process::begin_check() else { return Summary::default() };
+        let replay = settings::replay();
+        let Some(check) = process::begin_check(replay.is_some()) else { return Summary::default() };
         let world = &*worlds(self.wishes.clone());
-        if let Some((file, text)) = settings::replay() {
+        if let Some((file, text)) = replay {
             return self.replay_file(world, (&file, &text), check, mode);
         }
         let (seeds, shrinking) = (settings::seeds(&self.seeds), settings::shrinking(self.shrinking));
@@ -81,10 +91,7 @@ impl Driver {
             let text = Small::of(world, report, shrinking).describe(why, advice, check);
             panic!("{text}{}", if off.is_empty() { off } else { format!("\noff:    {off}") });
         }
-        assert!(
-            swept.has_requests || self.is_off("vacuity"),
-            "[gate] vacuity: no client sent a command or a query, so nothing was tested: run more seeds"
-        );
+        self.assert_conclusive(&swept);
         // A short run will do. It comes last, when much has run before.
         let short = worlds(Wishes { events: Some(REPEATED_EVENTS), ..self.wishes.clone() });
         if let Some(advice) = depends(&short.plan(seeds.start)).filter(|_| !self.is_off("repeatable-run")) {
@@ -94,9 +101,11 @@ impl Driver {
         swept.summary
     }
 
-    /// The run of the lowest seed that fails.
+    /// The run of the lowest seed that fails. Panics if there is none because nothing was tested.
     pub(super) fn first_failure(&self, world: &dyn World) -> Option<RunReport> {
-        self.sweep(world, settings::seeds(&self.seeds)).failed
+        let swept = self.sweep(world, settings::seeds(&self.seeds));
+        self.assert_conclusive(&swept);
+        swept.failed
     }
 
     /// The same, shrunk. The seed is that of the run that was found.
@@ -131,18 +140,38 @@ impl Driver {
         self.off.iter().any(|off| off == rule)
     }
 
+    /// Runs the seeds up to the first failure. If chance has made all their runs exempt, it continues with the next seeds.
     fn sweep(&self, world: &dyn World, seeds: Range<u64>) -> Swept {
         let mut swept = Swept::default();
         let run = |seed| world.run_seed(seed, RunOptions::default());
+        let extra = seeds.end..seeds.end.saturating_add(EXTRA_SEEDS_MAX);
         sweep(cores(), seeds, &run, &|report| self.fails(report), &mut |report| self.add(&mut swept, report));
+        if self.is_vacuous(&swept) {
+            let is_last = |report: &RunReport| self.fails(report) || is_conclusive(report);
+            sweep(cores(), extra, &run, &is_last, &mut |report| self.add(&mut swept, report));
+        }
         swept
+    }
+
+    fn is_vacuous(&self, swept: &Swept) -> bool {
+        swept.failed.is_none() && !swept.is_conclusive && !self.is_off("vacuity")
+    }
+
+    fn assert_conclusive(&self, swept: &Swept) {
+        let Summary { seeds, operations, .. } = swept.summary;
+        assert!(
+            !self.is_vacuous(swept),
+            "[gate] vacuity: none of {seeds} runs tested your code fully: {operations} operations answered{}. \
+             Make sure that clients send commands and get answers, or use longer runs or fewer faults",
+            swept.caveats_in_words()
+        );
     }
 
     fn add(&self, swept: &mut Swept, report: RunReport) {
         swept.ended_early += u64::from(report.failure.iter().any(|it| self.is_off(&it.oracle)));
         let report = self.excused(report);
         swept.summary.add(&report);
-        swept.has_requests |= report.operations() != (0, 0, 0);
+        swept.is_conclusive |= is_conclusive(&report);
         caveats(&report).for_each(|caveat| *swept.caveats.entry(caveat).or_default() += 1);
         swept.failed = Some(report).filter(|report| report.failure.is_some());
     }
@@ -183,9 +212,12 @@ impl Driver {
                 line += ", without `Clients::check`";
             }
         }
-        line.extend(swept.caveats.iter().map(|(caveat, runs)| format!("; in {runs} of the runs, {caveat}")));
-        line
+        line + &swept.caveats_in_words()
     }
+}
+
+fn is_conclusive(report: &RunReport) -> bool {
+    report.operations().0 > 0 && report.trace.world.is_conclusive()
 }
 
 /// What a run could not apply or check.

@@ -44,7 +44,10 @@ where
         let (sample, copy) = (self.clone().copier(), self.copier());
         let run = move |plan: &Plan, options: RunOptions| {
             let plan = Plan { is_bare: false, byte_weight: 1, ..plan.clone() };
-            let mut report = report(&plan, options.trace, &|plan, trace| copy().run_lasting(plan, trace));
+            let mut report = copy().requiring_commands(|check| {
+                let copy = check.copier();
+                report(&plan, options.trace, &|plan, trace| copy().run_lasting(plan, trace))
+            });
             report.trace.world.caveats.extend(has_store.then_some(STORE_NEVER_FAILS));
             report
         };

@@ -72,6 +72,7 @@ impl<'s> Hunt<'s> {
     ///
     /// `start` runs at the first start and after each crash. If it returns an error, the run fails, unless a disk operation has
     /// failed: in that case the process is started again later.
+    #[must_use = "a hunt tests nothing until `run` is called"]
     pub fn new<S: Subject + 's>(
         capabilities: Capabilities,
         start: impl Fn(&mut Io<'_>) -> Result<S, Box<dyn Error>> + Sync + 's,
@@ -128,7 +129,7 @@ impl<'s> Hunt<'s> {
     ///
     /// # Panics
     /// If a run fails, with the same message as [`Check::run`](super::Check::run). Also if the first seed gives a different run
-    /// when it is repeated, because the implementation is then not deterministic.
+    /// when it is repeated, because the implementation is then not deterministic, and if no run answers a request.
     pub fn run(&self) -> Summary {
         self.driver.run(&|wishes| self.world(wishes), &|_, _| None, "")
     }

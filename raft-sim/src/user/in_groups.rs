@@ -113,7 +113,9 @@ impl<S: Machine + Send + 'static, C: Clients<S>> Check<S, C> {
         InGroups {
             driver,
             sizes: Box::new(move || sample().sizes(clients)),
-            run: Box::new(move |plan, options| copy().run_in_groups(plan, &options)),
+            run: Box::new(move |plan, options| {
+                copy().requiring_commands(|check| check.run_in_groups(plan, &options))
+            }),
         }
     }
 

@@ -3,6 +3,7 @@
 use std::fmt::Debug;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use raft_check::{Outcome, ProcessId, Stamp};
 use raft_sim_oracles::failure::panic_message;
@@ -40,11 +41,18 @@ pub(super) struct Rules<S: Machine> {
     pub(super) specifications: Vec<Specification<S>>,
     /// The names of the rules that are turned off, of the user or of the simulator.
     pub(super) off: Vec<String>,
+    /// Becomes true when a client gets the response to a command. Each run has its own: see `Check::requiring_commands`.
+    pub(super) has_response: Arc<AtomicBool>,
 }
 
 impl<S: Machine> Rules<S> {
     pub(super) fn none() -> Rules<S> {
-        Rules { invariants: Vec::new(), specifications: Vec::new(), off: Vec::new() }
+        Rules {
+            invariants: Vec::new(),
+            specifications: Vec::new(),
+            off: Vec::new(),
+            has_response: Arc::default(),
+        }
     }
 
     pub(super) fn is_off(&self, name: &str) -> bool {
@@ -110,6 +118,9 @@ impl<S: Machine, C: Clients<S>> Kit<S, C> {
 
     pub(super) fn end(&mut self, operation: OperationHandle, outcome: Outcome<AnswerOf<S>>) {
         let place = operation as usize;
+        if matches!(outcome.answer(), Some(Answer::Response(_))) {
+            self.rules.has_response.store(true, Ordering::Relaxed);
+        }
         self.operations[place].outcome = outcome;
         call("Clients::ended", || self.clients.ended(self.callers[place], &self.operations[place]));
     }

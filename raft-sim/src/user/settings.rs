@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use raft_sim_world::text_file;
 
+use super::failed::test_name;
+
 /// The number of seeds, in the place of the number in the code.
 const SEEDS: &str = "RAFT_SIM_SEEDS";
 /// The first seed.
@@ -27,8 +29,9 @@ pub(super) fn seeds(in_code: &Range<u64>) -> Range<u64> {
     };
     let start = number(START).unwrap_or(in_code.start);
     let count = number(SEEDS).unwrap_or(in_code.end.saturating_sub(in_code.start));
-    assert!(count > 0, "no seed to run: {SEEDS} and the range in the code must not be empty");
-    start..start.saturating_add(count)
+    let seeds = start..start.saturating_add(count);
+    assert!(!seeds.is_empty(), "no seed to run: {START}, {SEEDS} and the range in the code give {seeds:?}");
+    seeds
 }
 
 /// For how long a failing run is made smaller.
@@ -42,7 +45,7 @@ pub(super) fn shrinking(in_code: Duration) -> Duration {
     )
 }
 
-/// The file of the run to repeat, and its text.
+/// The file of the run to repeat, and its text. None if there is none, or if it belongs to another test.
 ///
 /// # Panics
 /// If the file can't be read.
@@ -54,5 +57,18 @@ pub(super) fn replay() -> Option<(PathBuf, String)> {
             file.display()
         )
     });
+    if is_of_another_test(&text) {
+        println!("this test runs its seeds, because {REPLAY} names a run of another test");
+        return None;
+    }
     Some((file, text))
+}
+
+/// Whether a plan was written by another test, and the command line does not ask for this test by name. A variable that was left
+/// in the environment would otherwise reduce every test to one short run.
+fn is_of_another_test(plan: &str) -> bool {
+    let plan: serde_json::Value = serde_json::from_str(plan).unwrap_or_default();
+    let writer = plan["again"].as_str().and_then(|command| command.rsplit_once(" --exact "));
+    let (Some((_, writer)), Some(own)) = (writer, test_name()) else { return false };
+    writer != own && !env::args_os().any(|word| word == *own)
 }

@@ -469,3 +469,11 @@ fn a_decision_that_the_run_does_not_take_is_named() {
     assert!(ended.err.contains("decision 3 of \"crash 0\""), "{}", ended.err);
     fs::remove_file(&file).expect("the file can be removed");
 }
+
+#[test]
+fn a_command_that_has_nothing_to_check_does_not_succeed() {
+    let speed = raft_sim(&["speed", words(&scratch("no-plans.json", "{}"))]);
+    assert_eq!(speed.code, Some(2), "{}", speed.out);
+    let explored = raft_sim(&["explore", "--voters", "3", "--timeouts", "0"]);
+    assert!(explored.code == Some(8) && explored.out.contains("nothing can happen"), "{}", explored.out);
+}

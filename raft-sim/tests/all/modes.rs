@@ -1,6 +1,7 @@
 //! One `Check` in all three modes: its settings and rules apply in each, and a bug is reported and replayed in the same way.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -231,6 +232,42 @@ fn no_command_passes_by_skipping_the_check() {
 
     let (has_passed, said) = users_test("RAFT_SIM_CHECK=0");
     assert!(!has_passed && said.contains("the first is 1"), "{said}");
+
+    let ignored =
+        |variables: &str| shell(&format!("{variables} cargo test -- --ignored --exact modes::ignored_locks"));
+    let (has_passed, said) = ignored("RAFT_SIM_CHECK=2");
+    assert!(!has_passed && said.contains(RULE), "without a file, the number skips nothing: {said}");
+    let replay = line(&said, "again:").split_once(" cargo test").unwrap().0;
+    let (has_passed, said) = ignored(&format!("{replay} RAFT_SIM_CHECK=2"));
+    assert!(!has_passed && said.contains("nothing was replayed"), "{said}");
+    let (has_passed, said) = ignored(&format!("{replay} RAFT_SIM_ASKED=1"));
+    assert!(!has_passed, "{said}");
+    let (has_passed, said) = ignored(&format!("RAFT_SIM_START={}", u64::MAX));
+    assert!(!has_passed && said.contains("no seed to run"), "{said}");
+
+    // The variables of that failure are still set when other tests run.
+    let (has_passed, said) = shell(&format!("{replay} RAFT_SIM_CHECK=9 cargo test -- modes::locks_work_in"));
+    assert!(has_passed && said.matches("seeds passed").count() == 3, "{said}");
+    assert!(said.contains("names a run of another test"), "{said}");
+}
+
+#[test]
+fn clients_that_send_no_command_fail_in_each_mode() {
+    let readers = || Check::new(Plain(Locks::default()), |_, _| Ask::Query(())).events(1_000).seeds(0..1);
+    let calm = || readers().faults(Faults::None).nodes(1);
+    let tests: [&dyn Fn(); 4] =
+        [&|| _ = calm().run(), &|| _ = calm().first_failure(), &|| calm().lasting().run(), &|| {
+            calm().in_groups().run()
+        }];
+    for test in tests {
+        let panic = catch_unwind(AssertUnwindSafe(test)).expect_err("nothing was tested");
+        let said = panic.downcast_ref::<String>().unwrap();
+        assert!(
+            said.contains("vacuity") && said.contains("in 21 of the runs, no command was answered"),
+            "{said}"
+        );
+    }
+    assert_eq!(calm().without_rule("vacuity").run().seeds, 1);
 }
 
 #[test]

@@ -11,6 +11,8 @@ use crate::{hint, out};
 
 /// Begins the name of the count of a known defect.
 const KNOWN: &str = "runs with the known defect ";
+/// The name of the count of runs whose pass is no evidence.
+const INCONCLUSIVE: &str = "runs that were exempt from a rule, or ended by a known defect";
 
 /// By name: how often something happened, in how many runs, and the lowest seed that has it.
 #[derive(Default, Serialize, Deserialize)]
@@ -21,6 +23,7 @@ impl Counted {
         let world = &report.trace.world;
         let counts = world.counts.iter().map(|(name, times)| (name.to_string(), *times));
         let counts = counts.chain(world.known_defect.map(|name| (format!("{KNOWN}{name}"), 1)));
+        let counts = counts.chain((!world.is_conclusive()).then(|| (INCONCLUSIVE.to_owned(), 1)));
         self.add_all(Counted(counts.map(|(name, times)| (name, (times, 1, report.seed))).collect()));
     }
 
@@ -37,6 +40,11 @@ impl Counted {
 }
 
 impl Totals {
+    /// Whether any run was checked in full.
+    pub(super) fn is_conclusive(&self) -> bool {
+        self.counted.0.get(INCONCLUSIVE).map_or(0, |(_, runs, _)| *runs) < self.seeds
+    }
+
     /// Prints the counts, the failures and the verdict.
     pub(super) fn print_counted(&self, details: bool) {
         let shows_all = details || hint::world() == WorldKind::Groups;

@@ -34,6 +34,10 @@ impl Totals {
         out!("{} seeds in {seconds}.{tenths} s, {}", group(self.seeds), occasion.how);
         if hint::world() != WorldKind::Replica {
             self.print_counted(occasion.details);
+            if self.failures.is_empty() && occasion.seeds.is_some() && !self.is_conclusive() {
+                out!("gate: every run was exempt from a rule or ended by a known defect; run more seeds");
+                return FailureKind::Gate.exit_code();
+            }
             return self.worst().map_or(EXIT_OK, FailureKind::exit_code);
         }
         if occasion.details {

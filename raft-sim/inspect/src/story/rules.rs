@@ -243,7 +243,7 @@ pub const RULES: &[Rule] = &[
     rule("history", "Malformed history",
         "Each client has at most one operation in progress at a time.", OWN, "workload/kv.rs"),
     rule("vacuity", "Run without operations",
-        "Clients issue operations in at least one run of a `Check`, so that it cannot pass without testing anything.", OWN, "user/driver.rs"),
+        "At least one run of a test answers a command and is not exempt from a rule, so that the test cannot pass without checking anything.", OWN, "user/driver.rs"),
     rule("panic", "The code under test panicked",
         "Nothing that arrives from a network or a disk makes a server panic.", OWN, "world.rs"),
     rule("liveness", "Healthy majority makes no progress",

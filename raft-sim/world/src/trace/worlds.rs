@@ -55,4 +55,14 @@ pub struct WorldReport {
     pub known_defect: Option<&'static str>,
     /// What the run could not apply or check. Each is a clause that can follow "in 3 runs".
     pub caveats: Vec<&'static str>,
+    /// Whether one of the caveats kept a main rule from being checked.
+    pub is_exempt: bool,
+}
+
+impl WorldReport {
+    /// Whether a pass of this run is evidence. A test needs at least one such run.
+    #[must_use]
+    pub fn is_conclusive(&self) -> bool {
+        !self.is_exempt && self.known_defect.is_none()
+    }
 }
