@@ -1,7 +1,9 @@
 # Three nodes of raft-kv. From the root of the repository:
 #
-#     openssl rand -hex 16 > raft-net/kv/token
-#     docker compose -f raft-net/kv/compose.yaml up --build
+#     (umask 077; openssl rand -hex 16 > raft-net/kv/token)
+#     docker compose -f raft-net/kv/compose.yaml build
+#     docker compose -f raft-net/kv/compose.yaml run --rm init      # once: creates the cluster
+#     docker compose -f raft-net/kv/compose.yaml up
 #     curl -H "Authorization: Bearer $(cat raft-net/kv/token)" -d 'SET k v' http://127.0.0.1:8001/command
 #
 # The status page is http://127.0.0.1:8001/ and asks for the token. The ports are published on loopback only.
@@ -11,24 +13,18 @@
 x-node: &node
   image: ${RAFT_KV_IMAGE:-raft-kv}
   restart: unless-stopped
-  depends_on:
-    init:
-      condition: service_completed_successfully
   volumes: [data:/data]
   secrets: [token]
 
 services:
-  # Makes identities, keys and configurations of all nodes; does nothing the next time.
+  # Makes identities, keys and configurations of all nodes. `up` does not run it, so a lost volume never becomes an empty cluster.
   init:
     image: ${RAFT_KV_IMAGE:-raft-kv}
-    build:
-      context: ../..
-      dockerfile: raft-net/kv/Dockerfile
+    profiles: [init]
     volumes: [data:/data]
     command:
       - init
       - cluster
-      - --if-needed
       - --data=/data
       # For peers, the name in the network here; for people and their browsers, the port published below.
       - --node=1=node1:7000,127.0.0.1:${RAFT_KV_PORTS:-800}1
@@ -37,6 +33,9 @@ services:
 
   node1:
     <<: *node
+    build:
+      context: ../..
+      dockerfile: raft-net/kv/Dockerfile
     ports: ["127.0.0.1:${RAFT_KV_PORTS:-800}1:8000"]
     command: [serve, --config=/data/node-1.toml, --raft=0.0.0.0:7000, --http=0.0.0.0:8000, --token-file=/run/secrets/token]
 

@@ -134,11 +134,15 @@ const OURS: &[&str] = &[
     SECRET,
     "cluster-secret.copy",
     UNFINISHED,
+    FORMER_MEMBERS,
     TEMPORARY,
 ];
 /// The name of an optional marker file, which your program may create while it is still adding nodes to a new cluster.
 /// The library neither creates nor reads this file.
 pub const UNFINISHED: &str = "unfinished-setup";
+/// The file in which raft-kv keeps the addresses of the members from before a forced bootstrap.
+#[doc(hidden)]
+pub const FORMER_MEMBERS: &str = "former-members";
 
 /// Creates a data directory with a new member's identity and private key, and returns the member's public record.
 ///

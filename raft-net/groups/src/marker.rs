@@ -5,6 +5,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 
 use raft_groups::Recovery;
@@ -53,7 +54,8 @@ impl Marker {
 
     fn replace(&self, text: &str) -> io::Result<()> {
         let temporary = self.file.with_extension("new");
-        let mut file = File::create(&temporary)?;
+        let mut file =
+            File::options().write(true).create(true).truncate(true).mode(0o600).open(&temporary)?;
         file.write_all(text.as_bytes())?;
         file.sync_all()?;
         fs::rename(temporary, &self.file)?;

@@ -14,7 +14,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use guest::Idle;
 pub(crate) use guest::{Busy, Guest};
 
+use crate::config::Tokens;
 use crate::exit::{Exit, Fatal};
+use crate::local_user::{self, Owner};
 
 /// The most open connections of one listener. For a further one, the one leaves that has been idle for longest.
 const CONNECTIONS_MAX: u64 = 1_024;
@@ -79,6 +81,8 @@ pub(crate) fn connections_max() -> Result<u32, Fatal> {
 pub(crate) struct Door {
     listener: TcpListener,
     connections_max: u32,
+    /// No token protects the node, so it serves only its own user.
+    is_private: bool,
     permits: Arc<Semaphore>,
     idle: Idle,
     /// Room for those that come while all are busy, and the idle ones among them. Without it, they wait.
@@ -89,9 +93,15 @@ pub(crate) struct Door {
 
 impl Door {
     /// Accepts connections of this listener, so many at a time.
-    pub(crate) fn new(listener: TcpListener, connections_max: u32, stop: watch::Receiver<bool>) -> Door {
+    pub(crate) fn new(
+        listener: TcpListener,
+        connections_max: u32,
+        tokens: &Tokens,
+        stop: watch::Receiver<bool>,
+    ) -> Door {
         let permits = Arc::new(Semaphore::new(connections_max as usize));
-        Door { listener, connections_max, permits, idle: Idle::default(), lobby: None, stop, grace: GRACE }
+        let (is_private, idle) = (tokens.file().is_none(), Idle::default());
+        Door { listener, connections_max, is_private, permits, idle, lobby: None, stop, grace: GRACE }
     }
 
     /// The same door, whose requests may take so long after the stop flag is set.
@@ -119,12 +129,13 @@ impl Door {
             };
             match accepted.and_then(|(stream, _)| stream.set_nodelay(true).map(|()| stream)) {
                 Ok(stream) => {
+                    let is_stranger = self.is_private && local_user::of_client(&stream) != Owner::Trusted;
                     let guest = tokio::select! {
                         biased; // What was accepted is served, if there is room.
                         guest = admit(&self.permits, &self.idle, self.lobby.as_ref()) => guest?,
                         () = told(&mut self.stop) => return None,
                     };
-                    return Some((stream, Arc::new(guest)));
+                    return Some((stream, Arc::new(guest.of_stranger(is_stranger))));
                 }
                 Err(error) => {
                     // There are no more file descriptors, or the client left. An immediate retry would not help.

@@ -84,7 +84,7 @@ pub(crate) enum Action {
     /// Create the data directories of a new cluster: identities, keys and the initial member list.
     #[command(subcommand)]
     Init(InitAction),
-    /// Show the state of every node, and compare the nodes. Exits with code 10 if there is a problem, or 7 if there is no leader.
+    /// Show the state of every node, and compare the nodes. Exits with code 10 if there is a problem, or 7 if there is no leader with a majority.
     Status {
         /// Show the link of each node to each peer instead: round trip, loss, window and queue.
         #[arg(long)]
@@ -305,7 +305,7 @@ pub(crate) struct FileConfig {
     #[arg(long, value_enum, value_name = "FORM")]
     pub(crate) log_format: Option<LogFormat>,
     /// File with the token that clients must send, or with two during a rotation. SIGHUP reads it again. Required for any
-    /// client address but loopback.
+    /// client address but loopback, and for clients of other users. A file that all users can read is refused.
     #[arg(long, value_name = "FILE", value_parser = path())]
     pub(crate) token_file: Option<PathBuf>,
     /// File with the secret that all nodes share, or with two during a rotation.

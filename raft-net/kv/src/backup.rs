@@ -8,7 +8,7 @@
 //! ```
 
 use std::fs::File;
-use std::io::{self, Read, Write};
+use std::io::{self, IsTerminal, Read, Write};
 use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 use std::time::UNIX_EPOCH;
@@ -27,7 +27,7 @@ use crate::commands::good;
 use crate::config::addresses::{is_loopback_host, resolve, without_port};
 use crate::exit::{Exit, Fatal};
 use crate::files;
-use crate::print::{complain, formatted, say, show};
+use crate::print::{complain, escaped, formatted, say, show};
 use crate::program::{self, token_flag, word};
 use crate::store::{Held, Store};
 
@@ -190,7 +190,7 @@ pub(crate) async fn take(arguments: BackupArguments) -> Result<(), Fatal> {
     let text =
         format!("{}: {keys} keys, through entry {}, digest {digest}{caution}\n", file.display(), head.index);
     let summary = formatted(&json, text);
-    let mut out: Box<dyn Write> = match place {
+    let (is_terminal, mut out): (bool, Box<dyn Write>) = match place {
         Place::NewFile => {
             // From here on, a signal lets the file be finished or removed.
             let _signals = [SignalKind::interrupt(), SignalKind::terminate()].map(signal);
@@ -199,9 +199,14 @@ pub(crate) async fn take(arguments: BackupArguments) -> Result<(), Fatal> {
             say(summary);
             return Ok(());
         }
-        Place::StandardOutput => Box::new(io::stdout()),
-        Place::Pipe => Box::new(File::options().write(true).open(&file).map_err(io)?),
+        Place::StandardOutput => (io::stdout().is_terminal(), Box::new(io::stdout())),
+        Place::Pipe => {
+            let pipe = File::options().write(true).open(&file).map_err(io)?;
+            (pipe.is_terminal(), Box::new(pipe))
+        }
     };
+    let bytes =
+        if is_terminal { escaped(&String::from_utf8_lossy(&bytes)).as_bytes().to_vec() } else { bytes };
     out.write_all(&bytes).and_then(|()| out.flush()).map_err(io)?;
     complain(summary.trim_end());
     Ok(())

@@ -1,22 +1,29 @@
 //! A small HTTP client. It opens one connection for each request, and tells a request that was not sent from an unknown outcome.
+//!
+//! Before it sends a request, it checks who listens: by [a handshake](crate::auth) if it has a token, and else by
+//! [the owner of the socket](crate::local_user).
 
 use std::path::Path;
 use std::time::Duration;
 
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::{Bytes, Incoming};
+use hyper::client::conn::http1::SendRequest;
 use hyper::{Method, Request, Response, header};
 use hyper_util::rt::TokioIo;
 use rustix::net::sockopt;
+use rustix::process::geteuid;
 use serde::de::DeserializeOwned;
 use tokio::net::TcpStream;
 
+use crate::auth::{CHALLENGE, Challenge, PROOF_PATH};
 use crate::config::addresses::{host_of, port_of};
 use crate::exit::{Exit, Fatal};
 use crate::failure::{FailureBody, Kind};
 use crate::files;
+use crate::local_user::{self, Owner};
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Longer than a node takes to answer that an outcome is unknown.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 /// The same for a new node that catches up: the leader gives it ten minutes.
@@ -27,6 +34,10 @@ const ALIVE_EVERY: Duration = Duration::from_secs(5);
 const REDIRECTS_MAX: usize = 3;
 /// The most bytes of an answer.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
+/// The same for the answer to a challenge.
+const PROOF_BYTES_MAX: usize = 1 << 10;
+
+const UNPROVEN: &str = "it did not prove that it knows the token, so it was sent nothing; it may be another program, or raft-kv 0.1";
 
 /// A request.
 #[derive(Clone, Debug)]
@@ -37,12 +48,15 @@ pub(crate) struct Question {
     pub(crate) body: String,
     /// The longest wait for the answer.
     pub(crate) patience: Duration,
+    /// The body contains the cluster's secret.
+    pub(crate) has_secret: bool,
 }
 
 impl Question {
     /// A request without headers of its own.
     pub(crate) fn new(method: Method, path: impl Into<String>, body: String) -> Question {
-        Question { method, path: path.into(), headers: Vec::new(), body, patience: ANSWER_TIMEOUT }
+        let (path, headers) = (path.into(), Vec::new());
+        Question { method, path, headers, body, patience: ANSWER_TIMEOUT, has_secret: false }
     }
 
     /// A GET request.
@@ -145,12 +159,73 @@ async fn begin(node: &str, token: Option<&str>, question: &Question) -> Result<R
     let stream = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(node)).await;
     let stream = stream.map_err(|_| not_sent(&"no connection in 2 s"))?.map_err(|error| not_sent(&error))?;
     notice_silence(&stream).map_err(|error| not_sent(&error))?;
-    let request = request(node, token, question).map_err(|error| not_sent(&error))?;
+    let owner = local_user::of_server(&stream);
     let handshake = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await;
     let (mut sender, connection) = handshake.map_err(|error| not_sent(&error))?;
     // It ends with the body, or when nobody waits for that.
     tokio::spawn(connection);
+    let request = request(node, question).map_err(|error| not_sent(&error))?;
+    let request = match token {
+        None => check_owner(owner, question).map(|()| request).map_err(|why| not_sent(&why))?,
+        Some(token) => {
+            let challenge = Challenge::new(token).map_err(|error| not_sent(&error))?;
+            let answer =
+                ask_for_proof(&mut sender, node, &challenge).await.map_err(|error| not_sent(&error))?;
+            match answer.status().as_u16() {
+                // The node has another token, or is busy.
+                401 | 403 => return Ok(answer),
+                503 if is_json(&answer) => return Ok(answer),
+                // The node has no token, and serves this user anyway.
+                204 if owner == Owner::Trusted => request,
+                _ => sign(request, &question.body, challenge, answer)
+                    .await
+                    .ok_or_else(|| not_sent(&UNPROVEN))?,
+            }
+        }
+    };
+    sender.ready().await.map_err(|error| not_sent(&error))?;
     sender.send_request(request).await.map_err(|error| NoAnswer::Unknown(format!("{node}: {error}")))
+}
+
+/// Without a token, a request does not go to a server of another local user. Root may use any user's node, but a node of root does
+/// not give its secret away.
+fn check_owner(owner: Owner, question: &Question) -> Result<(), String> {
+    match owner {
+        Owner::Other { uid } if question.has_secret || !geteuid().is_root() => {
+            Err(format!("it is run by another user (uid {uid}), so both sides need the same --token-file"))
+        }
+        Owner::Unknown if question.has_secret => {
+            Err(String::from("it is no process of this user, so both sides need the same --token-file"))
+        }
+        Owner::Trusted | Owner::Other { .. } | Owner::Unknown => Ok(()),
+    }
+}
+
+async fn ask_for_proof(
+    sender: &mut SendRequest<Full<Bytes>>,
+    node: &str,
+    challenge: &Challenge<'_>,
+) -> Result<Response<Incoming>, axum::BoxError> {
+    let question = Question { headers: vec![(CHALLENGE, challenge.header())], ..Question::get(PROOF_PATH) };
+    Ok(sender.send_request(request(node, &question)?).await?)
+}
+
+fn is_json(answer: &Response<Incoming>) -> bool {
+    answer.headers().get(header::CONTENT_TYPE).is_some_and(|kind| kind == "application/json")
+}
+
+/// Signs a request. None if the answer to the challenge is no proof.
+async fn sign(
+    request: Request<Full<Bytes>>,
+    body: &str,
+    challenge: Challenge<'_>,
+    answer: Response<Incoming>,
+) -> Option<Request<Full<Bytes>>> {
+    let proof = Limited::new(answer.into_body(), PROOF_BYTES_MAX).collect().await.ok()?.to_bytes();
+    let (mut head, content) = request.into_parts();
+    let signature = challenge.sign(str::from_utf8(&proof).ok()?, &head, body.as_bytes())?;
+    head.headers.insert(header::AUTHORIZATION, signature.parse().ok()?);
+    Some(Request::from_parts(head, content))
 }
 
 async fn whole(node: &str, response: Response<Incoming>) -> Result<Answer, NoAnswer> {
@@ -174,16 +249,9 @@ fn notice_silence(stream: &TcpStream) -> std::io::Result<()> {
     Ok(())
 }
 
-fn request(
-    node: &str,
-    token: Option<&str>,
-    question: &Question,
-) -> Result<Request<Full<Bytes>>, hyper::http::Error> {
+fn request(node: &str, question: &Question) -> Result<Request<Full<Bytes>>, hyper::http::Error> {
     let mut request =
         Request::builder().method(&question.method).uri(&question.path).header(header::HOST, node);
-    if let Some(token) = token {
-        request = request.header(header::AUTHORIZATION, format!("Bearer {token}"));
-    }
     for (name, value) in &question.headers {
         request = request.header(*name, value);
     }
@@ -263,6 +331,8 @@ pub(crate) fn read_token(file: Option<&Path>) -> Result<Option<String>, Fatal> {
     let text = files::read_text(file).map_err(|error| {
         Fatal::new(Exit::Usage, format!("{}: {error}; check --token-file", file.display()))
     })?;
+    files::check_private(file)
+        .map_err(|what| Fatal::new(Exit::Usage, format!("--token-file: {what}; {}", files::MAKE_PRIVATE)))?;
     let token = files::lines(&text).next().unwrap_or_default();
     if !token.bytes().all(|byte| byte.is_ascii_graphic()) {
         return Err(Fatal::new(

@@ -20,6 +20,7 @@ use std::str::FromStr;
 use raft_core::replica::{SessionId, SessionRequest};
 
 use crate::failure::{Failure, Kind};
+use crate::print;
 use crate::store::{Command, Condition};
 
 /// The most bytes of a key. Keys are names; data belongs in values.
@@ -239,9 +240,13 @@ pub(crate) fn checked(key: String) -> Result<String, ParseError> {
 pub(crate) fn quoted(value: &str) -> String {
     let is_plain = !value.is_empty()
         && !value.starts_with('"')
-        && !value.contains(char::is_control)
+        && !value.contains(print::is_command)
         && value.trim() == value;
-    if is_plain { String::from(value) } else { serde_json::Value::from(value).to_string() }
+    if is_plain {
+        String::from(value)
+    } else {
+        print::escaped(&serde_json::Value::from(value).to_string()).into_owned()
+    }
 }
 
 /// A command as text, for people who read the log. [`parse`] can read it, except for conditions, which have no text form.

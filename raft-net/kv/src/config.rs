@@ -11,10 +11,10 @@
 //!
 //! | system | form | meaning here |
 //! |---|---|---|
-//! | ORaft | JSON with `node_id`, `state_dir`, and `nodes` of `id`, `host`, `port` and `app_port` | HTTP is on `app_port`. Without it, HTTP is on 8180 + id, and the data is in `state_dir/ID` |
+//! | ORaft | JSON with `node_id`, `state_dir`, and `nodes` of `id`, `host`, `port` and `app_port` | HTTP is on `app_port`. Without it, HTTP is on 8180 + id, and the data is in `state_dir/ID`. The nodes create their cluster by themselves, once: `FILE.cluster` beside the configuration records it |
 //! | hraftd | `raft-kv -id node1 -haddr A -raddr B ./node1`, then `POST /setup` | `node1` and `"1"` both mean 1 |
 //! | raftrs | `put`, `get` and `del` by `nc` | the line protocol |
-//! | a Raft in Erlang | `HTTP_PORT=8080 raft-kv serve`, then `POST /connect` | a single node with its data in `raft-kv-8080`. Unless it is connected first, its first write, watch or backup creates a cluster |
+//! | a Raft in Erlang | `HTTP_PORT=8080 raft-kv serve`, then `POST /connect` | a single node with its data in `raft-kv-8080`. Unless it is connected first, its first write, watch or backup creates a cluster. With `--config`, `--data` or `--cluster` it does not |
 //!
 //! Some waits grow with the election timeout. A request waits for a leader for 3 s or 3 timeouts, whichever is longer.
 //! `/readyz` and `GET /members` wait for a majority for 1 s or 1 timeout. A node that stops waits for its open requests
@@ -28,7 +28,6 @@ mod tokens;
 use std::fmt;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::ops::RangeInclusive;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -44,7 +43,6 @@ use links::Links;
 pub(crate) use tokens::Tokens;
 
 use crate::args::FileConfig;
-use crate::print::complain;
 use crate::{files, program};
 
 /// 16 MiB of log.
@@ -108,6 +106,9 @@ pub(crate) struct Settings {
     pub(crate) links: Links,
     /// The node was started by `HTTP_PORT` alone, and founds a cluster with its first command.
     pub(crate) is_lone: bool,
+    /// For a configuration in the form of ORaft, whose nodes create their cluster by themselves: the file beside it that records
+    /// that they have done so.
+    pub(crate) cluster_record: Option<PathBuf>,
     /// MiB of the disk that are kept in reserve.
     pub(crate) disk_reserve_mib: u64,
     /// The file of the flight recorder, and the room for all its files in MiB.
@@ -315,6 +316,7 @@ impl Source {
             pinned_mib,
             links: self.links()?,
             is_lone: self.is_lone,
+            cluster_record: self.cluster_record(),
             disk_reserve_mib: self
                 .within("disk_reserve_mib", config.disk_reserve_mib, 0..=1 << 30)?
                 .unwrap_or(DISK_RESERVE_MIB),
@@ -418,7 +420,6 @@ impl Source {
 
     fn tokens(&self) -> Result<Tokens, ConfigError> {
         let Some(file) = &self.config.token_file else { return Ok(Tokens::default()) };
-        warn_if_public(file);
         Tokens::read(file).map_err(|(what, cure)| self.fault("token_file", &what, cure))
     }
 
@@ -428,7 +429,7 @@ impl Source {
             let what = format!("{} can't be read: {error}", file.display());
             self.fault("secret_file", &what, "copy it from another node; `raft-kv init` made it")
         })?;
-        warn_if_public(file);
+        files::check_private(file).map_err(|what| self.fault("secret_file", &what, files::MAKE_PRIVATE))?;
         let wrong = |what: String| {
             let what = format!("{}: {what}", file.display());
             self.fault(
@@ -488,18 +489,6 @@ impl Source {
         let exact = self.text.lines().position(|line| sets(line) && line.contains(value));
         let line = exact.or_else(|| self.text.lines().position(sets)).map(|line| line + 1);
         ConfigError::new(self.file.as_deref(), line, format!("{field} {what}"), cure)
-    }
-}
-
-/// Says so if other users of this machine can read a secret.
-fn warn_if_public(file: &Path) {
-    let mode = std::fs::metadata(file).map_or(0, |metadata| metadata.permissions().mode());
-    // systemd lets the service's user in by an access list, which shows as a right of the group.
-    let is_credential =
-        std::env::var_os("CREDENTIALS_DIRECTORY").is_some_and(|folder| file.starts_with(folder));
-    if mode & 0o077 != 0 && !is_credential {
-        // The log does not run yet.
-        complain(format!("raft-kv: other users can read {}; run: chmod 600 {0}", file.display()));
     }
 }
 

@@ -11,7 +11,7 @@ pub(crate) enum Kind {
     BadRequest = 400,
     /// The token is missing or wrong.
     Unauthorized = 401,
-    /// The request comes from a web page of another site.
+    /// The request comes from a web page of another site, or from another user of this machine.
     Forbidden = 403,
     /// The key or the route does not exist.
     NotFound = 404,
@@ -113,6 +113,12 @@ impl Failure {
             "value does not exist",
             "set it first: SET k v, or POST /key with {\"k\":\"v\"}",
         )
+    }
+
+    /// The node has no token, and the client is not known to be of its user.
+    pub(crate) fn other_user() -> Failure {
+        let error = "without a token, this node serves only its own user and root";
+        Failure::new(Kind::Forbidden, error, "connect as that user, or start the node with --token-file")
     }
 
     /// A request was sent behind one whose outcome is unknown, and that one might take effect after it.

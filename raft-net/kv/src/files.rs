@@ -2,15 +2,41 @@
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write as _};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 /// The most bytes of a configuration, a token, a secret or a record.
 const TEXT_BYTES_MAX: u64 = 1 << 20;
+/// The permissions of users who are neither the owner nor in the group.
+const OTHERS: u32 = 0o007;
+
+/// The cure for an error of [`check_private`].
+pub(crate) const MAKE_PRIVATE: &str =
+    "run chmod 600 on it, and replace its content if others may have read it";
 
 /// A short text in UTF-8 or UTF-16, with or without a byte order mark.
 pub(crate) fn read_text(file: &Path) -> io::Result<String> {
     raft_check::text::read_up_to(file, TEXT_BYTES_MAX)
+}
+
+/// Refuses a file with a token or a secret that every user may read or write. Access for a group is somebody's decision, and is how
+/// systemd and container platforms hand a file to a service.
+pub(crate) fn check_private(file: &Path) -> Result<(), String> {
+    let mode =
+        fs::metadata(file).ok().filter(fs::Metadata::is_file).map_or(0, |file| file.permissions().mode());
+    if mode & OTHERS == 0 {
+        return Ok(());
+    }
+    Err(format!("{} is open to all users of this machine (mode {:o})", file.display(), mode & 0o777))
+}
+
+/// Takes all permissions on a directory from other users. One that `mkdir` or a volume has provided may let them replace its files.
+pub(crate) fn close_to_others(directory: &Path) -> io::Result<()> {
+    let mode = fs::metadata(directory)?.permissions().mode();
+    if mode & OTHERS == 0 {
+        return Ok(());
+    }
+    fs::set_permissions(directory, fs::Permissions::from_mode(mode & !OTHERS))
 }
 
 /// The lines of a text that are not blank, without the white space around them.
@@ -59,6 +85,15 @@ pub(crate) fn write_new(path: &Path, mode: u32, bytes: &[u8]) -> io::Result<()> 
     finish().inspect_err(|_| _ = fs::remove_file(&part))
 }
 
-fn folder_of(path: &Path) -> &Path {
+/// Durably appends to a file, which it creates for this user alone.
+pub(crate) fn append(path: &Path, text: &str) -> io::Result<()> {
+    let mut file = File::options().append(true).create(true).mode(0o600).open(path)?;
+    file.write_all(text.as_bytes())?;
+    file.sync_all()?;
+    File::open(folder_of(path))?.sync_all()
+}
+
+/// The directory that contains a file.
+pub(crate) fn folder_of(path: &Path) -> &Path {
     path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }

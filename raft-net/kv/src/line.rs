@@ -31,7 +31,7 @@ use crate::command::{self, Wants, quoted};
 use crate::failure::{Failure, Kind};
 use crate::service::Service;
 use crate::service::turn::{Run, Turn};
-use crate::{long, monitoring};
+use crate::{long, monitoring, print};
 
 /// A connection that has not said anything, or not the token, is closed after this time, and any other after the second one. The clients of the line
 /// protocol are people and scripts, and each connection costs the node a descriptor.
@@ -84,6 +84,10 @@ async fn converse(
 ) -> std::io::Result<()> {
     let (read, mut write) = stream.into_split();
     let mut read = BufReader::new(read);
+    if guest.is_stranger() {
+        write.write_all(format!("Error: {}\n", Failure::other_user().line()).as_bytes()).await?;
+        return hang_up(read, write, stop).await;
+    }
     let (tokens, mut shown) = (&service.settings().tokens, String::new());
     let mut is_trusted = tokens.accept(&shown);
     let mut line = Vec::new();
@@ -129,7 +133,7 @@ async fn converse(
             Ok(answer) => format!("Ok: {answer}"),
             Err(failure) => {
                 monitoring::count_request(failure.kind.status());
-                format!("Error: {}", failure.line())
+                format!("Error: {}", print::escaped(&failure.line()))
             }
         };
         answer.push('\n');

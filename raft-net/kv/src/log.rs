@@ -2,7 +2,7 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::FileTypeExt as _;
+use std::os::unix::fs::{FileTypeExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -13,7 +13,7 @@ use std::time::Duration;
 use crate::config::{LogFormat, Settings};
 use crate::exit::{Exit, Fatal};
 use crate::lock::lock;
-use crate::print::complain;
+use crate::print::{complain, escaped};
 
 /// So many lines may wait. Further ones are lost.
 const LINES_MAX: usize = 4_096;
@@ -64,7 +64,7 @@ impl Write for LogFile {
 fn append(path: &Path) -> io::Result<File> {
     // A pipe that is opened for writing alone waits for a reader.
     let is_pipe = path.metadata().is_ok_and(|file| file.file_type().is_fifo());
-    OpenOptions::new().read(is_pipe).create(true).append(true).open(path)
+    OpenOptions::new().read(is_pipe).create(true).append(true).mode(0o644).open(path)
 }
 
 /// A line, and where to say that it is written.
@@ -108,7 +108,8 @@ impl Writer {
 impl Write for Writer {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         let patience = if self.is_behind.load(Ordering::Relaxed) { Duration::ZERO } else { PATIENCE };
-        if !self.write_within(line, patience) && !patience.is_zero() {
+        let text = String::from_utf8_lossy(line);
+        if !self.write_within(escaped(&text).as_bytes(), patience) && !patience.is_zero() {
             self.is_behind.store(true, Ordering::Relaxed);
         }
         Ok(line.len())

@@ -6,6 +6,7 @@
 
 mod accept;
 mod args;
+mod auth;
 mod backup;
 mod bench;
 mod client;
@@ -21,6 +22,7 @@ mod http;
 mod init;
 mod level;
 mod line;
+mod local_user;
 mod lock;
 mod log;
 mod long;

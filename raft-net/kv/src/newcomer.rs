@@ -1,5 +1,6 @@
 //! A node that belongs to no cluster yet. It listens, says what it is, and waits: a member of a cluster invites it, or a person founds a
-//! cluster with it. Nodes whose settings list all of them need no person: see [`listed`].
+//! cluster with it. An empty directory may be a lost one, so only the forms of two other systems found a cluster by themselves: see
+//! [`listed`] and [`begin_alone`].
 //!
 //! ```text
 //! POST /setup, POST /connect    found a cluster of this node alone; then this node brings the others in
@@ -19,7 +20,7 @@ use axum::response::Response;
 use axum::routing::{get, post};
 use hyper::service::Service as _;
 use hyper_util::service::TowerToHyperService;
-use raft_core::NodeId;
+use raft_core::{ClusterId, NodeId};
 use raft_net::DirectoryError;
 use raft_net::directory::{self, FoundingRecord, MemberRecord};
 use raft_net::secure::{ClusterSecret, ClusterSecrets};
@@ -27,6 +28,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::accept::Door;
+use crate::auth;
 use crate::command::{self, Ask};
 use crate::config::Settings;
 use crate::config::addresses::resolve;
@@ -113,7 +115,7 @@ impl Newcomer {
     fn hint(&self) -> String {
         let command = |subcommand| self.settings.joining_command(subcommand, &self.settings.nodes);
         format!(
-            "to add it to a cluster: {}; if it was a member and its disk is lost: {}; to begin a cluster with another new node: {}; \
+            "if it was a member and its volume is not mounted, stop it and mount that; to add it to a cluster: {}; if it was a member and its disk is lost: {}; to begin a cluster with another new node: {}; \
              to begin one alone: POST /setup",
             command("add"),
             command("replace"),
@@ -154,7 +156,8 @@ impl Newcomer {
 
     fn introduction(&self) -> Introduction {
         let member = self.record.to_string();
-        Introduction { member, cluster: None, epoch: None, addresses: self.settings.own.clone() }
+        let (addresses, had_cluster) = (self.settings.own.clone(), listed::had_cluster(&self.settings));
+        Introduction { member, cluster: None, epoch: None, addresses, standing: None, had_cluster }
     }
 
     /// Keeps this node free for one plan.
@@ -183,10 +186,14 @@ impl Newcomer {
 
     /// Makes this node, which is reserved, the only member of a new cluster.
     async fn found(&self) -> Result<(), Failure> {
-        self.try_to_found().await.inspect_err(|_| self.release())
+        self.try_to_found(|_| Ok(())).await.inspect_err(|_| self.release())
     }
 
-    async fn try_to_found(&self) -> Result<(), Failure> {
+    /// `prepare` gets the id of the cluster before that exists.
+    async fn try_to_found(
+        &self,
+        prepare: impl FnOnce(ClusterId) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
         let secret = match &self.settings.secrets {
             Some(secrets) => secrets.current.clone(),
             None => ClusterSecret::generate().map_err(|error| internal(error.to_string()))?,
@@ -195,6 +202,7 @@ impl Newcomer {
         let mut record =
             FoundingRecord::new(vec![MemberRecord { address, ..self.record.clone() }]).map_err(internal)?;
         record.cluster = self.settings.cluster.unwrap_or(record.cluster);
+        prepare(record.cluster)?;
         self.become_member(|data| directory::found_alone(data, &record, &secret))
     }
 
@@ -207,8 +215,15 @@ impl Newcomer {
             )
         };
         let record: FoundingRecord = invitation.record.parse().map_err(wrong)?;
-        let secret: ClusterSecret =
-            invitation.secret.parse().map_err(|error| wrong(format!("its secret: {error}")))?;
+        let secret = if invitation.secret.starts_with(auth::SEALED) {
+            self.settings.tokens.find(|token| auth::unseal(token, &invitation.secret)).ok_or_else(|| {
+                let error = "the cluster has a token that this node does not have";
+                Failure::new(Kind::Conflict, error, "start all nodes with the same --token-file")
+            })?
+        } else {
+            invitation.secret.clone()
+        };
+        let secret: ClusterSecret = secret.parse().map_err(|error| wrong(format!("its secret: {error}")))?;
         let refuse = |setting: &str, hint: String| {
             let error = format!("the cluster has another {setting} than this node's settings");
             Err(Failure::new(Kind::Conflict, error, hint))

@@ -2,7 +2,7 @@
 
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::{Read, Seek, SeekFrom};
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
@@ -149,7 +149,7 @@ impl Nodes {
 fn spawn(config: &Path, log: &Path) -> Result<Child, Fatal> {
     let program =
         std::env::current_exe().map_err(|error| Fatal::io("this program can't be found", &error))?;
-    let open = || OpenOptions::new().create(true).append(true).open(log);
+    let open = || OpenOptions::new().create(true).append(true).mode(0o644).open(log);
     let file = open().map_err(|error| Fatal::io(log.display(), &error))?;
     let copy = open().map_err(|error| Fatal::io(log.display(), &error))?;
     Command::new(&program)

@@ -3,8 +3,12 @@
 //! With `-o json`, an error is `{"error":..,"exit_code":..}` on standard error. `watch`, `snapshot`, `replay`, `demo`
 //! and the log of `serve` print one object on each line. `get`, `put`, `del` and `incr` add the field `version`, or
 //! `key_version` if the key itself is named `version`.
+//!
+//! Keys, values and the answers of servers may contain control characters, which a terminal would obey. So all output to a terminal is
+//! [escaped]. Output to a pipe or a file is not, so that scripts get the exact value.
 
-use std::io::{self, ErrorKind, Write as _};
+use std::borrow::Cow;
+use std::io::{self, ErrorKind, IsTerminal as _, Write as _};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -60,7 +64,7 @@ pub(crate) fn check_said() -> Result<(), Fatal> {
 
 /// Prints a line to standard error, if that can be done.
 pub(crate) fn complain(line: impl AsRef<str>) {
-    let line = format!("{}\n", line.as_ref());
+    let line = format!("{}\n", escaped(line.as_ref()));
     if !log::write_to_stderr(&line) {
         let _ = io::stderr().write_all(line.as_bytes());
     }
@@ -69,7 +73,30 @@ pub(crate) fn complain(line: impl AsRef<str>) {
 /// Prints a text, for a command that has no end of its own and must notice when the reader is gone.
 pub(crate) fn try_say(text: impl AsRef<str>) -> std::io::Result<()> {
     let mut out = std::io::stdout().lock();
-    out.write_all(text.as_ref().as_bytes()).and_then(|()| out.flush())
+    let text = if out.is_terminal() { escaped(text.as_ref()) } else { text.as_ref().into() };
+    out.write_all(text.as_bytes()).and_then(|()| out.flush())
+}
+
+/// Whether a terminal would obey a character instead of showing it: a control character, or one that reorders the text around it.
+pub(crate) fn is_command(character: char) -> bool {
+    character.is_control() || matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+/// Writes [such characters](is_command) as `\u001b`, except for line breaks and tabs. JSON keeps its meaning.
+pub(crate) fn escaped(text: &str) -> Cow<'_, str> {
+    let must_escape = |character| is_command(character) && !matches!(character, '\n' | '\t');
+    if !text.contains(must_escape) {
+        return text.into();
+    }
+    let mut shown = String::new();
+    for character in text.chars() {
+        if must_escape(character) {
+            shown += &format!("\\u{:04x}", u32::from(character));
+        } else {
+            shown.push(character);
+        }
+    }
+    shown.into()
 }
 
 /// Formats rows under a head, with two spaces between the columns and no spaces at the end of a line.

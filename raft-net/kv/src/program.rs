@@ -3,6 +3,8 @@
 use std::env;
 use std::path::Path;
 
+use crate::print;
+
 const NAME: &str = env!("CARGO_BIN_NAME");
 
 /// How cargo calls this program for the alias `cargo kv` in the root of a checkout.
@@ -45,6 +47,10 @@ pub(crate) fn token_flag(token_file: Option<&Path>) -> String {
 /// A text as one word of a shell.
 pub(crate) fn word(text: impl ToString) -> String {
     let text = text.to_string();
+    if text.contains(print::is_command) {
+        let bytes: String = text.bytes().flat_map(std::ascii::escape_default).map(char::from).collect();
+        return format!("$'{bytes}'");
+    }
     let is_plain = text.chars().all(|letter| letter.is_alphanumeric() || "/._-+:,".contains(letter));
     if is_plain && !text.is_empty() { text } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }

@@ -13,6 +13,7 @@ use crate::backup::index_after_loss;
 use crate::exit::{Exit, Fatal};
 use crate::print::show;
 use crate::program;
+use crate::service::rivals;
 use crate::store::{Store, early};
 
 /// Shows what is kept and what may be lost, and does it only with `is_sure`.
@@ -43,6 +44,8 @@ pub(crate) fn run(path: &Path, is_sure: bool) -> Result<(), Fatal> {
         tell(false, &next);
         return Ok(());
     }
+    rivals::record_former_members(path, &report.before)
+        .map_err(|error| Fatal::io(format!("{}: nothing was changed", path.display()), &error))?;
     anew.perform_ahead(Store::default(), &ReplicaConfig::default(), index_after_loss(report.last.index.0))?;
     let next = format!(
         "Done. Start this node with the same settings as before. Start each other node with its settings and an empty data directory.\n\

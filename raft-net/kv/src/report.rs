@@ -109,6 +109,7 @@ pub(crate) enum TroubleKind {
     Damaged,
     Joining,
     CatchingUp,
+    Rival,
     /// A kind of a later version.
     #[serde(other)]
     Other,
@@ -147,6 +148,31 @@ pub(crate) struct Introduction {
     pub(crate) epoch: Option<u32>,
     /// How it is reached.
     pub(crate) addresses: NodeAddresses,
+    /// Present if it is a voter with a leader.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) standing: Option<Standing>,
+    /// It belongs to no cluster, but its settings show that it did.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) had_cluster: bool,
+}
+
+/// What an active node tells others, so that rival clusters notice each other.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Standing {
+    /// The incarnation of its leader.
+    pub(crate) leader: String,
+    pub(crate) activity: Activity,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Activity {
+    /// It has not looked for rivals yet, and serves no clients until it has.
+    Starting,
+    /// It serves clients, or may do so at any moment.
+    Serving,
+    /// It has found a rival, and serves no clients while that one runs.
+    Yielding,
 }
 
 /// `POST /join`: what a member of a cluster sends to a node that it brings in.
@@ -155,7 +181,7 @@ pub(crate) struct Introduction {
 pub(crate) struct Invitation {
     /// The members, as a founding record.
     pub(crate) record: String,
-    /// The secret that all members share.
+    /// The secret that all members share. A member with a token [seals](crate::auth::seal) it.
     pub(crate) secret: String,
 }
 

@@ -26,7 +26,7 @@ use crate::newcomer::{Newcomer, listed, not_yet};
 use crate::print::complain;
 use crate::service::{Service, names};
 use crate::store::{self, Store};
-use crate::{http, line, supervisor};
+use crate::{files, http, line, local_user, supervisor};
 use raft_core::{NodeId, RestoreError, RoleName, Span};
 use raft_net::secure::ClusterSecrets;
 use raft_net::{DirectoryError, Node, NodeConfig, RecordConfig, StartError, StopReason, compat, directory};
@@ -52,6 +52,7 @@ pub(crate) async fn run(arguments: ServeArguments) -> Result<(), Fatal> {
         Some(address) => Some(bind("the line protocol", address).await?),
         None => None,
     };
+    check_local_users(&settings, &http_listener)?;
     let metrics = Metrics::install(settings.id)?;
     let mut ends = Ends::new(until_stdin_ends)?;
     tokio::spawn(reopen_on_hangup(log_file, settings.tokens.clone(), listen(SignalKind::hangup())?));
@@ -66,19 +67,26 @@ pub(crate) async fn run(arguments: ServeArguments) -> Result<(), Fatal> {
         () = ends.next() => return Ok(()),
     };
     let (node, secrets) = started?;
+    if let Err(error) = files::close_to_others(&settings.data) {
+        tracing::warn!(%error, "other users keep their permissions on the data directory");
+    }
+    if let Err(error) = listed::record_cluster(&settings, node.status().cluster) {
+        tracing::warn!(%error, "the cluster can't be recorded beside the configuration");
+    }
     let (service, mut asked) = Service::new(node.clone(), settings, secrets, metrics);
     ready.send_replace(Some(Arc::clone(&service)));
     tokio::spawn(listed::finish(Arc::clone(&service)));
-    tokio::spawn(listed::watch_strangers(Arc::clone(&service)));
+    tokio::spawn(Arc::clone(&service).watch_rivals());
     tokio::spawn(Arc::clone(&service).follow_names());
     tokio::spawn(Arc::clone(&service).review_health());
 
     let (stop, stopped) = watch::channel(false);
     let grace = service.settings().timeouts(2, GRACE);
-    let door = Door::new(http_listener, connections, stopped.clone()).with_grace(grace);
+    let tokens = &service.settings().tokens;
+    let door = Door::new(http_listener, connections, tokens, stopped.clone()).with_grace(grace);
     let http = tokio::spawn(http::serve(door, http::router(Arc::clone(&service))));
     let line = line_listener.map(|listener| {
-        let door = Door::new(listener, connections, stopped.clone()).with_grace(grace);
+        let door = Door::new(listener, connections, tokens, stopped.clone()).with_grace(grace);
         tokio::spawn(line::serve(door, Arc::clone(&service), stopped))
     });
     let settings = service.settings();
@@ -189,7 +197,8 @@ async fn introduced(
     let next = own.try_clone().and_then(TcpListener::from_std).map_err(unusable)?;
     let newcomer = Newcomer::new(settings.clone(), service)?;
     supervisor::tell("READY=1");
-    let door = Door::new(TcpListener::from_std(own).map_err(unusable)?, connections, newcomer.joined());
+    let own = TcpListener::from_std(own).map_err(unusable)?;
+    let door = Door::new(own, connections, &settings.tokens, newcomer.joined());
     let refusal = not_yet("GET /state at its HTTP address says what to do");
     let refuse_lines = async { Some(line::refuse_all(line_listener?, refusal).await) };
     tokio::select! {
@@ -197,6 +206,19 @@ async fn introduced(
         Some(never) = refuse_lines => match never {},
         () = ends.next() => Ok(None),
     }
+}
+
+/// Without a token, a node must be able to tell its own user from the others.
+fn check_local_users(settings: &Settings, listener: &TcpListener) -> Result<(), Fatal> {
+    if settings.tokens.file().is_some() {
+        return Ok(());
+    }
+    listener.local_addr().and_then(local_user::check_support).map_err(|error| {
+        let what = format!(
+            "this system does not tell which user a connection belongs to (sock_diag: {error}); start the node with --token-file"
+        );
+        Fatal::new(Exit::Usage, what)
+    })
 }
 
 /// Checks that no other process serves the directory. If one starts after this check, the start of the node fails.

@@ -9,12 +9,13 @@ mod many;
 pub(crate) mod members;
 pub(crate) mod names;
 mod observe;
+pub(crate) mod rivals;
 pub(crate) mod setup;
 pub(crate) mod turn;
 pub(crate) mod watch;
 
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use raft_core::replica::SessionId;
@@ -27,6 +28,7 @@ use tokio::time::{Instant, timeout_at};
 
 use self::elections::Elections;
 use self::many::PagedStates;
+use self::rivals::Rivals;
 use self::turn::Turn;
 use crate::command::{Ask, RequestId, Wants};
 use crate::config::Settings;
@@ -122,6 +124,9 @@ pub(crate) struct Service {
     /// Becomes true just before an orderly stop. Each watcher holds a receiver until it has caught up after that.
     is_stopping: flag::Sender<bool>,
     paged_states: Mutex<PagedStates>,
+    rivals: flag::Sender<Rivals>,
+    /// The node's identity and public key, once it was read from the data directory.
+    own_record: OnceLock<String>,
 }
 
 impl Service {
@@ -142,6 +147,8 @@ impl Service {
                 requests: RwLock::default(),
                 is_stopping: flag::Sender::new(false),
                 paged_states: Mutex::default(),
+                rivals: flag::Sender::new(None),
+                own_record: OnceLock::new(),
                 node,
                 settings,
                 secrets,

@@ -5,7 +5,7 @@ mod links;
 
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{join_all, select_ok};
 use serde::Serialize;
 
 use crate::args::ClientArguments;
@@ -18,12 +18,17 @@ use crate::report::{StateReport, Waiting};
 
 /// How long `status` waits for a node.
 const STATUS_PATIENCE: Duration = Duration::from_secs(1);
+/// The same for its `/readyz`, in addition to an election timeout.
+const READY_PATIENCE: Duration = Duration::from_secs(5);
 
 /// One member in the output of `status`.
 #[derive(Debug, Default, Serialize)]
 struct NodeStatus {
     id: u64,
     http: Option<String>,
+    /// The address at which it has told its state.
+    #[serde(skip)]
+    reached_at: Option<String>,
     /// Its state. None if it does not answer.
     state: Option<StateReport>,
     /// What an operator must act on. With any of these, the command fails.
@@ -76,10 +81,40 @@ pub(crate) async fn run(client: ClientArguments, shows_links: bool) -> Result<()
         let what = "no node leads; a majority of the nodes must run; if most are lost for ever, see docs/how-to/runbook.md";
         return Err(Fatal::new(Exit::Unavailable, what));
     }
-    match all.iter().flat_map(|node| &node.problems).next() {
-        Some(first) => Err(Fatal::new(Exit::Unhealthy, format!("the cluster is not healthy: {first}"))),
-        None => Ok(()),
+    if let Some(first) = all.iter().flat_map(|node| &node.problems).next() {
+        return Err(Fatal::new(Exit::Unhealthy, format!("the cluster is not healthy: {first}")));
     }
+    check_majority(&client, token, &all).await
+}
+
+/// A leader keeps its role for a while after it has lost its majority. So one member must also be ready, for which it needs a
+/// linearizable read.
+async fn check_majority(
+    client: &ClientArguments,
+    token: Option<&str>,
+    all: &[NodeStatus],
+) -> Result<(), Fatal> {
+    let longest = |name: &str| {
+        all.iter().filter_map(|node| node.state.as_ref()?.settings.get(name).copied()).max().unwrap_or(0)
+    };
+    let election_timeout = Duration::from_millis(longest("election_timeout_ms"));
+    // With a lease, the leader reads without asking the others. No lease lasts longer than this.
+    if longest("lease_drift_ppm") > 0 && all.iter().any(|node| node.state.is_none()) {
+        tokio::time::sleep(election_timeout).await;
+    }
+    let question =
+        &Question::get("/readyz").within(client.timeout.or(Some(READY_PATIENCE + election_timeout)));
+    let is_ready = async |address| match client::ask(address, token, question).await {
+        Ok(answer) if answer.status == 200 => Ok(()),
+        Ok(_) | Err(_) => Err(()),
+    };
+    let asked: Vec<_> =
+        all.iter().filter_map(|node| Some(Box::pin(is_ready(node.reached_at.as_deref()?)))).collect();
+    if !asked.is_empty() && select_ok(asked).await.is_ok() {
+        return Ok(());
+    }
+    let what = "no majority confirms the leader; a majority of the nodes must run and reach each other; see docs/how-to/runbook.md";
+    Err(Fatal::new(Exit::Unavailable, what))
 }
 
 async fn ask_state(client: &ClientArguments, token: Option<&str>, node: &str) -> Asked {
@@ -142,7 +177,11 @@ async fn ask_member(
     };
     let mut status = NodeStatus { id, http, ..NodeStatus::default() };
     match asked {
-        Ok(state) if is_it(&&state) => status.state = Some(state),
+        Ok(state) if is_it(&&state) => {
+            let place = given.iter().position(|asked| asked.as_ref().is_ok_and(|state| is_it(&state)));
+            status.reached_at = place.map(|place| client.nodes[place].clone()).or(status.http.clone());
+            status.state = Some(state);
+        }
         other => findings::add_absence(client, &mut status, other),
     }
     status

@@ -45,9 +45,10 @@ impl Containers {
         };
         containers.build_image();
         let folder = containers.folder.path();
-        std::fs::write(folder.join("token"), TOKEN).unwrap();
+        containers.folder.write("token", TOKEN);
         std::fs::copy(concat!(env!("CARGO_MANIFEST_DIR"), "/kv/compose.yaml"), folder.join("compose.yaml"))
             .unwrap();
+        containers.compose(&["run", "--rm", "-T", "init"]);
         containers.compose(&["up", "-d", "--no-build"]);
         Some(containers)
     }

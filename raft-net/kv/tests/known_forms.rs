@@ -85,6 +85,19 @@ fn the_file_of_the_readme_of_oraft() {
     (1..=3).for_each(|number| cluster.wait_ready(number));
     assert_eq!(cluster.ask(1, "POST", "/command", "SET a hello").status, 200);
     assert_eq!(cluster.ask(3, "POST", "/command", "GET a").body, "hello");
+
+    // The nodes create no second cluster if all directories are lost, even if the first node has lost its record too.
+    (1..=3).for_each(|number| cluster.kill(number));
+    std::fs::remove_dir_all(cluster.path("state")).unwrap();
+    std::fs::remove_file(cluster.path(&format!("conf-{}.json.cluster", ids[0]))).unwrap();
+    for (number, id) in (1..).zip(&ids) {
+        cluster.launch_with(number, &["--config", &cluster.path(&format!("conf-{id}.json"))]);
+    }
+    eventually("it says why it founds no cluster", || {
+        let log = std::fs::read_to_string(cluster.path("oraft.log")).unwrap();
+        log.contains("has belonged to a cluster").then_some(())
+    });
+    assert_eq!(cluster.ask(1, "POST", "/command", "GET a").status, 503);
 }
 
 #[test]

@@ -26,6 +26,7 @@ fn configurations_tokens_secrets_backups_and_records() {
     let [config, secret] =
         ["node-1.toml", "cluster-secret"].map(|name| fs::read_to_string(at(name)).unwrap());
     let node = cluster.address(1).to_string();
+    cluster.directory.write("token", "");
     for (number, form) in (1..).zip(FORMS) {
         let save = |name: &str, text: &str| fs::write(at(name), form(text)).map(|()| at(name)).unwrap();
         let token = save("token", &format!("{TOKEN}\n"));

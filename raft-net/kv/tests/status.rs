@@ -34,14 +34,10 @@ fn one_backup_that_was_restored_on_three_nodes_is_three_clusters() {
         ]);
         cluster.newer[id - 1] = vec![format!("--cluster={}", restored["cluster"].as_str().unwrap())];
     }
-    cluster.launch_all();
-    let (code, text) = status(&cluster.all_nodes());
-    assert!(
-        code == 10
-            && text.matches("leader").count() == 3
-            && text.matches("but node 1 is of cluster").count() == 2,
-        "{text}"
-    );
+    (1..=3).for_each(|id| cluster.launch(id));
+    let all_lead = |(_, text): &(i32, String)| text.matches("leader").count() == 3;
+    let (code, text) = eventually("all lead", || Some(status(&cluster.all_nodes())).filter(all_lead));
+    assert!(code == 10 && text.matches("but node 1 is of cluster").count() == 2, "{text}");
     for id in 1..=3 {
         let has_told = || {
             cluster
@@ -66,10 +62,13 @@ fn two_recoveries_are_two_epochs() {
         let apart = text.replace(&format!(":{}\"", cluster.raft[2 - id]), &format!(":{}\"", cluster.line[2]));
         std::fs::write(cluster.config(id), apart).unwrap();
         cluster.launch(id);
-        cluster.wait_ready(id);
+        eventually("it leads", || {
+            (cluster.try_ask(id, "GET", "/state")?.json()["role"] == "leader").then_some(())
+        });
     }
     let (code, text) = status(&cluster.all_nodes());
-    assert!(code == 10 && text.matches(", epoch ").count() == 2, "{text}");
+    let compared = text.lines().find(|line| line.contains("but node 1 is of"));
+    assert!(code == 10 && compared.is_some_and(|line| line.matches(", epoch ").count() == 2), "{text}");
 
     // The node with the lower epoch would stop for good if it got a message from the other one.
     for (kept, other) in [(1, 2), (2, 1)] {
@@ -128,6 +127,18 @@ fn what_the_cluster_tolerates_is_a_warning_and_the_rest_is_a_problem() {
     let json: serde_json::Value =
         serde_json::from_slice(&run(&["status", "-o", "json", "--node", &one]).stdout).unwrap();
     assert_eq!([0, 1, 2].map(|at| json[at]["problems"].as_array().unwrap().len()), [0, 0, 1]);
+}
+
+#[test]
+fn a_leader_whose_majority_is_dead_or_frozen_is_not_healthy() {
+    for (signal, flags) in [("-KILL", &[][..]), ("-STOP", &[]), ("-KILL", &["--lease-drift-ppm", "500"])] {
+        // The leader keeps its role for at least this timeout.
+        let cluster = Cluster::start_with(3, &[&["--election-timeout-ms", "2000"], flags].concat());
+        let leader = cluster.settled();
+        (1..=3).filter(|id| *id != leader).for_each(|id| cluster.signal(id, signal));
+        let (code, text) = status(&cluster.address(leader).to_string());
+        assert_eq!(code, 7, "{signal} {flags:?}: {text}");
+    }
 }
 
 #[test]

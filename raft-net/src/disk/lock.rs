@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, ErrorKind};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::thread;
 use std::time::Duration;
@@ -26,7 +27,7 @@ pub(crate) struct Lock {
 /// Locks a directory.
 pub(crate) fn take(directory: &Path) -> Result<Lock, DirectoryError> {
     let path = directory.join(NAME);
-    let file = File::options().create(true).truncate(false).write(true).open(&path);
+    let file = File::options().create(true).truncate(false).write(true).mode(0o600).open(&path);
     let file = file.map_err(|error| {
         if error.kind() == ErrorKind::NotFound {
             DirectoryError::NotInitialised(directory.to_path_buf())

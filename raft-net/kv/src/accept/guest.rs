@@ -39,6 +39,7 @@ pub(crate) struct Guest {
     leave: Arc<Notify>,
     is_busy: AtomicBool,
     is_in_lobby: bool,
+    is_stranger: bool,
     _permit: OwnedSemaphorePermit,
 }
 
@@ -50,6 +51,7 @@ impl Guest {
             leave: Arc::default(),
             is_busy: AtomicBool::new(false),
             is_in_lobby: false,
+            is_stranger: false,
             _permit: permit,
         };
         guest.rest(false);
@@ -59,6 +61,16 @@ impl Guest {
     pub(super) fn in_lobby(mut self) -> Guest {
         self.is_in_lobby = true;
         self
+    }
+
+    pub(super) fn of_stranger(mut self, is_stranger: bool) -> Guest {
+        self.is_stranger = is_stranger;
+        self
+    }
+
+    /// Whether it may be of another user, at a node without a token. It must neither read nor change anything.
+    pub(crate) fn is_stranger(&self) -> bool {
+        self.is_stranger
     }
 
     /// Whether it came while all others were busy. It gets one answer that needs no waiting.

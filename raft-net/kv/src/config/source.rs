@@ -66,8 +66,10 @@ impl Source {
             // UDP has ports of its own.
             let address = format!("127.0.0.1:{port}");
             config.raft.get_or_insert_with(|| address.clone());
+            // A node that was given a place for its data, or a cluster, may have lost its directory.
+            source.is_lone = source.file.is_none() && config.data.is_none() && config.cluster.is_none();
             config.data.get_or_insert_with(|| format!("raft-kv-{port}").into());
-            (config.http, source.is_lone) = (Some(address), true);
+            config.http = Some(address);
         }
         Ok(source)
     }
@@ -142,8 +144,23 @@ impl Source {
         Ok(())
     }
 
+    /// Whether the file lists its nodes as ORaft does.
+    fn is_of_oraft(&self) -> bool {
+        self.text.contains("\"host\"") && !self.config.nodes.is_empty()
+    }
+
+    /// See [`Settings::cluster_record`](super::Settings::cluster_record).
+    pub(super) fn cluster_record(&self) -> Option<PathBuf> {
+        let file =
+            self.file.as_ref().filter(|_| self.is_of_oraft() && self.text.contains("\"state_dir\""))?;
+        let mut name = file.clone().into_os_string();
+        name.push(".cluster");
+        Some(name.into())
+    }
+
     /// Writes all addresses as `HOST:PORT`, and gives a file in the form of ORaft's README what it leaves to the program.
     pub(super) fn complete(&mut self) {
+        let is_of_oraft = self.is_of_oraft();
         let config = &mut self.config;
         let listed = config
             .nodes
@@ -155,7 +172,6 @@ impl Source {
             *address = host_of(address).to_owned();
         }
         let has_no_http = config.http.is_none() && config.nodes.iter().all(|node| node.http.is_none());
-        let is_of_oraft = self.text.contains("\"host\"") && !config.nodes.is_empty();
         let Some(id) = config.id.filter(|_| is_of_oraft) else { return };
         for node in config.nodes.iter_mut().filter(|_| has_no_http) {
             node.http = Some(format!("{}:{}", without_port(&node.raft), ORAFT_PORT.saturating_add(node.id)));

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
 
+use crate::auth::{Nonces, is_same};
 use crate::files;
 
 /// What is wrong with a file of tokens, and the cure.
@@ -14,11 +15,14 @@ pub(crate) struct Tokens {
     /// None if clients need no token.
     file: Option<PathBuf>,
     accepted: Arc<RwLock<Vec<String>>>,
+    /// The handshakes that are under way.
+    pub(crate) nonces: Arc<Nonces>,
 }
 
 impl Tokens {
     pub(super) fn read(file: &Path) -> Result<Tokens, Fault> {
-        Ok(Tokens { file: Some(file.to_owned()), accepted: Arc::new(RwLock::new(read(file)?)) })
+        let accepted = Arc::new(RwLock::new(read(file)?));
+        Ok(Tokens { file: Some(file.to_owned()), accepted, nonces: Arc::default() })
     }
 
     /// Reads the file again. If it is wrong now, the tokens stay as they were.
@@ -37,15 +41,24 @@ impl Tokens {
         self.file.as_deref()
     }
 
-    /// The token that this node sends to other nodes.
+    /// The token with which this node calls other nodes.
     pub(crate) fn first(&self) -> Option<String> {
         self.accepted.read().unwrap_or_else(PoisonError::into_inner).first().cloned()
     }
 
     /// Whether a client that shows this may use the node.
     pub(crate) fn accept(&self, shown: &str) -> bool {
-        let accepted = self.accepted.read().unwrap_or_else(PoisonError::into_inner);
-        self.file.is_none() || accepted.iter().any(|token| is_same(shown, token))
+        self.file.is_none() || self.any(|token| is_same(shown, token))
+    }
+
+    /// Whether one of the tokens passes a check.
+    pub(crate) fn any(&self, check: impl Fn(&str) -> bool) -> bool {
+        self.find(|token| check(token).then_some(())).is_some()
+    }
+
+    /// The first result that a function has for one of the tokens.
+    pub(crate) fn find<T>(&self, attempt: impl Fn(&str) -> Option<T>) -> Option<T> {
+        self.accepted.read().unwrap_or_else(PoisonError::into_inner).iter().find_map(|token| attempt(token))
     }
 }
 
@@ -54,6 +67,7 @@ fn read(file: &Path) -> Result<Vec<String>, Fault> {
     let text = files::read_text(file).map_err(|error| {
         (format!("{name} can't be read: {error}"), "write the token into it, readable by this user only")
     })?;
+    files::check_private(file).map_err(|what| (what, files::MAKE_PRIVATE))?;
     let tokens: Vec<String> = files::lines(&text).map(String::from).collect();
     let is_good = |token: &String| {
         (16..=256).contains(&token.len()) && token.bytes().all(|byte| byte.is_ascii_graphic())
@@ -67,24 +81,5 @@ fn read(file: &Path) -> Result<Vec<String>, Fault> {
         ))
     } else {
         Ok(tokens)
-    }
-}
-
-/// Compares two texts in a time that depends only on their lengths.
-fn is_same(shown: &str, token: &str) -> bool {
-    let differs = shown.bytes().zip(token.bytes()).fold(0, |differs, (a, b)| differs | (a ^ b));
-    shown.len() == token.len() && std::hint::black_box(differs) == 0
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn tokens_are_compared_whole() {
-        assert!(is_same("0123456789abcdef", "0123456789abcdef"));
-        for wrong in ["", "0123456789abcde", "0123456789abcdeg", "0123456789abcdef0"] {
-            assert!(!is_same(wrong, "0123456789abcdef"), "{wrong}");
-        }
     }
 }

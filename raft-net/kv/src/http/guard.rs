@@ -6,12 +6,14 @@
 
 use std::sync::Arc;
 
+use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 
 use super::conditions::{OfRead, check_heard};
+use crate::auth::{self, CHALLENGE, PROOF_PATH, SIGNATURE};
 use crate::config::addresses::{is_loopback_host, without_port};
 use crate::config::{NodeAddresses, Tokens};
 use crate::failure::{Failure, Kind, LeaderAddress};
@@ -24,19 +26,29 @@ pub(crate) struct Access {
 }
 
 /// The paths without access control: the page contains no data, and probes have no token.
-const OPEN: [&str; 3] = ["/", "/livez", "/readyz"];
+pub(super) const OPEN: [&str; 3] = ["/", "/livez", "/readyz"];
+/// The route at which the status page exchanges the token for [its pass](auth::page_pass).
+const PASS_PATH: &str = "/pass";
+/// The paths that the status page may read with that pass.
+const OF_PAGE: [&str; 2] = ["/state", "/members"];
 
 /// Checks a request, and adds headers to its answer.
 pub(crate) async fn guard(State(access): State<Arc<Access>>, request: Request, next: Next) -> Response {
     let origin = request.headers().get(header::ORIGIN).cloned();
     let uri = request.uri().clone();
     let is_preflight = request.method() == Method::OPTIONS && origin.is_some();
-    let mut response = match check(&access, &request) {
+    let mut response = match admit(&access, request).await {
         Err(failure) => return failure.into_response(),
-        Ok(()) if is_preflight => StatusCode::NO_CONTENT.into_response(),
-        Ok(()) if request.method().is_safe() => {
+        Ok(_) if is_preflight => StatusCode::NO_CONTENT.into_response(),
+        Ok(request) if request.method().is_safe() => {
             let conditions = OfRead::new(request.headers());
-            let mut response = conditions.apply(next.run(request).await, true);
+            let mut response = match uri.path() {
+                PROOF_PATH => prove(&access.tokens, request.headers()),
+                PASS_PATH => {
+                    super::json(&auth::page_pass(shown(request.headers(), "Bearer").unwrap_or_default()))
+                }
+                _ => conditions.apply(next.run(request).await, true),
+            };
             // Without this a cache may answer by itself (RFC 9111 §4.2.2), and a read would not be linearizable.
             response
                 .headers_mut()
@@ -44,7 +56,7 @@ pub(crate) async fn guard(State(access): State<Arc<Access>>, request: Request, n
                 .or_insert(HeaderValue::from_static("no-cache"));
             response
         }
-        Ok(()) => match check_heard(&request) {
+        Ok(request) => match check_heard(&request) {
             Ok(()) => next.run(request).await,
             Err(failure) => failure.into_response(),
         },
@@ -56,7 +68,46 @@ pub(crate) async fn guard(State(access): State<Arc<Access>>, request: Request, n
     response
 }
 
-fn check(access: &Access, request: &Request) -> Result<(), Failure> {
+/// Returns the request if it may go on.
+async fn admit(access: &Access, request: Request) -> Result<Request, Failure> {
+    check_site(access, &request)?;
+    let (tokens, headers, path) = (&access.tokens, request.headers(), request.uri().path());
+    let is_open = OPEN.contains(&path) || path == PROOF_PATH || request.method() == Method::OPTIONS;
+    let is_for_page = request.method() == Method::GET && OF_PAGE.contains(&path);
+    let is_pass = |pass| tokens.any(|token| auth::is_same(pass, &auth::page_pass(token)));
+    if tokens.accept(shown(headers, "Bearer").unwrap_or_default())
+        || is_open
+        || (is_for_page && shown(headers, "Pass").is_some_and(is_pass))
+    {
+        return Ok(request);
+    }
+    // The nonce comes first, so that no stranger's body is read.
+    let signature = shown(headers, SIGNATURE).filter(|shown| tokens.nonces.redeem(shown));
+    let signature = signature.ok_or_else(unauthorized)?.to_owned();
+    let (head, content) = request.into_parts();
+    let bytes = Box::pin(super::body(content)).await?;
+    if !tokens.any(|token| auth::is_signed(token, &signature, &head, &bytes)) {
+        return Err(unauthorized());
+    }
+    Ok(Request::from_parts(head, Body::from(bytes)))
+}
+
+/// `GET /proof`: the node's part of [the handshake](auth).
+fn prove(tokens: &Tokens, headers: &HeaderMap) -> Response {
+    if tokens.file().is_none() {
+        return StatusCode::NO_CONTENT.into_response();
+    }
+    let challenge = headers.get(CHALLENGE).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    tokens.find(|token| tokens.nonces.prove(token, challenge)).ok_or_else(unauthorized).into_response()
+}
+
+fn unauthorized() -> Failure {
+    let hint = "send the header Authorization: Bearer TOKEN, or give the command line --token-file";
+    Failure::new(Kind::Unauthorized, "the token is missing or wrong", hint)
+}
+
+/// Refuses requests that a web page of another site has caused.
+fn check_site(access: &Access, request: &Request) -> Result<(), Failure> {
     let headers = request.headers();
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok());
     // The health checks of load balancers often name no host. A browser always does.
@@ -82,11 +133,6 @@ fn check(access: &Access, request: &Request) -> Result<(), Failure> {
             ));
         }
     }
-    let is_open = OPEN.contains(&request.uri().path()) || request.method() == Method::OPTIONS;
-    if !is_open && !access.tokens.accept(shown_token(headers).unwrap_or_default()) {
-        let hint = "send the header Authorization: Bearer TOKEN, or give the command line --token-file";
-        return Err(Failure::new(Kind::Unauthorized, "the token is missing or wrong", hint));
-    }
     Ok(())
 }
 
@@ -101,9 +147,10 @@ fn is_of_cluster(origin: &str, nodes: &[NodeAddresses]) -> bool {
     })
 }
 
-fn shown_token(headers: &HeaderMap) -> Option<&str> {
-    let (scheme, shown) = headers.get(header::AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
-    scheme.eq_ignore_ascii_case("bearer").then_some(shown.trim())
+/// The credentials in the `Authorization` header, if it has this scheme.
+fn shown<'a>(headers: &'a HeaderMap, scheme: &str) -> Option<&'a str> {
+    let (named, shown) = headers.get(header::AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+    named.eq_ignore_ascii_case(scheme).then_some(shown.trim())
 }
 
 fn allow(headers: &mut HeaderMap, origin: HeaderValue) {

@@ -16,8 +16,10 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::sync::{Notify, watch};
 
+use super::guard::OPEN;
 use super::pipeline::{Pipeline, Socket};
 use crate::accept::{Door, Guest, told};
+use crate::auth::PROOF_PATH;
 use crate::failure::{Failure, Kind};
 use crate::lock::lock;
 use crate::monitoring;
@@ -33,15 +35,19 @@ const COUNTED: [&str; 5] = ["/key", "/command", "/session", "/watch", "/backup"]
 /// Serves until the stop flag is set, and then finishes the requests under way. A connection that has not asked yet gets a moment for
 /// that: clients do not repeat the first request of a connection, and a node that joins a cluster stops its first server while they come.
 pub(crate) async fn serve(door: Door, router: Router) {
-    let (mut door, lobby) = (door.with_lobby(), lobby(router.clone()));
+    let (mut door, lobby, probes) = (door.with_lobby(), lobby(router.clone()), probes(&router));
     let mut server = http1::Builder::new();
     server.timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT).max_buf_size(BUFFER_BYTES_MAX);
     // A client that has closed its sending side still waits for its answers (RFC 9112 §9.6). One that is gone is noticed at a
     // write; for a watch, that is a sign of life.
     server.half_close(true);
     while let Some((stream, guest)) = door.next().await {
-        let is_kept = !guest.is_in_lobby();
-        let (socket, routes) = (Socket::new(stream, is_kept), if is_kept { &router } else { &lobby });
+        let (is_kept, routes) = match (guest.is_in_lobby(), guest.is_stranger()) {
+            (true, _) => (false, &lobby),
+            (false, true) => (false, &probes),
+            (false, false) => (true, &router),
+        };
+        let socket = Socket::new(stream, is_kept);
         let served = converse(
             server.keep_alive(is_kept).clone(),
             socket,
@@ -65,7 +71,10 @@ async fn converse(
     let (pipeline, asked) = (Mutex::new(Pipeline::new(socket.clone(), routes)), Notify::new());
     let pipeline = || lock(&pipeline);
     let service = service_fn(|request: hyper::Request<_>| {
-        asked.notify_one();
+        // The request that a handshake prepares is still to come.
+        if request.uri().path() != PROOF_PATH {
+            asked.notify_one();
+        }
         let is_counted = COUNTED.iter().any(|start| request.uri().path().starts_with(start));
         let (busy, answer, guest) = (guest.work(), pipeline().answer(request), Arc::clone(&guest));
         async move {
@@ -111,6 +120,12 @@ fn lobby(router: Router) -> Router {
     Router::new().route_service("/livez", get_service(router)).fallback(busy)
 }
 
+/// The routes for other users of this machine, at a node without a token.
+fn probes(router: &Router) -> Router {
+    let refused = Router::new().fallback(async || Failure::other_user());
+    OPEN.iter().fold(refused, |routes, path| routes.route_service(path, get_service(router.clone())))
+}
+
 /// The body of an answer. A client that takes it piece by piece is not idle; one that does not read may have to leave.
 struct Sending {
     body: Body,
@@ -147,6 +162,7 @@ mod tests {
     use tokio::net::{TcpListener, TcpStream};
 
     use super::*;
+    use crate::config::Tokens;
 
     async fn ask(stream: &mut TcpStream) -> std::io::Result<[u8; 12]> {
         stream.write_all(b"GET / HTTP/1.1\r\nHost: node\r\n\r\n").await?;
@@ -158,8 +174,10 @@ mod tests {
     async fn a_connection_that_was_accepted_before_the_stop_gets_its_first_answer() -> std::io::Result<()> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let (address, (stop, stopped)) = (listener.local_addr()?, watch::channel(false));
-        let server =
-            tokio::spawn(serve(Door::new(listener, 4, stopped), Router::new().fallback(async || "ok")));
+        let server = tokio::spawn(serve(
+            Door::new(listener, 4, &Tokens::default(), stopped),
+            Router::new().fallback(async || "ok"),
+        ));
         let _silent = TcpStream::connect(address).await?;
         let (mut fresh, mut used) = (TcpStream::connect(address).await?, TcpStream::connect(address).await?);
         // They are accepted in their order.

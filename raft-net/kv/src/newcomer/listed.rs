@@ -1,21 +1,22 @@
-//! Nodes whose settings list all of them become one cluster without being asked to.
+//! Nodes with a configuration in the form of ORaft become one cluster without being asked to, as they do in that system.
 //!
-//! That must never happen when such a cluster exists, and disks were only lost. So the listed node with the lowest number founds it once all
-//! listed nodes run, none of them belongs to a cluster, and nobody else sends anything to this node: members of a cluster that has grown
-//! since would. What nobody can see: a cluster that went on without any of the listed nodes, and has removed them.
+//! That must never happen when such a cluster exists, and directories were only lost. So each member records its cluster in a file beside
+//! its configuration. The listed node with the lowest number founds the cluster once all listed nodes run, none of them belongs to a
+//! cluster or has such a record, and nobody else sends anything to this node: members of a cluster that has grown since would.
 
-use std::fs::File;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use raft_core::ClusterId;
 use raft_net::directory::{MemberRecord, UNFINISHED};
 use tokio::net::UdpSocket;
 
 use super::{Newcomer, Plans, internal};
-use crate::config::NodeAddresses;
+use crate::config::{NodeAddresses, Settings};
 use crate::failure::{Failure, Kind};
+use crate::files;
 use crate::lock::lock;
-use crate::report::ONE_CLUSTER;
 use crate::service::Service;
 
 /// How often the other nodes are looked for.
@@ -30,8 +31,7 @@ impl Newcomer {
     pub(super) async fn found_listed(self: Arc<Newcomer>) {
         let settings = &self.settings;
         let is_first = settings.nodes.first().is_some_and(|first| first.id == settings.id);
-        // A cluster that has a number was founded before.
-        if !is_first || settings.nodes.len() < 2 || settings.cluster.is_some() {
+        if !is_first || settings.nodes.len() < 2 || settings.cluster_record.is_none() {
             return;
         }
         let mut told = String::new();
@@ -51,7 +51,9 @@ impl Newcomer {
         for node in self.settings.nodes.iter().filter(|node| node.id != self.settings.id) {
             urls.push(self.find_newcomer(node).await?);
         }
+        self.expect_no_record(self.settings.id, had_cluster(&self.settings))?;
         self.expect_silence().await?;
+        self.check_recordable()?;
         self.reserve()?;
         for url in &urls {
             if let Err(refused) = Service::ask_to_reserve(&self.settings, url).await {
@@ -59,9 +61,21 @@ impl Newcomer {
                 return Err(refused);
             }
         }
-        let note = File::create(self.settings.data.join(UNFINISHED)).and_then(|file| file.sync_all());
-        note.map_err(|error| internal(format!("can't write to {}: {error}", self.settings.data.display())))?;
-        self.found().await
+        let prepare = |cluster| {
+            record_cluster(&self.settings, cluster).map_err(internal)?;
+            let note = self.settings.data.join(UNFINISHED);
+            files::append(&note, "").map_err(|error| internal(format!("{}: {error}", note.display())))
+        };
+        self.try_to_found(prepare).await.inspect_err(|_| self.release())
+    }
+
+    /// Without a record, the nodes could create a cluster again and again.
+    fn check_recordable(&self) -> Result<(), Failure> {
+        let Some(file) = &self.settings.cluster_record else { return Ok(()) };
+        rustix::fs::access(files::folder_of(file), rustix::fs::Access::WRITE_OK).map_err(|error| {
+            let error = format!("the cluster can't be recorded in {}: {error}", file.display());
+            Failure::new(Kind::Conflict, error, "create the cluster with: raft-kv connect OTHER-NODE")
+        })
     }
 
     /// The HTTP address of a listed node, which must run and belong to no cluster.
@@ -82,7 +96,17 @@ impl Newcomer {
         if found.cluster.is_some() {
             return conflict(format!("node {} belongs to a cluster already", node.id), &self.if_lost());
         }
-        Ok(url)
+        self.expect_no_record(node.id, found.had_cluster).map(|()| url)
+    }
+
+    fn expect_no_record(&self, id: u64, had_cluster: bool) -> Result<(), Failure> {
+        if !had_cluster {
+            return Ok(());
+        }
+        let error = format!("node {id} has belonged to a cluster, and its data directory is empty now");
+        let hint = "mount the volumes, or restore a backup; to begin again without keys, delete the files *.cluster beside the \
+                    configurations, and their field cluster if they have one";
+        Err(Failure::new(Kind::Conflict, error, hint))
     }
 
     /// Whether nobody sends to this node as its peer.
@@ -132,31 +156,20 @@ pub(crate) async fn finish(service: Arc<Service>) {
     }
 }
 
-/// Logs an error for each listed node that belongs to another cluster. That happens if one backup is restored on several nodes: each of
-/// them is then healthy, and takes writes that the others never see.
-pub(crate) async fn watch_strangers(service: Arc<Service>) {
-    let settings = service.settings();
-    let mut unchecked = settings.nodes.clone();
-    while !unchecked.is_empty() {
-        let members = service.members();
-        unchecked.retain(|node| members.iter().all(|member| member.addresses.id != node.id));
-        for node in std::mem::take(&mut unchecked) {
-            let Some(url) = node.http.as_deref().filter(|_| node.id != settings.id) else { continue };
-            let found = Service::ask_introduction(settings, url).await;
-            match found
-                .ok()
-                .filter(|found| found.cluster.is_some())
-                .map(|found| service.foreign_cluster(&found))
-            {
-                Some(Some(cluster)) => tracing::error!(
-                    node = node.id,
-                    cluster,
-                    "a node of the settings belongs to another cluster, so the two do not share their keys; {ONE_CLUSTER}"
-                ),
-                Some(None) => {}
-                None => unchecked.push(node),
-            }
-        }
-        tokio::time::sleep(PAUSE_MAX).await;
-    }
+/// Whether the settings show that this node has belonged to a cluster. A record that can't be looked up may exist.
+pub(super) fn had_cluster(settings: &Settings) -> bool {
+    let is_recorded = |file: &Path| file.try_exists().unwrap_or(true);
+    settings.cluster.is_some() || settings.cluster_record.as_deref().is_some_and(is_recorded)
+}
+
+/// Records the cluster beside a configuration that would otherwise create a second one. The first record stays.
+pub(crate) fn record_cluster(settings: &Settings, cluster: ClusterId) -> Result<(), String> {
+    let Some(file) = settings.cluster_record.as_ref().filter(|_| !had_cluster(settings)) else {
+        return Ok(());
+    };
+    let text = format!(
+        "The nodes of this configuration have created cluster {:016x}. While this file exists, they create no other one.\n",
+        cluster.0
+    );
+    files::write_new(file, 0o644, text.as_bytes()).map_err(|error| format!("{}: {error}", file.display()))
 }

@@ -4,6 +4,7 @@
 //!
 //! | `kind` | the node |
 //! |---|---|
+//! | `rival` | has found [another cluster](super::rivals) among the nodes that it knows. It still allows a stale backup |
 //! | `damaged` | has truncated a damaged or rolled-back log, and no leader has repaired it yet |
 //! | `removed` | is no longer a member |
 //! | `joining` | is being added, and has not received the log yet |
@@ -41,6 +42,12 @@ const ATTEMPTS_MAX: u32 = 60;
 impl Service {
     /// What keeps this node from serving clients, by its own knowledge.
     pub(super) fn trouble(&self) -> Option<TroubleReport> {
+        let own = self.own_trouble();
+        self.rival().or(own)
+    }
+
+    /// What is wrong with the state of this node.
+    pub(super) fn own_trouble(&self) -> Option<TroubleReport> {
         let read = |now: &NodeStatus| {
             (now.is_removed, now.raft.abstaining, now.configuration.names(now.raft.member))
         };
@@ -88,6 +95,7 @@ impl Service {
 
     /// Refuses a request while the node is in [trouble](Service::trouble). It waits a moment for a node that only catches up.
     pub(super) async fn check_serves(&self, turn: Option<&Turn>) -> Result<(), Failure> {
+        self.surveyed().await;
         let Some(trouble) = self.trouble() else { return Ok(()) };
         if trouble.kind != TroubleKind::CatchingUp || turn.is_some_and(Turn::has_waited_in_vain) {
             return Err(trouble.into());

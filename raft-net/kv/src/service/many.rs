@@ -33,12 +33,19 @@ impl Service {
     pub(crate) async fn state_now(&self, consistency: Consistency) -> Result<(Store, u64), Failure> {
         // The state only advances, so the copy is at least as fresh as this answer.
         self.query(Query::Summary, consistency).await?;
+        self.local_state().await
+    }
+
+    async fn local_state(&self) -> Result<(Store, u64), Failure> {
         let (answer, index) = self.reader.inspect(Query::Copy).await.map_err(|_| stopped())?;
         if let Answer::Copy(store) = answer { Ok((store, index.0)) } else { Err(odd()) }
     }
 
     /// A store whose keys with this prefix are as they were at `index`.
     pub(crate) async fn state_at(&self, index: u64, prefix: &str) -> Result<Store, Failure> {
+        if let Some(rival) = self.rival() {
+            return Err(rival.into());
+        }
         let list = (index, prefix.to_owned());
         if let Some((_, store, _)) = lock(&self.paged_states).iter().find(|(kept, ..)| *kept == list) {
             return Ok(store.clone());
@@ -78,7 +85,13 @@ impl Service {
 
     /// The whole store, and the head of its backup.
     pub(crate) async fn copy(&self, consistency: Consistency) -> Result<(Head, Store), Failure> {
-        let (store, index) = self.state_now(consistency).await?;
+        // An operator compares the keys of rival clusters, to choose the one that stays.
+        let is_of_rival = self.rival().is_some() && self.own_trouble().is_none() && self.node.applied().0 > 0;
+        let (store, index) = if is_of_rival && consistency == Consistency::Stale {
+            self.local_state().await?
+        } else {
+            self.state_now(consistency).await?
+        };
         let last = LogId { term: self.node.status().raft.term, index: Index(index) };
         Ok((Head::new(self.cluster(), last), store))
     }

@@ -6,12 +6,12 @@ use std::time::Duration;
 use hyper::Method;
 use raft_core::{ChangeOutcome, Configuration, Member, MembershipRefused, NodeId, Refused, Target};
 use raft_net::directory::{FoundingRecord, MemberRecord};
-use raft_net::secure::ClusterSecret;
 use raft_net::{ChangeError, Contact};
 use serde::{Deserialize, Serialize};
 
 use super::Service;
 use super::failures::{no_leader, stopped};
+use crate::auth;
 use crate::client::{Answer, NoAnswer, Question, ask, ask_any};
 use crate::config::addresses::{host_of, is_loopback_host, is_same_host, port_of, resolve, without_port};
 use crate::config::{NODES_MAX, NodeAddresses, Settings};
@@ -81,12 +81,19 @@ impl Service {
 
     /// `GET /member`.
     pub(crate) fn introduction(&self) -> Result<Introduction, Failure> {
-        let record = raft_net::directory::member(&self.settings.data).map_err(|error| {
-            Failure::new(Kind::Unavailable, error.to_string(), "see the log of this node")
-        })?;
+        let member = match self.own_record.get() {
+            Some(record) => record,
+            None => {
+                let record = raft_net::directory::member(&self.settings.data).map_err(|error| {
+                    Failure::new(Kind::Unavailable, error.to_string(), "see the log of this node")
+                })?;
+                self.own_record.get_or_init(|| record.to_string())
+            }
+        };
         let (cluster, status) = (Some(self.cluster()), self.node.status());
         let epoch = status.configuration.names(status.raft.member).then_some(status.epoch.0);
-        Ok(Introduction { member: record.to_string(), cluster, epoch, addresses: self.settings.own.clone() })
+        let (addresses, standing) = (self.settings.own.clone(), self.standing());
+        Ok(Introduction { member: member.clone(), cluster, epoch, addresses, standing, had_cluster: false })
     }
 
     /// The cluster of another node, if that is not the cluster of this node. Each recovery makes a cluster of its own.
@@ -318,8 +325,18 @@ impl Service {
         record.members.retain(|known| known.member.id != newcomer.member.id);
         record.members.push(newcomer);
         let record = record.to_string();
-        let secret: &ClusterSecret = &self.secrets.current;
-        let question = post("/join", &Invitation { record, secret: secret.to_text().to_string() });
+        let secret = self.secrets.current.to_text();
+        let secret = match self.settings.tokens.first() {
+            Some(token) => auth::seal(&token, &secret).ok_or_else(|| {
+                Failure::new(
+                    Kind::Unavailable,
+                    "the system has no random numbers",
+                    "nothing has changed; try again",
+                )
+            })?,
+            None => secret.to_string(),
+        };
+        let question = Question { has_secret: true, ..post("/join", &Invitation { record, secret }) };
         ask_node(&self.settings, url, &question).await.map(drop)
     }
 
@@ -534,7 +551,7 @@ fn odd_answer(url: &str, what: &str) -> Failure {
     Failure::new(Kind::Conflict, error, "give the address for HTTP clients, as 127.0.0.1:8002")
 }
 
-/// Sends a request with the cluster's token to another node, which answers with its introduction.
+/// Sends a request to another node, which answers with its introduction.
 async fn ask_node(settings: &Settings, url: &str, question: &Question) -> Result<Introduction, Failure> {
     let host = host_of(url);
     match ask(host, settings.tokens.first().as_deref(), question).await {

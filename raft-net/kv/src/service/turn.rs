@@ -111,7 +111,7 @@ impl Service {
         command: &Command,
     ) -> Option<Result<Response, ProposeError>> {
         let leads = self.node.watch_status().borrow().raft.role == RoleName::Leader;
-        let outcome = (leads && self.trouble().is_none()).then(|| {
+        let outcome = (leads && self.is_surveyed() && self.trouble().is_none()).then(|| {
             self.node.propose_next(&turn.join_sequence(), id.map(RequestId::request), command.clone())
         });
         turn.wait().await;

@@ -7,7 +7,7 @@ use std::time::UNIX_EPOCH;
 
 use super::{Asked, NoState, NodeStatus, belong_together};
 use crate::args::ClientArguments;
-use crate::report::{ONE_CLUSTER, StateReport};
+use crate::report::{ONE_CLUSTER, StateReport, TroubleKind};
 
 impl NodeStatus {
     fn note(&mut self, is_problem: bool, text: String) {
@@ -73,7 +73,8 @@ fn add_own(client: &ClientArguments, node: &mut NodeStatus, state: &StateReport,
         (Some(why), _) => node.note(true, format!("node {id} has stopped itself: {why}")),
         (None, Some(trouble)) => {
             let hint = client.in_hint(&trouble.hint);
-            node.note(state.abstaining, format!("node {id} says: {}; {hint}", trouble.what));
+            let is_problem = state.abstaining || trouble.kind == TroubleKind::Rival;
+            node.note(is_problem, format!("node {id} says: {}; {hint}", trouble.what));
         }
         // An earlier release tells no more.
         (None, None) if state.abstaining => node.note(true, format!("the disk of node {id} was damaged")),
