@@ -39,8 +39,10 @@ pub enum Refused {
     SoleVoter,
     /// The snapshot is refused, for this reason.
     Snapshot(&'static str),
-    /// The command can't be encoded, or its encoding can't be decoded.
+    /// The leader's version of the program cannot read the command. Send it after all members have been upgraded.
     Unencodable,
+    /// The command would not be read back from the log as it was written. The text names the type and the field at fault.
+    Unreadable(String),
     /// The request needs this feature level, and the cluster's level is lower. See
     /// [`Raft::change_feature_level`](crate::Raft::change_feature_level).
     FeatureLevel(FeatureLevel),
@@ -76,8 +78,12 @@ impl fmt::Display for Refused {
             }
             Refused::Snapshot(why) => write!(f, "the snapshot was rejected: {why}"),
             Refused::Unencodable => {
-                write!(f, "the command can't be encoded or decoded; fix its serde implementation")
+                write!(
+                    f,
+                    "the leader's version of the program cannot read this command; upgrade all members first"
+                )
             }
+            Refused::Unreadable(what) => write!(f, "the command cannot be read back from storage: {what}"),
             Refused::FeatureLevel(needed) => {
                 write!(f, "this needs feature level {}, and that of the cluster is lower; raise it", needed.0)
             }
@@ -370,6 +376,8 @@ impl core::error::Error for Violation {}
 pub enum RestoreError {
     /// The settings are invalid.
     Config(ConfigError),
+    /// One of the state machine's types cannot be read back from storage. The text names the type and the field.
+    Types(String),
     /// The directory was never initialised.
     NotInitialised,
     /// A file belongs to another cluster, epoch or member.
@@ -433,6 +441,7 @@ impl fmt::Display for RestoreError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             RestoreError::Config(error) => error.fmt(f),
+            RestoreError::Types(what) => f.write_str(what),
             RestoreError::NotInitialised => {
                 write!(f, "the data directory is not initialised; initialise it first")
             }

@@ -106,6 +106,7 @@ pub mod message;
 #[cfg(doc)]
 mod raft;
 pub mod replica;
+mod shape;
 #[cfg(feature = "groups")]
 #[doc(hidden)]
 pub mod shared;

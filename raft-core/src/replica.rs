@@ -46,6 +46,7 @@ mod stop;
 pub mod store;
 mod tickets;
 mod time;
+mod types;
 mod work;
 
 use alloc::boxed::Box;
@@ -86,6 +87,7 @@ use self::snapshots::Form;
 use self::store::Misfit;
 use self::tickets::Tickets;
 use self::time::Stamps;
+use self::types::Program;
 use crate::action::{Action, Status};
 use crate::config::ConfigError;
 use crate::error::{RestoreError, Violation};
@@ -249,6 +251,8 @@ pub struct Replica<S: StateMachine> {
     now: Instant,
     /// The first term that this boot led. What this member took as the leader of an earlier one, it does not know.
     first_led: Option<Term>,
+    /// The last term in which this leader logged the shapes of its commands, or found them in the log.
+    shapes_logged_in: Option<Term>,
     /// The term in which the open forwards were made.
     term: Term,
     /// A snapshot replaced the entries through this index, so their proposers are not known here.
@@ -278,17 +282,19 @@ impl<S: StateMachine> Replica<S> {
     /// Use a new random `seed` for each start. It distinguishes two starts that have the same boot number.
     ///
     /// # Errors
-    /// The settings are invalid, or this version can't start from the data on the disk.
+    /// The settings are invalid, a type of the state machine cannot be read back from storage, or this version can't
+    /// start from the data on the disk.
     pub fn new(
         config: ReplicaConfig,
         journal: Journal,
         disk: Restored,
-        state: S,
+        mut state: S,
         now: Instant,
         seed: u64,
     ) -> Result<Replica<S>, RestoreError> {
-        let replica = Replica::without_applier(config, journal, disk, CommandChecks::of::<S>(), now, seed)?;
-        let mut applier = Applier::empty(state, &replica.config, replica.owner());
+        let checks = CommandChecks::of::<S>(Program::of(&mut state));
+        let replica = Replica::without_applier(config, journal, disk, checks, now, seed)?;
+        let mut applier = Applier::empty(state, &replica.config, replica.owner(), replica.program());
         if applier.state.store().is_some() {
             let rule = "must be started by Replica::detached";
             return Err(RestoreError::Config(ConfigError { setting: "a state on disk", rule }));
@@ -305,6 +311,7 @@ impl<S: StateMachine> Replica<S> {
         seed: u64,
     ) -> Result<Replica<S>, RestoreError> {
         config.validate().map_err(RestoreError::Config)?;
+        checks.program.check().map_err(RestoreError::Types)?;
         let raft = Raft::new(config.raft.clone(), disk, now, seed)?;
         let term = raft.term();
         let digests = Digests::new(raft.snapshot_last().index);
@@ -328,6 +335,7 @@ impl<S: StateMachine> Replica<S> {
             reading: now,
             now,
             first_led: None,
+            shapes_logged_in: None,
             term,
             unseen_through: Index(0),
             restoring: None,
@@ -518,7 +526,10 @@ impl<S: StateMachine> Replica<S> {
                 self.perform(action);
                 continue;
             }
-            if self.judge_by_new_members() || (self.expiry.is_due() && self.close_excess()) {
+            if self.log_missing_shapes()
+                || self.judge_by_new_members()
+                || (self.expiry.is_due() && self.close_excess())
+            {
                 continue;
             }
             // The core is emptied first, so that all pending writes share the next batch.
@@ -590,6 +601,10 @@ impl<S: StateMachine> Replica<S> {
         let mut open = self.tickets.open();
         open.retain(|ticket| Some(*ticket) != self.tickets.barrier);
         open
+    }
+
+    fn program(&self) -> Program {
+        self.checks.program.clone()
     }
 
     fn applier(&self) -> &Applier<S> {

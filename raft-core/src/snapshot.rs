@@ -1,7 +1,8 @@
 //! Snapshots: their metadata, and how a state machine writes and reads their bytes.
 
-use alloc::format;
-use alloc::string::String;
+mod stream;
+
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::fmt;
 
@@ -11,7 +12,9 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
+pub(crate) use self::stream::Stream;
 use crate::membership::Configuration;
+use crate::shape::{Shape, check_written};
 use crate::types::LogId;
 
 /// The metadata of a snapshot. Its last entry, length and digest identify its content.
@@ -104,7 +107,17 @@ pub struct Discard {
 pub trait Sink {
     /// Writes the next bytes.
     fn write(&mut self, bytes: &[u8]);
+
+    /// Whether the value that is about to be written passes `check`. A sink that says no fails the snapshot.
+    #[doc(hidden)]
+    fn accepts(&mut self, _check: &CheckValue<'_>) -> bool {
+        true
+    }
 }
+
+/// Checks that a reader with one of these shapes would read a value back.
+#[doc(hidden)]
+pub type CheckValue<'a> = dyn Fn(&[Shape]) -> Result<(), String> + 'a;
 
 /// The source from which a state machine reads a snapshot.
 pub trait Source {
@@ -114,13 +127,33 @@ pub trait Source {
     /// # Errors
     /// The bytes can't be read, or differ from the bytes that were written.
     fn read(&mut self, buffer: &mut [u8]) -> Result<usize, SourceError>;
+
+    /// Announces that the rest is read as a type with these versions. A source that knows the writer's type may refuse that.
+    #[doc(hidden)]
+    fn check_type(&mut self, _versions: &dyn Fn() -> Vec<Shape>) -> Result<(), SourceError> {
+        Ok(())
+    }
+}
+
+/// A source in memory.
+pub(crate) struct Slice<'a>(pub(crate) &'a [u8]);
+
+impl Source for Slice<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> Result<usize, SourceError> {
+        let (now, later) = self.0.split_at(buffer.len().min(self.0.len()));
+        buffer[..now.len()].copy_from_slice(now);
+        self.0 = later;
+        Ok(now.len())
+    }
 }
 
 /// Writes a value in the postcard encoding. Use it to implement
 /// [`StateMachine::write`](crate::replica::StateMachine::write).
 ///
+/// A value that would not be read back, for example because of `skip_serializing_if`, fails the snapshot or the backup.
+///
 /// # Panics
-/// If the value's own `Serialize` fails.
+/// If the value's own `Serialize` fails, and `out` is not a replica's sink.
 pub fn write_value<T: Serialize>(value: &T, out: &mut dyn Sink) {
     struct Into<'a>(&'a mut dyn Sink);
     impl Flavor for Into<'_> {
@@ -140,35 +173,24 @@ pub fn write_value<T: Serialize>(value: &T, out: &mut dyn Sink) {
             Ok(())
         }
     }
-    postcard::serialize_with_flavor(value, Into(out)).expect("a state machine's image can be serialized");
+    if out.accepts(&|readers| check_written(value, readers)) {
+        postcard::serialize_with_flavor(value, Into(out)).expect("a state machine's image can be serialized");
+    }
 }
 
 /// Reads a value that [`write_value`] wrote, consuming the entire source. Use it to implement
 /// [`StateMachine::restore`](crate::replica::StateMachine::restore).
 ///
+/// The value is decoded as the bytes arrive, so they are not all in memory at once.
+///
 /// # Errors
-/// The source fails, or its bytes are not exactly one such value.
+/// The source fails, its bytes are not exactly one such value, or they were written as an incompatible type.
 pub fn read_value<T: DeserializeOwned>(input: &mut dyn Source) -> Result<T, SourceError> {
-    let bytes = read_to_end(input)?;
-    match postcard::take_from_bytes(&bytes) {
-        Ok((value, [])) => Ok(value),
-        Ok((_, rest)) => Err(SourceError { what: format!("{} bytes are left over", rest.len()) }),
-        Err(error) => Err(SourceError { what: format!("{error}") }),
-    }
-}
-
-pub(crate) fn read_to_end(input: &mut dyn Source) -> Result<Vec<u8>, SourceError> {
-    const PIECE: usize = 64 << 10;
-    let mut bytes = Vec::new();
-    loop {
-        let start = bytes.len();
-        bytes.resize(start + PIECE, 0);
-        let count = input.read(&mut bytes[start..])?;
-        bytes.truncate(start + count);
-        if count < PIECE {
-            return Ok(bytes);
-        }
-    }
+    input.check_type(&|| Vec::from([Shape::of::<T>()]))?;
+    Stream::run(input, |stream| {
+        let value = stream.value().map_err(|error| error.to_string())?;
+        if stream.peek(1).is_empty() { Ok(value) } else { Err(String::from("bytes are left over")) }
+    })
 }
 
 /// Why a snapshot could not be read.

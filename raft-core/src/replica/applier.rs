@@ -11,6 +11,7 @@ use super::sessions::{Claim, Sessions};
 use super::snapshots::RestoredState;
 use super::store::{Mark, Owner, StoreError};
 use super::time::split_stamp;
+use super::types::{LoggedShapes, Program, split_shapes};
 use super::{Now, Outcome, OutcomeOf, ReplicaConfig, SessionRequest, StateMachine, StopReason};
 use crate::entry::{Entry, Payload};
 use crate::message::StateDigest;
@@ -29,6 +30,9 @@ pub struct Applier<S> {
     /// The last entry of the state.
     pub(super) last: LogId,
     owner: Owner,
+    pub(super) program: Program,
+    /// The state has data of a release that recorded no types, and no snapshot has recorded them since.
+    pub(super) is_unrecorded: bool,
     /// The store has entries of a batch that is not committed, or has failed. Between two works it can only be the latter.
     is_in_batch: bool,
 }
@@ -68,27 +72,58 @@ pub(super) struct Glance {
     pub(super) is_timed: bool,
     /// How long after its time the state wants to be woken.
     pub(super) wake_in: Option<Span>,
+    pub(super) logged_shapes: LoggedShapes,
+    pub(super) is_unrecorded: bool,
     /// About how long a snapshot would be. It is in no image, since a replay need not get the same estimate.
     #[serde(skip)]
     pub(super) snapshot_bytes: Option<u64>,
 }
 
 impl<S: StateMachine> Applier<S> {
-    pub(super) fn new(content: RestoredState<S>, last: LogId, owner: Owner) -> Applier<S> {
-        let sessions = Applier::<S>::adopt(content.sessions);
-        Applier { state: content.state, sessions, last, owner, is_in_batch: false }
+    pub(super) fn new(content: RestoredState<S>, last: LogId, owner: Owner, program: Program) -> Applier<S> {
+        let (RestoredState { state, sessions }, empty) = (content, Sessions::new(0, 0));
+        let mut applier = Applier {
+            state,
+            sessions: empty,
+            last,
+            owner,
+            program,
+            is_unrecorded: false,
+            is_in_batch: false,
+        };
+        applier.adopt(last, sessions);
+        applier
     }
 
     /// An applier that has applied nothing.
-    pub(super) fn empty(state: S, config: &ReplicaConfig, owner: Owner) -> Applier<S> {
+    pub(super) fn empty(state: S, config: &ReplicaConfig, owner: Owner, program: Program) -> Applier<S> {
         let sessions = Sessions::new(config.sessions_max, config.session_bytes_max);
-        Applier::new(RestoredState { state, sessions }, LogId::default(), owner)
+        Applier::new(RestoredState { state, sessions }, LogId::default(), owner, program)
+    }
+
+    /// Goes on from a stored session table.
+    pub(super) fn adopt(&mut self, last: LogId, sessions: Sessions) {
+        let has_no_types = sessions.types().writer.is_none() && last.index > Index(0);
+        (self.last, self.sessions) = (last, Applier::<S>::recode(sessions, &self.program));
+        if has_no_types {
+            self.trust();
+        }
+    }
+
+    /// Takes this program's types for those of data that has none.
+    #[cold]
+    fn trust(&mut self) {
+        self.sessions.types_mut().is_trusted = true;
+        self.is_unrecorded = self.state.store().is_none(); // A store records them with its next batch.
     }
 
     /// A table that an earlier release of the user's program may have written. A member that applies those entries again stores the
     /// responses in the present version of their type, so this one does too.
-    pub(super) fn adopt(mut sessions: Sessions) -> Sessions {
+    pub(super) fn recode(mut sessions: Sessions, program: &Program) -> Sessions {
         sessions.recode(&|bytes| S::RESPONSES.recode(bytes));
+        if sessions.types().writer.as_ref() != Some(&program.types) {
+            sessions.types_mut().writer = Some(program.types.clone());
+        }
         sessions
     }
 
@@ -186,6 +221,17 @@ impl<S: StateMachine> Applier<S> {
         is_skipped: &mut bool,
     ) -> Result<Decided<S::Response, S::Answer>, StopReason> {
         let undecodable = |error: &dyn Display| StopReason::Undecodable { at, what: format!("{error}") };
+        if let (Some(shapes), _) = split_shapes(bytes).map_err(|error| undecodable(&error))? {
+            let noted = self.sessions.types_mut().note_logged(shapes, at.term, &self.program.types.commands);
+            noted.map_err(|what| StopReason::Types { what })?;
+        }
+        if self.sessions.types().skips(at.term) {
+            *is_skipped = true;
+            return Ok(Some((None, Outcome::Lost)));
+        }
+        if self.sessions.types().logged.is_none() && !self.sessions.types().is_trusted {
+            self.trust();
+        }
         let (stamp, bytes) = split_stamp(bytes).map_err(|error| undecodable(&error))?;
         if stamp.is_some() && bytes.is_empty() {
             return self.advance(at.index, stamp).map(|()| None);
@@ -276,10 +322,11 @@ impl<S: StateMachine> Applier<S> {
     pub(super) fn install(
         &mut self,
         last: LogId,
-        sessions: Sessions,
+        mut sessions: Sessions,
         input: &mut dyn Source,
     ) -> Result<(), StoreError> {
-        let mut sessions = Applier::<S>::adopt(sessions);
+        sessions.types_mut().is_trusted |= sessions.types().writer.is_none();
+        let mut sessions = Applier::<S>::recode(sessions, &self.program);
         sessions.follow_changes(true);
         let mark = Mark::new(self.owner, last, sessions.take_changes());
         self.state.store().map_or(Ok(()), |store| store.install(input, &mark))?;
@@ -289,7 +336,7 @@ impl<S: StateMachine> Applier<S> {
 
     /// Replaces a state in memory.
     pub(super) fn replace(&mut self, last: LogId, content: RestoredState<S>) {
-        *self = Applier::new(content, last, self.owner);
+        *self = Applier::new(content, last, self.owner, self.program.clone());
     }
 
     /// The digest of the state, if one is due after its last entry.
@@ -314,9 +361,16 @@ impl<S: StateMachine> Applier<S> {
 
     /// All of a glance but the length of a snapshot.
     pub(super) fn glance(&self) -> Glance {
-        let Some(time) = self.state.time() else { return Glance::default() };
+        let logged_shapes = match &self.sessions.types().logged {
+            None if self.sessions.types().is_trusted => LoggedShapes::Missing,
+            None => LoggedShapes::None,
+            Some(logged) if *logged == self.program.types.commands => LoggedShapes::Own,
+            Some(_) => LoggedShapes::Compatible,
+        };
+        let glance = Glance { logged_shapes, is_unrecorded: self.is_unrecorded, ..Glance::default() };
+        let Some(time) = self.state.time() else { return glance };
         let wake_in = self.state.wake_at().map(|at| Span(at.as_micros().saturating_sub(time.as_micros())));
-        Glance { is_timed: true, wake_in, snapshot_bytes: None }
+        Glance { is_timed: true, wake_in, ..glance }
     }
 
     pub(super) fn snapshot_bytes(&self) -> Option<u64> {

@@ -1,6 +1,6 @@
 //! Applies committed entries, and answers the clients that wait for them.
 
-use super::applier::{Applied, Rules};
+use super::applier::{Applied, Glance, Rules};
 use super::command::Origin;
 use super::tickets::{ForwardState, Waiting};
 use super::{Outcome, OutcomeOf, Replica, StateMachine, StopReason};
@@ -22,10 +22,20 @@ impl<S: StateMachine> Replica<S> {
                 return;
             }
         }
-        self.glance = self.applier().glance();
+        self.note_glance(self.applier().glance());
         self.note_excess(self.sessions().excess());
         self.raft.handle_applied(self.applied);
         self.answer_queries();
+    }
+
+    /// Takes news of the state. Data without a record of its types gets one in a snapshot, unless the program has turned
+    /// snapshots off, because it may then have no working `restore`.
+    pub(super) fn note_glance(&mut self, glance: Glance) {
+        const NO_SNAPSHOTS_BYTES: u64 = 1 << 40;
+        self.snapshot_wanted |= glance.is_unrecorded
+            && !self.glance.is_unrecorded
+            && self.config.snapshot_after_bytes < NO_SNAPSHOTS_BYTES;
+        self.glance = glance;
     }
 
     /// Ends the requests that an applied entry decides, and compares its digest.

@@ -2,11 +2,11 @@
 //!
 //! ```text
 //! backup = head, { block }, last block
-//! head   = "RAFTback", version 1 (4 bytes), term, index, microseconds since 1970, checksum (8 bytes each)
+//! head   = "RAFTback", version 2 (4 bytes), term, index, microseconds since 1970, checksum (8 bytes each)
 //! block  = length (4 bytes; the top bit marks the last block), bytes of the state, checksum (8 bytes)
 //! ```
 //!
-//! Each checksum is seeded with the one before it. A backup has no sessions, members or keys.
+//! Each checksum is seeded with the one before it. From version 2 on, the state follows its shape, which has a length of 4 bytes. A backup has no sessions, members or keys.
 
 use alloc::format;
 use alloc::string::String;
@@ -19,6 +19,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::bootstrap::{check_index, leap, open, owner, plausible_micros};
 use super::sessions::Sessions;
 use super::store::{Mark, StoreError};
+use super::types::{Program, checked_source};
 use super::{Applier, BootstrapError, Replica, ReplicaConfig, StateMachine, index_after_loss};
 use crate::journal::{DiskOp, Founding, Journal};
 use crate::snapshot::{Sink, Source, SourceError};
@@ -26,7 +27,7 @@ use crate::types::{Index, LogId, Term};
 use crate::write::Restored;
 
 const MAGIC: &[u8; 8] = b"RAFTback";
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
 /// Magic, version and three numbers.
 const HEAD_BYTES: usize = 8 + 4 + 3 * 8;
 const LENGTH_BYTES: usize = 4;
@@ -39,6 +40,7 @@ const LAST_BLOCK: u32 = 1 << 31;
 pub struct Backup<I> {
     pub(super) last: LogId,
     pub(super) image: I,
+    pub(super) program: Program,
     pub(super) write: fn(&I, &mut dyn Sink) -> Result<(), StoreError>,
 }
 
@@ -59,10 +61,13 @@ impl<I> Backup<I> {
     /// advances the replicated time by the time that has passed since then.
     ///
     /// # Errors
-    /// The store can't be read. A restore rejects the partial output as truncated.
+    /// The store can't be read, or the state would not be read back. A restore rejects the partial output as truncated.
     pub fn write(&self, taken_at: Duration, out: &mut dyn Sink) -> Result<(), StoreError> {
         let mut blocks = Writer::begin(self.last, taken_at, out);
-        (self.write)(&self.image, &mut blocks)?;
+        let shape = &self.program.types.state;
+        blocks.write(&(shape.len() as u32).to_le_bytes());
+        blocks.write(shape);
+        self.program.read_back.write(shape, &|out| (self.write)(&self.image, out), &mut blocks)?;
         blocks.end_block(LAST_BLOCK);
         Ok(())
     }
@@ -77,7 +82,7 @@ impl<S: StateMachine> Applier<S> {
     pub fn backup(&mut self) -> Result<Backup<S::Image>, StoreError> {
         self.check_whole()?;
         let image = self.freeze().inspect_err(|_| self.note_failure())?;
-        Ok(Backup { last: self.last, image, write: S::try_write })
+        Ok(Backup { last: self.last, image, program: self.program.clone(), write: S::try_write })
     }
 }
 
@@ -135,15 +140,21 @@ pub(super) fn read_backup<S: StateMachine>(
     let ahead = index_after_loss(last.index, now, random);
     check_index(ahead, last.index)?;
     let mut applier = open(state, restored, &ReplicaConfig::default())?;
+    let shape = blocks.shape().map_err(refused)?;
     let read = match applier.state.store() {
         Some(store) => {
             let mark = Mark::new(owner(restored), last, Vec::new());
             store.install(&mut blocks, &mark).map_err(BootstrapError::from)
         }
-        None => S::restore(&mut blocks).map(|state| applier.state = state).map_err(|error| {
-            let what = "restore it with the state machine that wrote it, or a later version";
-            BootstrapError::State(format!("the state in the backup can't be read ({}); {what}", error.what))
-        }),
+        None => S::restore(&mut checked_source(&mut blocks, &shape))
+            .map(|state| applier.state = state)
+            .map_err(|error| {
+                let what = "restore it with the state machine that wrote it, or a later version";
+                BootstrapError::State(format!(
+                    "the state in the backup can't be read ({}); {what}",
+                    error.what
+                ))
+            }),
     };
     // Damage is the cause of whatever the state machine has made of it.
     blocks.error.clone().map_or(read, |error| Err(refused(error)))?;
@@ -216,6 +227,7 @@ struct Reader<'a> {
     /// How many bytes of the backup were read.
     offset: u64,
     is_at_last_block: bool,
+    version: u32,
     error: Option<SourceError>,
 }
 
@@ -229,6 +241,7 @@ impl<'a> Reader<'a> {
             checksum: 0,
             offset: 0,
             is_at_last_block: false,
+            version: 0,
             error: None,
         };
         let mut opening = [0; MAGIC.len() + 4];
@@ -238,7 +251,8 @@ impl<'a> Reader<'a> {
                 what: "it does not begin as a backup does; if it is compressed, unpack it".into(),
             });
         };
-        if version != VERSION.to_le_bytes() {
+        reader.version = u32::from_le_bytes(version.as_chunks().0[0]);
+        if !(1..=VERSION).contains(&reader.version) {
             let what =
                 "its format is not known to this version; use the version that wrote it, or a later one";
             return Err(SourceError { what: what.into() });
@@ -250,6 +264,22 @@ impl<'a> Reader<'a> {
         let [term, index, micros] = [0, 1, 2].map(|place| u64::from_le_bytes(numbers[place]));
         reader.taken = reader.block.len();
         Ok((reader, LogId { term: Term(term), index: Index(index) }, Duration::from_micros(micros)))
+    }
+
+    /// Reads the shape of the state, which comes first. Version 1 has none.
+    fn shape(&mut self) -> Result<Vec<u8>, SourceError> {
+        let (mut length, mut shape) = ([0; 4], Vec::new());
+        if self.version > 1 {
+            self.read(&mut length)?;
+        }
+        for _ in 0..u32::from_le_bytes(length) {
+            let mut byte = [0];
+            if self.read(&mut byte)? == 0 {
+                return Err(self.damaged());
+            }
+            shape.extend(byte);
+        }
+        Ok(shape)
     }
 
     fn next_block(&mut self) -> Result<(), SourceError> {
@@ -336,7 +366,6 @@ mod tests {
     use alloc::vec;
 
     use super::*;
-    use crate::snapshot::read_to_end;
 
     const LAST: LogId = LogId { term: Term(3), index: Index(40) };
     const TAKEN_AT: Duration = Duration::from_secs(1_800_000_000);
@@ -345,6 +374,11 @@ mod tests {
         b"RAFTback\x01\x00\x00\x00\x03\x00\x00\x00\x00\x00\x00\x00\x28\x00\x00\x00\x00\x00\x00\x00\
         \x00\x80\x98\x28\x17\x65\x06\x00\x78\x35\x68\xcf\xf6\xd7\x60\x65\
         \x05\x00\x00\x80state\xab\xd8\x6f\x9d\x32\x36\x44\x74";
+
+    const VERSION_2: &[u8] =
+        b"RAFTback\x02\x00\x00\x00\x03\x00\x00\x00\x00\x00\x00\x00\x28\x00\x00\x00\x00\x00\x00\x00\
+        \x00\x80\x98\x28\x17\x65\x06\x00\xda\x47\x1b\xee\xb6\xaf\x81\xed\
+        \x09\x00\x00\x80\x00\x00\x00\x00state\xcf\x03\x76\x99\x4b\x78\x27\x83";
 
     /// What is written is read from the front.
     struct Pipe(Vec<u8>);
@@ -369,7 +403,7 @@ mod tests {
             Ok(())
         };
         let mut pipe = Pipe(Vec::new());
-        Backup { last: LAST, image: state, write }
+        Backup { last: LAST, image: state, program: Program::unknown(), write }
             .write(TAKEN_AT, &mut pipe)
             .expect("the state is in memory");
         pipe.0
@@ -378,18 +412,22 @@ mod tests {
     fn read(backup: &[u8]) -> Result<(Vec<u8>, LogId, Duration), SourceError> {
         let mut pipe = Pipe(backup.to_vec());
         let (mut reader, last, taken_at) = Reader::begin(&mut pipe)?;
-        Ok((read_to_end(&mut reader)?, last, taken_at))
+        reader.shape()?;
+        let mut state = vec![0; backup.len()];
+        let count = reader.read(&mut state)?;
+        Ok((state[..count].to_vec(), last, taken_at))
     }
 
     #[test]
-    fn version_1_is_written_and_read() {
-        assert_eq!(written(b"state"), FIXTURE);
+    fn version_2_is_written_and_both_versions_are_read() {
+        assert_eq!(written(b"state"), VERSION_2);
+        assert_eq!(read(VERSION_2), Ok((b"state".to_vec(), LAST, TAKEN_AT)));
         assert_eq!(read(FIXTURE), Ok((b"state".to_vec(), LAST, TAKEN_AT)));
     }
 
     #[test]
     fn a_state_reads_back_wherever_its_last_block_ends() {
-        for bytes in [0, 1, BLOCK_BYTES - 1, BLOCK_BYTES, BLOCK_BYTES + 1, 2 * BLOCK_BYTES] {
+        for bytes in [0, 1, BLOCK_BYTES - 5, BLOCK_BYTES - 4, BLOCK_BYTES - 3, 2 * BLOCK_BYTES - 4] {
             let state: Vec<u8> = (0..bytes).map(|place| (place % 251) as u8).collect();
             assert!(read(&written(&state)) == Ok((state, LAST, TAKEN_AT)), "{bytes} bytes");
         }

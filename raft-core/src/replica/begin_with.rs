@@ -4,6 +4,7 @@ use alloc::string::{String, ToString};
 
 use super::StateMachine;
 use super::bootstrap::{begin_log, check_index, write_first};
+use super::types::TypeRecord;
 use crate::journal::{DiskOp, Founding, Journal, SnapshotWriteError};
 use crate::snapshot::Sink;
 use crate::types::{Index, LogId};
@@ -49,7 +50,13 @@ pub fn begin_with<S: StateMachine, E>(
     check_index(ahead, Index(1))
         .and_then(|()| {
             let (mut journal, state) = (journal, &|out: &mut dyn Sink| S::try_write(&image, out));
-            let written = write_first(&mut journal, &founding, ahead, Some(state), &mut perform)?;
+            let written = write_first(
+                &mut journal,
+                &founding,
+                ahead,
+                Some((TypeRecord::default(), state)),
+                &mut perform,
+            )?;
             begin_log((journal, restored), &founding, &written, &mut perform)
         })
         .map_err(|error| {
@@ -131,9 +138,7 @@ mod tests {
             Ok(files[file][from..from + count as usize].to_vec())
         };
         let mut source = plan.open(&mut read);
-        let mut head = [0; 9];
-        assert_eq!(source.read(&mut head), Ok(9));
-        assert_eq!(head, [1, 0, 0, 0, 0, 0, 0, 0, 0], "the table of sessions has one byte, and no session");
+        assert_eq!(read_sessions(&mut source, 100, (1, 1)).map(|sessions| sessions.count()), Ok(0));
         assert_eq!(Sum::restore(&mut source).map(|sum| sum.0), Ok(42));
 
         let config = ReplicaConfig::default();
@@ -154,11 +159,11 @@ mod tests {
         struct Ones;
         impl Source for Ones {
             fn read(&mut self, buffer: &mut [u8]) -> Result<usize, SourceError> {
-                buffer.fill(0xFF);
+                buffer.fill(1);
                 Ok(buffer.len())
             }
         }
         let error = read_sessions(&mut Ones, 100, (1, 1)).err().map(|error| error.what);
-        assert_eq!(error.as_deref(), Some("a session table of 18446744073709551615 bytes"));
+        assert_eq!(error.as_deref(), Some("a session table of 282578800148737 bytes"));
     }
 }

@@ -26,6 +26,7 @@ use super::replay::load_entries;
 use super::sessions::Sessions;
 use super::snapshots::write_content;
 use super::store::{Mark, Misfit, Owner, StoreError};
+use super::types::{Program, TypeRecord, check_stored};
 use super::work::{Done, Task};
 use super::{Applier, Now, ReplicaConfig, RestoreJob, RestoredState, StateMachine, Work};
 use crate::compat::Translate;
@@ -239,6 +240,8 @@ pub(super) fn open<S: StateMachine>(
 ) -> Result<Applier<S>, BootstrapError> {
     let (ours, (sessions_max, bytes_max)) =
         (owner(restored), (config.sessions_max, config.session_bytes_max));
+    let program = Program::of(&mut state);
+    program.check().map_err(BootstrapError::State)?;
     let (mut last, mut sessions) = (LogId::default(), Sessions::new(sessions_max, bytes_max));
     if let Some(store) = state.store() {
         let misfit = BootstrapError::Misfit;
@@ -253,8 +256,9 @@ pub(super) fn open<S: StateMachine>(
         sessions = Sessions::from_notes(stored.others(), sessions_max, bytes_max)
             .filter(|sessions| sessions.last_use() <= last.index)
             .ok_or_else(unreadable)?;
+        check_stored::<S>(&sessions).map_err(Misfit::Types).map_err(misfit)?;
     }
-    Ok(Applier::new(RestoredState { state, sessions }, last, ours))
+    Ok(Applier::new(RestoredState { state, sessions }, last, ours, program))
 }
 
 pub(super) fn owner(restored: &Restored) -> Owner {
@@ -389,12 +393,21 @@ pub(super) fn move_ahead<S: StateMachine>(
     (ahead, lost_time): (Index, Duration),
     perform: &mut Perform<'_>,
 ) -> Result<WrittenSnapshot, BootstrapError> {
-    let Applier { mut state, mut sessions, .. } = applier;
+    let Applier { mut state, mut sessions, program, .. } = applier;
     let now = state.time().filter(|_| !lost_time.is_zero()).map(|time| Now::new(ahead, time + lost_time));
     let Some(store) = state.store() else {
         now.into_iter().for_each(|now| state.advance(now));
         let image = state.freeze();
-        return write_first(journal, founding, ahead, Some(&|out| S::try_write(&image, out)), perform);
+        let write = |out: &mut dyn Sink| {
+            program.read_back.write(&program.types.state, &|out| S::try_write(&image, out), out)
+        };
+        return write_first(
+            journal,
+            founding,
+            ahead,
+            Some((TypeRecord::of(&program.types), &write)),
+            perform,
+        );
     };
     // The store comes first. After a crash it is ahead of the log then, and the next attempt goes on from it.
     now.map_or(Ok(()), |now| store.advance(now))?;
@@ -414,17 +427,15 @@ pub(super) fn write_first(
     journal: &mut Journal,
     founding: &Founding,
     ahead: Index,
-    state: Option<WriteState<'_>>,
+    state: Option<(TypeRecord, WriteState<'_>)>,
     perform: &mut Perform<'_>,
 ) -> Result<WrittenSnapshot, BootstrapError> {
     let failed = Cell::new(None);
     let content = |out: &mut dyn Sink| {
-        let Some(state) = state else { return };
-        write_content(
-            &Sessions::new(0, 0),
-            &|out| failed.set(failed.take().or_else(|| state(out).err())),
-            out,
-        );
+        let Some((types, state)) = &state else { return };
+        let mut sessions = Sessions::new(0, 0);
+        *sessions.types_mut() = types.clone();
+        write_content(&sessions, &|out| failed.set(failed.take().or_else(|| state(out).err())), out);
     };
     let last = LogId { term: founding.term, index: ahead };
     let written = journal.plan_snapshot().write(last, &founding.configuration, &content, perform);

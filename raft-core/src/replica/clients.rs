@@ -8,6 +8,7 @@ use bytes::Bytes;
 use super::admission::Request;
 use super::command::ReplicaCommand;
 use super::tickets::Waiting;
+use super::types::Program;
 use super::{Outcome, Replica, SessionId, SessionRequest, StateMachine, Ticket};
 use crate::error::{Limit, Refused};
 use crate::types::Instant;
@@ -139,25 +140,25 @@ impl<S: StateMachine> Replica<S> {
     }
 }
 
-/// Encodes a command, and checks that it can be decoded. An undecodable command in the log would stop every member.
-pub(super) fn encode_command<S: StateMachine>(command: &S::Command) -> Result<Vec<u8>, Refused> {
-    let bytes = S::COMMANDS.encode_briefly(command).map_err(|_| Refused::Unencodable)?;
-    S::COMMANDS.decode(&bytes).map_err(|_| Refused::Unencodable)?;
-    Ok(bytes)
+/// Encodes a command, and checks that it reads back. An undecodable command in the log would stop every member.
+pub fn encode_command<S: StateMachine>(command: &S::Command) -> Result<Vec<u8>, Refused> {
+    S::COMMANDS.encode_briefly(command).map_err(Refused::Unreadable)
 }
 
 /// What a replica asks about an encoded command. These are values, since the type of an [erased](super::erased) replica does not
 /// tell its commands.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub(super) struct CommandChecks {
+    pub(super) program: Program,
     pub(super) is_readable: fn(&[u8]) -> bool,
     /// See [`StateMachine::frees_room`].
     pub(super) frees_room: fn(&[u8]) -> bool,
 }
 
 impl CommandChecks {
-    pub(super) fn of<S: StateMachine>() -> CommandChecks {
+    pub(super) fn of<S: StateMachine>(program: Program) -> CommandChecks {
         CommandChecks {
+            program,
             is_readable: |body| S::COMMANDS.decode(body).is_ok(),
             frees_room: |body| S::COMMANDS.decode(body).is_ok_and(|command| S::frees_room(&command)),
         }

@@ -62,9 +62,13 @@ pub struct ReplicaConfig {
     pub forwarding: bool,
     /// A snapshot is taken after this many bytes of log entries have been applied since the previous snapshot.
     ///
-    /// A restart replays these entries. The threshold does not grow with the state, so raise it for a large in-memory
-    /// state, which each snapshot writes in full.
+    /// A restart replays these entries. For a large state, `snapshot_after_percent` raises the threshold.
     pub snapshot_after_bytes: u64,
+    /// A snapshot also waits until the applied entries reach this percentage of the previous snapshot's size.
+    ///
+    /// Each snapshot of an in-memory state writes all of it. With a threshold that grows with the state, the bytes that
+    /// snapshots write stay in proportion to the commands. It does not apply to a state on disk.
+    pub snapshot_after_percent: u64,
     /// A snapshot is also taken when the log spans more than this many terms, because each term takes memory.
     pub snapshot_after_terms: usize,
     /// How long a follower waits for the leader's answer before it retransmits a forwarded command.
@@ -114,6 +118,7 @@ impl Default for ReplicaConfig {
             tickets_max: 65_536,
             forwarding: true,
             snapshot_after_bytes: 16 << 20,
+            snapshot_after_percent: 50,
             snapshot_after_terms: 1_024,
             forward_retry: Span::from_millis(200),
             digest_every: 4_096,

@@ -18,6 +18,7 @@ use super::applier::{Applied, Applier, Glance, Rules};
 use super::clients::CommandChecks;
 use super::sessions::Sessions;
 use super::store::{Misfit, StoreError, Stored};
+use super::types::{Program, check_stored};
 use super::work::{Done, Task, Work, Worked};
 use super::{Outcome, Replica, ReplicaConfig, RestoreJob, StateMachine, StopReason, Ticket};
 use crate::entry::Entry;
@@ -126,7 +127,8 @@ impl<S: StateMachine> Applier<S> {
     pub(super) fn open(&mut self, take: &mut TakeStore<'_>) -> Result<Glance, Misfit> {
         if let Some(store) = self.state.store() {
             let (last, sessions) = take(&store.open().map_err(Misfit::Failed)?)?;
-            (self.last, self.sessions) = (last, Applier::<S>::adopt(sessions));
+            check_stored::<S>(&sessions).map_err(Misfit::Types)?;
+            self.adopt(last, sessions);
         }
         Ok(self.whole_glance())
     }
@@ -189,14 +191,14 @@ impl<S: StateMachine> Replica<S> {
         config: ReplicaConfig,
         journal: Journal,
         disk: Restored,
-        state: S,
+        mut state: S,
         now: Instant,
         seed: u64,
     ) -> Result<(Replica<S>, Applier<S>), DetachError> {
-        let mut replica =
-            Replica::without_applier(config, journal, disk, CommandChecks::of::<S>(), now, seed)
-                .map_err(DetachError::Restore)?;
-        let mut applier = Applier::empty(state, &replica.config, replica.owner());
+        let checks = CommandChecks::of::<S>(Program::of(&mut state));
+        let mut replica = Replica::without_applier(config, journal, disk, checks, now, seed)
+            .map_err(DetachError::Restore)?;
+        let mut applier = Applier::empty(state, &replica.config, replica.owner(), replica.program());
         replica.detach(|take| applier.open(take))?;
         Ok((replica, applier))
     }
@@ -275,7 +277,7 @@ impl<S: StateMachine> Replica<S> {
             return;
         }
         self.advance(now);
-        self.glance = worked.glance;
+        self.note_glance(worked.glance);
         let taken = match worked.done {
             Done::Applied { entries, answers, excess } => {
                 self.take_applied(entries, answers).map(|()| self.note_excess(excess))

@@ -19,9 +19,11 @@ use serde::ser::SerializeTuple;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 
 use super::applier::{Applied, Glance};
-use super::clients::{CommandChecks, encode_command};
+use super::clients::CommandChecks;
+pub use super::clients::encode_command;
 use super::detached::TakeStore;
 use super::store::{Misfit, Owner, StoreError};
+use super::types::Program;
 use super::work::{Done, Look, Seen, Task};
 use super::{
     Applier, Backup, DetachError, LoadJob, Outcome, Replica, ReplicaConfig, StateMachine, Work, Worked,
@@ -76,17 +78,19 @@ pub struct AnyMachine {
     is_quick: bool,
 }
 
-type IntoApplier = dyn FnOnce(&ReplicaConfig, Owner) -> AnyApplier + Send;
+type IntoApplier = dyn FnOnce(&ReplicaConfig, Owner, Program) -> AnyApplier + Send;
 
 impl AnyMachine {
     #[must_use]
-    pub fn new<S>(state: S) -> AnyMachine
+    pub fn new<S>(mut state: S) -> AnyMachine
     where
         S: StateMachine<Response: Send, Answer: Send> + Send + 'static,
     {
-        let into_applier: Box<IntoApplier> =
-            Box::new(|config, owner| AnyApplier(Box::new(Applier::empty(state, config, owner))));
-        AnyMachine { into_applier, checks: CommandChecks::of::<S>(), is_quick: S::IS_QUICK }
+        let checks = CommandChecks::of::<S>(Program::of(&mut state));
+        let into_applier: Box<IntoApplier> = Box::new(|config, owner, program| {
+            AnyApplier(Box::new(Applier::empty(state, config, owner, program)))
+        });
+        AnyMachine { into_applier, checks, is_quick: S::IS_QUICK }
     }
 
     /// See [`StateMachine::IS_QUICK`].
@@ -110,7 +114,7 @@ impl AnyMachine {
     ) -> Result<(Replica<Erased>, AnyApplier), DetachError> {
         let mut replica = Replica::without_applier(config, journal, disk, self.checks, now, seed)
             .map_err(DetachError::Restore)?;
-        let mut applier = (self.into_applier)(&replica.config, replica.owner());
+        let mut applier = (self.into_applier)(&replica.config, replica.owner(), replica.program());
         replica.detach(|take| applier.0.open(take))?;
         Ok((replica, applier))
     }
@@ -158,6 +162,11 @@ impl<S: StateMachine> Worked<S> {
     pub fn restored_through(&self) -> Option<Index> {
         if let Done::Restored(last, Ok(_)) = &self.done { Some(last.index) } else { None }
     }
+}
+
+/// Why no replica would start with this state machine, if one of its types cannot be read back.
+pub fn check_types<S: StateMachine>(state: &mut S) -> Result<(), String> {
+    Program::of(state).check()
 }
 
 /// The command in the body of an entry.
@@ -226,8 +235,8 @@ impl<S: StateMachine<Answer: Send> + 'static> Inspected for Applier<S> {
     }
 
     fn backup(&mut self) -> Result<Backup<AnyImage>, StoreError> {
-        let Backup { last, image, .. } = Applier::backup(self)?;
-        Ok(Backup { last, image: AnyImage::new::<S>(image), write: Erased::try_write })
+        let Backup { last, image, program, .. } = Applier::backup(self)?;
+        Ok(Backup { last, image: AnyImage::new::<S>(image), write: Erased::try_write, program })
     }
 
     fn applied(&self) -> Index {

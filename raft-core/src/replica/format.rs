@@ -8,23 +8,26 @@
 //! Version 1 has no mark, so a type needs no preparation before its first change. Any bytes may be a value of version 1. Therefore a
 //! reader tries the oldest version first, and a writer makes sure that no older version reads what it writes.
 
-use alloc::string::ToString;
+use alloc::format;
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::hash::hash_value;
 use crate::encode::decode_all;
-use crate::snapshot::{Sink, Source, SourceError, read_to_end, read_value, write_value};
+use crate::shape::{Shape, check_written};
+use crate::snapshot::{Sink, Source, SourceError, Stream, read_value, write_value};
 
 /// The first byte of all versions but the first. Few values of version 1 begin with it, so its reader gives up at once.
 const MARK: u8 = 0xFF;
 
 /// A new version of a stored command, response or state type. [`Format::VERSIONED`] then reads all versions.
 ///
-/// Keep the previous type exactly as it was released, with all types inside it; only names may change. Equal values
-/// must have equal bytes, so use `BTreeMap` and `BTreeSet` rather than `HashMap` and `HashSet`.
+/// Keep the previous type as it was released, with all types inside it. A program that has changed it in a way that
+/// would misread stored data is refused.
 ///
 /// The version belongs to the entire command, response or state, and not to a type inside it. Declare it by setting
 /// `COMMANDS`, `RESPONSES` or [`STATE`](super::PlainMachine::STATE) to `Format::VERSIONED`. A
@@ -94,6 +97,10 @@ pub struct Format<T> {
     /// The number is a guess at the length.
     encode: fn(&T, usize) -> Result<Vec<u8>, postcard::Error>,
     decode: fn(&[u8]) -> Result<T, Unreadable>,
+    read: fn(&mut Stream<'_>) -> Result<T, Unreadable>,
+    /// The shape of each version, the oldest first.
+    shapes: fn() -> Vec<Shape>,
+    check: fn(&T, &[Shape]) -> Result<(), String>,
 }
 
 impl<T: Serialize + DeserializeOwned> Format<T> {
@@ -105,6 +112,9 @@ impl<T: Serialize + DeserializeOwned> Format<T> {
             crate::encode::append(value, &mut out).map(|()| out)
         },
         decode: |bytes| decode_all(bytes).map_err(Unreadable::Bytes),
+        read: |stream| stream.last_value().map_err(Unreadable::Bytes),
+        shapes: || Vec::from([Shape::of::<T>()]),
+        check: check_written,
     };
 
     /// Writes a state. Use it to implement [`StateMachine::write`](super::StateMachine::write).
@@ -112,24 +122,27 @@ impl<T: Serialize + DeserializeOwned> Format<T> {
     /// With [`Format::VERSIONED`], up to three encodings of the value and one copy of it are in memory meanwhile.
     ///
     /// # Panics
-    /// If the value's own `Serialize` fails.
+    /// As [`write_value`] does.
     pub fn write(&self, value: &T, out: &mut dyn Sink) {
         if self.version == 1 {
             return write_value(value, out);
         }
-        out.write(&self.encode(value).expect("a state machine's image can be serialized"));
+        if out.accepts(&|readers| check_written(value, readers)) {
+            out.write(&self.encode_unchecked(value).expect("a state machine's image can be serialized"));
+        }
     }
 
     /// Reads a state of this version or an earlier version. Use it to implement
     /// [`StateMachine::restore`](super::StateMachine::restore).
     ///
     /// # Errors
-    /// The source fails, or its bytes are not exactly one such value.
+    /// As for [`read_value`].
     pub fn read(&self, input: &mut dyn Source) -> Result<T, SourceError> {
         if self.version == 1 {
             return read_value(input);
         }
-        self.decode(&read_to_end(input)?).map_err(|error| SourceError { what: error.to_string() })
+        input.check_type(&self.shapes)?;
+        Stream::run(input, self.read)
     }
 }
 
@@ -139,17 +152,57 @@ impl<T: Versioned> Format<T> {
         version: T::PREVIOUS.version + 1,
         encode: |value, _| encode_versioned(value),
         decode: decode_versioned,
+        read: read_versioned,
+        shapes: || [T::PREVIOUS.shapes(), Vec::from([Shape::of::<T>()])].concat(),
+        check: check_written,
     };
 }
 
 impl<T> Format<T> {
-    pub(super) fn encode(&self, value: &T) -> Result<Vec<u8>, postcard::Error> {
+    /// Encodes a command or a response, and checks that it reads back as the same value.
+    ///
+    /// # Errors
+    /// Names the type, and the field or variant at fault.
+    pub(super) fn encode(&self, value: &T) -> Result<Vec<u8>, String> {
+        self.encode_within(value, 64)
+    }
+
+    /// The same, for a caller that does not keep the bytes. Most values fit the first allocation.
+    pub(super) fn encode_briefly(&self, value: &T) -> Result<Vec<u8>, String> {
+        self.encode_within(value, 1_000)
+    }
+
+    fn encode_within(&self, value: &T, capacity: usize) -> Result<Vec<u8>, String> {
+        (self.check)(value, &[])?;
+        let bytes = (self.encode)(value, capacity).map_err(|error| self.explain(value, &error))?;
+        let read = self.decode(&bytes).map_err(|error| self.explain(value, &error))?;
+        let again = (self.encode)(&read, bytes.len()).map_err(|error| self.explain(value, &error))?;
+        // A hash table iterates in another order after it is read back, whichever way its `Serialize` writes it.
+        if again == bytes || byte_counts(&again) == byte_counts(&bytes) {
+            Ok(bytes)
+        } else {
+            Err(self.explain(value, &"it is read as another value"))
+        }
+    }
+
+    #[cold]
+    fn explain(&self, value: &T, error: &dyn fmt::Display) -> String {
+        let shapes = self.shapes();
+        let cause = (self.check)(value, &shapes).and(shapes.last().map_or(Ok(()), Shape::check_readable));
+        cause.err().unwrap_or_else(|| {
+            let name = core::any::type_name::<T>();
+            format!(
+                "the `Deserialize` of `{name}` must return the value that its `Serialize` wrote ({error})"
+            )
+        })
+    }
+
+    pub(super) fn encode_unchecked(&self, value: &T) -> Result<Vec<u8>, postcard::Error> {
         (self.encode)(value, 64)
     }
 
-    /// The same bytes, for a caller that does not keep them. Most values fit the first allocation.
-    pub(super) fn encode_briefly(&self, value: &T) -> Result<Vec<u8>, postcard::Error> {
-        (self.encode)(value, 1_000)
+    pub(super) fn shapes(&self) -> Vec<Shape> {
+        (self.shapes)()
     }
 
     /// The bytes that this release writes for a value that any release has written. None if they can't be other ones.
@@ -168,14 +221,22 @@ impl<T> fmt::Debug for Format<T> {
     }
 }
 
+fn byte_counts(bytes: &[u8]) -> [usize; 256] {
+    let mut counts = [0; 256];
+    bytes.iter().for_each(|byte| counts[usize::from(*byte)] += 1);
+    counts
+}
+
 fn encode_versioned<T: Versioned>(value: &T) -> Result<Vec<u8>, postcard::Error> {
     let head = [MARK, T::PREVIOUS.version + 1];
     let mut marked = postcard::to_extend(value, head.to_vec())?;
     if let Some(previous) = value.downgrade() {
-        let older = T::PREVIOUS.encode(&previous)?;
+        let older = T::PREVIOUS.encode_unchecked(&previous)?;
         // Only what is read back counts: the previous type may have fields that it does not store.
         if let Ok(previous) = T::PREVIOUS.decode(&older)
-            && postcard::to_extend(&T::upgrade(previous), head.to_vec())? == marked
+            && let again = T::upgrade(previous)
+            && (postcard::to_extend(&again, head.to_vec())? == marked
+                || hash_value(&again) == hash_value(value))
         {
             return Ok(older);
         }
@@ -202,6 +263,24 @@ fn decode_versioned<T: Versioned>(bytes: &[u8]) -> Result<T, Unreadable> {
         }
         (Err(_), &[MARK, found, ..]) if found > known => Err(Unreadable::Newer { found, known }),
         (Err(error), _) => Err(error),
+    }
+}
+
+/// Decides as [`decode_versioned`] does. Only bytes that may be of two versions are kept in memory, until the older one has failed.
+fn read_versioned<T: Versioned>(stream: &mut Stream<'_>) -> Result<T, Unreadable> {
+    let known = T::PREVIOUS.version + 1;
+    let marked = if let &[MARK, version] = stream.peek(2) { version } else { 1 };
+    if marked != known {
+        let newer = |error| if marked > known { Unreadable::Newer { found: marked, known } } else { error };
+        return (T::PREVIOUS.read)(stream).map(T::upgrade).map_err(newer);
+    }
+    if let Some(previous) = stream.attempt(T::PREVIOUS.read) {
+        return Ok(T::upgrade(previous));
+    }
+    let (_mark, value): ([u8; 2], T) = stream.value().map_err(Unreadable::Bytes)?;
+    match stream.peek(2) {
+        [] | [0] => Ok(value),
+        _ => Err(Unreadable::Bytes(postcard::Error::DeserializeBadEncoding)),
     }
 }
 

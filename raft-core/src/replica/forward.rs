@@ -11,6 +11,7 @@ use bytes::Bytes;
 use self::dedup::{Known, Request};
 use super::command::{Origin, ReplicaCommand, for_level, is_barrier, session_limit};
 use super::tickets::{ForwardState, Forwarded, Waiting};
+use super::types::{check_commands, split_shapes};
 use super::{Outcome, OutcomeOf, Replica, ReplicaAction, StateMachine, Ticket};
 use crate::config::Config;
 use crate::error::{Limit, Refused};
@@ -62,7 +63,7 @@ impl<S: StateMachine> Replica<S> {
         // A deposed leader is asked about all forwards at once. It knows them by their numbers, and their commands would flood the path.
         // A shared link delivers the first copy before any repeat, so a repeated command would only delay the other groups.
         let only_asks = is_deposed || (progress == ForwardState::Sent && self.raft.shares_links());
-        let command = if only_asks { Bytes::new() } else { command };
+        let command = if only_asks { Bytes::new() } else { self.with_unchecked_shapes(command) };
         self.raft.wake(self.reading); // The leader may be gone.
         let message = Message::Forward(Forward { term, request, command });
         Some(self.envelope(to, Boot(0), message))
@@ -226,9 +227,10 @@ impl<S: StateMachine> Replica<S> {
             let led_before = self.first_led.is_none_or(|first| request.term < first);
             return if led_before { None } else { Some(ForwardOutcome::Refused(ForwardRefusal::NotLeader)) };
         }
-        if let Err(refusal) = self.check_forwarded(request, command) {
-            return Some(ForwardOutcome::Refused(refusal));
-        }
+        let command = &match self.check_forwarded(request, command) {
+            Ok(without_shapes) => command.slice_ref(without_shapes),
+            Err(refusal) => return Some(ForwardOutcome::Refused(refusal)),
+        };
         let Some(held) = admitted_after.filter(|_| !self.dedup.is_overtaken(request)) else {
             return Some(ForwardOutcome::Refused(ForwardRefusal::Busy));
         };
@@ -248,6 +250,7 @@ impl<S: StateMachine> Replica<S> {
                 }
                 Refused::Snapshot(_)
                 | Refused::Unencodable
+                | Refused::Unreadable(_)
                 | Refused::FeatureLevel(_)
                 | Refused::Leads
                 | Refused::SoleVoter => ForwardRefusal::Malformed,
@@ -257,12 +260,16 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// Checks that the bytes are a command of this request that every member can apply. Other bytes must never enter a log: they
-    /// would stop the whole cluster.
-    fn check_forwarded(&self, request: Request, command: &[u8]) -> Result<(), ForwardRefusal> {
-        if session_limit(command).is_some() {
+    /// would stop the whole cluster. Returns the command without its sender's shapes.
+    fn check_forwarded<'a>(&self, request: Request, bytes: &'a [u8]) -> Result<&'a [u8], ForwardRefusal> {
+        let (shapes, bytes) = split_shapes(bytes).map_err(|_| ForwardRefusal::Malformed)?;
+        if shapes.is_some_and(|shapes| check_commands(&self.checks.program.types.commands, shapes).is_err()) {
+            return Err(ForwardRefusal::Malformed);
+        }
+        if session_limit(bytes).is_some() {
             return Err(ForwardRefusal::Malformed); // Only the leader adds a limit.
         }
-        let command = ReplicaCommand::decode(command).map_err(|_| ForwardRefusal::Malformed)?;
+        let command = ReplicaCommand::decode(bytes).map_err(|_| ForwardRefusal::Malformed)?;
         let origin = Origin { member: request.from, boot: request.boot, request: request.number };
         let is_readable = match command {
             ReplicaCommand::Open { .. } | ReplicaCommand::Close { .. } => true,
@@ -272,7 +279,11 @@ impl<S: StateMachine> Replica<S> {
             return Err(ForwardRefusal::Malformed);
         }
         // The follower may not know yet that the feature level was lowered.
-        if command.feature_level() > self.raft.feature_level() { Err(ForwardRefusal::Busy) } else { Ok(()) }
+        if command.feature_level() > self.raft.feature_level() {
+            Err(ForwardRefusal::Busy)
+        } else {
+            Ok(bytes)
+        }
     }
 
     pub(super) fn envelope(&self, to: Member, to_boot: Boot, message: Message) -> Envelope {

@@ -109,6 +109,7 @@ impl<T: PlainMachine> StateMachine for Plain<T> {
     const COMMANDS: Format<T::Command> = T::COMMANDS;
     const RESPONSES: Format<T::Response> = T::RESPONSES;
     const IS_QUICK: bool = T::IS_QUICK;
+    const READ_BACK_BYTES_MAX: u64 = u64::MAX;
 
     fn apply(&mut self, _index: Index, command: T::Command) -> T::Response {
         self.0.apply(command)
@@ -145,7 +146,7 @@ impl<T: PlainMachine> StateMachine for Plain<T> {
     /// # Panics
     /// If the value's own `Serialize` fails, as it does in snapshots.
     fn digest(&self) -> Option<u64> {
-        let bytes = T::STATE.encode(&self.0).expect("a state machine can be serialized");
+        let bytes = T::STATE.encode_unchecked(&self.0).expect("a state machine can be serialized");
         Some(xxh3_64(&bytes))
     }
 }

@@ -7,6 +7,7 @@ use core::fmt;
 
 use super::command::{ReplicaCommand, has_logged_expiry, session_limit, split_stamp};
 use super::sessions::{Claim, Sessions};
+use super::types::{Program, split_shapes};
 use super::{Now, ReplicaConfig, RestoreJob, RestoredState, StateMachine};
 use crate::entry::{Entry, Payload};
 use crate::journal::{Directory, Files, Journal, JournalConfig, OnDamage, ReadBytes, Recovery, perform};
@@ -55,8 +56,8 @@ impl core::error::Error for ReplayError {}
 /// This restores the directory's snapshot, decodes its stored responses, and applies the entire log. Pass the empty
 /// state as `state`. `config` provides the session limits.
 ///
-/// Compare the resulting state with the answers of the earlier release, because a changed type may decode old bytes
-/// without an error and still give them a different meaning.
+/// Compare the resulting state with the answers of the earlier release, because a changed `apply` or `upgrade` may give
+/// old commands a different meaning.
 ///
 /// The directory is copied into memory, and is not changed.
 ///
@@ -64,9 +65,11 @@ impl core::error::Error for ReplayError {}
 /// The directory is damaged, or the state machine can't read a part of it.
 pub fn replay_directory<S: StateMachine>(
     directory: &impl Directory,
-    state: S,
+    mut state: S,
     config: &ReplicaConfig,
 ) -> Result<Replayed<S>, ReplayError> {
+    let program = Program::of(&mut state);
+    program.check().map_err(ReplayError)?;
     let mut files = Files::new();
     for name in directory.names().map_err(|error| ReplayError(error.to_string()))? {
         let bytes = directory.read(&name, 0, u64::MAX);
@@ -86,7 +89,7 @@ pub fn replay_directory<S: StateMachine>(
     let mut content = match journal.plan_restore() {
         Some(plan) => RestoreJob { plan, last, sessions_max, session_bytes_max }
             .read(read)
-            .map_err(|error| unreadable(format!("the snapshot of {last}"), error.what, "the state"))?,
+            .map_err(|error| ReplayError(format!("the snapshot of {last} can't be read: {}", error.what)))?,
         None => RestoredState { state, sessions: Sessions::new(sessions_max, session_bytes_max) },
     };
     let (mut responses, mut commands) = (0, 0);
@@ -98,7 +101,7 @@ pub fn replay_directory<S: StateMachine>(
     let mut from = last.index.next();
     while from <= restored.last().index {
         for entry in load_entries(&journal, &restored, from, read)? {
-            commands += u64::from(apply(&mut content, &entry)?);
+            commands += u64::from(apply(&mut content, &program, &entry)?);
             from = entry.index.next();
         }
     }
@@ -123,11 +126,21 @@ pub(super) fn load_entries(
 }
 
 /// Applies an entry as a replica does, for whom no client waits. Returns whether the state machine got a command.
-fn apply<S: StateMachine>(content: &mut RestoredState<S>, entry: &Entry) -> Result<bool, ReplayError> {
+fn apply<S: StateMachine>(
+    content: &mut RestoredState<S>,
+    program: &Program,
+    entry: &Entry,
+) -> Result<bool, ReplayError> {
     let (RestoredState { state, sessions }, Payload::Command(bytes)) = (content, &entry.payload) else {
         return Ok(false);
     };
     let failed = |error| ReplayError(format!("entry {}: {error}", entry.index));
+    if let (Some(shapes), _) = split_shapes(bytes).map_err(failed)? {
+        sessions.types_mut().note_logged(shapes, entry.term, &program.types.commands).map_err(ReplayError)?;
+    }
+    if sessions.types().skips(entry.term) {
+        return Ok(false);
+    }
     let (stamp, bytes) = split_stamp(bytes).map_err(failed)?;
     if let Some(now) = Now::of(state, entry.index, stamp) {
         state.advance(now);
@@ -146,7 +159,7 @@ fn apply<S: StateMachine>(content: &mut RestoredState<S>, entry: &Entry) -> Resu
                 let response = state.apply(entry.index, command);
                 if let Some(request) = session {
                     let store = if has_logged_expiry(bytes) { Sessions::keep } else { Sessions::record };
-                    store(sessions, request, S::RESPONSES.encode(&response).map_err(failed)?.into());
+                    store(sessions, request, S::RESPONSES.encode(&response).map_err(ReplayError)?.into());
                 }
                 return Ok(true);
             }

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::types::TypeRecord;
 use super::{SessionId, SessionRequest};
 use crate::invariant::{Checked, check};
 use crate::types::{FeatureLevel, Index};
@@ -46,6 +47,16 @@ pub struct Sessions {
     bytes_max: u64,
     /// What the store of a state on disk does not have yet.
     changed: Option<BTreeSet<notes::Place>>,
+    /// This is no session, but it is stored wherever the table is.
+    types: TypeRecord,
+    /// The store of a state on disk does not have `types` yet.
+    is_types_changed: bool,
+}
+
+/// What version 2 of the encoding has after the table of version 1.
+#[derive(Default, Serialize, Deserialize)]
+struct Additions {
+    types: TypeRecord,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -71,6 +82,8 @@ impl Sessions {
             sessions_max,
             bytes_max,
             changed: None,
+            types: TypeRecord::default(),
+            is_types_changed: false,
         }
     }
 
@@ -192,6 +205,16 @@ impl Sessions {
         self.digest
     }
 
+    #[inline]
+    pub(super) fn types(&self) -> &TypeRecord {
+        &self.types
+    }
+
+    pub(super) fn types_mut(&mut self) -> &mut TypeRecord {
+        self.is_types_changed = self.changed.is_some();
+        &mut self.types
+    }
+
     /// All stored responses.
     pub(super) fn responses(&self) -> impl Iterator<Item = &Bytes> {
         self.open.values().flat_map(|session| session.responses.values())
@@ -211,18 +234,23 @@ impl Sessions {
         }
     }
 
-    /// Encodes the table in postcard, for a snapshot.
+    /// Encodes the table in version 2, for a snapshot.
     pub(super) fn encode(&self) -> Vec<u8> {
         let table: Vec<_> = self.open.iter().map(|(id, session)| (*id, session)).collect();
-        crate::encode::to_vec(&table)
+        crate::encode::to_vec(&(table, Additions { types: self.types.clone() }))
             .expect("a vector grows, and the types have only shapes that postcard knows")
     }
 
     /// Decodes the bytes of [`encode`](Sessions::encode). None if they are not a table, or break its invariant: two sessions
     /// with the same last use, or one that was used before it was opened.
-    pub(super) fn decode(bytes: &[u8], sessions_max: usize, bytes_max: u64) -> Option<Sessions> {
-        let table: Vec<(SessionId, Session)> = crate::encode::decode_all(bytes).ok()?;
-        Sessions::from_table(table, sessions_max, bytes_max)
+    pub(super) fn decode(bytes: &[u8], version: u8, sessions_max: usize, bytes_max: u64) -> Option<Sessions> {
+        let (table, rest): (Vec<(SessionId, Session)>, _) = postcard::take_from_bytes(bytes).ok()?;
+        let Additions { types } = match (version, rest) {
+            (1, []) => Additions::default(),
+            (2, _) => crate::encode::decode_all(rest).ok()?,
+            _ => return None,
+        };
+        Some(Sessions { types, ..Sessions::from_table(table, sessions_max, bytes_max)? })
     }
 
     fn from_table(

@@ -164,11 +164,19 @@ impl<S: StateMachine> Replica<S> {
             .saturating_sub(self.backlog.as_ref().map_or(0, |backlog| backlog.bytes))
     }
 
+    /// How many bytes of applied entries make a snapshot due.
+    fn snapshot_threshold(&self) -> u64 {
+        let rewritten = if self.raft.uses_checkpoints() { 0 } else { self.raft.snapshot_length() };
+        self.config
+            .snapshot_after_bytes
+            .max(rewritten.saturating_mul(self.config.snapshot_after_percent) / 100)
+    }
+
     fn wanted_snapshot(&self) -> Option<Form> {
         if self.put_off == Some(Form::Any) {
             return None;
         }
-        let grown = self.applied_bytes() >= self.config.snapshot_after_bytes
+        let grown = self.applied_bytes() >= self.snapshot_threshold()
             || self.raft.term_count() > self.config.snapshot_after_terms;
         // A snapshot that covers less than the follower has applied is of no use to it.
         let is_requested = self.raft.requested_snapshot().is_some_and(|least| self.applied >= least);
@@ -211,6 +219,7 @@ impl<S: StateMachine> Replica<S> {
             configuration,
             content,
             copy_bytes,
+            read_back: self.checks.program.read_back,
             write: S::try_write,
         })
     }
@@ -294,7 +303,7 @@ impl<S: StateMachine> Replica<S> {
         let rules = Rules::of(&self.config);
         let result = result.map(|content| self.applier_mut().replace(last, content));
         let digest = result.map(|()| self.applier_mut().digest(rules).ok().flatten());
-        self.glance = self.applier().glance();
+        self.note_glance(self.applier().glance());
         match self.take_installed(last, digest) {
             Ok(()) => self.answer_queries(),
             Err(reason) => self.stop(reason),

@@ -86,6 +86,13 @@ pub trait StateMachine {
     /// The `Node` of raft-net then uses the state machine's thread only for a restore, or after 10 ms of consecutive
     /// calls. If a call is slow after all, it delays heartbeats and can cause an election.
     const IS_QUICK: bool = false;
+    /// A snapshot or a backup of up to this many bytes is restored once as a trial before it counts.
+    ///
+    /// The trial finds a `restore` or a `Deserialize` that rejects what was written, while the log still has the data.
+    /// It needs memory for the bytes and for a second state. A trial of the empty state at each start finds the type
+    /// that `restore` reads. Snapshots of any size record that type, and are checked against it. Set 0 only if
+    /// `restore` has side effects.
+    const READ_BACK_BYTES_MAX: u64 = 16 << 20;
     /// Applies a committed command. `index` grows from call to call.
     fn apply(&mut self, index: Index, command: Self::Command) -> Self::Response;
     /// Answers a query.

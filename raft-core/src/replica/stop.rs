@@ -54,6 +54,11 @@ pub enum StopReason {
         /// What is wrong.
         what: String,
     },
+    /// The log has commands of types that this program would misread. None of them has been applied.
+    Types {
+        /// The difference, and what to do.
+        what: String,
+    },
     /// This version can't read the bytes of a committed command. Start a version that can.
     Undecodable {
         /// The entry.
@@ -118,6 +123,7 @@ impl fmt::Display for StopReason {
                 f,
                 "the state or its snapshot can't be used ({what}); check the state machine and its disk, then restart the node"
             ),
+            StopReason::Types { what } => f.write_str(what),
             StopReason::Undecodable { at, what } => {
                 write!(f, "the command of the entry {at} can't be read ({what}); start a version that can")
             }

@@ -15,6 +15,7 @@ use core::time::Duration;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::types::split_shapes;
 use super::{Replica, StateMachine};
 use crate::entry::Payload;
 use crate::error::Refused;
@@ -22,6 +23,9 @@ use crate::types::{Index, Instant, LogId, Span, Term};
 
 /// The first byte of a stamp. No [`ReplicaCommand`](super::command::ReplicaCommand) begins with it.
 const STAMP: u8 = 127;
+
+/// An entry that changes nothing.
+pub(super) const NO_TIME: [u8; 2] = [STAMP, 0];
 
 /// The length of the longest stamp.
 const STAMP_BYTES_MAX: usize = 11;
@@ -202,15 +206,16 @@ impl Now {
 }
 
 /// Splits the bytes of an entry into its time stamp, if it has one, and the rest. The rest is a
-/// [`ReplicaCommand`](super::command::ReplicaCommand), or is empty if the entry only wakes the state machine.
+/// [`ReplicaCommand`](super::command::ReplicaCommand), or is empty if the entry only wakes the state machine. The shapes
+/// of the command type, which a leader may put first, are skipped.
 ///
 /// # Errors
 /// The stamp is truncated.
 #[inline]
 pub fn split_stamp(bytes: &[u8]) -> Result<(Option<Span>, &[u8]), postcard::Error> {
-    match bytes {
+    match split_shapes(bytes)?.1 {
         [STAMP, rest @ ..] => postcard::take_from_bytes(rest).map(|(stamp, rest)| (Some(stamp), rest)),
-        _ => Ok((None, bytes)),
+        rest => Ok((None, rest)),
     }
 }
 
@@ -236,7 +241,7 @@ impl<S: StateMachine> Replica<S> {
     pub(super) fn propose_stamped(&mut self, now: Instant, command: Bytes) -> Result<LogId, Refused> {
         if !self.glance.is_timed {
             self.stamps.own = None;
-            return self.raft.propose(now, command);
+            return self.propose_with_shapes(now, command);
         }
         let term = self.raft.term();
         let since = match self.stamps.own {
@@ -248,7 +253,7 @@ impl<S: StateMachine> Replica<S> {
         bytes.push(STAMP);
         crate::encode::append(&self.now.since(since), &mut bytes).expect("a number can be encoded");
         bytes.extend_from_slice(&command);
-        let id = self.raft.propose(now, bytes.into())?;
+        let id = self.propose_with_shapes(now, bytes.into())?;
         self.stamps.own = Some((term, self.now));
         Ok(id)
     }
@@ -258,7 +263,7 @@ impl<S: StateMachine> Replica<S> {
         if self.glance.is_timed { STAMP_BYTES_MAX as u64 } else { 0 }
     }
 
-    fn has_applied_all_commands(&self) -> bool {
+    pub(super) fn has_applied_all_commands(&self) -> bool {
         let rest = self.raft.entries(self.applied.next());
         let others = rest.take_while(|entry| !matches!(entry.payload, Payload::Command(_))).count();
         self.applied.0 + others as u64 == self.raft.last_index().0

@@ -7,6 +7,7 @@ use core::fmt;
 use super::applier::{Applied, Applier, Glance, Rules};
 use super::sessions::Sessions;
 use super::snapshots::DueSnapshot;
+use super::types::check_stored;
 use super::{RestoreJob, SessionId, StateMachine, StopReason, Ticket};
 use crate::entry::Entry;
 use crate::journal::ReadBytes;
@@ -223,7 +224,10 @@ impl<S: StateMachine> Applier<S> {
     ) -> Result<Result<Option<StateDigest>, SourceError>, StopReason> {
         let unread = if self.state.store().is_some() {
             let mut source = Watched { source: job.plan.open(read), error: None };
-            match job.read_sessions(&mut source) {
+            let check = |sessions| {
+                check_stored::<S>(&sessions).map(|()| sessions).map_err(|what| SourceError { what })
+            };
+            match job.read_sessions(&mut source).and_then(check) {
                 Ok(sessions) => match self.install(job.last, sessions, &mut source) {
                     Ok(()) => None,
                     Err(error) => Some(source.error.ok_or(error)?),

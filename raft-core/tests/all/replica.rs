@@ -14,6 +14,7 @@ mod settling;
 mod single;
 mod snapshots;
 mod time;
+mod types;
 mod whole_nodes;
 mod world;
 

@@ -237,7 +237,7 @@ fn exit_of(reason: &StopReason) -> Exit {
         | StopReason::Replica(
             Replica::DiskFailed | Replica::Damaged | Replica::SetBack { .. } | Replica::Snapshot { .. },
         ) => Exit::DiskFailed,
-        StopReason::Replica(Replica::EpochOver { .. }) => Exit::Directory,
+        StopReason::Replica(Replica::EpochOver { .. } | Replica::Types { .. }) => Exit::Directory,
         StopReason::Shutdown
         | StopReason::Broken
         | StopReason::Replica(

@@ -254,6 +254,8 @@ impl StateMachine for Store {
     type Query = Query;
     type Answer = Answer;
     type Image = Keys;
+    /// A trial restore of a large store would need memory for another copy, and the types of the keys are the same at any size.
+    const READ_BACK_BYTES_MAX: u64 = 64 << 10;
     // Keys, values and pages are limited, an image shares the keys, and the digest is kept up to date.
     const IS_QUICK: bool = true;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft_core::replica::command::ReplicaCommand;
+use raft_core::replica::command::{ReplicaCommand, split_stamp};
 use raft_net::{ClientError, Index, Node, NodeId, Refused, Span};
 use raft_net_support::nodes::{Cluster, List};
 
@@ -11,7 +11,9 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// How many entries of a node's log are commands of this kind.
 async fn logged(node: &Node<List>, is_counted: fn(&ReplicaCommand<'_>) -> bool) -> usize {
     let commands = node.log(Index(1), usize::MAX).await.unwrap().into_iter().filter_map(|line| line.command);
-    commands.filter(|bytes| is_counted(&ReplicaCommand::decode(bytes).unwrap())).count()
+    commands
+        .filter(|bytes| is_counted(&ReplicaCommand::decode(split_stamp(bytes).unwrap().1).unwrap()))
+        .count()
 }
 
 async fn until_logged(node: &Node<List>, count: usize, is_counted: fn(&ReplicaCommand<'_>) -> bool) {

@@ -167,6 +167,7 @@ fn name(error: &DirectoryError) -> &'static str {
             RestoreError::SoleVoterDamaged { .. }
             | RestoreError::Unreadable { .. }
             | RestoreError::OldVersion { .. }
+            | RestoreError::Types(_)
             | RestoreError::Config(_) => panic!("{error}"),
         },
         DirectoryError::Io { .. }

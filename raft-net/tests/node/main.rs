@@ -36,5 +36,6 @@ mod tls_guards;
 mod tls_renewal;
 mod transport_custom;
 mod tutorial;
+mod types;
 mod unknown_outcomes;
 mod versions;

@@ -232,15 +232,10 @@ async fn a_replay_needs_no_keys_changes_nothing_and_names_each_format_that_is_fo
     assert!(files(&path) == before);
 
     let errors = [replay::<1>(&path).err(), replay::<2>(&path).err(), replay::<3>(&path).err()];
-    let expected = [
-        ("the command of the entry", "`COMMANDS`"),
-        ("a response in", "`RESPONSES`"),
-        ("the snapshot of", "the state"),
-    ];
-    for (error, (what, format)) in errors.into_iter().zip(expected) {
-        let error = error.expect(what).to_string();
+    for (error, role) in errors.into_iter().zip(["command", "response", "state"]) {
+        let error = error.expect(role).to_string();
         assert!(
-            error.starts_with(what) && error.ends_with(&format!("`Format::VERSIONED` for {format}")),
+            error.contains(&format!("its {role} type differs")) && error.ends_with("`Format::VERSIONED`"),
             "{error}"
         );
     }

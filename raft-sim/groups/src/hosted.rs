@@ -113,6 +113,8 @@ impl StateMachine for Hosted {
     type Query = Query;
     type Answer = Opaque;
     type Image = (Index, Arc<Frozen>);
+    /// `restore` tells the judge that the replica has a new state.
+    const READ_BACK_BYTES_MAX: u64 = 0;
 
     fn apply(&mut self, index: Index, command: Bytes) -> Vec<u8> {
         Store::apply(self, index, command).expect(IN_MEMORY)

@@ -1,18 +1,16 @@
 //! The user's clients and rules in a run: records what clients see and what replicas apply, and judges it.
 
-use std::fmt::Debug;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use raft_check::{Outcome, ProcessId, Stamp};
+use raft_core::replica::erased::{check_types, encode_command};
 use raft_sim_oracles::failure::panic_message;
 use raft_sim_oracles::failure::{Failure, FailureKind};
 use raft_sim_world::choices::Draw;
 use raft_sim_world::machine::Machine;
 use raft_sim_world::workload::{Answer, AnswerOf, Ask, AskOf, At, OperationHandle, Witnessed, Workload};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 
 use super::calls::{call, take_panicked};
 use super::clients::{Clients, Operation};
@@ -149,9 +147,11 @@ impl<S: Machine, C: Clients<S>> Kit<S, C> {
     fn replay(&self) -> Result<(), Failure> {
         for operation in self.operations.iter().filter(|operation| operation.outcome.answer().is_none()) {
             if let Ask::Command(command) = &operation.operation {
-                check_encoding(command)?;
+                check_encoding::<S>(command)?;
             }
         }
+        let types = call("restore", || check_types(&mut self.prototype.clone()));
+        types.map_err(|what| Failure::new(FailureKind::Invariant, "unreadable-type", what))?;
         let mut queries: Vec<S::Query> = Vec::new();
         let mut known: Vec<String> = Vec::new();
         for operation in self.operations.iter().rev() {
@@ -313,20 +313,11 @@ impl<S: Machine, C: Clients<S>> Workload<Watched<S>> for Kit<S, C> {
 }
 
 /// A replica refuses a command that does not come back from its bytes, as often as its client tries.
-fn check_encoding<C: Serialize + DeserializeOwned + Debug>(command: &C) -> Result<(), Failure> {
-    let bytes = postcard::to_extend(command, Vec::new());
-    let why = match bytes.and_then(|bytes| postcard::take_from_bytes::<C>(&bytes).map(|(_, rest)| rest.len()))
-    {
-        Ok(0) => return Ok(()),
-        Ok(left) => format!("{left} of its bytes are not read back"),
-        Err(error) => error.to_string(),
-    };
-    let what = format!(
-        "the command {} can't be encoded and read back with postcard ({why}), so every replica refuses it as `Unencodable`. Use \
-         no type that needs a self-describing format: `serde_json::Value`, `untagged`, `flatten`, `skip_serializing_if`",
-        short(command)
-    );
-    Err(Failure::new(FailureKind::Invariant, "unencodable-command", what))
+fn check_encoding<S: Machine>(command: &S::Command) -> Result<(), Failure> {
+    encode_command::<S>(command).map(drop).map_err(|refused| {
+        let what = format!("every replica refuses {}, because {refused}", short(command));
+        Failure::new(FailureKind::Invariant, "unencodable-command", what)
+    })
 }
 
 /// The user's own code panicked.

@@ -103,6 +103,8 @@ impl<S: Machine> StateMachine for Watched<S> {
     type Query = S::Query;
     type Answer = S::Answer;
     type Image = S::Image;
+    /// The rules restore snapshots themselves, and can tell which command has led to one that fails.
+    const READ_BACK_BYTES_MAX: u64 = 0;
 
     fn apply(&mut self, index: Index, numbered: Self::Command) -> S::Response {
         let response = call("apply", || self.machine.apply(index, numbered.command.clone()));

@@ -175,6 +175,7 @@ impl<S: StateMachine> StateMachine for Observed<S> {
     type Answer = S::Answer;
     type Image = ImageOf<S>;
     const RESPONSES: Format<S::Response> = S::RESPONSES;
+    const READ_BACK_BYTES_MAX: u64 = S::READ_BACK_BYTES_MAX;
 
     fn apply(&mut self, index: Index, padded: Padded<S::Command>) -> S::Response {
         let applied = self.observations.begin(index, &padded);

@@ -38,18 +38,11 @@ impl StateMachine for Sum {
     }
 
     fn write(image: &u64, out: &mut dyn Sink) {
-        write_value(image, out);
-        if *image == BULKY {
-            write_value(&"x".repeat(BULKY as usize), out);
-        }
+        write_value(&(image, "x".repeat(if *image == BULKY { BULKY as usize } else { 0 })), out);
     }
 
     fn restore(input: &mut dyn Source) -> Result<Sum, SourceError> {
-        let sum = read_value(input)?;
-        if sum == BULKY {
-            read_value::<String>(input)?;
-        }
-        Ok(Sum(sum))
+        read_value(input).map(|(sum, _): (u64, String)| Sum(sum))
     }
 
     fn digest(&self) -> Option<u64> {

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::*;
 use crate::replica::sessions::{Claim, Sessions};
+use crate::replica::types::Program;
 use crate::replica::{Applier, Plain, PlainMachine, SessionRequest};
 use crate::types::Index;
 
@@ -174,7 +175,12 @@ fn a_session_table_of_the_release_before_equals_one_whose_commands_were_applied_
     let stored = table(Format::FIRST.encode(&One([1, 2], vec![7; 400])).expect("it has an encoding"));
     let again = table(Upgraded::RESPONSES.encode(&Bare).expect("it has an encoding"));
     assert_ne!(stored.digest(), again.digest());
-    let mut adopted = Applier::<Plain<Upgraded>>::adopt(stored);
-    assert_eq!(adopted.take_changes().len(), 1, "a store gets the new bytes with its next batch");
+    let [mut adopted, mut again] =
+        [stored, again].map(|table| Applier::<Plain<Upgraded>>::recode(table, &Program::unknown()));
+    assert_eq!(
+        adopted.take_changes().len(),
+        again.take_changes().len() + 1,
+        "a store gets the new bytes with its next batch"
+    );
     assert_eq!(adopted, again);
 }

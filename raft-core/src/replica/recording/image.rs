@@ -21,6 +21,7 @@ use crate::replica::snapshots::{Form, RestoredState, TooLong};
 use crate::replica::store::Owner;
 use crate::replica::tickets::Tickets;
 use crate::replica::time::Stamps;
+use crate::replica::types::Program;
 use crate::replica::{Replica, ReplicaConfig, StateMachine};
 use crate::types::{Index, Instant, LogId, Term};
 
@@ -43,6 +44,7 @@ pub(super) struct Image {
     reading: Instant,
     now: Instant,
     first_led: Option<Term>,
+    shapes_logged_in: Option<Term>,
     term: Term,
     unseen_through: Index,
     restoring: Option<LogId>,
@@ -83,6 +85,7 @@ impl Image {
             reading: replica.reading,
             now: replica.now,
             first_led: replica.first_led,
+            shapes_logged_in: replica.shapes_logged_in,
             term: replica.term,
             unseen_through: replica.unseen_through,
             restoring: replica.restoring,
@@ -114,14 +117,20 @@ impl Image {
     }
 
     /// The replica of the image, with its state. It keeps its applier even if it was detached.
-    pub(super) fn into_replica<S: StateMachine<Query = ()>>(self, content: RestoredState<S>) -> Replica<S> {
+    pub(super) fn into_replica<S: StateMachine<Query = ()>>(
+        self,
+        mut content: RestoredState<S>,
+    ) -> Replica<S> {
         let owner = Owner { cluster: self.raft.identity().cluster, member: self.raft.identity().member };
         let last = LogId { index: self.applied, ..LogId::default() };
+        let program = Program::of(&mut content.state);
+        let mut applier = Applier::new(content, last, owner, program.clone());
+        applier.is_unrecorded = self.glance.is_unrecorded;
         Replica {
             config: self.config.into(),
-            applier: Some(Applier::new(content, last, owner)),
+            applier: Some(applier),
             backlog: self.backlog,
-            checks: CommandChecks::of::<S>(),
+            checks: CommandChecks::of::<S>(program),
             glance: self.glance,
             stamps: self.stamps,
             expiry: self.expiry,
@@ -138,6 +147,7 @@ impl Image {
             reading: self.reading,
             now: self.now,
             first_led: self.first_led,
+            shapes_logged_in: self.shapes_logged_in,
             term: self.term,
             unseen_through: self.unseen_through,
             restoring: self.restoring,

@@ -14,7 +14,7 @@ use super::player::Player;
 use super::{Head, MAGIC};
 use crate::replica::StateMachine;
 use crate::replica::snapshots::{RestoredState, read_sessions};
-use crate::snapshot::{Source, SourceError, read_value};
+use crate::snapshot::{Slice, SourceError, read_value};
 use crate::types::Instant;
 
 /// Reads a recording.
@@ -181,7 +181,7 @@ impl<'a> Reader<'a> {
             }
         };
         self.image_digest = xxh3_64(image);
-        let image: Image = read_value(&mut Bytes(image)).map_err(|error| self.unreadable(&error.what))?;
+        let image: Image = read_value(&mut Slice(image)).map_err(|error| self.unreadable(&error.what))?;
         self.session_limits = image.session_limits();
         let content = self.restore(&state).map_err(|error| self.unreadable(&error.what))?;
         Ok(Player::new(image.into_replica(content)))
@@ -237,7 +237,7 @@ impl<'a> Reader<'a> {
     }
 
     fn restore<S: StateMachine>(&self, state: &[u8]) -> Result<RestoredState<S>, SourceError> {
-        let mut source = Bytes(state);
+        let mut source = Slice(state);
         let sessions = read_sessions(&mut source, state.len() as u64, self.session_limits)?;
         Ok(RestoredState { state: S::restore(&mut source)?, sessions })
     }
@@ -253,17 +253,5 @@ fn read_head(file: &[u8]) -> Result<(Head, usize), FormatError> {
         return Err(FormatError::NoImage(Ending::Damaged(OPENING_BYTES as u64)));
     };
     let unreadable = |SourceError { what }| FormatError::Unreadable { head: None, what };
-    Ok((read_value(&mut Bytes(head)).map_err(unreadable)?, next))
-}
-
-/// A source in memory.
-struct Bytes<'a>(&'a [u8]);
-
-impl Source for Bytes<'_> {
-    fn read(&mut self, buffer: &mut [u8]) -> Result<usize, SourceError> {
-        let (now, later) = self.0.split_at(buffer.len().min(self.0.len()));
-        buffer[..now.len()].copy_from_slice(now);
-        self.0 = later;
-        Ok(now.len())
-    }
+    Ok((read_value(&mut Slice(head)).map_err(unreadable)?, next))
 }

@@ -3,6 +3,7 @@
 //! ```text
 //! key "s", session              the last use, and the first unanswered sequence (postcard)
 //! key "r", session, sequence    the response                     numbers in keys have 8 bytes, big-endian
+//! key "t"                       the record of the user's types (postcard)
 //! ```
 
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -10,7 +11,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::{Session, SessionId, Sessions};
+use super::{Session, SessionId, Sessions, TypeRecord};
 use crate::collections::inserted;
 use crate::encode::decode_all;
 
@@ -25,12 +26,16 @@ impl Sessions {
             session.responses.keys().map(|sequence| (*id, Some(*sequence))).chain([(*id, None)])
         });
         self.changed = Some(inserted(places));
+        self.is_types_changed = is_all_new;
     }
 
     /// The notes that have changed since the last call.
     pub(in crate::replica) fn take_changes(&mut self) -> Vec<(Vec<u8>, Option<Bytes>)> {
         let changed: BTreeSet<Place> = self.changed.as_mut().map(core::mem::take).unwrap_or_default();
-        changed.into_iter().map(|place| self.note(place)).collect()
+        let types = core::mem::take(&mut self.is_types_changed).then(|| {
+            (b"t".to_vec(), Some(crate::encode::to_vec(&self.types).expect("bytes can be encoded").into()))
+        });
+        changed.into_iter().map(|place| self.note(place)).chain(types).collect()
     }
 
     fn note(&self, (id, sequence): Place) -> (Vec<u8>, Option<Bytes>) {
@@ -56,7 +61,7 @@ impl Sessions {
         bytes_max: u64,
     ) -> Option<Sessions> {
         let number = |bytes: &[u8]| bytes.try_into().ok().map(u64::from_be_bytes);
-        let mut table = BTreeMap::new();
+        let (mut table, mut types) = (BTreeMap::new(), TypeRecord::default());
         // From the end, sessions come before responses.
         for (key, value) in notes.rev() {
             match key.split_first()? {
@@ -72,10 +77,11 @@ impl Sessions {
                     let session = table.get_mut(&SessionId(number(id)?))?;
                     session.responses.insert(number(sequence)?, Bytes::copy_from_slice(value));
                 }
+                (b't', []) => types = decode_all(value).ok()?,
                 _ => return None,
             }
         }
-        let mut sessions = Sessions::from_table(table, sessions_max, bytes_max)?;
+        let mut sessions = Sessions { types, ..Sessions::from_table(table, sessions_max, bytes_max)? };
         sessions.follow_changes(false);
         Some(sessions)
     }

@@ -1,7 +1,7 @@
 //! The jobs that write and read snapshots, and what the content of one is.
 //!
 //! ```text
-//! content = length of the session table (8 bytes, little-endian), session table, the state machine's own bytes
+//! content = length of the session table (7 bytes, little-endian), its version (0 for version 1), session table, the state machine's own bytes
 //!         | nothing, in a checkpoint
 //! ```
 
@@ -19,8 +19,12 @@ use crate::membership::Configuration;
 use crate::replica::StateMachine;
 use crate::replica::sessions::Sessions;
 use crate::replica::store::StoreError;
+use crate::replica::types::{ReadBack, check_stored, stored_state};
 use crate::snapshot::{Sink, Source, SourceError};
 use crate::types::LogId;
+
+/// The version of the session table that is written.
+const TABLE_VERSION: u8 = 2;
 
 /// A snapshot to write, on any thread. Pass the result to `handle_snapshot_written`.
 #[derive(Clone)]
@@ -32,6 +36,7 @@ pub struct SnapshotJob<I> {
     pub(super) content: Option<(Sessions, I)>,
     /// About how long the copy of a state on disk is, if its store tells.
     pub(super) copy_bytes: Option<u64>,
+    pub(super) read_back: ReadBack,
     pub(super) write: fn(&I, &mut dyn Sink) -> Result<(), StoreError>,
 }
 
@@ -76,14 +81,16 @@ impl<I> SnapshotJob<I> {
     ) -> Result<WrittenSnapshot, SnapshotWriteError<E>> {
         let room_bytes =
             if self.copy_bytes.is_some_and(|bytes| bytes <= room_bytes) { room_bytes } else { 0 };
-        let failed = Cell::new(None);
+        let (failed, is_checked) = (Cell::new(None), Cell::new(false));
         let content = |out: &mut dyn Sink| {
             let Some((sessions, image)) = &self.content else { return };
-            write_content(
-                sessions,
-                &|out| failed.set(failed.take().or_else(|| (self.write)(image, out).err())),
-                out,
-            );
+            let write = |out: &mut dyn Sink| (self.write)(image, out);
+            // A second pass must write the same bytes, so only the first one is checked.
+            let checked = |out: &mut dyn Sink| match is_checked.replace(true) {
+                true => write(out),
+                false => self.read_back.write(sessions.types().state_shape(), &write, out),
+            };
+            write_content(sessions, &|out| failed.set(failed.take().or_else(|| checked(out).err())), out);
         };
         let written = self.plan.write_within(room_bytes, self.last, &self.configuration, &content, perform);
         failed.take().map_or(written, |error| Err(SnapshotWriteError::Content(error.to_string())))
@@ -97,7 +104,7 @@ pub(in crate::replica) fn write_content(
     out: &mut dyn Sink,
 ) {
     let sessions = sessions.encode();
-    out.write(&(sessions.len() as u64).to_le_bytes());
+    out.write(&(sessions.len() as u64 | u64::from(TABLE_VERSION) << 56).to_le_bytes());
     out.write(&sessions);
     state(out);
 }
@@ -114,13 +121,19 @@ pub(in crate::replica) fn read_sessions(
     }
     let mut length = [0; 8];
     read_exactly(source, &mut length)?;
+    let version = core::mem::take(&mut length[7]).max(1);
+    if version > TABLE_VERSION {
+        return Err(SourceError {
+            what: format!("its session table has version {version}; start a newer release"),
+        });
+    }
     let length = u64::from_le_bytes(length);
     if length > bytes {
         return Err(SourceError { what: format!("a session table of {length} bytes") });
     }
     let mut table = vec![0; length as usize];
     read_exactly(source, &mut table)?;
-    Sessions::decode(&table, sessions_max, session_bytes_max)
+    Sessions::decode(&table, version, sessions_max, session_bytes_max)
         .ok_or_else(|| SourceError { what: String::from("the session table can't be read") })
 }
 
@@ -174,9 +187,10 @@ impl RestoreJob {
     pub fn read<S: StateMachine>(&self, read: &mut ReadBytes<'_>) -> Result<RestoredState<S>, SourceError> {
         let mut source = self.plan.open(read);
         let sessions = self.read_sessions(&mut source)?;
-        let restored = RestoredState { state: S::restore(&mut source)?, sessions };
+        check_stored::<S>(&sessions).map_err(|what| SourceError { what })?;
+        let state = S::restore(&mut stored_state(&mut source, &sessions))?;
         source.finish()?;
-        Ok(restored)
+        Ok(RestoredState { state, sessions })
     }
 }
 
@@ -281,6 +295,7 @@ mod tests {
                 configuration: Configuration::of_voters([member]),
                 content: Some((Sessions::new(1, 1), Rc::clone(&passes))),
                 copy_bytes,
+                read_back: ReadBack::NEVER,
                 write: |passes, _| {
                     passes.set(passes.get() + 1);
                     Ok(())

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! key "h"                      the head: version 1, cluster, member, the last entry (postcard)
-//! keys "s…" and "r…"           the session table: see `sessions/notes.rs`
+//! keys "s…", "r…" and "t"      the session table: see `sessions/notes.rs`
 //! ```
 
 use alloc::collections::BTreeMap;

@@ -24,6 +24,8 @@ pub enum Misfit {
     Failed(StoreError),
     /// The replica's notes in the store can't be read, or do not match the store's index.
     Unreadable(String),
+    /// The store was written with types that this program would misread. The text names the difference.
+    Types(String),
     /// The store belongs to another member or cluster.
     #[non_exhaustive]
     Foreign {
@@ -61,6 +63,7 @@ impl fmt::Display for Misfit {
                 "the store's notes can't be read ({what}): it must keep each mark atomically with its batch; use the version and the \
                  session limits that wrote it, or remove the store, so that the other members send a snapshot"
             ),
+            Misfit::Types(what) => f.write_str(what),
             Misfit::Foreign { cluster, member } => write!(
                 f,
                 "the store holds the state of {member} in cluster {cluster}, and the data directory is that of another; give each \

@@ -49,6 +49,7 @@ fn last_bytes(world: &mut World, id: u64) -> Vec<u8> {
 fn a_stamp_is_in_front_of_a_command_once_the_state_keeps_the_time() {
     let mut world = World::new(3);
     let leader = world.elect();
+    world.command(leader, Command::Add(7)); // The first command has the shapes of its type.
     world.command(leader, Command::Add(7));
     let plain = last_bytes(&mut world, leader);
     assert_eq!(split_stamp(&plain), Ok((None, &plain[..])));

@@ -57,7 +57,7 @@ impl Service {
                 false,
                 Failure::new(Kind::TooLarge, text, "keep a command, key and value together, below 1 MiB"),
             ),
-            Refused::Unencodable => {
+            Refused::Unencodable | Refused::Unreadable(_) => {
                 (false, Failure::new(Kind::BadRequest, text, "nothing happened; this is a defect of raft-kv"))
             }
             Refused::FeatureLevel(needed) => {

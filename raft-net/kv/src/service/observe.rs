@@ -1,6 +1,6 @@
 //! The state of a node for clients.
 
-use raft_core::replica::command::ReplicaCommand;
+use raft_core::replica::command::{ReplicaCommand, split_stamp};
 use raft_core::{Index, Member, RoleName};
 use raft_net::secure::{Connection, ConnectionState};
 use raft_net::{LogLine, SafetyProof};
@@ -180,7 +180,7 @@ fn connection(peer: &Connection, is_member: bool, link: raft_net::LinkFigures) -
 
 fn log_entry(line: &LogLine) -> LogEntryReport {
     let bytes = line.command.as_ref().map_or(0, |command| command.len() as u64);
-    let decoded = line.command.as_ref().map(|command| ReplicaCommand::decode(command));
+    let decoded = line.command.as_ref().map(|command| ReplicaCommand::decode(split_stamp(command)?.1));
     let (kind, command) = match decoded {
         None => (line.kind, None),
         Some(Ok(ReplicaCommand::Open { .. })) => ("session", None),
@@ -188,6 +188,11 @@ fn log_entry(line: &LogLine) -> LogEntryReport {
         Some(Ok(ReplicaCommand::Command { body, .. })) => {
             let command = postcard::from_bytes::<Command>(body);
             (line.kind, command.ok().map(|command| crate::command::describe(&command)))
+        }
+        Some(Err(_))
+            if line.command.as_ref().is_some_and(|bytes| matches!(split_stamp(bytes), Ok((_, [])))) =>
+        {
+            ("types", None)
         }
         // A newer version wrote this command.
         Some(Err(_)) => ("unknown", None),

@@ -26,6 +26,7 @@ impl<S: StateMachine> StateMachine for Watched<S> {
     type Image = S::Image;
     const COMMANDS: Format<S::Command> = S::COMMANDS;
     const RESPONSES: Format<S::Response> = S::RESPONSES;
+    const READ_BACK_BYTES_MAX: u64 = S::READ_BACK_BYTES_MAX;
 
     fn apply(&mut self, index: Index, command: S::Command) -> S::Response {
         self.applied.push(index);

@@ -188,6 +188,8 @@ impl Settings {
             forward_retry: Span(self.forward_retry),
             digest_every: self.digest_every,
             snapshot_after_bytes: self.snapshot_after_bytes,
+            // These runs aim at frequent transfers of large snapshots. The walks use the default.
+            snapshot_after_percent: 0,
             snapshot_after_terms: count(self.snapshot_after_terms),
         }
     }

@@ -203,7 +203,8 @@ impl Cluster<'_> {
                 (!replica.is_disk_idle() || memory.unsynced > 0, "has not written all"),
             ];
             let follows = (standing.term, raft.leader()) == (led.term, Some(led.member));
-            let is_snapshot_due = raft.applied_since_snapshot() >= self.settings.replica.snapshot_after_bytes;
+            let is_snapshot_due = raft.applied_since_snapshot()
+                >= self.settings.snapshot_threshold(replica.disk_use().snapshot);
             let of_members = [
                 (!follows, "does not follow the leader"),
                 (standing.last != led.last, "has another log than the leader"),

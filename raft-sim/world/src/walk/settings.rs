@@ -47,6 +47,12 @@ pub(super) struct Settings {
 }
 
 impl Settings {
+    /// How many bytes of applied entries make the snapshot due that follows one of this length.
+    pub(super) fn snapshot_threshold(&self, length: u64) -> u64 {
+        let share = if self.store.is_some() { 0 } else { length * self.replica.snapshot_after_percent / 100 };
+        self.replica.snapshot_after_bytes.max(share)
+    }
+
     /// The kept plans of walks depend on the order of these draws, so a new one goes last.
     pub(super) fn draw(d: &mut Dice) -> Settings {
         let voters = d.pick(&[1, 1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5]);
@@ -74,6 +80,7 @@ impl Settings {
                 tickets_max: limit(d, 16, 4, usual.tickets_max as u64) as usize,
                 forwarding: !d.one_in(16),
                 snapshot_after_bytes: 16 * limit(d, 3, 8, usual.snapshot_after_bytes / 16),
+                snapshot_after_percent: usual.snapshot_after_percent,
                 snapshot_after_terms: limit(d, 8, 2, usual.snapshot_after_terms as u64) as usize,
                 forward_retry: Span(d.pick(&[HEARTBEAT / 2, 2 * HEARTBEAT])),
                 digest_every: limit(d, 4, 4, usual.digest_every),

@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use raft_core::message::{Envelope, ForwardOutcome, ForwardRefusal, Message, VoteDecision};
-use raft_core::replica::command::{Origin, ReplicaCommand};
+use raft_core::replica::command::{Origin, ReplicaCommand, split_stamp};
 use raft_core::{Boot, ClusterId, Epoch, Index, Round, Term};
 
 use super::{Cue, Host};
@@ -92,7 +92,7 @@ fn ahead(message: &Message) -> Message {
 /// A command of another client for the same state machine, with another number and without a session.
 fn another_command(bytes: &Bytes, request: u64) -> Bytes {
     let another = |origin: Option<Origin>| origin.map(|origin| Origin { request, ..origin });
-    let command = match ReplicaCommand::decode(bytes) {
+    let command = match split_stamp(bytes).and_then(|(_, command)| ReplicaCommand::decode(command)) {
         Ok(ReplicaCommand::Open { origin }) => ReplicaCommand::Open { origin: another(origin) },
         Ok(ReplicaCommand::Command { origin, body, .. }) => {
             ReplicaCommand::Command { session: None, origin: another(origin), body }

@@ -99,6 +99,7 @@ impl Audit<'_, '_> {
             | Refused::Leads
             | Refused::SoleVoter
             | Refused::FeatureLevel(_)
+            | Refused::Unreadable(_)
             | Refused::Unencodable => {
                 self.env.note_violation(None, || format!("an operation was refused: {why}"));
                 return;

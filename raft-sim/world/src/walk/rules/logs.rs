@@ -30,7 +30,7 @@ impl Cluster<'_> {
         let copy = self.settings.store.as_ref().map_or(0, |store| store.estimate.unwrap_or(0) + rest);
         let pin = if raft.is_leader() { process.config.pinned_bytes_max.max(copy) } else { 0 };
         let bytes = raft.applied_since_snapshot();
-        if bytes <= self.settings.replica.snapshot_after_bytes.max(pin)
+        if bytes <= self.settings.snapshot_threshold(replica.disk_use().snapshot).max(pin)
             || process.config.snapshot_bytes_max == 1
         {
             return Ok(());

@@ -1,0 +1,233 @@
+//! Programs with different types take turns on the directory of a sole voter.
+
+use std::collections::BTreeMap;
+
+use raft_core::journal::{Directory, Files, JournalConfig, OnDamage, Recovery, initialise, perform};
+use raft_core::replica::{
+    Format, Outcome, OutcomeOf, Plain, PlainMachine, Replica, ReplicaAction, ReplicaConfig, StateMachine,
+    Versioned,
+};
+use raft_core::snapshot::{Sink, Source, SourceError};
+use raft_core::{Configuration, Instant, RestoreError};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::world::{identity, member};
+
+struct Host<S: StateMachine> {
+    replica: Replica<S>,
+    files: Files,
+    now: Instant,
+    snapshot_bytes: u64,
+}
+
+fn new_directory() -> Files {
+    let mut files = Files::new();
+    perform(&mut files, &initialise(identity(1), &Configuration::of_voters([member(1)])));
+    files
+}
+
+impl<S: StateMachine> Host<S> {
+    fn open(mut files: Files, state: S) -> Result<Host<S>, RestoreError> {
+        let journal = JournalConfig { segment_bytes: 64 << 10, ..JournalConfig::default() };
+        let recovery = Recovery::start(journal, &files, OnDamage::Refuse)?;
+        perform(&mut files, recovery.ops());
+        let (journal, disk) = recovery.finish();
+        let config = ReplicaConfig { snapshot_after_bytes: 4 << 10, ..ReplicaConfig::default() };
+        let replica = Replica::new(config, journal, disk, state, Instant(0), 7)?;
+        Ok(Host { replica, files, now: Instant(0), snapshot_bytes: 0 })
+    }
+
+    /// A member that has applied its log, or has stopped.
+    fn start(files: Files, state: S) -> Host<S> {
+        let mut host = Host::open(files, state).unwrap();
+        host.elect();
+        host.settle();
+        host
+    }
+
+    /// Ends as soon as the member leads, before the first entry of its term is durable.
+    fn elect(&mut self) {
+        while !self.replica.raft().is_leader() && self.replica.stopped().is_none() {
+            match self.replica.poll_action() {
+                Some(action) => drop(self.perform(action)),
+                None => {
+                    self.now = Instant(self.now.0 + 100_000);
+                    self.replica.tick(self.now);
+                }
+            }
+        }
+    }
+
+    /// Returns the last reply.
+    fn settle(&mut self) -> Option<OutcomeOf<S>> {
+        let mut reply = None;
+        while let Some(action) = self.replica.poll_action() {
+            reply = self.perform(action).or(reply);
+        }
+        reply
+    }
+
+    fn perform(&mut self, action: raft_core::replica::ActionOf<S>) -> Option<OutcomeOf<S>> {
+        let Host { replica, files, now, .. } = self;
+        match action {
+            ReplicaAction::Disk(batch) => {
+                perform(files, &batch.ops);
+                replica.handle_batch_done(*now);
+            }
+            ReplicaAction::TakeSnapshot(job) => match job.write(&mut |op| {
+                perform(files, &[op]);
+                Ok::<(), String>(())
+            }) {
+                Ok(written) => {
+                    self.snapshot_bytes += written.meta().length;
+                    replica.handle_snapshot_written(*now, &written);
+                }
+                Err(error) => replica.handle_snapshot_failed(*now, &error.to_string()),
+            },
+            ReplicaAction::RestoreSnapshot(job) => {
+                let restored = job.read(&mut |file, offset, bytes| files.read(file, offset, bytes));
+                replica.handle_restored(*now, &job, restored);
+            }
+            ReplicaAction::Load(job) => {
+                replica
+                    .handle_loaded(*now, job.run(&mut |file, offset, bytes| files.read(file, offset, bytes)));
+            }
+            ReplicaAction::Reply(_, outcome) => return Some(outcome),
+            _ => {}
+        }
+        None
+    }
+
+    fn propose(&mut self, command: S::Command) -> OutcomeOf<S> {
+        let _ = self.replica.propose(self.now, None, command);
+        self.settle().unwrap()
+    }
+
+    fn snapshot(mut self) -> Host<S> {
+        self.replica.take_snapshot();
+        self.settle();
+        self
+    }
+
+    #[track_caller]
+    fn assert_stopped(&self, words: &str) {
+        let reason = self.replica.stopped().expect("it has stopped").to_string();
+        assert!(reason.contains(words), "{reason}");
+    }
+}
+
+/// Keeps each command.
+#[derive(Clone, Serialize, Deserialize)]
+struct Kept<C>(Vec<C>);
+
+fn kept<C>() -> Plain<Kept<C>> {
+    Plain(Kept(Vec::new()))
+}
+
+impl<C: Clone + Serialize + DeserializeOwned + Send> PlainMachine for Kept<C> {
+    type Command = C;
+    type Response = ();
+    type Query = ();
+    type Answer = ();
+
+    fn apply(&mut self, command: C) {
+        self.0.push(command);
+    }
+
+    fn query(&self, (): ()) {}
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+enum Order {
+    Deposit(u32),
+    Withdraw(u32),
+    Note(String),
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+enum Inserted {
+    Deposit(u32),
+    Bonus(u32),
+    Withdraw(u32),
+}
+
+fn account() -> Host<Plain<Kept<Order>>> {
+    let mut host = Host::start(new_directory(), kept());
+    assert_eq!(
+        [Order::Deposit(100), Order::Withdraw(30)].map(|order| host.propose(order)),
+        [const { Outcome::Done(()) }; 2]
+    );
+    host
+}
+
+#[test]
+fn a_changed_command_type_is_refused_before_anything_is_applied() {
+    for files in [account().files, account().snapshot().files] {
+        let wrong = Host::start(files, kept::<Inserted>()).snapshot();
+        wrong.assert_stopped("`Inserted` has moved its variant `Withdraw` from position 2 to 3");
+        assert_eq!(wrong.replica.state().0.0, []);
+        let right = Host::start(wrong.files, kept::<Order>());
+        assert_eq!(right.replica.state().0.0, [Order::Deposit(100), Order::Withdraw(30)]);
+    }
+}
+
+#[test]
+fn commands_that_the_wrong_program_logs_before_it_stops_are_skipped() {
+    let mut wrong = Host::open(account().files, kept::<Inserted>()).unwrap();
+    wrong.elect();
+    let _ = wrong.replica.propose(wrong.now, None, Inserted::Bonus(1));
+    assert_eq!(wrong.propose(Inserted::Bonus(2)), Outcome::Unknown);
+    let logged = wrong.replica.status().last.index;
+
+    let mut right = Host::start(wrong.files, kept::<Order>());
+    assert_eq!(right.replica.applied(), logged.next(), "the log has both commands");
+    assert_eq!(right.propose(Order::Deposit(5)), Outcome::Done(()));
+    assert_eq!(right.replica.state().0.0, [Order::Deposit(100), Order::Withdraw(30), Order::Deposit(5)]);
+}
+
+#[test]
+fn snapshots_write_bytes_in_proportion_to_the_commands() {
+    let mut host = Host::start(new_directory(), kept::<Order>());
+    for _ in 0..500 {
+        assert_eq!(host.propose(Order::Note("x".repeat(1_000))), Outcome::Done(()));
+    }
+    assert!((500_000..4 * 500_000).contains(&host.snapshot_bytes), "{} bytes", host.snapshot_bytes);
+}
+
+#[test]
+fn a_snapshot_is_decoded_without_a_copy_of_its_bytes() {
+    #[derive(Serialize, Deserialize)]
+    struct Second(BTreeMap<u32, String>, bool);
+    impl Versioned for Second {
+        type Previous = BTreeMap<u32, String>;
+        const PREVIOUS: Format<Self::Previous> = Format::FIRST;
+
+        fn upgrade(values: Self::Previous) -> Second {
+            Second(values, false)
+        }
+
+        fn downgrade(&self) -> Option<Self::Previous> {
+            Some(self.0.clone())
+        }
+    }
+    struct Pipe(std::collections::VecDeque<u8>);
+    impl Sink for Pipe {
+        fn write(&mut self, bytes: &[u8]) {
+            self.0.extend(bytes);
+        }
+    }
+    impl Source for Pipe {
+        fn read(&mut self, buffer: &mut [u8]) -> Result<usize, SourceError> {
+            Ok(std::io::Read::read(&mut self.0, buffer).unwrap())
+        }
+    }
+    for (format, is_new) in [(Format::FIRST, true), (Format::VERSIONED, false), (Format::VERSIONED, true)] {
+        let value = Second((0..400).map(|key| (key, "x".repeat(10_000))).collect(), is_new);
+        let (mut pipe, mut read) = (Pipe(Default::default()), None);
+        format.write(&value, &mut pipe);
+        let peak = allocation_counter::measure(|| read = Some(format.read(&mut pipe).unwrap())).bytes_max;
+        assert!(read.is_some_and(|read| (read.0, read.1) == (value.0, is_new)));
+        assert!(peak < 4_500_000, "{peak} bytes for a state of 4 MB");
+    }
+}
