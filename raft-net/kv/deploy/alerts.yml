@@ -64,6 +64,14 @@ groups:
           summary: The disk of node {{ $labels.node }} is below its reserve, so the node refuses writes.
           runbook: docs/how-to/runbook.md#a-disk-is-full
 
+      - alert: RaftKvStoreFull
+        expr: raft_kv_quota_used_bytes / raft_kv_quota_bytes > 0.8
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The store of node {{ $labels.node }} has used more than 80 % of its quota.
+          runbook: docs/how-to/runbook.md#the-store-is-full
+
       # The peers may repair the damage within a second, so the counter keeps this alert up for an hour.
       # Damage that is found at startup is counted before the first scrape, so it may not show as an increase.
       - alert: RaftKvDamage

@@ -267,6 +267,11 @@ pub(crate) struct FileConfig {
     /// Take a snapshot and compact the log when the log has grown by this size. Default: 16384.
     #[arg(long, value_name = "KIB")]
     pub(crate) snapshot_after_kib: Option<u64>,
+    /// Largest store that this node can hold: the keys and values, plus 200 bytes for each key. The lowest value of all members is the
+    /// cluster's quota, above which writes that grow the store get a 507. It is capped at 7/8 of --snapshot-max-mib. Default: a third
+    /// of the memory limit after a reserve of up to 256 MiB; without a limit, half the machine's memory counts.
+    #[arg(long, value_name = "MIB")]
+    pub(crate) store_max_mib: Option<u64>,
     /// Largest snapshot that a node takes or accepts. Use the same value on all nodes. Default: 65536.
     #[arg(long, value_name = "MIB")]
     pub(crate) snapshot_max_mib: Option<u64>,

@@ -269,6 +269,7 @@ pub(crate) fn describe(command: &Command) -> String {
             format!("CAS {} {expected} {}", word_of(key), short(new))
         }
         Command::Increment { key, by } => format!("INCR {} {by}", word_of(key)),
+        Command::SetQuota(quota) => format!("QUOTA {} bytes, the limit of node {}", quota.bytes, quota.node),
     }
 }
 

@@ -43,7 +43,7 @@ use links::Links;
 pub(crate) use tokens::Tokens;
 
 use crate::args::FileConfig;
-use crate::{files, program};
+use crate::{files, memory, program};
 
 /// 16 MiB of log.
 const SNAPSHOT_AFTER_KIB: u64 = 16 << 10;
@@ -98,6 +98,10 @@ pub(crate) struct Settings {
     pub(crate) heartbeat_ms: u64,
     /// KiB of log after which a snapshot is taken.
     pub(crate) snapshot_after_kib: u64,
+    /// The memory that this process may use.
+    pub(crate) memory_bytes: u64,
+    /// MiB of the largest store that this node can hold.
+    pub(crate) store_max_mib: u64,
     /// MiB of the largest snapshot.
     pub(crate) snapshot_max_mib: u64,
     /// MiB of log that may follow a snapshot which a node still needs.
@@ -283,6 +287,11 @@ impl Source {
         let core = raft_core::Config::default();
         let snapshot_max_mib =
             self.mib("snapshot_max_mib", config.snapshot_max_mib, core.snapshot_bytes_max)?;
+        let memory_bytes = memory::available_bytes();
+        let store_max_mib =
+            self.mib("store_max_mib", config.store_max_mib, memory::store_bytes_max(memory_bytes))?;
+        // A snapshot also contains the sessions.
+        let store_max_mib = store_max_mib.min(snapshot_max_mib - snapshot_max_mib / 8);
         let pinned_mib = self.mib("pinned_mib", config.pinned_mib, core.pinned_bytes_max)?;
         let level = config.log_level.as_deref().unwrap_or("info");
         let log_level = level.parse().map_err(|_| {
@@ -312,6 +321,8 @@ impl Source {
             election_timeout_ms,
             heartbeat_ms,
             snapshot_after_kib,
+            memory_bytes,
+            store_max_mib,
             snapshot_max_mib,
             pinned_mib,
             links: self.links()?,

@@ -29,7 +29,7 @@ pub(crate) enum Kind {
     TooLarge = 413,
     /// Another node leads, and forwarding is off.
     NotLeader = 307,
-    /// The disk has no room left beside its reserve. The request had no effect.
+    /// The store has reached its quota, or the disk has no space left beside its reserve. The request had no effect.
     NoRoom = 507,
     /// The request had no effect: there is no leader or no quorum, the node has too many requests, or it has stopped.
     Unavailable = 503,

@@ -27,6 +27,7 @@ mod lock;
 mod log;
 mod long;
 mod membership;
+mod memory;
 mod monitoring;
 mod newcomer;
 mod nodes;

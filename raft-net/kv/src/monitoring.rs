@@ -9,6 +9,7 @@ use raft_core::{Configuration, NodeId};
 use tokio::time::MissedTickBehavior;
 
 use crate::exit::{Exit, Fatal};
+use crate::store::Usage;
 
 /// The outcomes of requests, each with its HTTP statuses. The last one takes all other statuses.
 const OUTCOMES: [(&str, &[u16]); 8] = [
@@ -29,6 +30,8 @@ pub(crate) struct Metrics {
     exporter: PrometheusHandle,
     keys: Gauge,
     bytes: Gauge,
+    used_bytes: Gauge,
+    quota_bytes: Gauge,
     pub(crate) watchers: Gauge,
 }
 
@@ -53,6 +56,11 @@ impl Metrics {
             exporter,
             keys: described("raft_kv_keys", "The keys in the store."),
             bytes: described("raft_kv_store_bytes", "The bytes of all keys and values."),
+            used_bytes: described(
+                "raft_kv_quota_used_bytes",
+                "The size of the store that counts against the quota.",
+            ),
+            quota_bytes: described("raft_kv_quota_bytes", "The size above which the store refuses to grow."),
             watchers: described("raft_kv_watchers", "Open watches."),
         })
     }
@@ -60,6 +68,11 @@ impl Metrics {
     pub(crate) fn note_store(&self, keys: u64, bytes: u64) {
         self.keys.set(keys as f64);
         self.bytes.set(bytes as f64);
+    }
+
+    pub(crate) fn note_usage(&self, usage: Usage) {
+        self.used_bytes.set(usage.used_bytes as f64);
+        self.quota_bytes.set(usage.quota.map_or(f64::INFINITY, |quota| quota.bytes as f64));
     }
 
     /// The text for Prometheus. It leaves out the series of former members, which the recorder keeps, and which look like dead members.

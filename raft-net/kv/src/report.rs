@@ -71,6 +71,9 @@ pub(crate) struct StateReport {
     pub(crate) writes: TimingReport,
     /// The number of keys in the store.
     pub(crate) keys: u64,
+    /// The size of the store, and its quota.
+    #[serde(default)]
+    pub(crate) store: crate::store::Usage,
     /// A digest of the store. Equal stores have equal digests.
     pub(crate) digest: String,
     /// Proofs that the cluster's safety is broken, since the node's start. Usually empty.

@@ -26,7 +26,7 @@ use crate::newcomer::{Newcomer, listed, not_yet};
 use crate::print::complain;
 use crate::service::{Service, names};
 use crate::store::{self, Store};
-use crate::{files, http, line, local_user, supervisor};
+use crate::{files, http, line, local_user, long, supervisor};
 use raft_core::{NodeId, RestoreError, RoleName, Span};
 use raft_net::secure::ClusterSecrets;
 use raft_net::{DirectoryError, Node, NodeConfig, RecordConfig, StartError, StopReason, compat, directory};
@@ -46,6 +46,7 @@ pub(crate) async fn run(arguments: ServeArguments) -> Result<(), Fatal> {
     // This check comes first. Otherwise a second process on one directory would report that its ports are in use.
     check_free(&settings)?;
     let connections = connections_max()?;
+    long::fit_into(settings.memory_bytes);
     // Listen before the data directory changes, so that a port in use does not cost a boot.
     let http_listener = bind("HTTP", settings.http).await?;
     let line_listener = match settings.line {
@@ -79,6 +80,7 @@ pub(crate) async fn run(arguments: ServeArguments) -> Result<(), Fatal> {
     tokio::spawn(Arc::clone(&service).watch_rivals());
     tokio::spawn(Arc::clone(&service).follow_names());
     tokio::spawn(Arc::clone(&service).review_health());
+    tokio::spawn(Arc::clone(&service).keep_quota());
 
     let (stop, stopped) = watch::channel(false);
     let grace = service.settings().timeouts(2, GRACE);
@@ -327,7 +329,7 @@ async fn node_config(settings: &Settings) -> Result<(NodeConfig, ClusterSecrets)
     })?;
     let (data, id) = (settings.data.clone(), NodeId(settings.id));
     let mut config = NodeConfig::new(data, id, settings.raft, secrets.clone());
-    config.note = settings.own.note();
+    config.note = settings.own.note_with(settings.store_max_mib);
     config.cluster = settings.cluster;
     config.addresses.insert(id, resolve(&settings.own.raft).await?);
     let others = settings.nodes.iter().filter(|node| node.id != settings.id).cloned();
@@ -343,6 +345,7 @@ async fn node_config(settings: &Settings) -> Result<(NodeConfig, ClusterSecrets)
     config.disk.reserve_bytes = settings.disk_reserve_mib << 20;
     config.replica.snapshot_after_bytes = settings.snapshot_after_kib << 10;
     config.replica.raft.snapshot_bytes_max = settings.snapshot_max_mib << 20;
+    config.replica.raft.cache_bytes_max = config.replica.raft.cache_bytes_max.min(settings.memory_bytes / 32);
     config.replica.raft.pinned_bytes_max = settings.pinned_mib << 20;
     config.replica.raft.election_timeout = Span::from_millis(settings.election_timeout_ms);
     config.replica.raft.heartbeat_interval = Span::from_millis(settings.heartbeat_ms);

@@ -9,6 +9,7 @@ mod many;
 pub(crate) mod members;
 pub(crate) mod names;
 mod observe;
+mod quota;
 pub(crate) mod rivals;
 pub(crate) mod setup;
 pub(crate) mod turn;
@@ -397,6 +398,7 @@ fn reply_to(command: Command, response: Response) -> Result<Reply, Failure> {
         }
         Command::CompareAndSet { key, new, .. } => (key, Some(new), false),
         Command::Increment { key, .. } => (key, None, false),
+        Command::SetQuota(_) => return Err(failures::odd()),
     };
     let conflict = |error: String, hint: &str| Err(Failure::new(Kind::Conflict, error, hint));
     let changed = |key, version| Reply { key: Some(key), version: Some(version), ..Reply::default() };
@@ -406,6 +408,8 @@ fn reply_to(command: Command, response: Response) -> Result<Reply, Failure> {
         Response::Number { value, version } => {
             Ok(Reply { value: Some(value.to_string()), ..changed(key, version) })
         }
+        Response::Full(quota) => Err(quota::full(quota)),
+        Response::QuotaSet => Err(failures::odd()),
         Response::NotFound => Err(Failure::absent()),
         Response::Mismatch(held) => {
             let mut failure = if is_conditional {

@@ -5,6 +5,7 @@
 
 mod changes;
 pub(crate) mod early;
+mod quota;
 
 use std::ops::Bound;
 
@@ -17,6 +18,7 @@ use xxhash_rust::xxh3::Xxh3Default;
 
 use self::changes::Changes;
 pub(crate) use self::changes::{Batch, Change};
+pub(crate) use self::quota::{Quota, Usage};
 
 /// The condition on a key for a command to change it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,6 +46,8 @@ pub(crate) enum Command {
     Increment { key: String, by: i64 },
     /// As `Delete`, but answers with the version that the key had. Only a migrated log has it: see [`early`].
     EarlyDelete { key: String, condition: Condition },
+    /// Limits the size of the store. Only a leader sends it.
+    SetQuota(Quota),
 }
 
 /// The response to a command. Variants are append-only, since snapshots contain the responses for retries.
@@ -63,6 +67,10 @@ pub(crate) enum Response {
     NotANumber { version: u64 },
     /// The sum does not fit in 64 bits, and nothing changed.
     Overflow { value: i64, version: u64 },
+    /// The write would exceed this quota, and nothing changed.
+    Full(Quota),
+    /// The response to `SetQuota`.
+    QuotaSet,
 }
 
 /// A query.
@@ -72,6 +80,8 @@ pub(crate) enum Query {
     Get { key: String },
     /// A summary of the whole store.
     Summary,
+    /// How full the store is.
+    Usage,
     /// A copy of the whole store.
     Copy,
     /// The changes of keys with a prefix after a log index.
@@ -85,6 +95,8 @@ pub(crate) enum Answer {
     Held(Option<Held>),
     /// The answer to `Summary`: the number of keys, the bytes of keys and values, and a digest. Equal stores have equal digests.
     Summary { keys: u64, bytes: u64, digest: u64 },
+    /// The answer to `Usage`.
+    Usage(Usage),
     /// The answer to `Copy`.
     Copy(Store),
     /// The answer to `Changes`. None if some of them are not kept any more.
@@ -116,11 +128,21 @@ pub(crate) struct Store {
     keys: Keys,
     digest: u64,
     bytes: u64,
+    quota: Option<Quota>,
     changes: Changes,
 }
 
 impl Store {
-    fn set(&mut self, index: Index, key: String, value: String) {
+    /// Sets a key and returns `done`, unless the quota forbids that.
+    fn set(&mut self, index: Index, key: String, value: String, done: Response) -> Response {
+        if let Some(quota) = self.quota_exceeded_by(&key, &value) {
+            return Response::Full(quota);
+        }
+        self.insert(index, key, value);
+        done
+    }
+
+    fn insert(&mut self, index: Index, key: String, value: String) {
         let held = Held { value, version: index.0 };
         self.digest = self.digest.wrapping_add(digest_of(&key, &held));
         self.bytes += bytes_of(&key, &held);
@@ -139,7 +161,7 @@ impl Store {
     fn of_keys(keys: Keys) -> Store {
         let digest = keys.iter().map(|(key, held)| digest_of(key, held)).fold(0, u64::wrapping_add);
         let bytes = keys.iter().map(|(key, held)| bytes_of(key, held)).sum();
-        Store { keys, digest, bytes, changes: Changes::default() }
+        Store { keys, digest, bytes, quota: None, changes: Changes::default() }
     }
 
     /// The highest version of a key.
@@ -191,8 +213,7 @@ impl Store {
         if !self.holds(&key, condition) {
             return Response::Mismatch(self.keys.get(&key).cloned());
         }
-        self.set(index, key, value);
-        Response::Set { version: index.0 }
+        self.set(index, key, value, Response::Set { version: index.0 })
     }
 
     fn delete_if(&mut self, index: Index, key: &str, condition: &Condition) -> Response {
@@ -218,8 +239,7 @@ impl Store {
         if held.map(|held| held.value.as_str()) != expected {
             return Response::Mismatch(held.cloned());
         }
-        self.set(index, key, new);
-        Response::Set { version: index.0 }
+        self.set(index, key, new, Response::Set { version: index.0 })
     }
 
     fn increment(&mut self, index: Index, key: String, by: i64) -> Response {
@@ -233,8 +253,7 @@ impl Store {
         let Some(value) = before.checked_add(by) else {
             return Response::Overflow { value: before, version };
         };
-        self.set(index, key, value.to_string());
-        Response::Number { value, version: index.0 }
+        self.set(index, key, value.to_string(), Response::Number { value, version: index.0 })
     }
 
     fn holds(&self, key: &str, condition: &Condition) -> bool {
@@ -253,7 +272,7 @@ impl StateMachine for Store {
     type Response = Response;
     type Query = Query;
     type Answer = Answer;
-    type Image = Keys;
+    type Image = (Keys, Option<Quota>);
     /// A trial restore of a large store would need memory for another copy, and the types of the keys are the same at any size.
     const READ_BACK_BYTES_MAX: u64 = 64 << 10;
     // Keys, values and pages are limited, an image shares the keys, and the digest is kept up to date.
@@ -267,6 +286,10 @@ impl StateMachine for Store {
                 self.compare_and_set(index, key, expected.as_deref(), new)
             }
             Command::Increment { key, by } => self.increment(index, key, by),
+            Command::SetQuota(quota) => {
+                self.quota = Some(quota);
+                Response::QuotaSet
+            }
             Command::EarlyDelete { key, condition } => {
                 let had = self.keys.get(&key).map(|held| held.version);
                 match (self.delete_if(index, &key, &condition), had) {
@@ -284,34 +307,39 @@ impl StateMachine for Store {
                 let keys = self.keys.size() as u64;
                 Answer::Summary { keys, bytes: self.bytes - keys * OVERHEAD_BYTES, digest: self.digest }
             }
+            Query::Usage => Answer::Usage(self.usage()),
             Query::Copy => Answer::Copy(Store {
                 changes: Changes::default(),
                 keys: self.keys.clone(),
                 digest: self.digest,
                 bytes: self.bytes,
+                quota: self.quota,
             }),
             Query::Changes { prefix, after } => Answer::Changes(self.changes.since(after, &prefix)),
         }
     }
 
-    fn freeze(&self) -> Keys {
-        self.keys.clone()
+    fn freeze(&self) -> Self::Image {
+        (self.keys.clone(), self.quota)
     }
 
-    fn write(image: &Keys, out: &mut dyn Sink) {
-        write_value(image, out);
+    fn write((keys, quota): &Self::Image, out: &mut dyn Sink) {
+        write_value(&quota::with_quota(keys, *quota), out);
     }
 
     fn restore(input: &mut dyn Source) -> Result<Store, SourceError> {
-        read_value(input).map(Store::of_keys)
+        let mut keys = read_value(input)?;
+        let quota = quota::take_quota(&mut keys);
+        Ok(Store { quota, ..Store::of_keys(keys) })
     }
 
     fn digest(&self) -> Option<u64> {
         Some(self.digest)
     }
 
+    /// A node is not ready without a quota, so a full disk must not hold that command back either.
     fn frees_room(command: &Command) -> bool {
-        matches!(command, Command::Delete { .. })
+        matches!(command, Command::Delete { .. } | Command::SetQuota(_))
     }
 
     fn snapshot_bytes(&self) -> Option<u64> {

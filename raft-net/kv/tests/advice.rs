@@ -18,7 +18,6 @@ fn a_store_that_outgrows_its_snapshots_is_told_of_once_and_the_flag_cures_it() {
     let mut cluster = Cluster::init(1);
     let flags =
         |mib: &str| ["--snapshot-after-kib", "16", "--snapshot-max-mib", mib].map(String::from).to_vec();
-    cluster.newer[0] = flags("1");
     cluster.launch_all();
     assert_eq!(advice(&cluster, 1), None);
     assert!(!status(&cluster, 1).contains("ADVICE"));
@@ -27,6 +26,10 @@ fn a_store_that_outgrows_its_snapshots_is_told_of_once_and_the_flag_cures_it() {
         assert_eq!(cluster.command(1, &format!("SET {key} {}", "x".repeat(600_000))).status, 200);
     };
     (0..2).for_each(|key| write(&cluster, key));
+    // The quota keeps the store below this limit, so it is exceeded only when it is lowered.
+    cluster.kill(1);
+    cluster.newer[0] = flags("1");
+    cluster.launch_all();
     let given = eventually("there is advice", || advice(&cluster, 1));
     assert_eq!((&given["kind"], &given["flag"]), (&"state_too_long".into(), &"--snapshot-max-mib".into()));
     let text = status(&cluster, 1);
@@ -35,8 +38,8 @@ fn a_store_that_outgrows_its_snapshots_is_told_of_once_and_the_flag_cures_it() {
         "{text}"
     );
     eventually("it is logged", || cluster.log(1).find("advice: "));
-    (2..6).for_each(|key| write(&cluster, key));
-    eventually("the next snapshot is longer", || advice(&cluster, 1).filter(|next| *next != given));
+    assert_eq!(cluster.command(1, "SET another key").status, 507);
+    (0..4).for_each(|_| write(&cluster, 0));
     assert_eq!(cluster.log(1).matches("advice: ").count(), 1, "{}", cluster.log(1));
 
     cluster.kill(1);
@@ -67,7 +70,11 @@ fn a_long_round_trip_names_the_election_timeout_while_it_lasts() {
 fn sizes_out_of_range_are_refused() {
     let cluster = Cluster::init(1);
     let config = cluster.config(1).display().to_string();
-    for (flag, field) in [("--pinned-mib", "pinned_mib"), ("--snapshot-max-mib", "snapshot_max_mib")] {
+    for (flag, field) in [
+        ("--pinned-mib", "pinned_mib"),
+        ("--store-max-mib", "store_max_mib"),
+        ("--snapshot-max-mib", "snapshot_max_mib"),
+    ] {
         for mib in ["0", "18446744073709551615"] {
             let (code, why) = refused(&["serve", "--config", &config, flag, mib]);
             assert!(code == 2 && why.contains(&format!("{field} is {mib}")), "{code}: {why}");

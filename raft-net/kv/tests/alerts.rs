@@ -221,6 +221,13 @@ fn each_alert_fires_on_real_nodes_and_ends() {
     cluster.newer[2] = vec![String::from("--disk-reserve-mib=1000000000")];
     restart(&mut cluster, 3);
     prometheus.expect(&["RaftKvDiskFull"], || ());
+    cluster.newer[2] = vec![String::from("--store-max-mib=1")];
+    restart(&mut cluster, 3);
+    eventually("the disk has space", || {
+        prometheus.firing().filter(|firing| !firing.contains("RaftKvDiskFull"))
+    });
+    assert_eq!(cluster.command(1, &format!("SET large {}", "x".repeat(900_000))).status, 200);
+    prometheus.expect(&["RaftKvStoreFull"], || ());
     cluster.newer[2].clear();
     restart(&mut cluster, 3);
     prometheus.expect_silence();

@@ -148,6 +148,21 @@ tests:
               summary: Node 1 has found damaged data on its disk.
               runbook: docs/how-to/runbook.md#a-disk-is-damaged
 
+  - name: a store alerts before it is full
+    interval: 1m
+    input_series:
+      - {series: 'raft_kv_quota_used_bytes{node="1"}', values: 80x4 81x4}
+      - {series: 'raft_kv_quota_bytes{node="1"}', values: 100x9}
+    alert_rule_test:
+      - {alertname: RaftKvStoreFull, eval_time: 4m}
+      - alertname: RaftKvStoreFull
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: "warning", node: "1"}
+            exp_annotations:
+              summary: The store of node 1 has used more than 80 % of its quota.
+              runbook: docs/how-to/runbook.md#the-store-is-full
+
   - name: broken safety alerts at once
     interval: 1m
     input_series:

@@ -35,6 +35,7 @@ mod overload;
 mod page;
 mod pipelining;
 mod positions;
+mod quota;
 mod reads;
 mod recording;
 mod released;

@@ -34,6 +34,11 @@ impl NodeAddresses {
         if self.has_name() { format!("{clients},{}", self.raft) } else { clients }
     }
 
+    /// The note that this node sends to its peers. Its fourth field is the node's limit on the store.
+    pub(crate) fn note_with(&self, store_max_mib: u64) -> String {
+        format!("{}{},{store_max_mib}", self.note(), if self.has_name() { "" } else { "," })
+    }
+
     /// The reverse of [`note`](NodeAddresses::note).
     pub(crate) fn of_note(id: u64, address: SocketAddr, note: &str) -> NodeAddresses {
         let mut given = note.split(',').map(|text| Some(text.to_owned()).filter(|text| !text.is_empty()));
@@ -41,6 +46,11 @@ impl NodeAddresses {
         let (http, line, name) = (next(), next(), next());
         NodeAddresses { id, raft: name.unwrap_or_else(|| address.to_string()), http, line }
     }
+}
+
+/// The limit in a note of [`NodeAddresses::note_with`].
+pub(crate) fn store_max_mib_of_note(note: &str) -> Option<u64> {
+    note.split(',').nth(3)?.parse().ok()
 }
 
 impl FromStr for NodeAddresses {

@@ -50,7 +50,7 @@ impl Source {
             disk_reserve_mib
         );
         flags!(datagram_bytes_max, window_kib, loss_percent, write_timeout_ms, read_timeout_ms);
-        flags!(lease_drift_ppm, drain_ms);
+        flags!(lease_drift_ppm, drain_ms, store_max_mib);
         config.log_format = config.log_format.or(print::is_json().then_some(LogFormat::Json));
         config.data = arguments.directory.or(config.data.take());
         if arguments.no_forwarding {

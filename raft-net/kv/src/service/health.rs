@@ -26,7 +26,7 @@ use super::turn::Turn;
 use crate::failure::{Failure, Kind};
 use crate::program::word;
 use crate::report::{TroubleKind, TroubleReport};
-use crate::store::Query;
+use crate::store::{Answer, Query};
 
 /// A node catches up if it has not applied an entry one or two of these periods after it has learned that the entry is committed.
 const REVIEW_EVERY: Duration = Duration::from_secs(1);
@@ -137,7 +137,10 @@ impl Service {
             return Err(no_leader());
         }
         let patience = self.read_patience();
-        match timeout(patience, self.node.query(Query::Summary, Consistency::Linearizable)).await {
+        match timeout(patience, self.node.query(Query::Usage, Consistency::Linearizable)).await {
+            Ok(Ok(Answer::Usage(usage))) if !self.is_protected_by(usage) => {
+                Err(unready(String::from("the leader has not yet set a quota that fits this node")))
+            }
             Ok(read) => read.map(drop).map_err(|error| unready(error.to_string())),
             Err(_) => {
                 let (applied, commit) = (self.node.applied().0, self.node.known_commit().0);

@@ -28,6 +28,7 @@ impl Service {
             Ok((_, node)) => (0, String::from("unknown"), node),
             Err(_) => (0, String::from("unknown"), self.node.status()),
         };
+        let store = self.usage().await;
         let advice = self.node.advice().await.ok().flatten();
         let last_leadership =
             self.node.last_leadership_end().await.ok().flatten().map(|end| LeadershipReport {
@@ -87,6 +88,7 @@ impl Service {
             },
             writes: *lock(&self.writes),
             keys,
+            store,
             digest,
             safety_broken: node.safety_broken.iter().map(safety).collect(),
             advice: advice.map(super::advice::report),
@@ -130,6 +132,7 @@ impl Service {
         if let Ok((Answer::Summary { keys, bytes, .. }, _)) = self.node.inspect(Query::Summary).await {
             self.metrics.note_store(keys, bytes);
         }
+        self.metrics.note_usage(self.usage().await);
         self.metrics.render(&self.node.status().configuration)
     }
 }

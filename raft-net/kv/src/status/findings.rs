@@ -87,6 +87,17 @@ fn add_own(client: &ClientArguments, node: &mut NodeStatus, state: &StateReport,
         let low = states.iter().filter(|other| other.disk.is_low && belong_together(other, state)).count();
         node.note_line(state.role == "leader" || 2 * low >= state.nodes.len(), line);
     }
+    let used_bytes = state.store.used_bytes;
+    if let Some(quota) =
+        state.store.quota.filter(|quota| state.role == "leader" && used_bytes > quota.bytes / 10 * 9)
+    {
+        let (used, most) = (used_bytes.div_ceil(1 << 20), quota.bytes >> 20);
+        let line = format!(
+            "STORE takes {used} of the {most} MiB that node {} allows; delete keys, or add memory",
+            quota.node
+        );
+        node.note_line(true, line);
+    }
     if let Some(advice) = &state.advice {
         node.note_line(
             false,
