@@ -186,6 +186,9 @@ pub struct Status {
     pub leader: Option<Member>,
     /// Whether the node abstains from elections, because its disk has lost data and has not been repaired yet.
     pub abstaining: bool,
+    /// Whether the node has started from a copy of its files, and has not caught up with a leader since. Its vote then
+    /// counts only if all voters take part in the election.
+    pub copied: bool,
     /// The condition that it waits for.
     pub waits_for: WaitsFor,
     /// The age of its oldest write that is not durable yet. None while everything is durable.

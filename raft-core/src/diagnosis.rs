@@ -92,6 +92,8 @@ pub enum Obstacle {
     /// The node abstains because its disk was damaged and has not been repaired yet. The field is the index that the
     /// repair must reach, once a leader has sent it.
     Abstains(Option<Index>),
+    /// The node has started from a copy of its files, so its vote counts only if all voters take part in the election.
+    Copied,
     /// The node is not a voter, as far as it knows.
     NoVoter,
     /// This member is the leader.
@@ -129,6 +131,9 @@ impl fmt::Display for Obstacle {
             Obstacle::Abstains(None) => write!(f, "it abstains: its damaged disk waits for a leader"),
             Obstacle::Abstains(Some(through)) => {
                 write!(f, "it abstains until its damaged disk is repaired through {through}")
+            }
+            Obstacle::Copied => {
+                write!(f, "its files are copies, so its vote counts only if all voters are running")
             }
             Obstacle::NoVoter => write!(f, "it is no voter"),
             Obstacle::Follows(leader) => write!(f, "{leader} leads"),

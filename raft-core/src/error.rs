@@ -428,6 +428,12 @@ pub enum RestoreError {
         /// What is wrong.
         what: String,
     },
+    /// The member has stopped for a reason that needs an operator, and its directory has a
+    /// [`StopMarker`](crate::journal::StopMarker).
+    Stopped {
+        /// Why it stopped, and what to do.
+        reason: String,
+    },
     /// The log has a feature level that this version does not know. Start a newer version.
     OldVersion {
         /// The level of the log.
@@ -476,6 +482,9 @@ impl fmt::Display for RestoreError {
                 write!(f, "{file} can't be read: {what}; check the disk, then start again")
             }
             RestoreError::Unsupported { file, what } => write!(f, "{file}: {what}"),
+            RestoreError::Stopped { reason } => {
+                write!(f, "the member has stopped, and needs an operator: {reason}")
+            }
             RestoreError::OldVersion { needed, known } => write!(
                 f,
                 "the log needs feature level {}, and this version knows only {}; start a newer version",

@@ -28,6 +28,7 @@ mod index;
 mod layout;
 mod log_builder;
 mod migration;
+mod overlay;
 mod possible;
 mod queue;
 pub mod read;
@@ -40,6 +41,7 @@ mod sector;
 mod segment;
 mod snapshot;
 mod snapshot_files;
+mod stop_marker;
 #[cfg(test)]
 mod tests;
 mod unfinished;
@@ -58,6 +60,7 @@ pub(crate) use found_anew::Founding;
 pub use found_anew::{FoundAnewError, FoundedAnew, found_anew};
 pub use identity::initialise;
 pub use index::LoadPlan;
+pub(crate) use overlay::Overlay;
 #[cfg(feature = "groups")]
 #[doc(hidden)]
 pub use possible::{are_possible, is_possible_base};
@@ -70,6 +73,8 @@ pub(crate) use scrub::{Cursor, LogFile};
 pub use scrub::{DamagedFile, ScrubJob, Scrubbed};
 pub(crate) use snapshot::can_hold;
 pub use snapshot::{RestorePlan, SnapshotPlan, SnapshotSource, SnapshotWriteError, WrittenSnapshot};
+pub(crate) use stop_marker::NEXT_STEPS;
+pub use stop_marker::StopMarker;
 pub use unfinished::Unfinished;
 
 /// The unit that a disk writes atomically.

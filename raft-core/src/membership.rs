@@ -97,19 +97,24 @@ impl Configuration {
     /// that one node of that majority compared its log with the candidate's. Two majorities of `2k` voters share at least two
     /// nodes, since `(k + 1) + (k + 1) = 2k + 2`. If one of the two could not compare the logs, the other one did. Two
     /// majorities of an odd half may share only one node, so no unchecked vote counts there.
+    ///
+    /// A [`GrantedByCopy`](VoteDecision::GrantedByCopy) vote is unchecked too, unless every voter of the half has compared
+    /// the logs and granted its vote. The candidate then has the newest log that exists. This lets a cluster elect a leader
+    /// after all its directories were copied to new disks.
     #[must_use]
     pub fn elects(&self, mut decision: impl FnMut(Member) -> VoteDecision) -> bool {
         let mut majority = |half: &MemberSet| {
-            let (mut checked, mut unchecked) = (0, 0);
+            let (mut checked, mut unchecked, mut copies) = (0, 0, 0);
             for member in half {
                 match decision(member) {
                     VoteDecision::Granted => checked += 1,
                     VoteDecision::GrantedUnchecked => unchecked += 1,
+                    VoteDecision::GrantedByCopy => copies += 1,
                     VoteDecision::Refused => {}
                 }
             }
-            let counted = if half.len().is_multiple_of(2) { unchecked.min(1) } else { 0 };
-            (checked + counted) * 2 > half.len()
+            let counted = if half.len().is_multiple_of(2) { (unchecked + copies).min(1) } else { 0 };
+            (checked + counted) * 2 > half.len() || (copies > 0 && checked + copies == half.len())
         };
         majority(&self.voters) && (self.outgoing.is_empty() || majority(&self.outgoing))
     }

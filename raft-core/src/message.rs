@@ -151,6 +151,9 @@ pub enum VoteDecision {
     /// The candidate gets the vote of a node that abstains. This voter did not compare the logs, because its own log may lack
     /// entries that it acknowledged. [`Configuration::elects`](crate::Configuration::elects) defines when such a vote counts.
     GrantedUnchecked,
+    /// The candidate gets the vote of a node that runs on a copy of its files. This voter has compared the logs, but its
+    /// own may be out of date. The vote counts like an unchecked one, unless all voters have compared their logs.
+    GrantedByCopy,
 }
 
 impl VoteDecision {

@@ -22,6 +22,7 @@ mod candidate;
 mod checkpoints;
 mod commit_lag;
 mod configurations;
+mod copied;
 mod decay;
 mod diagnose;
 mod durability;
@@ -190,7 +191,8 @@ impl Raft {
             jitter,
             proposals: Proposals::default(),
             reads: LocalReads::default(),
-            repair: Repair::new(hard_state.abstaining),
+            repair: Repair::new(hard_state.abstaining || hard_state.copied),
+            survey: hard_state.copied.then(Box::default),
             config,
             identity,
             boot: disk.boot,
@@ -283,6 +285,9 @@ impl Raft {
             self.rouse(is_led);
         }
         if !self.recall(from, &envelope.message) {
+            return Ok(());
+        }
+        if self.node.survey.is_some() && !self.admits_as_copy(from.member, &envelope.message) {
             return Ok(());
         }
         if self.apply_term(&from, &envelope.message) == TermCheck::Drop {

@@ -44,6 +44,7 @@ pub mod snapshots;
 mod state_machine;
 mod stop;
 pub mod store;
+mod stored_state;
 mod tickets;
 mod time;
 mod types;
@@ -71,6 +72,7 @@ pub use self::scrub::Scrubber;
 pub use self::snapshots::{LoadJob, LoadOutcome, RestoreJob, RestoredState, SnapshotJob};
 pub use self::state_machine::StateMachine;
 pub use self::stop::StopReason;
+pub use self::stored_state::read_state;
 pub use self::time::{Now, Time};
 pub use self::work::{Work, Worked};
 
@@ -213,7 +215,7 @@ use crate::write::Restored;
 /// |---|---|
 /// | change the members | [`change_membership`](Self::change_membership) at the leader |
 /// | move the leadership | [`transfer_leadership`](Self::transfer_leadership), [`step_down`](Self::step_down) |
-/// | back up and restore | [`backup`](Self::backup), [`restore`] |
+/// | back up and restore | [`backup`](Self::backup), [`restore`]; [`read_state`] for a stopped member |
 /// | recover from a lost quorum, which can lose writes | [`Bootstrap`] |
 /// | change settings at run time | [`reconfigure`](Self::reconfigure) |
 /// | finish a rolling upgrade | [`change_feature_level`](Self::change_feature_level) |
@@ -433,6 +435,7 @@ impl<S: StateMachine> Replica<S> {
     /// Reports that all operations of the current disk batch are done and synced.
     pub fn handle_batch_done(&mut self, now: Instant) {
         if self.stopped.is_some() {
+            let _ = self.journal.handle_batch_done(); // It may be recording the stop.
             return;
         }
         self.advance(now);
@@ -475,6 +478,7 @@ impl<S: StateMachine> Replica<S> {
     pub fn handle_disk_failed(&mut self, now: Instant) {
         self.advance(now);
         self.stop(StopReason::DiskFailed);
+        self.journal.handle_failure(); // It may have been recording an earlier stop.
     }
 
     /// Reports whether the disk's free space is below the host's reserve.
@@ -494,7 +498,7 @@ impl<S: StateMachine> Replica<S> {
     /// Whether no write is queued or under way.
     #[must_use]
     pub fn is_disk_idle(&self) -> bool {
-        self.journal.is_idle()
+        self.journal.is_idle() && !self.journal.is_recording_stop()
     }
 
     /// Returns the next action for the host, which may perform it immediately.
@@ -505,7 +509,7 @@ impl<S: StateMachine> Replica<S> {
                 return Some(action);
             }
             if self.stopped.is_some() {
-                return None;
+                return self.journal.poll_batch().map(ReplicaAction::Disk);
             }
             if self.admission.needs_poll() && self.poll_admission() {
                 continue;
@@ -589,9 +593,19 @@ impl<S: StateMachine> Replica<S> {
         self.applied
     }
 
-    /// Why the node stopped itself, if it did.
+    /// Why the node stopped itself, if it did. The host may end the process once this returns a reason.
+    ///
+    /// A stop that [needs an operator](StopReason::needs_operator) is reported only after one last disk batch has
+    /// recorded it, so that it survives a restart.
     #[must_use]
     pub fn stopped(&self) -> Option<&StopReason> {
+        self.stopped.as_ref().filter(|_| !self.journal.is_recording_stop())
+    }
+
+    /// Like [`stopped`](Self::stopped), but also returns a reason that is still being recorded. The replica serves no
+    /// request from this moment on.
+    #[must_use]
+    pub fn stopping(&self) -> Option<&StopReason> {
         self.stopped.as_ref()
     }
 

@@ -4,7 +4,9 @@
 
 pub use crate::journal::{SharedStart, SharedWrite, are_possible, is_possible_base, snapshot_serial};
 pub use crate::raft::shared::AfterSync;
-pub use crate::replica::shared_bootstrap::{FirstSnapshot, bootstrap_shared, next_epoch, restore_shared};
+pub use crate::replica::shared_bootstrap::{
+    FirstSnapshot, bootstrap_shared, next_epoch, read_shared_state, restore_shared,
+};
 pub use crate::wire::shared::{
     SharedLink, append_envelope, append_numbers, append_payload, append_value, read_envelope,
 };

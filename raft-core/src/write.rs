@@ -23,6 +23,10 @@ pub struct HardState {
     /// Whether the disk has lost data that the node had promised to keep. If so, the node abstains from elections until
     /// it is repaired.
     pub abstaining: bool,
+    /// Whether the node has started from a [copy](crate::journal::Directory::is_copy) of its files, which may lack what
+    /// it has promised. Until it has caught up with a leader or has been elected, its votes are
+    /// [`GrantedByCopy`](crate::message::VoteDecision::GrantedByCopy).
+    pub copied: bool,
 }
 
 /// Changes to the disk. They are written in the order of the fields, and a crash after any of them leaves a valid state.

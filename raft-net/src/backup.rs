@@ -1,4 +1,4 @@
-//! Backups of a running node. [`directory::restore`](crate::directory::restore) reads them.
+//! Writes backups. [`directory::restore`](crate::directory::restore) reads them.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -8,15 +8,14 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use raft_core::replica::erased::AnyImage;
-use raft_core::replica::{Backup, StateMachine};
+use raft_core::replica::{Applier, Backup, StateMachine};
 use raft_core::snapshot::Sink;
 use raft_core::{LogId, Refused};
 use raft_node::{Answer, Ask, Unanswered};
 
 use crate::client::{Backend, Client, ClientError};
 use crate::clock::since_1970;
-use crate::error::ProposeError;
+use crate::error::{DirectoryError, ProposeError};
 use crate::handle::Boxed;
 use crate::node::{Consistency, Node};
 
@@ -35,6 +34,8 @@ pub enum BackupError {
     State(String),
     /// The backup can't be written.
     Io(io::Error),
+    /// The directory of a stopped node can't be read.
+    Directory(DirectoryError),
 }
 
 impl fmt::Display for BackupError {
@@ -50,6 +51,7 @@ impl fmt::Display for BackupError {
                 write!(f, "no backup, since the state can't be read ({what}); ask another node")
             }
             BackupError::Io(error) => write!(f, "the backup can't be written: {error}"),
+            BackupError::Directory(error) => write!(f, "no backup: {error}"),
         }
     }
 }
@@ -179,7 +181,9 @@ impl<S: StateMachine> Client<S> {
         saved.map_err(ClientError::of)?.map_err(|error| match error {
             BackupError::Io(error) => ClientError::Io { kind: error.kind(), what: error.to_string() },
             BackupError::State(what) => ClientError::NoState(what),
-            BackupError::NotLatest(_) | BackupError::Stopped => unreachable!("writing needs no node"),
+            BackupError::NotLatest(_) | BackupError::Stopped | BackupError::Directory(_) => {
+                unreachable!("writing needs no node")
+            }
         })
     }
 }
@@ -247,8 +251,16 @@ pub async fn save(frozen: Answer, taken_at: Duration, place: Place) -> Result<Lo
     writing.await.unwrap_or_else(|error| Err(BackupError::State(error.to_string())))
 }
 
-fn write(
-    backup: &Backup<AnyImage>,
+/// Writes the state of a member that does not run to a new file.
+#[cfg_attr(not(feature = "groups"), allow(unreachable_pub))]
+pub fn save_stored<S: StateMachine>(mut applier: Applier<S>, path: &Path) -> Result<LogId, BackupError> {
+    let backup = applier.backup().map_err(|error| BackupError::State(error.to_string()))?;
+    let caller = Arc::new(());
+    write_file(path, &|out| write(&backup, since_1970(), out, &Arc::downgrade(&caller)))
+}
+
+fn write<I>(
+    backup: &Backup<I>,
     taken_at: Duration,
     out: &mut dyn Write,
     caller: &Weak<()>,

@@ -1,8 +1,9 @@
 //! Creates, checks and restores data directories.
 //!
 //! A data directory holds a member's identity, private key, log and snapshots. You create it once with a function of
-//! this module, and [`Node::start`](crate::Node::start) then locks and recovers it at every start. **Never start a
-//! member from a copy of its directory**, because a member that forgets its votes can lose acknowledged writes.
+//! this module, and [`Node::start`](crate::Node::start) then locks and recovers it at every start. A member that starts
+//! from a file copy of its directory notices that, and does not trust its own log until it has caught up with a leader.
+//! **It cannot notice that a volume or a virtual machine was rolled back**, unless another member tells it.
 //!
 //! | To create | Call |
 //! |---|---|
@@ -15,7 +16,7 @@
 //! | a cluster from one surviving directory | [`plan_forced_bootstrap`] |
 //!
 //! These functions block, and those that create a key compute it on the caller's thread. [`verify`] checks a directory
-//! without changing it.
+//! without changing it, and [`back_up`] takes a backup from the directory of a stopped node.
 //!
 //! # Example
 //!
@@ -54,6 +55,7 @@
 //! members        the founding record: the cluster, and each member's id, incarnation and public key
 //! cluster-secret the secret that all members share, if the program keeps it here; mode 0600
 //! *.copy         second copies of these three files, in case a sector is damaged
+//! origin         its own birth time, which shows whether the directory was copied
 //! (the files of the log and the snapshots: see raft_core::journal)
 //! ```
 //!
@@ -79,6 +81,7 @@ pub(crate) mod beginning;
 mod migration;
 mod read;
 mod record;
+mod stored;
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -103,7 +106,7 @@ use raft_core::{
 use crate::config::NodeConfig;
 use crate::contact::Contact;
 use crate::disk::names::{self, COPY};
-use crate::disk::{self, DataFiles, DataReader, Faults, lock};
+use crate::disk::{self, DataFiles, DataReader, Faults, lock, origin};
 use crate::error::{DirectoryError, failed};
 use crate::secure::{ClusterSecret, KeyError, PrivateKey};
 
@@ -118,6 +121,7 @@ pub use beginning::{found_with, restore};
 /// also exported under its older name, [`bootstrap`], which has nothing to do with a forced bootstrap.
 pub use bootstrap as create_cluster;
 pub use record::{FoundingRecord, MemberRecord};
+pub use stored::{back_up, read_state};
 
 const PRIVATE_KEY: &str = names::TWICE[0];
 const MEMBERS: &str = names::TWICE[1];
@@ -127,6 +131,8 @@ const TEMPORARY: &str = "temporary";
 /// The files of this module. All others belong to the journal.
 const OURS: &[&str] = &[
     lock::NAME,
+    origin::NAME,
+    origin::TEMPORARY,
     PRIVATE_KEY,
     "private-key.copy",
     MEMBERS,
@@ -397,12 +403,14 @@ pub(crate) fn open(config: &NodeConfig, translate: Option<Translate>) -> Result<
         return Err(DirectoryError::NotInitialised(directory.to_path_buf()));
     }
     let lock = lock::take(directory)?;
-    let Inspected { reader, key, founding, recovery } =
-        inspect(directory, &config.journal, config.on_damage, translate, |member, founding| {
-            check(config, member, founding)
-        })?;
+    let (mut reader, (member, key), founding) =
+        identify(directory, |member, founding| check(config, member, founding))?;
+    reader.check_origin();
+    let recovery =
+        plan_recovery(directory, (&reader, member, &founding), &config.journal, config.on_damage, translate)?;
     let mut files = DataFiles::new(directory, lock, config.disk.faults.clone())?;
     perform_ops(&mut files, recovery.ops(), "recover")?;
+    files.renew_origin();
     let own = (recovery.identity().member, &key);
     if migration::is_early(directory) {
         migration::finish(directory, own, &founding)?;
@@ -439,32 +447,24 @@ pub fn verify(
     config: &JournalConfig,
     on_damage: OnDamage,
 ) -> Result<Verified, DirectoryError> {
-    let Inspected { founding, recovery, .. } = inspect(directory, config, on_damage, None, |_, _| Ok(()))?;
+    let (reader, (member, _), founding) = identify(directory, |_, _| Ok(()))?;
+    let recovery = plan_recovery(directory, (&reader, member, &founding), config, on_damage, None)?;
     let report = recovery.report().clone();
     Ok(Verified { founding, report, restored: recovery.finish().1 })
 }
 
-struct Inspected {
-    reader: DataReader,
-    key: PrivateKey,
-    founding: FoundingRecord,
-    /// Its operations are not performed.
-    recovery: Recovery,
-}
-
-/// Reads a directory, and checks that all its files name the same member and cluster.
-fn inspect(
+/// Reads the journal, and checks that it belongs to this member and cluster. The recovery's operations are not performed.
+fn plan_recovery(
     directory: &Path,
+    (reader, member, founding): (&DataReader, Member, &FoundingRecord),
     config: &JournalConfig,
     on_damage: OnDamage,
     translate: Option<Translate>,
-    check: impl FnOnce(Member, &FoundingRecord) -> Result<(), DirectoryError>,
-) -> Result<Inspected, DirectoryError> {
-    let (reader, (member, key), founding) = identify(directory, check)?;
+) -> Result<Recovery, DirectoryError> {
     let restore = |error| DirectoryError::Restore { directory: directory.to_path_buf(), error };
-    let recovery = recover_translating(config.clone(), &reader, on_damage, translate).map_err(restore)?;
-    check_journal(directory, member, &founding, recovery.identity())?;
-    Ok(Inspected { reader, key, founding, recovery })
+    let recovery = recover_translating(config.clone(), reader, on_damage, translate).map_err(restore)?;
+    check_journal(directory, member, founding, recovery.identity())?;
+    Ok(recovery)
 }
 
 /// Reads the files of this module, and checks that they name the same member.

@@ -12,6 +12,7 @@ mod inventory;
 mod jobs;
 pub(crate) mod lock;
 pub(crate) mod names;
+pub(crate) mod origin;
 mod removal;
 pub(crate) mod room;
 pub(crate) mod scrubbing;
@@ -123,6 +124,7 @@ fn perform_all(
         }
         if checked.elapsed() >= CHECK_EVERY {
             files.check_present().map_err(|error| error.to_string())?;
+            files.refresh_origin();
             checked = Instant::now();
         }
     }

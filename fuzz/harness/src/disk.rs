@@ -108,7 +108,7 @@ impl Model {
     /// Whether this disk abstains with the term and the vote of another one. A snapshot of a later term raises the term: no vote was
     /// given in that.
     fn abstains_after(&self, other: &Model) -> bool {
-        let raised = HardState { term: self.last().term, vote: None, abstaining: true };
+        let raised = HardState { term: self.last().term, vote: None, abstaining: true, copied: false };
         let kept = HardState { abstaining: true, ..other.hard_state };
         self.hard_state == kept || (self.hard_state == raised && raised.term > kept.term)
     }

@@ -212,7 +212,7 @@ impl World<'_> {
         {
             self.term = self.term.next();
             (last.term, write.hard_state) =
-                (self.term, Some(HardState { term: self.term, vote: Some(OWNER), abstaining: false }));
+                (self.term, Some(HardState { term: self.term, vote: Some(OWNER), ..HardState::default() }));
         }
         for number in 0..=u64::from(what / 64) {
             let command = Payload::Command(vec![letter(slot); 16 + usize::from(size)].into());

@@ -186,12 +186,21 @@ impl fmt::Display for EnterRefusal {
 
 impl core::error::Error for EnterRefusal {}
 
-/// Why a replica has stopped. It remains stopped until it is restarted or removed, or until its node restarts.
+/// Why a replica has stopped. It remains stopped until it is restarted or removed, or until its node restarts. A stop
+/// that [needs an operator](StopReason::needs_operator) survives restarts, as [`Stop::Recorded`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Stop {
     /// The replica stopped itself.
     Replica(StopReason),
+    /// The replica does not start, because it stopped earlier for a reason that needs an operator. Its log, its
+    /// snapshot and its store are kept. To start it again, remove the file and [restart](crate::Groups::restart) it.
+    Recorded {
+        /// The file in the log's directory that records the stop.
+        file: String,
+        /// Why the replica stopped, and what to do.
+        reason: String,
+    },
     /// The replica's log or snapshot is damaged, and the group has no other voter to repair it. The remaining data
     /// stays on the disk.
     SoleVoterDamaged,
@@ -208,6 +217,7 @@ impl fmt::Display for Stop {
             Stop::Replica(StopReason::EpochOver { .. }) => f.write_str("another replica of its group has had a forced bootstrap; replace this one with a new replica, unless it has lost writes that you still need"),
             Stop::Replica(reason) => reason.fmt(f),
             Stop::SoleVoterDamaged => f.write_str("its data is damaged, and no other voter has it; put back an intact copy of the file and restart the node, or force a bootstrap, which keeps the entries before the damage"),
+            Stop::Recorded { file, reason } => write!(f, "{file} records a stop that needs an operator: {reason}"),
             Stop::Failed(what) => f.write_str(what),
             Stop::UnfinishedBootstrap => f.write_str("its forced bootstrap was interrupted; repeat it, unless the group has its majority back or another survivor has had a bootstrap"),
         }

@@ -9,10 +9,11 @@ use core::mem;
 use core::time::Duration;
 
 use raft_core::LoadRequest;
-use raft_core::journal::{Directory, DiskOp, ReadFailed, WrittenSnapshot};
+use raft_core::journal::{Directory, DiskOp, ReadFailed, StopMarker, WrittenSnapshot};
 use raft_core::replica::store::StoreError;
 use raft_core::replica::{
-    Applier, LoadJob, LoadOutcome, Replica, ReplicaConfig, SnapshotJob, StateMachine, Work, Worked,
+    Applier, LoadJob, LoadOutcome, Replica, ReplicaConfig, SnapshotJob, StateMachine, StopReason, Work,
+    Worked,
 };
 use raft_core::shared::{FirstSnapshot, SharedStart};
 use raft_core::snapshot::Source;
@@ -20,6 +21,7 @@ use raft_node::{Call, Page, PagePlan, Unfed};
 
 use self::scope::Scope;
 use crate::action::{GroupId, Seat};
+use crate::error::Stop;
 use crate::log::{Check, Reading, Slot};
 
 /// The services that a job needs from the host: access to the log's directory, and the creation and removal of state
@@ -146,6 +148,7 @@ pub(crate) enum Task<S: StateMachine> {
     Read(Option<Box<LoadRequest>>, Reading),
     /// Reads a page of a feed.
     Page(Call, Box<PagePlan>, Reading),
+    RecordStop(Box<(StopMarker, StopReason)>),
     /// With the serials of the replica's files.
     Remove(Vec<u64>),
     /// Creates a file of the log's reserve with this many bytes.
@@ -168,6 +171,8 @@ pub(crate) enum Done<S: StateMachine> {
     Chunk(Box<LoadOutcome>),
     Read(Option<Box<LoadRequest>>, Reading),
     Page(Call, Box<Result<Page, Unfed>>, Reading),
+    /// The replica has a stop marker: a new one, or one that has prevented its start.
+    Stopped(Box<Stop>),
     Removed,
     /// If the file did not fit, with the names in the directory, unless those could not be read.
     Reserved(Result<(), Option<Vec<String>>>),
@@ -189,6 +194,7 @@ impl<S: StateMachine> Job<S> {
             Task::Start(_)
             | Task::Snapshot(_)
             | Task::Receive(_)
+            | Task::RecordStop(_)
             | Task::Remove(_)
             | Task::Reserve(..)
             | Task::Check(_) => (JobKind::Files, 0),

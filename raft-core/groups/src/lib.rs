@@ -140,7 +140,8 @@
 //! | a snapshot | its replica |
 //! | one copy of the table | none |
 //! | the same sector in both copies of the table | the node does not start |
-//! | the directory is an old copy | all that have other voters, once one replica notices |
+//! | the host sees that the files are copies | none, but each replica distrusts its log until it has caught up with a leader |
+//! | the volume was rolled back | all that have other voters, once one replica notices |
 //!
 //! Zeros in the last batch of the table or of the log can look like a crash. That loss is undetected until another
 //! member, or a store that is ahead of the log, reveals it.

@@ -161,7 +161,7 @@ impl Node {
     pub fn next_tick(&self) -> Instant {
         let all = [
             self.replica.next_tick(),
-            self.links.next_tick().filter(|_| self.replica.stopped().is_none()),
+            self.links.next_tick().filter(|_| self.replica.stopping().is_none()),
             self.service.next_tick(),
             self.peers.next_tick(self.replica.raft()),
             self.reach.next_tick(),

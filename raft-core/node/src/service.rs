@@ -80,7 +80,7 @@ impl<'a> View<'a> {
     /// `is_removed` says that the replica was a member, and is none any more.
     pub fn of<S: StateMachine>(replica: &'a Replica<S>, skipped: &'a Skipped, is_removed: bool) -> View<'a> {
         let (raft, applied) = (replica.raft(), replica.applied());
-        let (is_damaged, has_stopped) = (replica.is_damaged(), replica.stopped().is_some());
+        let (is_damaged, has_stopped) = (replica.is_damaged(), replica.stopping().is_some());
         View { raft, applied, skipped, is_damaged, has_stopped, is_removed }
     }
 }

@@ -36,6 +36,14 @@ pub trait Directory {
     fn has_room(&self, _bytes: u64) -> bool {
         false
     }
+    /// Whether the files are known to be copies of those that the member last ran with, for example because their
+    /// creation times have changed.
+    ///
+    /// A copy may be out of date, so recovery then sets [`HardState::copied`](crate::HardState::copied). Keep returning
+    /// `true` until the operations of a recovery have been performed.
+    fn is_copy(&self) -> bool {
+        false
+    }
 }
 
 /// Why bytes could not be read.

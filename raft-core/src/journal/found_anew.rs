@@ -5,7 +5,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::fmt;
 
-use super::{DiskOp, Journal, Unfinished};
+use super::{DiskOp, Journal, StopMarker, Unfinished};
 use crate::collections::inserted;
 use crate::entry::{Entry, Payload};
 use crate::heard::News;
@@ -171,6 +171,9 @@ impl Founding {
         }
         if self.configuration.epoch > restored.epoch {
             super::epoch::write(self.configuration.epoch, &mut ops);
+        }
+        if journal.has_stop_marker {
+            ops.extend(StopMarker::removal());
         }
         ops.extend(journal.unfinished.into_iter().flat_map(Unfinished::end));
         ops

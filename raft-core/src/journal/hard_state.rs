@@ -36,6 +36,7 @@ const SEQUENCE_AT: usize = 24;
 const GRANT_AT: usize = 80;
 const FLAG_VOTE: u32 = 1;
 const FLAG_ABSTAINING: u32 = 2;
+const FLAG_COPIED: u32 = 4;
 
 /// Slots of a file. With two files, one slot would be safe, because the other file holds the old record. But the rule "never
 /// overwrite the newest" needs two slots, and more slots spread the wear.
@@ -75,8 +76,9 @@ impl HardStateRecord {
     pub(super) fn encode(&self, grant: Span) -> [u8; SECTOR] {
         let vote = if self.hard_state.vote.is_some() { FLAG_VOTE } else { 0 };
         let abstaining = if self.hard_state.abstaining { FLAG_ABSTAINING } else { 0 };
+        let copied = if self.hard_state.copied { FLAG_COPIED } else { 0 };
         let mut writer = Writer::new(MAGIC);
-        writer.u32(vote | abstaining);
+        writer.u32(vote | abstaining | copied);
         writer.u64(self.identity_digest);
         writer.u64(self.sequence);
         writer.u64(self.boot.0);
@@ -141,7 +143,7 @@ fn read_slot(bytes: &[u8], offset: usize, slot: u64) -> Slot {
         Sealed::Good(fields) => fields,
     };
     let flags = fields.u32();
-    if flags & !(FLAG_VOTE | FLAG_ABSTAINING) != 0 {
+    if flags & !(FLAG_VOTE | FLAG_ABSTAINING | FLAG_COPIED) != 0 {
         return Slot::Unsupported;
     }
     let identity_digest = fields.u64();
@@ -154,7 +156,8 @@ fn read_slot(bytes: &[u8], offset: usize, slot: u64) -> Slot {
         return Slot::Damaged; // a write that went to the wrong place
     }
     let vote = (flags & FLAG_VOTE != 0).then_some(member);
-    let hard_state = HardState { term, vote, abstaining: flags & FLAG_ABSTAINING != 0 };
+    let hard_state =
+        HardState { term, vote, abstaining: flags & FLAG_ABSTAINING != 0, copied: flags & FLAG_COPIED != 0 };
     Slot::Valid(HardStateRecord { identity_digest, sequence, boot, hard_state, mark })
 }
 

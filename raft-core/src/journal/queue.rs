@@ -5,7 +5,9 @@ mod invariants;
 mod scrubbing;
 #[cfg(feature = "groups")]
 pub(super) mod shared;
+mod stopping;
 
+use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -84,6 +86,11 @@ pub struct Journal {
     /// The mark of the directory. No replica runs with such a journal, so it is in no image.
     #[serde(skip)]
     pub(super) unfinished: Option<Unfinished>,
+    /// The directory has a stop marker, which the forced bootstrap removes.
+    #[serde(skip)]
+    pub(super) has_stop_marker: bool,
+    #[serde(skip)] // A replica that has stopped has no image.
+    stopping: Option<Box<stopping::Stopping>>,
 }
 
 /// A segment on disk.
@@ -191,6 +198,8 @@ impl Journal {
             base: files.base,
             snapshots: files.snapshots,
             unfinished: None,
+            has_stop_marker: false,
+            stopping: None,
         }
     }
 
@@ -372,7 +381,10 @@ impl Journal {
     /// The next batch, unless one is under way, nothing is queued, or the journal is poisoned.
     #[must_use]
     pub fn poll_batch(&mut self) -> Option<Batch> {
-        if self.is_poisoned || self.under_way.is_some() || self.is_shared() {
+        if self.is_poisoned {
+            return self.poll_stop_marker();
+        }
+        if self.under_way.is_some() || self.is_shared() {
             return None;
         }
         if self.queue.is_empty() {
@@ -555,6 +567,7 @@ impl Journal {
     #[must_use]
     pub fn handle_batch_done(&mut self) -> Option<Durable> {
         if self.is_poisoned {
+            self.note_done_while_stopping();
             return None;
         }
         let done = self.under_way.take()?;
@@ -572,6 +585,7 @@ impl Journal {
     pub fn handle_failure(&mut self) {
         self.is_poisoned = true;
         self.under_way = None;
+        self.stopping = None;
         self.queue.clear();
     }
 

@@ -71,7 +71,8 @@
 //! # Damage that cannot be detected
 //! - A sector of the last batch that reads as zeros looks like a torn write, until a later batch, a hard-state record or a restart has
 //!   marked that batch as durable.
-//! - If the entire directory, or the same slots of both hard-state files, are rolled back to an older state, only peers can notice it.
+//! - If the entire directory, or the same slots of both hard-state files, are rolled back to an older state, only peers can notice it,
+//!   unless the host sees that the files are copies (`Directory::is_copy`).
 
 use alloc::borrow::ToOwned;
 use alloc::boxed::Box;
@@ -89,8 +90,8 @@ use super::segment::{self, Base, HEADER_BYTES, HEADER_COPIES, HeaderState, Place
 use super::snapshot::{Home, Incoming};
 use super::snapshot_files::SnapshotFiles;
 use super::{
-    Directory, DiskOp, JournalConfig, OnDamage, RecoveryReport, Unfinished, epoch, migration, salvage,
-    snapshot,
+    Directory, DiskOp, JournalConfig, OnDamage, RecoveryReport, StopMarker, Unfinished, epoch, migration,
+    salvage, snapshot,
 };
 use crate::compat::Translate;
 use crate::error::RestoreError;
@@ -143,7 +144,7 @@ impl Recovery {
     ///
     /// # Errors
     /// A [`RestoreError`], whose text gives the remedy. With [`OnDamage::Abstain`], a damaged log is an error only for
-    /// a sole voter. A directory with [unfinished work](Unfinished) is refused.
+    /// a sole voter. A directory with [unfinished work](Unfinished) or a [`StopMarker`] is refused.
     pub fn start(
         config: JournalConfig,
         directory: &dyn Directory,
@@ -162,6 +163,11 @@ impl Recovery {
         let found = Found::read(directory, config.recovered_bytes_max)?;
         if let Some(work) = Unfinished::among(&found.names) {
             return Err(work.refusal());
+        }
+        if StopMarker::is_among(&found.names)
+            && let Some(StopMarker { reason, .. }) = StopMarker::read(directory)?
+        {
+            return Err(RestoreError::Stopped { reason });
         }
         let mut found = migration::begin(found, &config, translate)?;
         if let Some(damage) = &found.damage {
@@ -275,6 +281,7 @@ impl Recovery {
         let mut journal =
             Journal::new(config, found.identity, hard_state, position, log.last.index, files, &knowledge);
         journal.unfinished = work;
+        journal.has_stop_marker = StopMarker::is_among(&found.names);
         journal.grant = found.grant;
         let restored = Restored {
             identity: found.identity,
@@ -386,7 +393,8 @@ impl<'a> Plan<'a> {
             copies_repaired: found.copies_damaged,
             ..RecoveryReport::default()
         };
-        let hard_state = next_hard_state(found.hard_state, found.last());
+        let mut hard_state = next_hard_state(found.hard_state, found.last());
+        hard_state.hard_state.copied |= found.directory.is_copy();
         Plan { found, ops: repairs, report, removed: Vec::new(), resumed, hard_state }
     }
 

@@ -30,7 +30,7 @@ use crate::message::{Abstention, AbstentionAnswer, Message};
 use crate::types::{Index, Instant, Member, Term};
 use crate::write::WriteNumber;
 
-/// The repair of this node's disk in this boot. Invariant: one is under way while the hard state abstains, unless the node is about to stop.
+/// The repair of this node's disk in this boot. Invariant: one is under way while the hard state abstains or is that of a copy, unless the node is about to stop.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Repair {
     abstaining: Option<Box<Abstaining>>,
@@ -39,8 +39,8 @@ pub(super) struct Repair {
 }
 
 impl Repair {
-    pub(super) fn new(is_abstaining: bool) -> Repair {
-        Repair { abstaining: is_abstaining.then(Box::default), write: WriteNumber(0) }
+    pub(super) fn new(is_needed: bool) -> Repair {
+        Repair { abstaining: is_needed.then(Box::default), write: WriteNumber(0) }
     }
 
     pub(super) fn under_way(&self) -> Option<&Abstaining> {
@@ -128,16 +128,21 @@ impl Node {
         let repaired = confirmed.min(self.durability.log_durable());
         let target = self.repair.abstaining.as_ref().and_then(|abstaining| abstaining.target);
         if target.is_some_and(|target| repaired >= target) {
-            assert!(
-                self.hard_state.abstaining && self.set_back.is_none(),
-                "a repair is of a damage that was marked at the start"
-            );
-            self.repair.abstaining = None;
-            self.set_abstaining(false);
-            // A disk that was set back may lack a vote of this term. The term has its leader, so nobody needs another vote.
-            self.forfeit_vote();
-            self.repair.write = self.durability.hard_state_write();
+            self.end_repair();
         }
+    }
+
+    /// The log has all committed entries again.
+    pub(super) fn end_repair(&mut self) {
+        assert!(
+            (self.hard_state.abstaining || self.hard_state.copied) && self.set_back.is_none(),
+            "a repair is of a damage that was marked at the start"
+        );
+        self.repair.abstaining = None;
+        self.set_whole();
+        // A disk that was set back may lack a vote of this term. The term has its leader, so nobody needs another vote.
+        self.forfeit_vote();
+        self.repair.write = self.durability.hard_state_write();
     }
 }
 

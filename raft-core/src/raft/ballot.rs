@@ -53,6 +53,12 @@ impl Node {
         }
     }
 
+    /// The log has all that this node has promised.
+    pub(super) fn set_whole(&mut self) {
+        self.hard_state.0.copied = false;
+        self.set_abstaining(false);
+    }
+
     pub(super) fn set_abstaining(&mut self, abstaining: bool) {
         self.hard_state.0.abstaining = abstaining;
         self.durability.hard_state_changed(false);

@@ -65,7 +65,7 @@ impl Raft {
             return Err(Obstacle::Follows(leader));
         }
         if let Some(abstaining) = node.repair.under_way() {
-            return Err(Obstacle::Abstains(abstaining.target));
+            return Err(node.obstacle_of_repair(abstaining.target));
         }
         if !node.is_needed_voter() && !node.is_needed_learner() {
             return Err(Obstacle::NoVoter);
@@ -91,7 +91,7 @@ impl Raft {
             return Err(Obstacle::LeaderHeard(heard));
         }
         if let Some(abstaining) = node.repair.under_way() {
-            return Err(Obstacle::Abstains(abstaining.target)); // Its vote hardly ever counts.
+            return Err(node.obstacle_of_repair(abstaining.target)); // Its vote hardly ever counts.
         }
         let me = node.identity.member;
         if !node.configurations.names(me) {
@@ -144,6 +144,10 @@ impl Leader {
 }
 
 impl Node {
+    fn obstacle_of_repair(&self, target: Option<Index>) -> Obstacle {
+        if self.hard_state.abstaining { Obstacle::Abstains(target) } else { Obstacle::Copied }
+    }
+
     fn waits_for_disk(&self, now: Instant) -> Obstacle {
         let (number, since) = self.durability.oldest_write(now);
         Obstacle::Disk(number, now.since(since))

@@ -160,7 +160,7 @@ impl Raft {
             election_deadline: if node.is_early() { deadline.min(node.usual_deadline) } else { deadline },
             round: node.next_question(),
             confirmed,
-            votes: Votes::of_candidate(node.identity.member),
+            votes: Votes::of_candidate(node.identity.member, node.compared_vote()),
             to_ask: node.other_voters(),
         });
         node.pre_votes.begin(node.questions, node.now);
@@ -210,6 +210,7 @@ impl Raft {
         assert!(!node.hard_state.abstaining, "a damaged node does not campaign");
         node.enter_term(node.hard_state.term.next());
         node.vote_for(node.identity.member);
+        node.repair.forget_target();
         self.role = Role::Candidate(Candidate {
             election_deadline: None,
             asked: None,
@@ -246,7 +247,7 @@ impl Raft {
 
     /// The node's own vote counts once it is on disk, together with the log that it campaigns with.
     pub(super) fn count_own_vote(&mut self) {
-        self.count_vote(self.node.identity.member, VoteDecision::Granted);
+        self.count_vote(self.node.identity.member, self.node.compared_vote());
     }
 
     fn count_vote(&mut self, voter: Member, decision: VoteDecision) {
@@ -258,6 +259,7 @@ impl Raft {
                 let round_trip = candidate.asked.map_or(Span(0), |asked| self.node.now.since(asked));
                 self.node.pre_votes = PreVotes::default();
                 self.role = Role::Leader(Leader::take_office(&mut self.node, round_trip));
+                self.node.trust_elected_copy();
             }
         }
     }
@@ -312,7 +314,7 @@ impl Node {
         }
         let is_named = self.configurations.names(me);
         let is_granted = is_named && last >= self.log.last();
-        if is_granted { VoteDecision::Granted } else { VoteDecision::Refused }
+        if is_granted { self.compared_vote() } else { VoteDecision::Refused }
     }
 
     /// The conditions of a vote, in the words of Raft §5.2 and §5.4.1.
@@ -320,7 +322,7 @@ impl Node {
         let (state, own) = (*self.hard_state, self.log.last());
         assert!(state.term == m.term && state.vote == Some(candidate), "a term has one vote");
         let is_up_to_date = m.last.term > own.term || (m.last.term == own.term && m.last.index >= own.index);
-        let is_checked = decision == VoteDecision::Granted;
+        let is_checked = decision != VoteDecision::GrantedUnchecked;
         assert!(is_checked != state.abstaining, "a voter compares the logs unless its own is damaged");
         assert!(is_up_to_date || !is_checked, "no vote is for an older log");
     }

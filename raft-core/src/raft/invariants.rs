@@ -120,7 +120,8 @@ impl Raft {
         )?;
         check(is_unique(&node.links, |(member, _)| *member), "each peer has one link")?;
         check(node.reported.term <= node.hard_state.term, "no term is taken back that the host has seen")?;
-        let must_repair = node.hard_state.abstaining && node.set_back.is_none();
+        check(node.survey.is_none() || node.hard_state.copied, "only a copy asks for the terms of others")?;
+        let must_repair = (node.hard_state.abstaining || node.hard_state.copied) && node.set_back.is_none();
         check(node.repair.under_way().is_some() == must_repair, "a node that abstains is under repair")?;
         check(node.set_back.is_none() || node.hard_state.abstaining, "a disk that was set back is marked")
     }

@@ -15,6 +15,7 @@ use super::abstention::Repair;
 use super::applying::Applying;
 use super::ballot::Ballot;
 use super::configurations::Configurations;
+use super::copied::TermSurvey;
 use super::decay::Decay;
 use super::durability::Durability;
 use super::grant::Grants;
@@ -95,6 +96,8 @@ pub(super) struct Node {
     pub(super) proposals: Proposals,
     pub(super) reads: LocalReads,
     pub(super) repair: Repair,
+    /// The node runs on a copy of its files, and has neither followed a leader nor led in this boot.
+    pub(super) survey: Option<Box<TermSurvey>>,
     /// The nonce of this boot.
     pub(super) nonce: Nonce,
     pub(super) promises: Promises,

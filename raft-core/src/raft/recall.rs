@@ -11,7 +11,8 @@
 //!
 //! Members that did not answer in time are asked again and again, and at once when they turn out to be up. A node without a leader then
 //! waits once more, so that it asks before it votes. If a late member has heard more, the node stops then. It may have broken a promise
-//! meanwhile. What no member has heard, or no member that is up, is not noticed.
+//! meanwhile. What no member has heard, or no member that is up, is not noticed, unless the host sees that the files are
+//! copies: see `copied.rs`.
 //!
 //! A promise of a new term replaces the earlier ones in [`Heard`]. So a member that meets a new boot which has not asked it tells unasked.
 //!
@@ -59,7 +60,7 @@ const LATER_TIMEOUTS: u64 = 8;
 /// Links may be longer than the setting says. So a node waits for the first answer this many election timeouts.
 const FIRST_ANSWER_TIMEOUTS: u64 = 2;
 /// The most members that a node asks because others named them. No cluster has so many.
-const NAMED_MAX: usize = 256;
+pub(super) const NAMED_MAX: usize = 256;
 
 /// A node that was set back skips so many boots. Members that are down may have heard higher ones than the member that noticed it: if the
 /// node took one of those again, it would have to stop once more when they are back.
@@ -318,7 +319,8 @@ impl Node {
 
     /// The next question.
     pub(super) fn poll_recall(&mut self) -> Option<(Member, Message)> {
-        let member = self.recall.as_mut()?.to_ask.pop()?;
+        let member = self.recall.as_mut().and_then(|recall| recall.to_ask.pop());
+        let member = member.or_else(|| self.survey.as_mut()?.poll_question())?;
         Some((member, Message::Recall(Recall { term: self.hard_state.term, nonce: self.nonce })))
     }
 
@@ -461,6 +463,9 @@ impl Raft {
         let joins = self.node.configuration().voters.is_empty();
         if joins && !self.node.knows_level_of(&m.configuration) {
             return;
+        }
+        if let Some(survey) = self.node.survey.as_mut().filter(|_| m.nonce != Nonce(0)) {
+            survey.note_answer(from.member, m);
         }
         let (me, now) = (self.node.identity.member, self.node.now);
         if let Some(recall) = self.node.recall.as_mut().filter(|_| m.nonce != Nonce(0)) {

@@ -14,9 +14,9 @@ use crate::types::Member;
 pub(crate) struct Votes(BTreeMap<Member, VoteDecision>);
 
 impl Votes {
-    /// The candidate's own vote. It counts as compared, because a node that abstains does not campaign.
-    pub(crate) fn of_candidate(candidate: Member) -> Votes {
-        Votes(inserted([(candidate, VoteDecision::Granted)]))
+    /// The candidate's own vote.
+    pub(crate) fn of_candidate(candidate: Member, decision: VoteDecision) -> Votes {
+        Votes(inserted([(candidate, decision)]))
     }
 
     /// Adds a vote, which may be a repeated one. A vote with compared logs replaces one without, and never the reverse: if the
@@ -27,7 +27,7 @@ impl Votes {
             VoteDecision::Granted => {
                 self.0.insert(voter, decision);
             }
-            VoteDecision::GrantedUnchecked => {
+            VoteDecision::GrantedUnchecked | VoteDecision::GrantedByCopy => {
                 self.0.entry(voter).or_insert(decision);
             }
         }

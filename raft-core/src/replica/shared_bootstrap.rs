@@ -10,7 +10,8 @@ use core::time::Duration;
 use super::backup::read_backup;
 use super::bootstrap::{Perform, catch_up_from, check_fit, check_index, move_ahead, open, stored};
 use super::store::Misfit;
-use super::{BootstrapError, ReplicaConfig, StateMachine, index_after_loss};
+use super::stored_state::open_to_read;
+use super::{Applier, BootstrapError, ReplicaConfig, StateMachine, index_after_loss};
 use crate::entry::Entry;
 use crate::error::RestoreError;
 use crate::journal::{Directory, DiskOp, Files, Founding, Journal, ReadBytes, SharedStart, WrittenSnapshot};
@@ -93,6 +94,23 @@ pub fn bootstrap_shared<S: StateMachine, D: Directory>(
     let founding = Founding { term: restored.hard_state().term.max(applier.last.term).next(), configuration };
     let perform = &mut |op| perform(directory, op);
     move_ahead(applier, (&mut journal, &restored), &founding, (ahead, lost_time), perform).map(first)
+}
+
+/// As [`read_state`](super::read_state). `entries` returns some entries of a range of the log.
+pub fn read_shared_state<S: StateMachine>(
+    (disk, directory): (SharedStart, &dyn Directory),
+    (state, config): (S, &ReplicaConfig),
+    entries: &dyn Fn(Index, Index) -> Vec<Entry>,
+) -> Result<Applier<S>, BootstrapError> {
+    let (journal, mut restored) = open_disk(disk, directory, 0)?;
+    let mut applier = open_to_read(directory, state, &mut restored, config)?;
+    let load = |from, _: &mut ReadBytes<'_>| {
+        let lost = || BootstrapError::State(format!("entry {from} can't be read"));
+        Some(entries(from, restored.last().index)).filter(|entries| !entries.is_empty()).ok_or_else(lost)
+    };
+    let mut read = |file: &str, offset, bytes| directory.read(file, offset, bytes);
+    catch_up_from(&mut applier, (&journal, &restored), config, &mut read, &load)?;
+    Ok(applier)
 }
 
 fn open_disk(

@@ -1,16 +1,18 @@
 //! Why a member stops, and how.
 
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use core::fmt;
 
 use super::{Replica, ReplicaAction, StateMachine};
 use crate::error::Refused;
+use crate::journal::{NEXT_STEPS, StopMarker};
 use crate::message::StateDigest;
 use crate::raft::StopCause;
 use crate::types::{Epoch, FeatureLevel, LogId, Member};
 
-/// Why a node stopped itself. A stopped replica never resumes. Do not restart it blindly: the `Display` text of each
-/// reason says what to do first, such as keeping a copy of the data after `Differs` or `Contradicted`.
+/// Why a node stopped itself. A stopped replica never resumes. The `Display` text of each reason says what to do.
+/// A supervisor may restart the process in any case: if that could destroy data, the stop
+/// [needs an operator](StopReason::needs_operator), and the start is refused.
 ///
 /// Raft does not tolerate Byzantine faults, so a leader that sends wrong metadata with a snapshot is believed. If the
 /// snapshot's session table is inconsistent with the last index in the metadata, the receiver stops each time it loads
@@ -83,6 +85,15 @@ pub enum StopReason {
     },
 }
 
+impl StopReason {
+    /// Whether this member may hold the only correct copy of the data, which a restart could let the other members
+    /// overwrite. Such a stop is recorded in a [`StopMarker`], and the member does not start until that is removed.
+    #[must_use]
+    pub fn needs_operator(&self) -> bool {
+        matches!(self, StopReason::Differs { .. } | StopReason::Contradicted { .. })
+    }
+}
+
 impl fmt::Display for StopReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -115,8 +126,7 @@ impl fmt::Display for StopReason {
                 write!(
                     f,
                     "the committed entry {ours} is {other} at the leader: the other members have lost acknowledged writes, or this \
-                     data directory is from another history; keep all directories, find out which one is right, then replace this \
-                     member or restore the others"
+                     data directory is from another history; {NEXT_STEPS}"
                 )
             }
             StopReason::Snapshot { what } => write!(
@@ -133,9 +143,7 @@ impl fmt::Display for StopReason {
             ),
             StopReason::Differs { ours, theirs } => write!(
                 f,
-                "the state differs from that of most members (entry/state/sessions: {ours} here, {theirs} there); copy the node's data \
-                 first, because most members may be wrong; if they are right, delete the node's store if it has one, and restart \
-                 the node; if it stops again, replace the member"
+                "the state differs from that of most members (entry/state/sessions: {ours} here, {theirs} there); {NEXT_STEPS}"
             ),
         }
     }
@@ -165,15 +173,27 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
-    /// Stops the node. From here on, it sends and writes nothing; open requests still get their replies.
+    /// The marker that records a stop for this reason, if the reason needs one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stop_marker(&self, reason: &StopReason) -> Option<StopMarker> {
+        reason
+            .needs_operator()
+            .then(|| StopMarker { commit: self.raft.standing().commit, reason: reason.to_string() })
+    }
+
+    /// Stops the node. From here on, it sends nothing, and writes at most a stop marker; open requests still get their replies.
     pub(super) fn stop(&mut self, reason: StopReason) {
         if self.stopped.is_some() {
             return;
         }
+        match self.stop_marker(&reason) {
+            Some(marker) => self.journal.record_stop(marker),
+            None => self.journal.handle_failure(),
+        }
         self.stopped = Some(reason);
         let changes = self.raft.take_changes();
         self.raft.stop(StopCause::Replica);
-        self.journal.handle_failure();
         self.out.retain(|action| match action {
             ReplicaAction::Send(_)
             | ReplicaAction::Disk(_)

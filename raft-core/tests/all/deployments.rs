@@ -4,6 +4,7 @@
 // What is not as the test expects fails the test, wherever it happens.
 #![allow(clippy::unwrap_used)]
 
+mod copies;
 mod epochs;
 mod host;
 mod leases;
@@ -13,3 +14,4 @@ mod members;
 mod notebook;
 mod rollback;
 mod states;
+mod stops;

@@ -148,6 +148,8 @@ pub enum BackupError {
     Call(CallError),
     /// The state can't be read, or the backup can't be written.
     Write(raft_net::BackupError),
+    /// The directory of a stopped node can't be read.
+    Directory(StartError),
 }
 
 impl fmt::Display for BackupError {
@@ -155,6 +157,7 @@ impl fmt::Display for BackupError {
         match self {
             BackupError::Call(error) => write!(f, "no backup: {error}"),
             BackupError::Write(error) => error.fmt(f),
+            BackupError::Directory(error) => write!(f, "no backup: {error}"),
         }
     }
 }

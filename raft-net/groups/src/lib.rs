@@ -113,7 +113,7 @@ pub use events::{Events, EventsError};
 pub use group::{Group, GroupStatus};
 pub use node::{GroupNode, NodeFigures};
 pub use states::{Machine, States};
-pub use verify::{Verified, verify};
+pub use verify::{Verified, back_up, verify};
 
 // With these, a program needs no further dependency.
 pub use raft_groups::{EnterRefusal, Event, Figures, GroupError, GroupId, OpenError, Options, Seat, Stop};

@@ -115,6 +115,7 @@ fn recover(config: &GroupsConfig, owner: Member) -> Result<(Files, Recovery), St
     }
     let performed = recovery.ops().iter().try_for_each(|op| files.perform(op));
     performed.map_err(|what| StartError::system(format!("{what}; repair the disk, and start again")))?;
+    files.renew_origin();
     marker.write(&recovery);
     Ok((files, recovery))
 }

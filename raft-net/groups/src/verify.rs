@@ -1,11 +1,14 @@
-//! Checks the directory of a node that does not run.
+//! Reads the directory of a node that does not run.
 
-use raft_core::{Incarnation, Member};
-use raft_groups::{Recovery, Seat};
-use raft_net::shared::Files;
+use std::path::Path;
+
+use raft_core::{Incarnation, LogId, Member};
+use raft_groups::{GroupId, Recovery, Seat};
+use raft_net::shared::{Files, save_stored};
 
 use crate::config::GroupsConfig;
-use crate::error::StartError;
+use crate::error::{BackupError, CallError, StartError};
+use crate::states::{Machine, States};
 
 /// What [`verify`] has found.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +27,35 @@ pub struct Verified {
 /// # Errors
 /// The directory has no log or is in use, or the node would refuse to start from it.
 pub fn verify(config: &GroupsConfig) -> Result<Verified, StartError> {
+    let (files, recovery) = read(config)?;
+    Ok(Verified { damaged_segments: recovery.damage().to_vec(), replicas: recovery.verify(&files) })
+}
+
+/// Writes a backup of one replica of a stopped node to a new file, and returns the last log entry that the backup includes.
+///
+/// Use it for a replica with a [recorded stop](crate::Stop::Recorded), which does not start again. Shut its node down
+/// first, and pass the same `config` and `states` as for a start. The call blocks, and changes nothing in the directory.
+/// An on-disk store is brought up to date with the log, as it is at a start.
+///
+/// The file lacks the writes that this replica had not received. [`GroupNode::restore`](crate::GroupNode::restore)
+/// reads it.
+///
+/// # Errors
+/// The directory has no log or is in use, it has no replica of the group, the replica's data is damaged, or the file
+/// already exists or cannot be written.
+pub fn back_up<S: Machine>(
+    config: &GroupsConfig,
+    states: &impl States<S>,
+    group: GroupId,
+    file: impl AsRef<Path>,
+) -> Result<LogId, BackupError> {
+    let (files, recovery) = read(config).map_err(BackupError::Directory)?;
+    let applier = recovery.read_state(&files, group, |seat| states.open(seat));
+    let applier = applier.map_err(|error| BackupError::Call(CallError::Group(error)))?;
+    save_stored(applier, file.as_ref()).map_err(BackupError::Write)
+}
+
+fn read(config: &GroupsConfig) -> Result<(Files, Recovery), StartError> {
     let no_log =
         || StartError::system(format!("{} has no log of groups; check the path", config.directory.display()));
     if !config.directory.is_dir() {
@@ -36,5 +68,5 @@ pub fn verify(config: &GroupsConfig) -> Result<Verified, StartError> {
     if recovery.is_new() {
         return Err(no_log());
     }
-    Ok(Verified { damaged_segments: recovery.damage().to_vec(), replicas: recovery.verify(&files) })
+    Ok((files, recovery))
 }

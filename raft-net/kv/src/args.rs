@@ -28,10 +28,11 @@ pub(crate) struct Arguments {
 const EXIT_CODES: &str = "\
 Exit codes:
    0  success
-   1  any other error, such as a state that differs from the majority's, or a binary too old for the cluster
+   1  any other error, such as a binary too old for the cluster
    2  wrong usage or configuration
    3  the disk failed, is full or was rolled back, or files were moved; correct that and restart
-   4  the data directory is damaged beyond repair, uninitialised, another node's, in use, or left out of a recover
+   4  the data directory is damaged beyond repair, uninitialised, another node's, in use, left out of a recover,
+      or stopped because its data differs from that of the other nodes
    5  the node cannot listen on an address, or resolve its own name
    6  the key does not exist
    7  no node is available, and the request had no effect
@@ -101,7 +102,7 @@ pub(crate) enum Action {
         #[arg(long)]
         yes: bool,
     },
-    /// Write a backup of all keys to a file, from any node, while the cluster serves.
+    /// Write a backup of all keys to a file, from any node while the cluster serves, or from a stopped node's directory.
     Backup(BackupArguments),
     /// Create the data directory of a new cluster's only node from a backup. Then start it, and add nodes.
     Restore(RestoreArguments),
@@ -357,6 +358,9 @@ pub(crate) struct BackupArguments {
     /// Back up one node's state without asking the others, for a cluster without a majority. The latest writes may be missing.
     #[arg(long)]
     pub(crate) stale: bool,
+    /// Read the data directory of a stopped node, without changing it or asking any node. The latest writes may be missing.
+    #[arg(long, value_name = "DIR", value_parser = path())]
+    pub(crate) data: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) client: ClientArguments,
 }

@@ -7,13 +7,14 @@
 //! {"keys":1,"digest":"90f1…"}                                     the digest that GET /state showed
 //! ```
 
+use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, IsTerminal, Read, Write};
 use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 use std::time::UNIX_EPOCH;
 
-use raft_core::replica::{self, StateMachine};
+use raft_core::replica::{self, ReplicaConfig, StateMachine};
 use raft_core::{Index, LogId, NodeId, Term};
 use raft_net::directory;
 use raft_net::secure::ClusterSecret;
@@ -21,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::args::{BackupArguments, RestoreArguments};
+use crate::args::{BackupArguments, ClientArguments, RestoreArguments};
 use crate::client::{Question, download, read_token};
 use crate::commands::good;
 use crate::config::addresses::{is_loopback_host, resolve, without_port};
@@ -172,15 +173,15 @@ fn read(text: &str) -> Result<(Head, Store), String> {
 
 /// `backup`: gets a backup and checks it. Only then it is written, to a new file, a pipe or standard output.
 pub(crate) async fn take(arguments: BackupArguments) -> Result<(), Fatal> {
-    let BackupArguments { file, stale, client } = arguments;
+    let BackupArguments { file, stale, data, client } = arguments;
+    let stale = stale || data.is_some();
     let refused = |what: String| Fatal::new(Exit::Other, format!("{}: {what}", file.display()));
     let io = |error: io::Error| refused(error.to_string());
     let place = Place::of(&file).map_err(io)?;
-    let token = read_token(client.token_file.as_deref())?;
-    let question =
-        Question::get(if stale { "/backup?consistency=stale" } else { "/backup" }).within(client.timeout);
-    let downloaded = download(&client.nodes, token.as_deref(), &question).await?;
-    let bytes = downloaded.or_else(|refusal| good(&client, refusal).map(|_| Vec::new()))?;
+    let bytes = match data {
+        Some(data) => from_directory(&data)?,
+        None => from_node(&client, stale).await?,
+    };
     let (head, store) =
         str::from_utf8(&bytes).map_err(|error| error.to_string()).and_then(read).map_err(refused)?;
     let (keys, digest) = (store.len(), digest_of(&store));
@@ -210,6 +211,24 @@ pub(crate) async fn take(arguments: BackupArguments) -> Result<(), Fatal> {
     out.write_all(&bytes).and_then(|()| out.flush()).map_err(io)?;
     complain(summary.trim_end());
     Ok(())
+}
+
+async fn from_node(client: &ClientArguments, stale: bool) -> Result<Vec<u8>, Fatal> {
+    let token = read_token(client.token_file.as_deref())?;
+    let question =
+        Question::get(if stale { "/backup?consistency=stale" } else { "/backup" }).within(client.timeout);
+    let downloaded = download(&client.nodes, token.as_deref(), &question).await?;
+    downloaded.or_else(|refusal| good(client, refusal).map(|_| Vec::new()))
+}
+
+fn from_directory(data: &Path) -> Result<Vec<u8>, Fatal> {
+    let refused = |error: &dyn Display| Fatal::new(Exit::Directory, error.to_string());
+    let cluster = directory::founding_record(data)?.cluster.0;
+    let mut applier = directory::read_state(data, Store::default(), &ReplicaConfig::default())
+        .map_err(|error| refused(&error))?;
+    let last = applier.backup().map_err(|error| refused(&error))?.last();
+    let head = Head::new(format!("{cluster:016x}"), last);
+    Ok(pieces(&head, applier.state().clone()).collect::<String>().into_bytes())
 }
 
 /// Where a backup goes.

@@ -19,7 +19,7 @@ pub(crate) enum Exit {
     /// The disk failed or is full. Once it works, a start recovers all durable data.
     DiskFailed,
     /// The data directory can't be used: peers can't repair its damage, it is not initialised, it belongs to another node or
-    /// cluster, or another process uses it.
+    /// cluster, another process uses it, or it records a stop that needs an operator.
     Directory,
     /// An address can't be listened on, or its name is not known yet.
     Address,

@@ -239,15 +239,16 @@ fn exit_of(reason: &StopReason) -> Exit {
         | StopReason::Replica(
             Replica::DiskFailed | Replica::Damaged | Replica::SetBack { .. } | Replica::Snapshot { .. },
         ) => Exit::DiskFailed,
-        StopReason::Replica(Replica::EpochOver { .. } | Replica::Types { .. }) => Exit::Directory,
+        StopReason::Replica(
+            Replica::EpochOver { .. }
+            | Replica::Types { .. }
+            | Replica::Contradicted { .. }
+            | Replica::Differs { .. },
+        ) => Exit::Directory,
         StopReason::Shutdown
         | StopReason::Broken
         | StopReason::Replica(
-            Replica::Contradicted { .. }
-            | Replica::OldVersion { .. }
-            | Replica::Undecodable { .. }
-            | Replica::Response { .. }
-            | Replica::Differs { .. },
+            Replica::OldVersion { .. } | Replica::Undecodable { .. } | Replica::Response { .. },
         ) => Exit::Other,
     }
 }

@@ -32,13 +32,13 @@ pub(crate) fn follow(text: &str, subcommand: &str) -> String {
 }
 
 /// Three nodes with a token, and the key `k`.
-struct Guarded {
-    cluster: Cluster,
+pub(crate) struct Guarded {
+    pub(crate) cluster: Cluster,
     token: String,
 }
 
 impl Guarded {
-    fn start() -> Guarded {
+    pub(crate) fn start() -> Guarded {
         let mut cluster = Cluster::init(3);
         let token = cluster.directory.write("the token", TOKEN).display().to_string();
         cluster.directory.write("token", TOKEN);
@@ -55,7 +55,7 @@ impl Guarded {
     }
 
     /// Runs a client's command at a node. The error has all that it prints.
-    fn call(&self, id: usize, words: &[&str]) -> Result<String, String> {
+    pub(crate) fn call(&self, id: usize, words: &[&str]) -> Result<String, String> {
         let output =
             run(&[words, &["--node", &self.cluster.address(id).to_string(), "--token-file", &self.token]]
                 .concat());
@@ -73,7 +73,7 @@ impl Guarded {
     }
 
     /// All three nodes are voters of one cluster, and have the key.
-    fn assert_whole(&self) {
+    pub(crate) fn assert_whole(&self) {
         for id in 1..=3 {
             self.cluster.wait_ready(id);
             assert_eq!(self.call(id, &["get", "k"]).unwrap(), "kept\n");
@@ -244,7 +244,7 @@ fn a_backup_goes_on_at_the_next_node_if_one_dies_during_the_download() {
 }
 
 /// A shell and the nodes that it has started, until this is dropped.
-struct Session(Child);
+pub(crate) struct Session(Child);
 
 impl Drop for Session {
     fn drop(&mut self) {
@@ -254,7 +254,7 @@ impl Drop for Session {
 }
 
 /// Runs the commands below these headings of the runbook, in the directory and with the addresses of the cluster.
-fn run_runbook(cluster: &Cluster, headings: &[&str]) -> Session {
+pub(crate) fn run_runbook(cluster: &Cluster, headings: &[&str]) -> Session {
     let page =
         fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/how-to/runbook.md")).unwrap();
     let mut script = String::new();

@@ -14,6 +14,7 @@ mod command_line;
 mod conditions;
 mod containers;
 mod contract;
+mod copies;
 mod cures;
 mod disasters;
 mod downtime;

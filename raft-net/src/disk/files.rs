@@ -10,13 +10,14 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
+use std::time::Instant;
 
 use raft_core::journal::{Directory, DiskOp, ReadFailed};
 use rustix::io::Errno;
 
 use super::inventory::{Inventory, check_same};
 use super::lock::Lock;
-use super::{Activity, Faults, descriptors, removal};
+use super::{Activity, Faults, descriptors, origin, removal};
 use crate::error::{DirectoryError, failed};
 
 /// The most synced files that stay open. Files that are not synced yet always stay open. A batch uses two hard-state files and
@@ -42,6 +43,9 @@ pub(crate) struct DataFiles {
     open: BTreeMap<String, OpenFile>,
     /// Whether [`create`] writes the zeros of a new file, or only allocates room for them.
     writes_zeros: bool,
+    /// When this thread last replaced the file [`origin`], and whether it has synced a file since.
+    origin_renewed: Instant,
+    has_synced: bool,
     activity: Activity,
     faults: Faults,
     shared: Arc<Shared>,
@@ -80,6 +84,8 @@ impl DataFiles {
             directory,
             open: BTreeMap::new(),
             writes_zeros: true,
+            origin_renewed: Instant::now(),
+            has_synced: false,
             activity,
             faults,
             shared,
@@ -95,6 +101,8 @@ impl DataFiles {
             directory: self.directory.try_clone()?,
             open: BTreeMap::new(),
             writes_zeros: false,
+            origin_renewed: self.origin_renewed,
+            has_synced: false,
             activity: Activity::new(name),
             faults: self.faults.clone(),
             shared: Arc::clone(&self.shared),
@@ -176,6 +184,26 @@ impl DataFiles {
         checked.inspect_err(|_| self.shared.closed.store(true, Ordering::SeqCst))
     }
 
+    /// Declares these files to be the originals. Call it only after a recovery has recorded whether they were copies.
+    ///
+    /// A full disk must not stop the node, so a failure is only logged.
+    pub(crate) fn renew_origin(&mut self) {
+        (self.origin_renewed, self.has_synced) = (Instant::now(), false);
+        let renew = || check_same(&self.path, &self.directory).and_then(|()| origin::renew(&self.path));
+        if !self.shared.closed.load(Ordering::SeqCst)
+            && let Err(error) = self.activity.during(renew)
+        {
+            tracing::debug!(directory = %self.path.display(), %error, "the file `origin` can't be replaced");
+        }
+    }
+
+    /// Repeats that from time to time, if the earlier copies have become out of date.
+    pub(crate) fn refresh_origin(&mut self) {
+        if self.has_synced && self.origin_renewed.elapsed() >= origin::RENEW_EVERY {
+            self.renew_origin();
+        }
+    }
+
     /// The path of a file that is about to be changed. A directory that has taken the place of this one must stay as it is.
     fn path_of(&self, name: &str) -> io::Result<PathBuf> {
         check_same(&self.path, &self.directory).map(|()| self.path.join(name))
@@ -202,7 +230,10 @@ impl DataFiles {
                 opened.file.write_all_at(bytes, *offset)?;
                 if unsynced >= UNSYNCED_BYTES_MAX { opened.sync() } else { Ok(()) }
             }
-            DiskOp::Sync { file } => self.file(file)?.sync(),
+            DiskOp::Sync { file } => {
+                self.has_synced = true;
+                self.file(file)?.sync()
+            }
             DiskOp::Remove { file } => {
                 let path = self.path_of(file)?;
                 self.shared.inventory.note_removing(file);
@@ -265,12 +296,25 @@ pub(crate) struct DataReader {
     path: PathBuf,
     /// Files that do not belong to the journal.
     hidden: &'static [&'static str],
+    is_copy: bool,
     activity: Activity,
 }
 
 impl DataReader {
     pub(crate) fn new(path: PathBuf, hidden: &'static [&'static str]) -> DataReader {
-        DataReader { path, hidden, activity: Activity::new("raft-reads") }
+        DataReader { path, hidden, is_copy: false, activity: Activity::new("raft-reads") }
+    }
+
+    /// Finds out whether the files are copies, for the recovery of a start. The caller must hold the directory's lock.
+    pub(crate) fn check_origin(&mut self) {
+        self.is_copy = origin::is_copy(&self.path);
+        if self.is_copy {
+            tracing::warn!(
+                directory = %self.path.display(),
+                "the files are copies, and may be out of date; until this node has caught up with a leader, it helps to elect one \
+                 only if all voters are running"
+            );
+        }
     }
 
     pub(crate) fn for_another_thread(&self, name: &'static str) -> DataReader {
@@ -337,6 +381,10 @@ impl Directory for DataReader {
 
     fn has_room(&self, bytes: u64) -> bool {
         super::room::free_bytes(&self.path).is_some_and(|free| free >= bytes)
+    }
+
+    fn is_copy(&self) -> bool {
+        self.is_copy
     }
 }
 

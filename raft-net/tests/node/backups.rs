@@ -1,6 +1,7 @@
 //! The ways back of `docs/how-to/operations.md`, and the errors that lead to them.
 
 mod site;
+mod stopped;
 
 use std::fs::{self, File};
 use std::io::{self, Write};

@@ -165,6 +165,8 @@ async fn a_node_whose_state_differs_stops_and_says_why(over: Over) {
     assert_eq!((ours.last, ours.state), (theirs.last, theirs.state + 1));
     assert!(reason.to_string().contains(&ours.to_string()), "{reason}");
     cluster.nodes.remove(&odd);
+    let refusal = cluster.launch(cluster.config(odd), List::default()).await.unwrap_err();
+    assert!(refusal.to_string().ends_with(&reason.to_string()), "the stop survives a restart: {refusal}");
     cluster.settled().await;
     for node in cluster.nodes.values() {
         assert!(node.propose(String::from("y")).await.is_ok());

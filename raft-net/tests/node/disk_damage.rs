@@ -168,6 +168,7 @@ fn name(error: &DirectoryError) -> &'static str {
             | RestoreError::Unreadable { .. }
             | RestoreError::OldVersion { .. }
             | RestoreError::Types(_)
+            | RestoreError::Stopped { .. }
             | RestoreError::Config(_) => panic!("{error}"),
         },
         DirectoryError::Io { .. }

@@ -202,7 +202,7 @@ impl Judge {
             });
         } else if let Event::Stopped(why) = event {
             env.count("seen: a replica stops");
-            let has_cause = if let Stop::Replica(StopReason::Differs { .. }) = **why {
+            let has_cause = if let Stop::Replica(StopReason::Differs { .. }) | Stop::Recorded { .. } = **why {
                 group.diverges
             } else if let Stop::SoleVoterDamaged = **why {
                 seat.hit.is_some()

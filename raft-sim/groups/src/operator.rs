@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use raft_core::journal::StopMarker;
 use raft_core::{Configuration, Member, Target};
 use raft_groups::{GroupId, Groups};
 use raft_node::{Amendment, Ask};
@@ -255,7 +256,12 @@ pub(crate) fn created(cluster: &mut Cluster<'_>, node: usize, id: GroupId) {
     cluster.judge.created(&mut cluster.env, node, id, seat.expect("a new replica has a seat").member);
 }
 
+/// Also clears the recorded stops of the node's replicas.
 fn restart(cluster: &mut Cluster<'_>, group: usize, node: usize) {
+    let files = &mut cluster.machines[node].disk.files;
+    let markers: Vec<String> =
+        files.names().filter(|name| name.ends_with(StopMarker::FILE)).map(String::from).collect();
+    markers.iter().for_each(|marker| _ = files.lose(marker));
     if cluster.command(node, group, &Groups::restart) {
         cluster.judge.groups[group].seats[node].iter_mut().for_each(|seat| seat.phase = Phase::Waiting);
         cluster.env.note(group, node, "operator: restarts a replica");

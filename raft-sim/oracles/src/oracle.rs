@@ -51,7 +51,7 @@ mod vote_durable;
 mod vote_up_to_date;
 mod words;
 
-use raft_core::message::{Append, Envelope, Heartbeat, Message};
+use raft_core::message::{Append, Envelope, Heartbeat, Message, VoteDecision};
 use raft_core::snapshot::SnapshotMeta;
 use raft_core::{Configuration, Epoch, Index, Member, Term};
 
@@ -205,7 +205,10 @@ impl Oracles {
             Message::VoteAnswer(answer) if answer.decision.is_granted() => {
                 let (member, candidate) = (model.member, envelope.to);
                 model.granted = Some((answer.term, candidate)).max(model.granted);
-                election_safety::check_vote(ghost, answer.term, member, candidate)?;
+                // A copy may have forgotten a vote, and says so. The count of the votes allows for that.
+                if answer.decision != VoteDecision::GrantedByCopy {
+                    election_safety::check_vote(ghost, answer.term, member, candidate)?;
+                }
                 vote_up_to_date::check_vote(ghost, model, candidate, answer)
             }
             Message::Append(append) => self.check_append(place, append),

@@ -53,12 +53,21 @@ pub(crate) struct Unreadable<'a> {
     is_passing: bool,
     /// The free bytes that it admits to.
     room: u64,
+    /// The host sees that the files are copies.
+    is_copy: bool,
 }
 
 impl<'a> Unreadable<'a> {
     /// The first `reads` reads succeed.
     pub(crate) fn after(disk: &'a VirtualDisk, reads: u64) -> Unreadable<'a> {
-        Unreadable { disk, left: Cell::new(reads), has_failed: Cell::new(false), is_passing: false, room: 0 }
+        Unreadable {
+            disk,
+            left: Cell::new(reads),
+            has_failed: Cell::new(false),
+            is_passing: false,
+            room: 0,
+            is_copy: false,
+        }
     }
 
     /// The reads after the one that fails succeed again.
@@ -68,6 +77,10 @@ impl<'a> Unreadable<'a> {
 
     pub(crate) fn with_room(self, room: u64) -> Unreadable<'a> {
         Unreadable { room, ..self }
+    }
+
+    pub(crate) fn copied(self, is_copy: bool) -> Unreadable<'a> {
+        Unreadable { is_copy, ..self }
     }
 
     /// Whether a read failed.
@@ -107,6 +120,10 @@ impl Directory for Unreadable<'_> {
 
     fn has_room(&self, bytes: u64) -> bool {
         bytes <= self.room
+    }
+
+    fn is_copy(&self) -> bool {
+        self.is_copy
     }
 }
 

@@ -91,7 +91,12 @@ impl Contract {
     pub(super) fn new(raft: &Raft) -> Contract {
         let status = raft.status();
         Contract {
-            promised: HardState { term: status.term, vote: status.vote, abstaining: status.abstaining },
+            promised: HardState {
+                term: status.term,
+                vote: status.vote,
+                abstaining: status.abstaining,
+                copied: status.copied,
+            },
             round_sent: (status.term, Round(0)),
             term: status.term,
             commit: status.commit,

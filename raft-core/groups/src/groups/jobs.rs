@@ -68,7 +68,8 @@ impl<S: StateMachine> Groups<S> {
         group.catch_up_on_writes();
         if kind == JobKind::Files && matches!(done, Done::Worked(..)) {
             group.handle_done(node, done);
-            let has_failed = group.replica().is_some_and(|replica| replica.stopped().is_some());
+            let reason = group.replica().and_then(Replica::stopped);
+            let has_failed = reason.is_some_and(|reason| !reason.needs_operator());
             // The file may be damaged, and a start checks that. The second time it is not the file.
             if !core::mem::replace(&mut group.has_failed_restore, has_failed) && has_failed {
                 group.restart(node, false);
@@ -153,6 +154,7 @@ impl<S: StateMachine> Group<S> {
                 }
                 self.handle_damage(node, what);
             }
+            (Phase::Starting | Phase::Stopping, Done::Stopped(why)) => self.stop(node, *why),
             (Phase::Starting | Phase::Running(_), Done::Failed(what)) => self.stop(node, Stop::Failed(what)),
             (Phase::Cleaning, Done::Failed(what)) => {
                 let what = format!("{what}; remove the cause, then repeat the removal");

@@ -29,6 +29,8 @@ pub(super) enum Phase<S: StateMachine> {
     },
     Starting,
     Running(Running<S>),
+    /// A job records a stop that needs an operator.
+    Stopping,
     Stopped(Box<Stop>),
     /// It waits for its row to be durable, and for its jobs.
     Removed,
@@ -147,6 +149,7 @@ impl<S: StateMachine> Groups<S> {
     }
 
     /// Starts one replica again from the disk, with a new state machine. Ends in [`Event::Started`] or [`Event::Stopped`].
+    /// A replica with a [recorded stop](Stop::Recorded) stays stopped.
     ///
     /// # Errors
     /// [`GroupError::Unknown`] or [`GroupError::Removing`].
@@ -191,7 +194,7 @@ impl<S: StateMachine> Group<S> {
     /// Why the replica does not run.
     pub(super) fn refusal(&self) -> GroupError {
         match &self.phase {
-            Phase::Waiting { .. } | Phase::Starting | Phase::Running(_) => {
+            Phase::Waiting { .. } | Phase::Starting | Phase::Running(_) | Phase::Stopping => {
                 GroupError::Starting(self.seat.group)
             }
             Phase::Stopped(why) => GroupError::Stopped(self.seat.group, why.clone()),
@@ -226,6 +229,7 @@ impl<S: StateMachine> Group<S> {
             Phase::Waiting { .. }
             | Phase::Starting
             | Phase::Running(_)
+            | Phase::Stopping
             | Phase::Stopped(_)
             | Phase::Cleaning => node.end_turns(self.seat.group),
         }
@@ -286,7 +290,7 @@ impl<S: StateMachine> Group<S> {
     /// The log has changed its record of this replica.
     pub(super) fn handle_damage(&mut self, node: &mut Node<S>, what: String) {
         node.tell(self.seat.group, Event::Damaged(what));
-        if !self.is_removed() && !matches!(self.phase, Phase::Stopped(_)) {
+        if !self.is_removed() && !matches!(self.phase, Phase::Stopping | Phase::Stopped(_)) {
             self.restart(node, false);
         }
     }
@@ -304,6 +308,9 @@ impl<S: StateMachine> Group<S> {
             self.handle_rollback(node, &format!("{witness} has seen a later state of this replica"));
         } else if reason == StopReason::Damaged {
             self.restart(node, false); // The start checks the snapshot.
+        } else if let Some(marker) = self.replica().and_then(|replica| replica.stop_marker(&reason)) {
+            self.halt(node, Phase::Stopping);
+            self.begin_job(node, Task::RecordStop(Box::new((marker, reason))));
         } else {
             self.stop(node, Stop::Replica(reason));
         }

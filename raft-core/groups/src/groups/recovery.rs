@@ -3,11 +3,13 @@
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::format;
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use raft_core::journal::{Directory, DiskOp};
-use raft_core::replica::StateMachine;
+use raft_core::replica::store::StoreError;
+use raft_core::replica::{Applier, StateMachine};
+use raft_core::shared::read_shared_state;
 use raft_core::{Instant, Member, NodeId};
 
 use super::Groups;
@@ -16,9 +18,9 @@ use super::lifecycle::Phase;
 use super::node::Node;
 use super::upkeep::Upkeep;
 use crate::Map;
-use crate::action::{Event, Seat};
-use crate::error::OpenError;
-use crate::log::{Cursor, Log, Recovered};
+use crate::action::{Event, GroupId, Seat};
+use crate::error::{GroupError, OpenError, Stop};
+use crate::log::{Cursor, FilesOf, Log, Recovered};
 use crate::options::Options;
 
 /// The first step of every start of a node: a data directory that has been read. Perform its
@@ -93,6 +95,41 @@ impl Recovery {
             (seat, snapshots.remove(&slot).or(of_log))
         });
         seats.collect()
+    }
+
+    /// Rebuilds the state of one replica, for example to take a [backup](Applier::backup) of a stopped one. The call
+    /// changes nothing in the directory, and does not need the [operations](Recovery::ops). `open` returns the empty
+    /// state or opens the store, as for a start. [`read_state`](raft_core::replica::read_state) says which entries are
+    /// applied.
+    ///
+    /// # Errors
+    /// [`GroupError::Unknown`], or [`GroupError::Stopped`] if the replica's data is damaged or can't be used.
+    pub fn read_state<S: StateMachine>(
+        &self,
+        directory: &dyn Directory,
+        group: GroupId,
+        open: impl FnOnce(&Seat) -> Result<S, StoreError>,
+    ) -> Result<Applier<S>, GroupError> {
+        let log = &self.found.log;
+        let row = log.rows().find(|(_, identity, _, is_removed)| identity.cluster == group && !is_removed);
+        let (slot, identity, tag, _) = row.ok_or(GroupError::Unknown(group))?;
+        let failed = |what: String| GroupError::Stopped(group, Box::new(Stop::Failed(what)));
+        if log.is_unfinished(slot) {
+            return Err(GroupError::Stopped(group, Box::new(Stop::UnfinishedBootstrap)));
+        }
+        if self.found.hit.contains(&slot) {
+            return Err(failed("its log is damaged; take the backup from another node".into()));
+        }
+        let (disk, mut reading) = log.plan_bootstrap(slot);
+        reading.run(directory);
+        if let Some((file, what)) = &reading.refused {
+            return Err(failed(format!("{file} can't be read: {what}")));
+        }
+        let state = open(&Seat { group, member: identity.member, tag })
+            .map_err(|error| failed(format!("its state can't be opened: {error}")))?;
+        let entries = |from, through| reading.entries(from, through, u64::MAX);
+        read_shared_state((disk, &FilesOf { slot, directory }), (state, &self.options.replica), &entries)
+            .map_err(|error| failed(error.to_string()))
     }
 
     /// Completes the recovery, and returns the node's replicas, which then start a few at a time. Call it once all

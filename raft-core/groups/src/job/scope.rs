@@ -6,7 +6,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use raft_core::journal::read::snapshot_name;
-use raft_core::journal::{Directory, DiskOp, ReadFailed, SnapshotWriteError};
+use raft_core::journal::{Directory, DiskOp, ReadFailed, SnapshotWriteError, StopMarker};
 use raft_core::replica::store::Misfit;
 use raft_core::replica::{DetachError, Replica, ReplicaConfig, StateMachine};
 use raft_core::shared::{SharedStart, bootstrap_shared, restore_shared, snapshot_serial};
@@ -14,6 +14,7 @@ use raft_core::{Index, Instant, RestoreError};
 
 use super::{Done, Effects, Host, Origin, Start, Task};
 use crate::action::Seat;
+use crate::error::Stop;
 use crate::log::{FilesOf, Slot, group_file};
 
 /// The directory as one replica sees it.
@@ -55,7 +56,13 @@ impl<S: StateMachine> Scope<'_, S> {
                 received => received.map(|()| Done::Received)?,
             },
             Task::LoadChunk(job) => Done::Chunk(Box::new(job.run(&mut read))),
+            Task::RecordStop(stop) => {
+                let (marker, reason) = *stop;
+                self.write_stop_marker(&marker)?;
+                Done::Stopped(Box::new(Stop::Replica(reason)))
+            }
             Task::Remove(files) => {
+                self.remove_stop_marker()?;
                 self.remove(&files, None)?;
                 self.host
                     .remove_state(&self.seat)
@@ -72,8 +79,15 @@ impl<S: StateMachine> Scope<'_, S> {
         let current = disk.snapshot.as_ref().map(|(serial, _)| *serial);
         let last_serial = files.iter().copied().max().max(current).unwrap_or(0);
         if let Some(origin) = origin {
+            // The table marks the replica as unfinished from here on, which also keeps it from starting.
+            self.remove_stop_marker()?;
             self.remove(&files, current)?;
             return self.begin_log((disk, last_serial), &config, origin, seed);
+        }
+        let marker = StopMarker::read(self).map_err(|error| group_file(self.slot, &error.to_string()))?;
+        if let Some(StopMarker { reason, .. }) = marker {
+            let file = group_file(self.slot, StopMarker::FILE);
+            return Ok(Done::Stopped(Box::new(Stop::Recorded { file, reason })));
         }
         let (journal, disk) = match disk.open(self, last_serial) {
             Ok(opened) => opened,
@@ -137,11 +151,29 @@ impl<S: StateMachine> Scope<'_, S> {
         others.try_for_each(|serial| self.perform(DiskOp::Remove { file: snapshot_name(*serial) }))
     }
 
-    fn perform(&mut self, mut op: DiskOp) -> Result<(), String> {
-        if let DiskOp::Create { file, .. } | DiskOp::Remove { file } = &op {
-            let is_created = matches!(op, DiskOp::Create { .. });
-            self.effects.files.extend(snapshot_serial(file).map(|serial| (serial, is_created)));
+    /// The marker must exist, but its text may be left out if the disk is full.
+    fn write_stop_marker(&mut self, marker: &StopMarker) -> Result<(), String> {
+        let mut is_created = false;
+        for op in marker.ops() {
+            let op = self.with_full_name(op);
+            let performed = if is_created {
+                self.host.perform_if_space(&op)
+            } else {
+                self.host.perform(&op).map(|()| true)
+            };
+            if !performed.inspect_err(|_| self.effects.has_disk_failed = true)? {
+                break;
+            }
+            is_created |= op == DiskOp::SyncDirectory;
         }
+        Ok(())
+    }
+
+    fn remove_stop_marker(&mut self) -> Result<(), String> {
+        self.perform(DiskOp::Remove { file: StopMarker::FILE.into() })
+    }
+
+    fn with_full_name(&self, mut op: DiskOp) -> DiskOp {
         if let DiskOp::Create { file, .. }
         | DiskOp::Write { file, .. }
         | DiskOp::Sync { file }
@@ -149,6 +181,15 @@ impl<S: StateMachine> Scope<'_, S> {
         {
             *file = group_file(self.slot, file);
         }
+        op
+    }
+
+    fn perform(&mut self, op: DiskOp) -> Result<(), String> {
+        if let DiskOp::Create { file, .. } | DiskOp::Remove { file } = &op {
+            let is_created = matches!(op, DiskOp::Create { .. });
+            self.effects.files.extend(snapshot_serial(file).map(|serial| (serial, is_created)));
+        }
+        let op = self.with_full_name(op);
         let has_space =
             self.host.perform_if_space(&op).inspect_err(|_| self.effects.has_disk_failed = true)?;
         self.effects.lacks_space |= !has_space;

@@ -75,6 +75,7 @@ pub(super) struct Row {
     /// Only its files and its store are left to remove.
     pub(super) is_removed: bool,
     pub(super) boot: Boot,
+    #[serde(with = "flagged")]
     pub(super) hard_state: HardState,
     /// The longest lease grant that may run. It has a record of its own.
     #[serde(skip)]
@@ -84,6 +85,29 @@ pub(super) struct Row {
     /// The log starts after this entry.
     pub(super) base: LogId,
     pub(super) head: Head,
+}
+
+/// A hard state as its term, its vote and one byte of flags. Releases before 0.2.0 wrote a boolean there, which is the first flag.
+mod flagged {
+    use raft_core::HardState;
+    use serde::de::Error;
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    const ABSTAINING: u8 = 1;
+    const COPIED: u8 = 2;
+
+    pub(super) fn serialize<S: Serializer>(state: &HardState, serializer: S) -> Result<S::Ok, S::Error> {
+        let flags = if state.abstaining { ABSTAINING } else { 0 } | if state.copied { COPIED } else { 0 };
+        (state.term, state.vote, flags).serialize(serializer)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<HardState, D::Error> {
+        let (term, vote, flags): (_, _, u8) = Deserialize::deserialize(deserializer)?;
+        if flags & !(ABSTAINING | COPIED) != 0 {
+            return Err(D::Error::custom("an unknown flag"));
+        }
+        Ok(HardState { term, vote, abstaining: flags & ABSTAINING != 0, copied: flags & COPIED != 0 })
+    }
 }
 
 /// Where a group's log ends. By Log Matching (Raft §5.3) that determines all of it.

@@ -14,6 +14,7 @@
 //! | a snapshot | its group |
 //! | one copy of the table | none |
 //! | one sector in both copies of the table | the node does not start; zeros in the last batch can pass for a crash, and are then a silent loss |
+//! | the host sees that the files are copies | none, but each replica is marked as a copy until it has caught up with a leader |
 //! | the directory is an old copy, or zeros in its last batch pass for a crash | all groups with other voters, once one group notices it through another member or through a store that is ahead of the log |
 
 use alloc::collections::BTreeMap;
@@ -128,6 +129,7 @@ impl Log {
         for (slot, stream) in log.streams.iter_mut().filter(|(_, stream)| !stream.row.is_removed) {
             let (is_whole, has_head) = (stream.rebuild(), tail.has_head_of(*slot));
             stream.row.hard_state.abstaining |= !has_head;
+            stream.row.hard_state.copied |= directory.is_copy();
             stream.row.boot.0 = stream.row.boot.0.saturating_add(1);
             stream.extents.iter().for_each(|extent| log.manifest.keep(extent.place));
             hit.extend((!is_whole || !has_head).then_some(*slot));

@@ -94,7 +94,7 @@ impl Node {
 
     /// The next payload for a peer. There is none once the replica has stopped.
     pub fn poll_transmit(&mut self, now: Instant) -> Option<(Member, &[u8])> {
-        self.replica.stopped().is_none().then(|| self.links.poll_transmit(now)).flatten()
+        self.replica.stopping().is_none().then(|| self.links.poll_transmit(now)).flatten()
     }
 
     /// See [`Links::expect_loss`](raft_core::wire::Links::expect_loss).

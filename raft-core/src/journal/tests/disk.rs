@@ -45,7 +45,7 @@ pub(super) fn entry(term: u64, index: u64, bytes: usize) -> Entry {
 }
 
 pub(super) fn voted(term: u64) -> HardState {
-    HardState { term: Term(term), vote: Some(member(2)), abstaining: false }
+    HardState { term: Term(term), vote: Some(member(2)), ..HardState::default() }
 }
 
 pub(super) fn persist(boot: Boot, number: u64, write: Write) -> Persist {

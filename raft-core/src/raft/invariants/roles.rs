@@ -83,7 +83,9 @@ fn check_leader(leader: &Leader, node: &Node) -> Checked {
         node.hard_state.vote == Some(me) && !node.hard_state.abstaining,
         "a leader has its own vote, and a whole log",
     )?;
-    check(node.durability.hard_state_is_durable(), "a leader's hard state is durable")?;
+    // An elected copy clears its mark, and nothing depends on that write.
+    let has_cleared_mark = node.repair.has_ended_with(node.durability.hard_state_write());
+    check(node.durability.hard_state_is_durable() || has_cleared_mark, "a leader's hard state is durable")?;
     check(last.term == term, "a leader's log ends with an entry of its term")?;
     let inherited = node.log.term_at(leader.term_start.previous());
     check(inherited.is_none_or(|before| before < term), "a leader's entries begin at the start of its term")?;

@@ -9,7 +9,7 @@ use crate::snapshot::Sink;
 
 /// The version of the format. It changes with the layout of an image or an event. The opening and the frame
 /// of the head never change, so a recording of any format names the build that made it.
-pub(super) const FORMAT: u32 = 6;
+pub(super) const FORMAT: u32 = 7;
 
 /// Magic and format.
 pub(super) const OPENING_BYTES: usize = 12;

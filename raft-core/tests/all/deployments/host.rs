@@ -438,7 +438,10 @@ impl Deployment {
                 // Replaced disks and wrong states cause these.
                 let is_expected = matches!(
                     violation,
-                    Violation::Misaddressed | Violation::BootWentBack { .. } | Violation::StatesDiffer { .. }
+                    Violation::Misaddressed
+                        | Violation::BootWentBack { .. }
+                        | Violation::StatesDiffer { .. }
+                        | Violation::CommittedConflict { .. }
                 );
                 assert!(is_expected, "server {to}: {violation}");
             }

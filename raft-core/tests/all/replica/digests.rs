@@ -1,6 +1,6 @@
 //! Members compare the digests of their states: the one that differs from a majority stops, and never another one.
 
-use raft_core::journal::OnDamage;
+use raft_core::journal::{OnDamage, StopMarker};
 use raft_core::message::{Envelope, Message, StateDigest};
 use raft_core::replica::{Outcome, ReplicaConfig, StopReason};
 use raft_core::{Boot, Configuration, Index, LogId, Span, Term};
@@ -195,6 +195,7 @@ fn a_replay_leads_to_the_same_digests_and_cures_a_machine_whose_memory_failed() 
     world.state_mut(leader).sum += 1;
     apply_through(&mut world, leader, 2 * EVERY);
     assert_eq!(stopped(&world), [(leader, 2 * EVERY)]);
+    world.nodes.get_mut(&leader).unwrap().files.remove(StopMarker::FILE);
     world.restart(leader);
     let next = world.elect();
     apply_through(&mut world, next, 3 * EVERY);
@@ -220,6 +221,7 @@ fn a_wrong_state_in_a_snapshot_is_found_at_the_restart_and_repaired_without_the_
     assert_eq!(stopped(&world), [(odd, EVERY)]);
 
     let files = &mut world.nodes.get_mut(&odd).unwrap().files;
+    files.remove(StopMarker::FILE);
     let before = files.len();
     files.retain(|name, _| !name.starts_with("snapshot-"));
     assert_eq!(files.len(), before - 1);

@@ -67,6 +67,7 @@ impl<S: Machine> Worker<S> {
             }
             if checked.elapsed() >= CHECK_EVERY {
                 self.files.check_present().inspect_err(|what| self.report(what))?;
+                self.files.refresh_origin();
                 (checked, is_low) = (Instant::now(), self.review_space(is_low));
             }
         }

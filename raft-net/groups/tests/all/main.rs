@@ -6,6 +6,7 @@ mod adversity;
 mod calls;
 mod client;
 mod client_edges;
+mod copies;
 #[cfg(target_os = "linux")]
 mod disasters;
 mod failures;
@@ -17,5 +18,6 @@ mod released;
 #[cfg(unix)]
 mod reports;
 mod site;
+mod stops;
 #[cfg(unix)]
 mod store_node;

@@ -36,8 +36,9 @@ impl Files {
         made.map_err(|error| failed(path, "create", error))?;
         let mut writer = DataFiles::new(path, lock::take(path)?, faults)?;
         writer.remover = Some(removal::Remover::start().map_err(|error| failed(path, "open", error))?);
-        let reader =
-            DataReader { path: path.to_path_buf(), hidden: &[lock::NAME], activity: writer.activity() };
+        let mut reader =
+            DataReader { activity: writer.activity(), ..DataReader::new(path.to_path_buf(), &[lock::NAME]) };
+        reader.check_origin();
         Ok(Files::of(reader, Some(writer)))
     }
 
@@ -141,6 +142,16 @@ impl Files {
             .map_err(|error| error.to_string())
     }
 
+    /// Declares these files to be the originals. Call it once the operations of the recovery have been performed.
+    pub fn renew_origin(&mut self) {
+        self.writer.iter_mut().for_each(DataFiles::renew_origin);
+    }
+
+    /// Repeats that when it is due. The thread of the log calls it regularly.
+    pub fn refresh_origin(&mut self) {
+        self.writer.iter_mut().for_each(DataFiles::refresh_origin);
+    }
+
     /// A function that tells the number of this thread's operation under way.
     pub fn watch(&self) -> Box<dyn Fn() -> Option<u64> + Send> {
         let activity = self.reader.activity();
@@ -161,5 +172,9 @@ impl Directory for Files {
 
     fn read(&self, file: &str, offset: u64, bytes: u64) -> Result<Vec<u8>, ReadFailed> {
         self.reader.bytes_reusing(&mut self.last_read.borrow_mut(), file, offset, bytes)
+    }
+
+    fn is_copy(&self) -> bool {
+        self.reader.is_copy
     }
 }

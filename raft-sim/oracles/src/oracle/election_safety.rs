@@ -37,6 +37,7 @@ pub(crate) fn note_vote(model: &mut MemberModel, voter: Member, answer: &VoteAns
         VoteDecision::Refused => return,
         VoteDecision::Granted => Vote::Checked,
         VoteDecision::GrantedUnchecked => Vote::Unchecked,
+        VoteDecision::GrantedByCopy => Vote::OfCopy,
     };
     // A vote of an older term can't elect the candidate any more.
     let newest = model.votes_heard.last().map_or(answer.term, |(newest, ..)| answer.term.max(*newest));
@@ -64,8 +65,10 @@ pub(crate) fn check_leader(ghost: &mut Ghost, model: &MemberModel, term: Term) -
         if voter == member {
             return (is_given || model.image.votes.get(&term) == Some(&member)).then_some(Vote::Checked);
         }
-        let is_heard = |vote: &Vote| is_given && model.votes_heard.contains(&(term, voter, *vote));
-        [Vote::Checked, Vote::Unchecked].into_iter().find(is_heard)
+        let is_heard = |vote: &Vote| {
+            (is_given || *vote == Vote::OfCopy) && model.votes_heard.contains(&(term, voter, *vote))
+        };
+        [Vote::Checked, Vote::OfCopy, Vote::Unchecked].into_iter().find(is_heard)
     });
     if !elected {
         let voters = model.votes_heard.iter().filter(|(of, ..)| *of == term).map(|(_, voter, _)| voter);

@@ -9,8 +9,8 @@ use super::{Failure, Oracles, holds};
 const NAME: &str = "orphans";
 
 /// The names that a directory may hold, or their beginnings.
-const NAMES: [&str; 7] =
-    ["identity", "epoch-", "founding", "hard-state-a", "hard-state-b", "segment-", SNAPSHOTS];
+const NAMES: [&str; 8] =
+    ["identity", "epoch-", "founding", "hard-state-a", "hard-state-b", "segment-", "stopped", SNAPSHOTS];
 const SNAPSHOTS: &str = "snapshot-";
 
 /// How many older snapshots from a leader may be there: an incoming one, a complete one that waits for its installation, and one

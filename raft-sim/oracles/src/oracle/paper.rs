@@ -138,7 +138,7 @@ fn state(status: &Standing) -> State {
         first: status.log_start.0,
         last: place(status.last),
         commit: status.commit.0,
-        is_damaged: status.abstaining,
+        is_damaged: status.abstaining || status.copied,
     }
 }
 

@@ -21,21 +21,26 @@ pub fn is_quorum(configuration: &Configuration, holds: impl Fn(Member) -> bool) 
 pub(crate) enum Vote {
     /// The voter compared the logs.
     Checked,
+    /// The voter compared the logs, but runs on a copy of its files, which may be old.
+    OfCopy,
     /// The voter abstains: its log may lack entries that it acknowledged.
     Unchecked,
 }
 
 /// Whether these votes elect a leader. An even number of voters tolerates one unchecked vote: each of its majorities shares two
-/// voters with the majority that acknowledged an entry, and one of these two compared the logs.
+/// voters with the majority that acknowledged an entry, and one of these two compared the logs. The vote of a copy is no better,
+/// unless no voter has a newer log than the candidate.
 pub(crate) fn elects(configuration: &Configuration, vote: impl Fn(Member) -> Option<Vote>) -> bool {
     let halves = [&configuration.voters, &configuration.outgoing];
     halves.into_iter().enumerate().all(|(place, half)| {
         let votes = |kind| half.iter().filter(|member| vote(*member) == Some(kind)).count();
-        let (checked, unchecked) = (votes(Vote::Checked), votes(Vote::Unchecked));
+        let (checked, of_copies) = (votes(Vote::Checked), votes(Vote::OfCopy));
+        let unchecked = votes(Vote::Unchecked) + of_copies;
         let is_even = half.len() % 2 == 0;
         let least = half.len() / 2 + 1;
         checked >= least
             || (is_even && unchecked > 0 && checked + 1 >= least)
+            || (!half.is_empty() && checked + of_copies == half.len())
             || (place == 1 && half.is_empty())
     })
 }
@@ -46,6 +51,7 @@ pub fn elects_with(configuration: &Configuration, vote: impl Fn(Member) -> VoteD
     elects(configuration, |member| match vote(member) {
         VoteDecision::Granted => Some(Vote::Checked),
         VoteDecision::GrantedUnchecked => Some(Vote::Unchecked),
+        VoteDecision::GrantedByCopy => Some(Vote::OfCopy),
         VoteDecision::Refused => None,
     })
 }

@@ -92,6 +92,12 @@ impl Oracles {
         self.models[self.places[node]].image.snapshot.as_ref().map_or(0, |snapshot| snapshot.length)
     }
 
+    /// Whether a node is marked as a copy by its newest durable hard state.
+    #[must_use]
+    pub fn is_copy(&self, node: usize) -> bool {
+        self.models[self.places[node]].image.copied()
+    }
+
     /// Whether a node abstains by its newest durable hard state.
     #[must_use]
     pub fn abstains(&self, node: usize) -> bool {

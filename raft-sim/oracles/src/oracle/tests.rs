@@ -49,7 +49,7 @@ fn entry(term: u64, index: u64) -> Entry {
 }
 
 fn state(term: u64, vote: Option<usize>) -> HardState {
-    HardState { term: Term(term), vote: vote.map(member), abstaining: false }
+    HardState { term: Term(term), vote: vote.map(member), ..HardState::default() }
 }
 
 fn request(term: u64, last: LogId) -> Message {

@@ -44,7 +44,7 @@ pub(crate) fn check_vote(
     candidate: Member,
     answer: &VoteAnswer,
 ) -> Result<(), Failure> {
-    if answer.decision != VoteDecision::Granted {
+    if answer.decision == VoteDecision::GrantedUnchecked {
         return Ok(()); // The voter compared no logs.
     }
     let (member, term) = (model.member, answer.term);

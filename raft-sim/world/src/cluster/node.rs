@@ -36,6 +36,8 @@ pub(crate) struct Node<'s> {
     pub(crate) was_set_back: bool,
     /// Its disk was set back or cloned once, so it may take boot numbers that were used before.
     pub(crate) repeats_boots: bool,
+    /// Its files were replaced by copies, which its host sees until a recovery has ended.
+    pub(crate) has_copied_files: bool,
     /// The node was started before.
     pub(crate) started: bool,
     /// Its state on disk, and the disk of a user's store while a process has it.
@@ -190,7 +192,7 @@ impl<'s> Node<'s> {
     /// Its disk is whole by definition: it is new, or a cluster was founded on it.
     pub(crate) fn forget_damage(&mut self) {
         (self.damaged, self.rot_unread, self.abstained, self.was_full) = (false, false, false, false);
-        (self.was_set_back, self.repeats_boots) = (false, false);
+        (self.was_set_back, self.repeats_boots, self.has_copied_files) = (false, false, false);
     }
 
     /// A write is under way, or the node campaigns.

@@ -33,7 +33,7 @@ impl Scene<'_> {
             last,
             commit,
             applied: running.replica.applied(),
-            abstains: self.cluster.oracles.abstains(node),
+            abstains: self.cluster.oracles.abstains(node) || self.cluster.oracles.is_copy(node),
         })
     }
 

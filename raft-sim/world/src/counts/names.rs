@@ -100,6 +100,7 @@ counts! {
         RotSkipped "rot left out because the others need the disk",
         RotNoticed "rot that recovery noticed",
         SetBacks "disks set back to an older state",
+        FileCopies "set-backs by copies of the files, which the host notices",
         Twins "disks cloned, so that two processes took one boot number",
         SetBacksSkipped "set-backs left out because of damaged disks or a replaced member",
         SetBacksNoticed "set-backs that the node noticed",

@@ -119,6 +119,7 @@ any_replica! {
         fn next_tick(&self) -> Option<Instant>;
         fn misfit(&self) -> Option<&Misfit>;
         fn stopped(&self) -> Option<&StopReason>;
+        fn stopping(&self) -> Option<&StopReason>;
         fn advice(&self) -> Option<Advice>;
         fn pending(&self) -> Vec<Ticket>;
         fn check_invariants(&self) -> Result<(), String>;

@@ -318,6 +318,8 @@ pub(crate) enum StopCause {
     OldVersion,
     /// It can't read a command.
     Undecodable,
+    /// It may have the only correct data, and has reported that to its host.
+    NeedsOperator,
 }
 
 /// How long a disk counts as damaged at least.
@@ -335,7 +337,7 @@ pub(crate) enum Until<'a> {
 #[derive(Clone, Copy)]
 pub(crate) enum OldDisk {
     /// It has replaced the disk of the node.
-    Restored { is_damaged: bool },
+    Restored { is_damaged: bool, is_file_copy: bool },
     /// Another process has started from it, and has asked the others with this boot and nonce.
     Cloned(Option<(Boot, Nonce)>),
 }

@@ -119,7 +119,7 @@ impl Cluster<'_> {
             Append { term, round: Round(1), previous, entries: Vec::new().into(), commit: previous.index };
         let envelope = forged(replica.raft(), from, from_boot, Message::Append(append));
         _ = replica.handle_message(now, envelope);
-        demand(replica.stopped().is_some(), "fail-stop", node, "keeps running with a conflicting log")?;
+        demand(replica.stopping().is_some(), "fail-stop", node, "keeps running with a conflicting log")?;
         let mut actions = std::iter::from_fn(|| replica.poll_action());
         let has_replied = actions.any(|action| matches!(action, ReplicaAction::Reply(..)));
         // No other rule holds after such a lie.

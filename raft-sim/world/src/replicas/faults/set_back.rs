@@ -1,4 +1,5 @@
 //! Nodes whose whole disk is set back to an older state, as by a restored backup or a virtual machine's snapshot.
+//! If the files were copied one by one, the host notices that, and the run gets no exemption.
 
 use raft_core::Member;
 use raft_core::message::VoteDecision;
@@ -11,8 +12,8 @@ use crate::env::{Crash, Event};
 use crate::replicas::host::OldDisk;
 use crate::schedule::{FaultKind, Target};
 
-/// One disk of so many is cloned, and not set back.
-const CLONED: u64 = 4;
+/// Of this many disks, one is cloned, one gets copies of its files, and the others are set back as a whole.
+const KINDS: u64 = 4;
 
 /// A copy of a node's disk.
 #[derive(Clone, Debug)]
@@ -95,8 +96,8 @@ pub(super) fn set_back(
     if !host.scene().is_reckless() {
         host.env.network.silence(node);
     }
-    let is_cloned =
-        host.env.choices.below(host.env.fault_stream, CLONED) == 0 && !host.cluster().nodes[node].damaged;
+    let kind = host.env.choices.below(host.env.fault_stream, KINDS);
+    let (is_cloned, is_file_copy) = (kind == 0 && !host.cluster().nodes[node].damaged, kind == 1);
     host.env.trace(Some(node), if is_cloned { "cloned" } else { "set back" }, String::new);
     host.env.counts.tally(Tally::SetBacks);
     host.env.counts.tally_many(Tally::DamagedSetBack, host.cluster().nodes[node].damaged.into());
@@ -105,7 +106,8 @@ pub(super) fn set_back(
     } else {
         host.env.machines[node].disk = disk;
         host.env.counts.tally_many(Tally::DamagedBackups, is_damaged.into());
-        OldDisk::Restored { is_damaged }
+        host.env.counts.tally_many(Tally::FileCopies, is_file_copy.into());
+        OldDisk::Restored { is_damaged, is_file_copy }
     };
     host.note(Fact::RolledBack { node, old });
     Ok(())

@@ -1,6 +1,6 @@
 //! Processes start, recover, run and end.
 
-use raft_core::journal::{OnDamage, Recovery};
+use raft_core::journal::{OnDamage, Recovery, StopMarker};
 use raft_core::replica::DetachError;
 use raft_core::replica::store::Misfit;
 use raft_core::wire::{Decoder, Encoder};
@@ -36,6 +36,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             self.cue(Cue::PowerFails { node })?;
         }
         self.env.end_process(node, power, down);
+        // The operator of a node that has recorded a stop finds that the other members are right.
+        self.env.machines[node].disk.lose(StopMarker::FILE);
         self.cluster.nodes[node].process = Process::Down;
         self.cluster.changes.crashed(node);
         self.tell(Fact::Crashed { node })
@@ -65,9 +67,10 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         if std::mem::replace(&mut self.cluster.nodes[node].started, true) {
             self.env.network.note_restart(node);
         }
-        let reads = self.env.reads_left(node);
-        let files =
-            Unreadable::after(&self.env.machines[node].disk, reads).with_room(self.env.free_bytes(node));
+        let (reads, is_copy) = (self.env.reads_left(node), self.cluster.nodes[node].has_copied_files);
+        let files = Unreadable::after(&self.env.machines[node].disk, reads)
+            .with_room(self.env.free_bytes(node))
+            .copied(is_copy);
         let config = self.env.setup.settings.journal();
         let mut recovery = Recovery::start(config.clone(), &files, OnDamage::Refuse);
         let (has_failed, is_damaged) =
@@ -75,7 +78,8 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         if let Err(error @ RestoreError::Damaged { .. }) = &recovery {
             self.tell(Fact::DiskRefused { node, error, has_failed })?;
             self.tell(Fact::MetDamage { node })?;
-            recovery = Recovery::start(config, &self.env.machines[node].disk, OnDamage::Abstain);
+            let files = Unreadable::after(&self.env.machines[node].disk, u64::MAX).copied(is_copy);
+            recovery = Recovery::start(config, &files, OnDamage::Abstain);
         }
         if let Err(error) = &recovery {
             self.tell(Fact::DiskRefused { node, error, has_failed })?;
@@ -109,6 +113,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     pub(super) fn recovered(&mut self, node: usize) -> Result<(), Breach> {
         let process = std::mem::replace(&mut self.cluster.nodes[node].process, Process::Down);
         let Process::Recovering(recovery) = process else { return Ok(()) };
+        self.cluster.nodes[node].has_copied_files = false;
         let report = recovery.report().clone();
         let resumed = recovery.resumed().map(|(file, _)| file.to_owned());
         let (journal, restored) = recovery.finish();

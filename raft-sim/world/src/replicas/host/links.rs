@@ -27,7 +27,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     /// None after the replica has stopped.
     fn linked(&mut self, node: usize) -> Option<&mut Linked> {
         let running = self.cluster.nodes[node].running_mut()?;
-        running.linked.as_deref_mut().filter(|_| running.replica.stopped().is_none())
+        running.linked.as_deref_mut().filter(|_| running.replica.stopping().is_none())
     }
 
     pub(super) fn has_links(&self, node: usize) -> bool {

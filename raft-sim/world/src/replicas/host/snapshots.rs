@@ -140,7 +140,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let applied = replica.applied();
         // A job that a newer snapshot overtook changes nothing.
         let is_replaced = was_damaged && !replica.is_damaged();
-        if !is_whole || replica.stopped().is_some() || (applied == before && !is_replaced) {
+        if !is_whole || replica.stopping().is_some() || (applied == before && !is_replaced) {
             return Ok(has_failed);
         }
         if is_replaced || applied > running.started_from {

@@ -56,7 +56,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let Some(running) = one.running() else { return Ok(true) };
         let has_failed = running.replica.observations().model.as_ref().is_some_and(|model| model.has_failed);
         let mishap = one.store_disk.as_ref().and_then(Disk::struck).or(has_failed.then_some(Mishap::Error));
-        let has_ended = |mishap: &Mishap| *mishap == Mishap::Crash || running.replica.stopped().is_some();
+        let has_ended = |mishap: &Mishap| *mishap == Mishap::Crash || running.replica.stopping().is_some();
         let Some(mishap) = mishap.filter(has_ended) else { return Ok(false) };
         self.tell(Fact::StoreStruck { node, mishap })?;
         self.crash(node, Crash::Drawn).map(|()| true)

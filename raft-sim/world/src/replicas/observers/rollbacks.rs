@@ -5,7 +5,7 @@
 //!
 //! Nobody can notice what only nodes know that are down or cut off. Such a node goes on, and from its first promise the run has an
 //! [exemption](crate::exemptions). But if a member that has heard more has answered, a stop is due. And a node whose own store shows the
-//! loss gets no exemption. A disk that loses the end of its log without a trace is an old copy too.
+//! loss gets no exemption, and neither does one whose host sees that its files are copies. A disk that loses the end of its log without a trace is an old copy too.
 
 use raft_core::message::{Envelope, Message, Recall};
 use raft_core::replica::store::Misfit;
@@ -44,6 +44,8 @@ struct SetBack {
     is_shortened: bool,
     /// It has kept its disk, and another process runs on a copy.
     is_cloned: bool,
+    /// Its host sees that the files are copies.
+    is_file_copy: bool,
 }
 
 /// A clone that has said hello.
@@ -153,8 +155,8 @@ impl Audit<'_, '_> {
                 twins.retain(|twin| twin.node != node);
                 twins.extend(hello.map(|(boot, nonce)| Twin { node, boot, nonce, heard_by: Vec::new() }));
             }
-            OldDisk::Restored { is_damaged } => {
-                one.rot_unread = is_damaged;
+            OldDisk::Restored { is_damaged, is_file_copy } => {
+                (one.rot_unread, one.has_copied_files) = (is_damaged, is_file_copy);
                 if is_damaged {
                     self.cluster.oracles.rotted(node);
                 }
@@ -165,7 +167,8 @@ impl Audit<'_, '_> {
         (one.damaged, one.was_set_back, one.repeats_boots) = (true, true, true);
         one.has_lost_log = true;
         let is_cloned = matches!(old, OldDisk::Cloned(_));
-        self.rollbacks.nodes[node] = Some(SetBack { is_cloned, ..SetBack::default() });
+        let is_file_copy = matches!(old, OldDisk::Restored { is_file_copy: true, .. });
+        self.rollbacks.nodes[node] = Some(SetBack { is_cloned, is_file_copy, ..SetBack::default() });
         self.note_quorum();
         self.watch.overlaps.begin(Situation::SetBack, node);
     }
@@ -173,7 +176,7 @@ impl Audit<'_, '_> {
     /// A process is about to read its disk.
     fn note_shortened(&mut self, node: usize) {
         if std::mem::take(&mut self.rollbacks.shortened[node]) {
-            self.note_rollback(node, OldDisk::Restored { is_damaged: true });
+            self.note_rollback(node, OldDisk::Restored { is_damaged: true, is_file_copy: false });
             self.rollbacks.nodes[node].iter_mut().for_each(|set_back| set_back.is_shortened = true);
         }
     }
@@ -199,8 +202,13 @@ impl Audit<'_, '_> {
         set_back.members.get_or_insert_with(|| restored.configuration().clone());
         // A sole voter needs nobody, and sends nothing that would show that it goes on.
         if restored.configuration().voters.iter().eq([self.cluster.members[node]]) {
+            set_back.is_file_copy = false;
             self.go_on(node);
             self.excuse_loss(node);
+        } else if set_back.is_file_copy && restored.hard_state().copied {
+            // It counts as damaged until it has been repaired, and all rules apply.
+            self.env.counts.tally_many(Tally::SetBacksNoticed, self.rollbacks.end(node).into());
+            self.watch.ended(Situation::SetBack, node);
         }
     }
 
@@ -329,7 +337,10 @@ impl Audit<'_, '_> {
 
     /// Others may rely on a node that runs on an old copy of its disk.
     fn excuse_loss(&mut self, node: usize) {
-        if self.rollbacks.nodes[node].as_ref().is_some_and(|set_back| !set_back.is_cloned) {
+        if self.rollbacks.nodes[node]
+            .as_ref()
+            .is_some_and(|set_back| !set_back.is_cloned && !set_back.is_file_copy)
+        {
             self.excuse_all(self.exemption_of(node));
         }
     }

@@ -81,7 +81,7 @@ fn check_silent_waking(scene: Scene<'_>, node: usize) -> Result<(), Breach> {
         return Ok(());
     };
     let is_woken = matches!(scene.env.present, Event::Request { .. }) && !running.replica.raft().is_quiet();
-    if !is_woken || running.replica.stopped().is_some() {
+    if !is_woken || running.replica.stopping().is_some() {
         return Ok(());
     }
     let what = format!("a client woke n{}, and it does not tell its leader", node + 1);

@@ -71,7 +71,7 @@ impl Room {
 #[cold]
 fn check_told(scene: Scene<'_>, node: usize) -> Result<(), Breach> {
     let (one, disk) = (&scene.cluster.nodes[node], &scene.env.machines[node].disk);
-    let running = one.running().filter(|running| running.replica.stopped().is_none() && !one.damaged);
+    let running = one.running().filter(|running| running.replica.stopping().is_none() && !one.damaged);
     let last = disk.names().filter(|name| name.starts_with(SEGMENTS)).last().and_then(|name| disk.read(name));
     let Some((running, last)) = running.zip(last) else { return Ok(()) };
     let (told, snapshot) = (running.replica.disk_use(), scene.cluster.oracles.snapshot_bytes(node));

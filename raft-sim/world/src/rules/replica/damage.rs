@@ -55,7 +55,7 @@ impl Damage {
             }
             Fact::Exhausted { node }
                 if self.reader == Some(node)
-                    && scene.running(node).is_some_and(|it| it.replica.stopped().is_none()) =>
+                    && scene.running(node).is_some_and(|it| it.replica.stopping().is_none()) =>
             {
                 ("damage-read", node, "has read damaged data from its disk, and goes on".to_owned())
             }

@@ -82,7 +82,7 @@ impl Divergence {
 
     /// Whether a replica has stopped because of a digest that a majority with the right to count has sent.
     pub(crate) fn is_outvoted_by_right(&self, replica: &dyn AnyReplica) -> bool {
-        let Some(StopReason::Differs { theirs, .. }) = replica.stopped() else { return false };
+        let Some(StopReason::Differs { theirs, .. }) = replica.stopping() else { return false };
         let witnesses = self.wrong_witnesses.get(&(theirs.last.index, theirs.state));
         witnesses.is_some_and(|witnesses| {
             is_quorum(replica.raft().configuration(), |member| witnesses.contains(member))

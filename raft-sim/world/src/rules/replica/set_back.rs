@@ -99,7 +99,7 @@ impl RollbackChecks {
                 place.and_then(|place| self.promised[node][place].take_if(|boot| *boot < *to_boot));
             }
             Fact::Rests { node, .. } => {
-                let runs = |_: &Member| scene.running(node).is_some_and(|it| it.replica.stopped().is_none());
+                let runs = |_: &Member| scene.running(node).is_some_and(|it| it.replica.stopping().is_none());
                 if let Some(member) = self.untold[node].take().filter(runs) {
                     let what = format!(
                         "n{} sees that {member} has restarted, and does not remind it of the entries that it had acknowledged",

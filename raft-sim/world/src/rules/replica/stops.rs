@@ -2,6 +2,7 @@
 //!
 //! A damaged leader may stop although an intact voter exists. An old version that joins may stop with `Undecodable`.
 
+use raft_core::journal::StopMarker;
 use raft_core::{Index, Raft, RestoreError};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
@@ -32,18 +33,29 @@ fn check_stop(scene: Scene<'_>, node: usize, by: StopCause, is_lost: bool) -> Re
     let is_true = match by {
         StopCause::NoState => is_lost || one.has_lost_store || one.has_lost_log || one.repeats_boots,
         StopCause::EpochOver(epoch) => cluster.lost_quorum.as_ref().is_some_and(|lost| lost.epoch == epoch),
+        StopCause::NeedsOperator => return check_recorded(scene, node),
         StopCause::OldVersion => is_old,
         StopCause::Undecodable => is_old && scene.raft(node).is_some_and(gets_whole_log),
     };
     if is_true {
         return Ok(());
     }
-    Err(match one.running().and_then(|running| running.replica.stopped()) {
+    Err(match one.running().and_then(|running| running.replica.stopping()) {
         Some(reason) => {
             Breach::new(FailureKind::Invariant, "stopped", format!("n{} stopped: {reason}", node + 1))
         }
         None => errors::refused(node, &"it considers its own version too old"),
     })
+}
+
+/// A supervisor must not be able to restart a node that may have the only correct data.
+fn check_recorded(scene: Scene<'_>, node: usize) -> Result<(), Breach> {
+    if scene.env.machines[node].disk.durable(StopMarker::FILE).is_some() {
+        return Ok(());
+    }
+    let what =
+        format!("n{} reports a stop that needs an operator, but has not recorded it on its disk", node + 1);
+    Err(Breach::new(FailureKind::Invariant, "stopped", what))
 }
 
 #[cold]

@@ -35,7 +35,7 @@ fn check_calls(node: usize, replica: &dyn AnyReplica, has_work: bool) -> Result<
     let (marked, applied) = (model.stored.index(), replica.state_index());
     let does = match model.misuse {
         Some(call) => format!("calls {call:?} of its store in a batch, or after an error"),
-        None if has_work || replica.stopped().is_some() => return Ok(()),
+        None if has_work || replica.stopping().is_some() => return Ok(()),
         None if model.has_failed => "goes on after an error of its store".to_owned(),
         None if marked != applied => {
             format!("has applied the entries through {applied}, and marks its store with {marked}")
