@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 /// Whatever may speak first, by the name that reports show. A name that is only here, or a ghost oracle that is not,
 /// fails a test below.
-const ORACLES: [&str; 119] = [
+const ORACLES: [&str; 120] = [
     "fair-share",
     "asked-for",
     "calm",
