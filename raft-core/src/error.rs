@@ -414,7 +414,7 @@ pub enum RestoreError {
         /// The byte at which the damage starts.
         offset: u64,
     },
-    /// The disk can't read a file.
+    /// A file can't be read at all. Single unreadable sectors do not cause this error, because they count as damage.
     Unreadable {
         /// The file.
         file: String,

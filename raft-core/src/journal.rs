@@ -18,6 +18,7 @@
 //! - Live data is never overwritten in place, and no segment is reused.
 //! - The loss of a file is detected through a different file: a hard-state record names the segment in use.
 
+mod bad_sectors;
 mod directory;
 mod epoch;
 mod found;
@@ -55,6 +56,11 @@ use serde::{Deserialize, Serialize};
 use crate::config::ConfigError;
 use crate::error::RestoreError;
 
+#[cfg(feature = "groups")]
+#[doc(hidden)]
+pub use bad_sectors::BAD_SECTOR;
+#[doc(hidden)]
+pub use bad_sectors::read_around_bad_sectors;
 pub use directory::{Directory, ReadBytes, ReadFailed, perform};
 pub(crate) use found_anew::Founding;
 pub use found_anew::{FoundAnewError, FoundedAnew, found_anew};
@@ -70,7 +76,7 @@ pub use queue::Journal;
 pub use queue::shared::{SharedStart, SharedWrite, snapshot_serial};
 pub use recovery::{CrashRecovery, Recovery};
 pub(crate) use scrub::{Cursor, LogFile};
-pub use scrub::{DamagedFile, ScrubJob, Scrubbed};
+pub use scrub::{DamagedFile, ScrubJob, Scrubbed, repair_copies};
 pub(crate) use snapshot::can_hold;
 pub use snapshot::{RestorePlan, SnapshotPlan, SnapshotSource, SnapshotWriteError, WrittenSnapshot};
 pub(crate) use stop_marker::NEXT_STEPS;

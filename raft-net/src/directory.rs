@@ -56,6 +56,7 @@
 //! cluster-secret the secret that all members share, if the program keeps it here; mode 0600
 //! *.copy         second copies of these three files, in case a sector is damaged
 //! origin         its own birth time, which shows whether the directory was copied
+//! addresses      the members' addresses in the settings of the last start, at which a forced bootstrap asks them
 //! (the files of the log and the snapshots: see raft_core::journal)
 //! ```
 //!
@@ -82,6 +83,7 @@ mod migration;
 mod read;
 mod record;
 mod stored;
+mod survey;
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -123,6 +125,8 @@ pub use bootstrap as create_cluster;
 pub use record::{FoundingRecord, MemberRecord};
 pub use stored::{back_up, read_state};
 
+pub use crate::error::Alive;
+
 const PRIVATE_KEY: &str = names::TWICE[0];
 const MEMBERS: &str = names::TWICE[1];
 const SECRET: &str = names::TWICE[2];
@@ -139,6 +143,7 @@ const OURS: &[&str] = &[
     "members.copy",
     SECRET,
     "cluster-secret.copy",
+    survey::ADDRESSES,
     UNFINISHED,
     FORMER_MEMBERS,
     TEMPORARY,
@@ -419,6 +424,9 @@ pub(crate) fn open(config: &NodeConfig, translate: Option<Translate>) -> Result<
     if let Err(error) = mend_copies(directory, own, &founding) {
         tracing::warn!(%error, "a second copy of a small file can't be written");
     }
+    if let Err(error) = survey::record_addresses(config) {
+        tracing::warn!(%error, "a forced bootstrap from this directory may not find the running members");
+    }
     if let Some((file, bytes)) = recovery.resumed() {
         tracing::info!(file, bytes, "a part of a snapshot has arrived before this start; it is kept");
     }
@@ -554,6 +562,17 @@ fn exists(directory: &Path, name: &str) -> bool {
 fn write_twice(directory: &Path, name: &str, bytes: &[u8]) -> Result<(), DirectoryError> {
     write_file(directory, name, bytes)?;
     write_file(directory, &(name.to_owned() + COPY), bytes)
+}
+
+/// The same as [`mend_copies`], for a node that runs.
+pub(crate) fn mend_while_running(directory: &Path) {
+    let mend = || {
+        let (member, key) = read_private_key(directory)?;
+        mend_copies(directory, (member, &key), &read::members(directory)?)
+    };
+    if let Err(error) = mend() {
+        tracing::error!(%error, "scrubbing can't check or repair a small file, so this node may not start again");
+    }
 }
 
 /// Makes the copies of the small files equal again, if one is damaged, missing or old.

@@ -19,6 +19,9 @@ pub(crate) mod scrubbing;
 mod uncached;
 
 use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -61,24 +64,39 @@ pub(crate) struct Disk {
     batches: mpsc::Sender<Batch>,
     answers: answers::Receiver<Answer>,
     closer: Closer,
+    is_scrub_due: Arc<AtomicBool>,
 }
 
 impl Disk {
-    /// Starts the thread. It owns the files and the directory's lock.
-    pub(crate) fn start(mut files: DataFiles) -> io::Result<Disk> {
+    /// Starts the thread. It owns the files and the directory's lock. `mend` repairs the files that are not the journal's.
+    pub(crate) fn start(mut files: DataFiles, mend: fn(&Path)) -> io::Result<Disk> {
+        let is_scrub_due = Arc::<AtomicBool>::default();
+        let is_due = Arc::clone(&is_scrub_due);
+        let scrub = move |files: &mut DataFiles| {
+            if is_due.swap(false, Ordering::Relaxed) {
+                scrubbing::repair_small_files(files, mend)
+            } else {
+                Ok(())
+            }
+        };
         let closer = files.closer();
         let (batches, inbox) = mpsc::channel();
         // One batch is under way at a time.
         let (outbox, answers) = answers::channel(1);
         thread::Builder::new().name(String::from("raft-journal")).spawn(move || {
-            if let Err(what) = perform_all(&mut files, &inbox, &outbox) {
+            if let Err(what) = perform_all(&mut files, &inbox, &outbox, &scrub) {
                 let _ = outbox.blocking_send(Answer::Failed(what));
             }
             // Release the lock before the channel closes: when it is closed, the directory can be opened again.
             drop(files);
             drop(outbox);
         })?;
-        Ok(Disk { batches, answers, closer })
+        Ok(Disk { batches, answers, closer, is_scrub_due })
+    }
+
+    /// Makes the thread check the small files soon. Only this thread can, because batches change the hard state in place.
+    pub(crate) fn scrub_small_files(&self) {
+        self.is_scrub_due.store(true, Ordering::Relaxed);
     }
 
     /// Hands a batch to the thread. If the thread has ended, its last answer contains the reason.
@@ -98,7 +116,7 @@ impl Disk {
 
     /// Ends the thread and waits for it. After that, no thread writes to the directory.
     pub(crate) async fn close(self) {
-        let Disk { batches, mut answers, closer } = self;
+        let Disk { batches, mut answers, closer, .. } = self;
         closer.close();
         drop(batches);
         while answers.recv().await.is_some() {}
@@ -110,6 +128,7 @@ fn perform_all(
     files: &mut DataFiles,
     batches: &mpsc::Receiver<Batch>,
     answers: &answers::Sender<Answer>,
+    scrub: &dyn Fn(&mut DataFiles) -> Result<(), String>,
 ) -> Result<(), String> {
     let mut checked = Instant::now();
     loop {
@@ -125,6 +144,7 @@ fn perform_all(
         if checked.elapsed() >= CHECK_EVERY {
             files.check_present().map_err(|error| error.to_string())?;
             files.refresh_origin();
+            scrub(files)?;
             checked = Instant::now();
         }
     }

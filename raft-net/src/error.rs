@@ -133,6 +133,13 @@ pub enum DirectoryError {
         /// Why not.
         error: FoundAnewError,
     },
+    /// A forced bootstrap is refused, because the members that still run show that the cluster is not lost.
+    ClusterAlive {
+        /// The directory.
+        directory: PathBuf,
+        /// What the running members have answered.
+        alive: Alive,
+    },
     /// The operating system cannot supply random numbers.
     Random(String),
 }
@@ -185,12 +192,48 @@ impl fmt::Display for DirectoryError {
                 write!(f, "{}: {error}; but {KEEP}", directory.display())
             }
             DirectoryError::Restore { directory, error } => write!(f, "{}: {error}", directory.display()),
+            DirectoryError::ClusterAlive { directory, alive } => write!(
+                f,
+                "{}: no bootstrap was forced, because {alive}; start or replace this member instead, or stop all members first if you \
+                 really want to discard what they have",
+                directory.display()
+            ),
             DirectoryError::Random(what) => write!(f, "the system has no random numbers: {what}"),
         }
     }
 }
 
 impl std::error::Error for DirectoryError {}
+
+/// Why a forced bootstrap is refused: see [`DirectoryError::ClusterAlive`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Alive {
+    /// The directory's own member runs at this address, so the directory is a copy.
+    Original(std::net::SocketAddr),
+    /// This member runs at this address, and has a leader.
+    Leader(NodeId, std::net::SocketAddr),
+    /// These members run. Together with the directory's own member, they are a majority of the voters.
+    Majority(Vec<NodeId>),
+}
+
+impl fmt::Display for Alive {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Alive::Original(address) => {
+                write!(f, "this directory is a copy, and its member runs at {address}")
+            }
+            Alive::Leader(id, address) => write!(f, "node {} runs at {address}, and has a leader", id.0),
+            Alive::Majority(ids) => {
+                let ids = Vec::from_iter(ids.iter().map(|id| id.0.to_string())).join(", ");
+                write!(
+                    f,
+                    "this member and the running nodes ({ids}) are a majority, so they can elect a leader"
+                )
+            }
+        }
+    }
+}
 
 /// Goes with all advice to give a directory up.
 const KEEP: &str = "keep the directory until the other members have replaced this one: it may hold the only copy of the data";

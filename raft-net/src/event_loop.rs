@@ -45,6 +45,7 @@ use crate::positions::Positions;
 use crate::recording::Recording;
 use crate::secure::{PrivateKey, SEAL_BYTES};
 use crate::status::NodeStatus;
+use crate::transport::inquiry::Responder;
 use crate::transport::{Endpoint, Inbox, Opening};
 
 use applying::{Applying, State};
@@ -132,6 +133,7 @@ pub(crate) fn start(
     if let Some(misfit) = node.replica().misfit().filter(|_| table.is_empty()) {
         return Err(StartError::of_misfit(config.directory, misfit.clone()));
     }
+    let responder = Responder::new(config.listen, config.replica.raft.election_timeout);
     let opening = Opening {
         member: identity.member,
         boot,
@@ -143,6 +145,7 @@ pub(crate) fn start(
         secrets: config.secrets.clone(),
         datagram_bytes_max: config.wire.datagram_bytes_max,
         socket_buffer_bytes: config.socket_buffer_bytes,
+        responder: Arc::clone(&responder),
     };
     let network = Network::open(transport, opening)?;
     node.set_payload_bytes_max(network.payload_bytes_max());
@@ -152,13 +155,14 @@ pub(crate) fn start(
     let jobs = Jobs::start(&files, reader, (limits.reserve_bytes, segment_bytes)).map_err(no_thread)?;
     let [snapshots, incoming, reads] = jobs.activities();
     let threads = [files.activity(), restoring.activity(), snapshots, incoming, reads];
-    let disk = Disk::start(files).map_err(no_thread)?;
+    let disk = Disk::start(files, directory::mend_while_running).map_err(no_thread)?;
     let mut engine = Engine::new(node, network, &config, clock, threads, contacts, Arc::clone(&positions))
         .map_err(no_thread)?;
     let record = config.record.map(|record| (record, build));
     let recording = Recording::start(record, engine.node.replica_mut(), &applier, clock);
     let state = State::new(applier, positions, engine.counters.of_state());
     let status = engine.status.subscribe();
+    responder.follow(status.clone());
     let span = tracing::info_span!("raft", node = identity.member.id.0);
     let applying = Applying::start(state, is_quick, restoring, span.clone())
         .map_err(|error| StartError::System(format!("no thread for the state machine: {error}")))?;
@@ -385,9 +389,10 @@ impl EventLoop {
         if self.engine.node.replica().is_damaged() {
             match stale.asker {
                 StaleAsker::Call(Inspection::Backup, reply) => _ = reply.send(Err(Unanswered::NoState)),
-                StaleAsker::Query(..) | StaleAsker::Call(..) | StaleAsker::Inspect(..) => {
-                    self.held.push(stale)
-                }
+                StaleAsker::Query(..)
+                | StaleAsker::Call(..)
+                | StaleAsker::Inspect(..)
+                | StaleAsker::Scrub(_) => self.held.push(stale),
             }
         } else if let Some(report) = self.applying.ask(stale) {
             self.engine.handle_report(report);

@@ -417,7 +417,8 @@ where
     /// scrubbing off.
     ///
     /// Scrubbing rereads the snapshot and the log in the background to detect damage, and replaces a damaged file with
-    /// a new snapshot. By default, the node reads 1 MiB per second and pauses for ten minutes: see
+    /// a new snapshot. It also rereads a redb store, whose damage stops the node. By default, the node reads 1 MiB per
+    /// second and pauses for ten minutes: see
     /// [`Scrubber`](raft_core::replica::Scrubber).
     ///
     /// # Errors

@@ -18,6 +18,9 @@
 //! built-in transports replace a silent connection after a fixed time, whatever `election_timeout` is: 0.5 seconds for UDP, and
 //! 2 seconds for TLS.
 //!
+//! Before a [forced bootstrap](crate::directory::plan_forced_bootstrap), the built-in transports tell anyone who knows the cluster id
+//! which member runs at their address, and whether it has a leader. A member on your own transport can't be asked.
+//!
 //! # Protections that only Noise provides
 //!
 //! - Noise refuses handshakes from a peer whose boot number has decreased, which means that its data directory was
@@ -25,8 +28,8 @@
 //!   only by answering a handshake, so that the core can tell it to stop. On another transport, a node that runs from
 //!   an old copy of a data directory can connect, and may displace the real member's connection. Only the core's own
 //!   checks can then detect the copy.
-//! - Noise uses the key in the data directory and the cluster's [`secrets`](crate::NodeConfig::secrets), and does not
-//!   answer unauthenticated senders. On another transport the key protects nothing, and the secret may be
+//! - Noise uses the key in the data directory and the cluster's [`secrets`](crate::NodeConfig::secrets), and gives
+//!   unauthenticated senders no other answer. On another transport the key protects nothing, and the secret may be
 //!   [none](crate::secure::ClusterSecret::none).
 //! - Noise rejects every replayed datagram. Another transport must do that itself.
 //!
@@ -75,12 +78,14 @@
 //! ```
 
 mod inbox;
+pub(crate) mod inquiry;
 mod noise;
 #[cfg(feature = "tls")]
 pub mod tls;
 
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use raft_core::{Boot, ClusterId, Member};
@@ -178,6 +183,7 @@ pub struct Opening {
     pub(crate) secrets: ClusterSecrets,
     pub(crate) datagram_bytes_max: usize,
     pub(crate) socket_buffer_bytes: usize,
+    pub(crate) responder: Arc<inquiry::Responder>,
 }
 
 /// The counters of an endpoint since it was opened. On a transport without datagrams, each frame counts as one.

@@ -41,7 +41,7 @@ pub enum OpenError {
         /// What is not known.
         what: String,
     },
-    /// A file can't be read.
+    /// A file can't be read at all. Single unreadable sectors do not cause this error, because they count as damage.
     #[non_exhaustive]
     Unreadable {
         /// The file.

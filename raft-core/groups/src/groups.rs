@@ -15,6 +15,7 @@ mod restoring;
 mod scrubbing;
 mod serving;
 mod space;
+mod survey;
 mod turn;
 mod upkeep;
 mod writes;

@@ -44,8 +44,7 @@ pub trait Host<S>: Directory {
     }
 
     /// Reads a part of a file for scrubbing. The read should bypass the operating system's page cache, because cached
-    /// data hides damage on the disk. Return [`ReadFailed::Missing`] for a media error, because other errors are not
-    /// treated as damage.
+    /// data hides damage on the disk. A sector that can't be read counts as damaged.
     ///
     /// # Errors
     /// The same as for [`Directory::read`], which the default implementation calls.
@@ -141,6 +140,8 @@ pub(crate) enum Task<S: StateMachine> {
     Start(Box<Start>),
     Work(Box<Applier<S>>, Work<S>),
     Inspect(Box<Applier<S>>, Vec<Inspection<S>>),
+    /// Checks the store from this offset on.
+    ScrubStore(Box<Applier<S>>, u64),
     Snapshot(Box<SnapshotJob<S::Image>>),
     Receive(Vec<DiskOp>),
     LoadChunk(Box<LoadJob>),
@@ -166,6 +167,8 @@ pub(crate) enum Done<S: StateMachine> {
     /// A store gets only what is durable in the log. This one has more, and no damage explains that.
     StoreAhead,
     Worked(Box<Applier<S>>, Option<Worked<S>>),
+    /// With the offset at which the check of the store continues.
+    StoreScrubbed(Box<Applier<S>>, Option<u64>),
     Written(Box<WrittenSnapshot>),
     Received,
     Chunk(Box<LoadOutcome>),
@@ -188,7 +191,7 @@ impl<S: StateMachine> Job<S> {
     pub(crate) fn new(of: Option<(Seat, Slot)>, task: Task<S>) -> Job<S> {
         let (kind, bytes) = match &task {
             Task::Work(_, work) if work.is_restore() => (JobKind::Files, 0),
-            Task::Work(..) | Task::Inspect(..) | Task::Done(_) => (JobKind::Apply, 0),
+            Task::Work(..) | Task::Inspect(..) | Task::ScrubStore(..) | Task::Done(_) => (JobKind::Apply, 0),
             Task::Read(Some(_), reading) => (JobKind::Read, reading.bytes()),
             Task::Read(None, _) | Task::Page(..) | Task::LoadChunk(_) => (JobKind::Read, 0),
             Task::Start(_)

@@ -122,7 +122,7 @@
 //!
 //! # Disk damage
 //!
-//! Every sector has a checksum, and the node continually rereads its files
+//! Every sector has a checksum, and an unreadable sector counts as damaged. In addition, the node continually rereads its files
 //! ([scrubbing](Options::scrub_bytes_per_second)). If scrubbing finds damage, the running replica reports
 //! [`Event::Decayed`] and replaces the data with a snapshot of its own state, so even a sole voter survives. For damage
 //! that is found at a start, by a read or by garbage collection, the replica reports [`Event::Damaged`] and abstains

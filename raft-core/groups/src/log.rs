@@ -30,7 +30,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::ops::{Range, RangeInclusive};
 
-use raft_core::journal::{Batch, Directory, DiskOp, ReadFailed, SECTOR_BYTES};
+use raft_core::journal::{Batch, Directory, DiskOp, ReadFailed, SECTOR_BYTES, read_around_bad_sectors};
 use raft_core::shared::{FirstSnapshot, SharedStart, next_epoch};
 use raft_core::{Boot, Epoch, FeatureLevel, HardState, Identity, Index, Knowledge, LogId, Span};
 
@@ -416,9 +416,9 @@ impl Manifest {
     }
 }
 
-/// The beginning of a file. A missing one is empty.
+/// The beginning of a file. A missing one is empty, and an unreadable sector is damaged.
 fn read_file<'a>(directory: &'a dyn Directory, file: &str, bytes: u64) -> Result<Cow<'a, [u8]>, OpenError> {
-    match directory.read_borrowed(file, 0, bytes) {
+    match read_around_bad_sectors(directory, file, 0, bytes) {
         Ok(bytes) => Ok(bytes),
         Err(ReadFailed::Missing) => Ok(Cow::default()),
         Err(ReadFailed::Failed(what)) => Err(OpenError::Unreadable { file: file.into(), what }),

@@ -3,6 +3,7 @@
 //! A node is *present* while it is heard, says that it hears this one, and both disks work. No message of a group goes to an absent node,
 //! or is taken from one. So each such fault looks like a dead node, and no late message makes a follower trust one again.
 
+use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::mem;
@@ -10,7 +11,9 @@ use core::mem;
 use raft_core::message::{Envelope, Message};
 use raft_core::shared::{SharedLink, append_envelope, read_envelope};
 use raft_core::wire::{LinkFigures, WireError};
-use raft_core::{FeatureLevel, Incarnation, Index, Instant, Member, NodeId, Span, Term};
+use raft_core::{
+    Configuration, Epoch, FeatureLevel, Incarnation, Index, Instant, LogId, Member, NodeId, Span, Term,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::action::GroupId;
@@ -32,6 +35,9 @@ const LOW_DISK: u8 = 7;
 const SLOW: u8 = 8;
 /// A note between the services of two replicas, such as a request to change a member.
 const SERVICE: u8 = 9;
+/// The question before a forced bootstrap, and its answer.
+const SURVEY: u8 = 10;
+const REPORT: u8 = 11;
 /// The lanes. Heartbeats, votes and answers are in one too: those of ten thousand groups need a congestion window.
 const ENTRIES: usize = 0;
 const SNAPSHOTS: usize = 1;
@@ -108,8 +114,26 @@ pub(crate) struct Basis {
     pub(crate) issued: Instant,
 }
 
+/// What a node says of its replica to a node that wants to force a bootstrap: see `groups/survey.rs`.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ReplicaReport {
+    pub(crate) member: Member,
+    /// It follows a leader that is present, or it leads and a majority is present.
+    pub(crate) has_leader: bool,
+    /// Its log is neither damaged nor a file copy. If it is stopped, a restart is enough.
+    pub(crate) can_vote: bool,
+    /// It has recently started, lost its leader, or seen a node come or go.
+    pub(crate) is_unsettled: bool,
+    /// The end of its log, and the last configuration there.
+    pub(crate) last: (Epoch, LogId),
+    pub(crate) configuration: Configuration,
+}
+
 #[derive(Debug)]
 pub(crate) enum Arrival {
+    /// Both have the number of the survey.
+    Survey(GroupId, u64),
+    Report(GroupId, u64, Option<Box<ReplicaReport>>),
     Envelope(Envelope),
     Note(GroupId, Incarnation, Note),
     /// With the incarnations of the sender and of the receiver.
@@ -265,6 +289,20 @@ impl Peers {
         });
     }
 
+    pub(crate) fn send_survey(&mut self, to: NodeId, group: GroupId, number: u64) {
+        self.push(to, group, CONTROL, SURVEY, |out| record::encode(&(group, number), out));
+    }
+
+    pub(crate) fn send_report(
+        &mut self,
+        to: NodeId,
+        group: GroupId,
+        number: u64,
+        report: Option<&ReplicaReport>,
+    ) {
+        self.push(to, group, CONTROL, REPORT, |out| record::encode(&(group, number, report), out));
+    }
+
     pub(crate) fn send_note_to_all(&mut self, group: GroupId, own: Incarnation, note: Note) {
         Arc::clone(&self.present).iter().for_each(|to| self.send_note(*to, group, own, note));
     }
@@ -413,6 +451,14 @@ fn unpack(
             SERVICE => {
                 let (group, incarnations, note) = decode(body)?;
                 arrivals.push(Arrival::Service(group, incarnations, note));
+            }
+            SURVEY => {
+                let (group, number) = decode(body)?;
+                arrivals.push(Arrival::Survey(group, number));
+            }
+            REPORT => {
+                let (group, number, report) = decode(body)?;
+                arrivals.push(Arrival::Report(group, number, report));
             }
             _ => {}
         }

@@ -26,6 +26,8 @@ pub enum Action {
     Probe(Member),
     /// Run the job, then call [`handle_scrubbed`](crate::Node::handle_scrubbed).
     Scrub(ScrubJob),
+    /// Let the applier scrub its store at this offset, then call [`finish_store`](raft_core::replica::Scrubber::finish_store).
+    ScrubStore(u64),
     /// Work for a call, or its end.
     Served(Served),
     /// For the log and the metrics.

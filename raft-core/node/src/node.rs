@@ -98,7 +98,7 @@ impl Node {
             leaving: Leaving::new(raft.election_timeout),
             room: Room::new(limits.reserve_bytes, config.segment_bytes, raft.election_timeout),
             watchdog: Watchdog::new(limits),
-            scrubber: Scrubber::new(now),
+            scrubber: Scrubber::new(now).with_store(),
             links: Links::new(wire.clone(), replica.raft()),
             wire: wire.clone(),
             out: VecDeque::new(),
@@ -203,9 +203,10 @@ impl Node {
                     return Some(Action::Replica(action));
                 }
                 None => {
-                    let job = self.scrubber.poll(now, &self.replica);
+                    let job = self.scrubber.poll(now, &self.replica).map(Action::Scrub);
+                    let job = job.or_else(|| self.scrubber.poll_store(now).map(Action::ScrubStore));
                     self.is_drained = job.is_none();
-                    return job.map(Action::Scrub);
+                    return job;
                 }
             }
         }

@@ -3,7 +3,6 @@
 use std::cell::RefCell;
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use raft_core::Index;
 use raft_core::replica::store::{DiskMachine, Mark, StoreError, Stored};
@@ -11,6 +10,7 @@ use raft_core::replica::{Format, Now, Time};
 use raft_core::snapshot::{Sink, Source};
 use redb::{Database, ReadTransaction, WriteTransaction};
 
+use crate::backend::{self, Checked, Opened};
 use crate::catalog::Catalog;
 use crate::copy::Staged;
 use crate::machine::RedbMachine;
@@ -36,10 +36,15 @@ use crate::{copy, head};
 /// transactions of 16 MiB, but the last transaction frees the old state and needs at least 12 bytes for each of its
 /// pages. [`RedbMachine::import`] is a single transaction, and all commands between two checkpoints can be.
 ///
+/// # Damage
+///
+/// Opening a file reads all its data and verifies its checksums. While the file is open, the adapter keeps a checksum of
+/// each page in memory, which takes 1 MiB for each GiB. It compares that checksum at each read and during scrubbing. Damage
+/// is an error that stops the node, so no damaged data reaches a query, a snapshot or a backup. Move the file away and
+/// restart the node, and the leader sends its state.
+///
 /// # Limits
 ///
-/// - redb verifies no checksum when it reads a page. A damaged page may cause a wrong answer or a panic, and may be
-///   copied to a follower.
 /// - If the file of [`Redb::open`] is removed or replaced, the node stops at the next sync, which comes with each
 ///   checkpoint.
 /// - After a crash during the installation of a snapshot, release 0.1.1 refuses the store until a later release has
@@ -60,8 +65,7 @@ use crate::{copy, head};
 ///   simulator's `Check` finds the wrong length, and finds the wrong checksums at a start.
 /// - **Deleting such a table fails a debug assertion.** In a debug build, the adapter rewrites the entire state for
 ///   that commit, through memory. Without a needed `REPLACES_TABLES`, a debug build stops with an error that names it.
-/// - **Opening a damaged file panics.** The adapter returns an error instead, unless your program aborts on panic. A
-///   damaged page number can still abort the process.
+/// - **Opening a damaged file panics.** The adapter returns an error instead, unless your program aborts on panic.
 /// - **After an error, an iterator skips rows, and a half-done rename or deletion can be committed.** The adapter
 ///   commits nothing after an error that you return, so return every error.
 /// - **A page with 65,536 rows panics.** This needs a value above 256 KiB that gets shorter, and then that many rows
@@ -76,8 +80,8 @@ pub struct Redb<T> {
     transactions: RefCell<Transactions>,
     time: Time,
     wake_at: Option<Time>,
-    /// The length of its file, if the adapter has opened that.
-    length: Option<Arc<AtomicU64>>,
+    /// None unless the adapter has opened it.
+    file: Option<Arc<Checked>>,
 }
 
 /// A read-only view of a [`Redb`] at one point in time. While the view exists, redb cannot reuse freed pages, so the
@@ -94,14 +98,30 @@ impl<T: RedbMachine> Redb<T> {
     /// The adapter can't access the storage backend of a database that is already open. Unless the backend's `set_len`
     /// syncs the file when it grows, a power loss can leave a file on which redb panics. `Redb::open` and
     /// `Redb::with_backend` prevent that, and can open such a file without losing data.
+    ///
+    /// For the same reason, damage is found only by this call, which checks all data, and not while the database is in
+    /// use. If the database is damaged, or if a transaction is open, the node refuses to start.
     #[must_use]
-    pub fn new(database: Database, machine: T) -> Redb<T> {
-        let transactions = RefCell::new(Transactions::new(database, Catalog::of::<T>()));
-        Redb { machine, transactions, time: Time::default(), wake_at: None, length: None }
+    pub fn new(mut database: Database, machine: T) -> Redb<T> {
+        let checked = backend::without_panic(|| Ok(database.check_integrity()?));
+        let mut store = Redb::unchecked(database, machine);
+        if let Err(error) = checked {
+            store.transactions.get_mut().fail(backend::damaged(error));
+        }
+        store
     }
 
-    pub(crate) fn of_opened((database, length): crate::backend::Opened, machine: T) -> Redb<T> {
-        Redb { length: Some(length), ..Redb::new(database, machine) }
+    pub(crate) fn of_opened((database, file): Opened, machine: T) -> Redb<T> {
+        Redb { file: Some(file), ..Redb::unchecked(database, machine) }
+    }
+
+    fn unchecked(database: Database, machine: T) -> Redb<T> {
+        let transactions = RefCell::new(Transactions::new(database, Catalog::of::<T>()));
+        Redb { machine, transactions, time: Time::default(), wake_at: None, file: None }
+    }
+
+    fn check_intact(&self) -> Result<(), StoreError> {
+        self.file.as_ref().map_or(Ok(()), |file| file.check_intact())
     }
 }
 
@@ -134,7 +154,9 @@ impl<T: RedbMachine> DiskMachine for Redb<T> {
 
     fn apply(&mut self, index: Index, command: T::Command) -> Result<T::Response, StoreError> {
         let now = Now::new(index, self.time);
-        self.transactions.get_mut().extend_batch(|state| self.machine.apply(state, now, command))
+        let response =
+            self.transactions.get_mut().extend_batch(|state| self.machine.apply(state, now, command));
+        self.check_intact().and(response)
     }
 
     fn commit(&mut self, mark: &Mark) -> Result<(), StoreError> {
@@ -151,7 +173,8 @@ impl<T: RedbMachine> DiskMachine for Redb<T> {
 
     fn query(&self, query: T::Query) -> Result<T::Answer, StoreError> {
         let state = self.transactions.borrow_mut().read()?;
-        self.machine.query(&state, query)
+        let answer = self.machine.query(&state, query);
+        self.check_intact().and(answer)
     }
 
     fn freeze(&self) -> Result<View, StoreError> {
@@ -185,7 +208,11 @@ impl<T: RedbMachine> DiskMachine for Redb<T> {
     }
 
     fn state_bytes(&self) -> Option<u64> {
-        self.length.as_ref().map(|length| length.load(Ordering::Relaxed))
+        self.file.as_ref().map(|file| file.length())
+    }
+
+    fn scrub(&mut self, offset: u64) -> Result<Option<u64>, StoreError> {
+        self.file.as_ref().map_or(Ok(None), |file| file.scrub(offset))
     }
 
     fn frees_room(command: &T::Command) -> bool {

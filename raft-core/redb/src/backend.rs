@@ -1,31 +1,34 @@
-//! Opens a database on any backend, so that a power loss can't leave a file that redb refuses.
+//! Opens a database on any backend, so that damage is found, and a power loss can't leave a file that redb refuses.
 //!
 //! redb 2.6 makes its file longer without a sync, and its next commit writes the new length into the header. If only the header
 //! reaches the medium, each later start panics.
 
-use std::io::{self, ErrorKind};
+use std::fmt;
+use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use raft_core::replica::store::StoreError;
 use redb::{Builder, Database, StorageBackend};
 
 use crate::adapter::Redb;
+use crate::checksums::{Checksums, PAGE_BYTES};
+use crate::integrity;
 use crate::machine::RedbMachine;
 
 const MAGIC: &[u8] = b"redb\x1a\x0a\xa9\x0d\x0a";
-const PAGE_BYTES: u64 = 4_096;
 /// The check of a short file takes memory for the length that its header claims. No file grows by more in one transaction.
 const MISSING_BYTES_MAX: u64 = 1 << 40;
 /// The file is synced after so many written bytes. Otherwise the sync at the end of an installation would write gigabytes at once, and
 /// the log on the same disk would wait for it.
 const UNSYNCED_BYTES_MAX: u64 = 16 << 20;
-const CHECK_CACHE_BYTES: usize = 16 << 20;
+/// The most bytes of one step of scrubbing.
+const SCRUB_BYTES_MAX: u64 = 256 << 10;
 
 impl<T: RedbMachine> Redb<T> {
     /// Opens the database on your own storage backend, or creates the database if the backend is empty. Like
-    /// [`Redb::open`], this function protects the file against a power loss while it grows.
+    /// [`Redb::open`], this function finds damage, and protects the file against a power loss while it grows.
     ///
     /// A power loss while the database is being created can leave a file that cannot be opened. That file contains no
     /// data yet, so remove it.
@@ -37,32 +40,54 @@ impl<T: RedbMachine> Redb<T> {
         backend: impl StorageBackend,
         machine: T,
     ) -> Result<Redb<T>, StoreError> {
-        Ok(Redb::of_opened(open(builder, Arc::new(backend))?, machine))
+        let backend: Arc<dyn StorageBackend> = Arc::new(backend);
+        let medium = Arc::clone(&backend);
+        Ok(Redb::of_opened(
+            open(builder, backend, Box::new(move |offset, count| medium.read(offset, count)))?,
+            machine,
+        ))
     }
 }
 
-/// A database, and the length that its file has at any time.
-pub(crate) type Opened = (Database, Arc<AtomicU64>);
+/// A database, and its file.
+pub(crate) type Opened = (Database, Arc<Checked>);
 
-pub(crate) fn open(builder: &Builder, file: Arc<dyn StorageBackend>) -> Result<Opened, StoreError> {
-    let length = file.len()?;
+/// Reads whole pages of the file, past all caches if that is possible.
+pub(crate) type ReadMedium = Box<dyn Fn(u64, usize) -> io::Result<Vec<u8>> + Send + Sync>;
+
+pub(crate) fn open(
+    builder: &Builder,
+    file: Arc<dyn StorageBackend>,
+    medium: ReadMedium,
+) -> Result<Opened, StoreError> {
+    let (length, mut checksums) = (file.len()?, Arc::default());
     if length > 0 {
         let claimed = claimed_length(&*file, length)?;
-        if length < claimed {
-            check_end_is_unused(&file, claimed).map_err(|error| {
+        // A short file is intact if it has only lost a growth that was never synced. If only some sectors of a growth have reached
+        // the medium, no commit uses them, but redb wants whole pages.
+        let whole = claimed.max(length.next_multiple_of(PAGE_BYTES));
+        checksums = without_panic(|| integrity::check(&file, whole)).map_err(|error| {
+            if length < claimed {
                 damaged(format_args!("it has {length} of its {claimed} bytes, and lacks data ({error})"))
-            })?;
-            file.set_len(claimed)?;
-        } else if !length.is_multiple_of(PAGE_BYTES) {
-            // Only some sectors of a growth have reached the medium. No commit uses them, and redb wants whole pages.
-            file.set_len(length.next_multiple_of(PAGE_BYTES))?;
+            } else {
+                damaged(error)
+            }
+        })?;
+        if length < whole {
+            file.set_len(whole)?;
         }
         // The last process may have ended between a growth and its sync, and redb is about to write this length into the header.
         file.sync_data(false)?;
     }
-    let length = Arc::new(AtomicU64::new(length));
-    let file = Synced { file, length: Arc::clone(&length), unsynced: AtomicU64::new(0) };
-    without_panic(|| Ok((builder.create_with_backend(file)?, length)))
+    let checked = Arc::new(Checked {
+        file,
+        medium,
+        checksums,
+        damage: OnceLock::new(),
+        length: AtomicU64::new(length),
+    });
+    let file = Synced { checked: Arc::clone(&checked), unsynced: AtomicU64::new(0) };
+    Ok((without_panic(|| Ok(builder.create_with_backend(file)?))?, checked))
 }
 
 /// The length of the file, as its header has it.
@@ -85,90 +110,96 @@ fn claimed_length(file: &dyn StorageBackend, length: u64) -> Result<u64, StoreEr
         .ok_or_else(|| damaged("its header has an impossible layout"))
 }
 
-/// Reads the whole last commit, and compares its checksums. It is whole if the file has only lost a growth that was never synced.
-fn check_end_is_unused(file: &Arc<dyn StorageBackend>, claimed: u64) -> Result<(), StoreError> {
-    without_panic(|| {
-        let trial = Trial { file: Arc::clone(file), claimed };
-        Builder::new().set_cache_size(CHECK_CACHE_BYTES).create_with_backend(trial)?.check_integrity()?;
-        Ok(())
-    })
-}
-
 /// redb asserts much of what it reads from a file.
-fn without_panic<R>(open: impl FnOnce() -> Result<R, StoreError>) -> Result<R, StoreError> {
-    catch_unwind(AssertUnwindSafe(open)).unwrap_or_else(|_| Err(damaged("redb panicked while opening it")))
+pub(crate) fn without_panic<R>(open: impl FnOnce() -> Result<R, StoreError>) -> Result<R, StoreError> {
+    catch_unwind(AssertUnwindSafe(open))
+        .unwrap_or_else(|_| Err(StoreError::new("redb panicked while opening it")))
 }
 
-fn damaged(how: impl std::fmt::Display) -> StoreError {
+pub(crate) fn damaged(how: impl fmt::Display) -> StoreError {
     StoreError::new(format_args!(
         "the file is damaged: {how}; move it away, so that the other members send a snapshot, or restore a backup"
     ))
 }
 
+/// A file from which only intact pages are read.
+pub(crate) struct Checked {
+    file: Arc<dyn StorageBackend>,
+    medium: ReadMedium,
+    checksums: Arc<Checksums>,
+    /// The first damage that a read has found.
+    damage: OnceLock<StoreError>,
+    length: AtomicU64,
+}
+
+impl Checked {
+    pub(crate) fn length(&self) -> u64 {
+        self.length.load(Ordering::Relaxed)
+    }
+
+    /// Fails once a read has found damage. The state machine may have ignored the error of that read.
+    pub(crate) fn check_intact(&self) -> Result<(), StoreError> {
+        self.damage.get().cloned().map_or(Ok(()), Err)
+    }
+
+    /// Checks the next used pages. Call it on the thread that writes, so that none of them changes meanwhile.
+    pub(crate) fn scrub(&self, offset: u64) -> Result<Option<u64>, StoreError> {
+        self.check_intact()?;
+        let Some((offset, bytes)) = self.checksums.next_run(offset, SCRUB_BYTES_MAX) else { return Ok(None) };
+        let content = (self.medium)(offset, bytes as usize).map_err(|error| {
+            damaged(format_args!("the pages from byte {offset} on can't be read ({error})"))
+        })?;
+        self.compare(offset, &content).map(|()| Some(offset + bytes))
+    }
+
+    fn compare(&self, offset: u64, bytes: &[u8]) -> Result<(), StoreError> {
+        self.checksums
+            .compare(offset, bytes)
+            .map_err(|error| self.damage.get_or_init(|| damaged(error)).clone())
+    }
+}
+
+impl fmt::Debug for Checked {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Checked").field("file", &self.file).finish_non_exhaustive()
+    }
+}
+
 /// A file whose new length is durable before redb can note it, and of which little is ever unsynced.
 #[derive(Debug)]
 struct Synced {
-    file: Arc<dyn StorageBackend>,
-    length: Arc<AtomicU64>,
+    checked: Arc<Checked>,
     unsynced: AtomicU64,
 }
 
 impl StorageBackend for Synced {
     fn len(&self) -> io::Result<u64> {
-        self.file.len()
+        self.checked.file.len()
     }
 
     fn read(&self, offset: u64, count: usize) -> io::Result<Vec<u8>> {
-        self.file.read(offset, count)
+        let bytes = self.checked.file.read(offset, count)?;
+        self.checked.compare(offset, &bytes).map_err(|error| io::Error::other(error.to_string()))?;
+        Ok(bytes)
     }
 
     fn set_len(&self, length: u64) -> io::Result<()> {
-        self.length.store(length, Ordering::Relaxed);
-        let grows = length > self.file.len()?;
-        self.file.set_len(length)?;
+        self.checked.length.store(length, Ordering::Relaxed);
+        self.checked.checksums.truncate(length);
+        let grows = length > self.len()?;
+        self.checked.file.set_len(length)?;
         if grows { self.sync_data(false) } else { Ok(()) }
     }
 
     fn sync_data(&self, is_eventual: bool) -> io::Result<()> {
         self.unsynced.store(0, Ordering::Relaxed);
-        self.file.sync_data(is_eventual)
+        self.checked.file.sync_data(is_eventual)
     }
 
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        self.file.write(offset, bytes)?;
+        self.checked.file.write(offset, bytes)?;
+        self.checked.checksums.note(offset, bytes);
         let before = self.unsynced.fetch_add(bytes.len() as u64, Ordering::Relaxed);
         if before >= UNSYNCED_BYTES_MAX { self.sync_data(false) } else { Ok(()) }
-    }
-}
-
-/// A short file that seems to have its whole length. What it lacks can't be read, and nothing is written to it.
-#[derive(Debug)]
-struct Trial {
-    file: Arc<dyn StorageBackend>,
-    claimed: u64,
-}
-
-impl StorageBackend for Trial {
-    fn len(&self) -> io::Result<u64> {
-        Ok(self.claimed)
-    }
-
-    fn read(&self, offset: u64, count: usize) -> io::Result<Vec<u8>> {
-        if offset.saturating_add(count as u64) > self.file.len()? {
-            return Err(io::Error::new(ErrorKind::UnexpectedEof, "a page is beyond the end"));
-        }
-        self.file.read(offset, count)
-    }
-
-    fn set_len(&self, _: u64) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn sync_data(&self, _: bool) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn write(&self, _: u64, _: &[u8]) -> io::Result<()> {
-        Ok(())
     }
 }

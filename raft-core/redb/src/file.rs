@@ -2,6 +2,8 @@
 
 use std::fs::{self, File};
 use std::io;
+#[cfg(target_os = "linux")]
+use std::os::unix::fs::FileExt;
 #[cfg(unix)]
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
@@ -10,9 +12,13 @@ use std::sync::Arc;
 use raft_core::replica::store::StoreError;
 use redb::backends::FileBackend;
 use redb::{Builder, StorageBackend};
+#[cfg(target_os = "linux")]
+use rustix::fs::OFlags;
 
 use crate::adapter::Redb;
 use crate::backend;
+#[cfg(target_os = "linux")]
+use crate::checksums::PAGE_BYTES;
 use crate::machine::RedbMachine;
 
 /// redb's own default is 1 GiB. The cache of the operating system is below this one.
@@ -23,7 +29,7 @@ const OWNER_ONLY: u32 = 0o600;
 
 impl<T: RedbMachine> Redb<T> {
     /// Opens the database in this file, or creates it, with a cache of 64 MiB. Each member needs a file of its own. On Unix,
-    /// only its owner can read a new file.
+    /// only its owner can read a new file. The call reads all data of an existing file, to check it for damage.
     ///
     /// # Errors
     /// Fails if the directory does not exist, or if the file is in use, unreadable, damaged or not a redb database.
@@ -66,7 +72,13 @@ fn open(builder: &Builder, path: &Path) -> Result<backend::Opened, StoreError> {
     if locked.len()? == 0 {
         return Err(StoreError::new("the file is empty; remove it to begin with a new store"));
     }
-    backend::open(builder, Arc::new(locked))
+    open_locked(builder, locked)
+}
+
+fn open_locked(builder: &Builder, locked: Locked) -> Result<backend::Opened, StoreError> {
+    let file = Arc::new(locked);
+    let medium = Arc::clone(&file);
+    backend::open(builder, file, Box::new(move |offset, count| medium.read_medium(offset, count)))
 }
 
 /// redb refuses a file whose creation was interrupted. So the file gets its name only after redb has synced it.
@@ -85,7 +97,7 @@ fn create(builder: &Builder, path: &Path) -> Result<backend::Opened, StoreError>
     // The file may be left from an earlier release. A file system without modes refuses this, and has its own rule of access.
     #[cfg(unix)]
     let _ = fs::set_permissions(&unfinished, fs::Permissions::from_mode(OWNER_ONLY));
-    let database = backend::open(builder, Arc::new(locked))?;
+    let database = open_locked(builder, locked)?;
     fs::rename(&unfinished, path)?;
     Ok(database)
 }
@@ -150,6 +162,26 @@ struct Locked {
     backend: FileBackend,
     /// None if the file system counts no names.
     handle: Option<Handle>,
+}
+
+impl Locked {
+    /// The cache of the operating system would return what was written, whatever the disk has made of it. It is used only where the file
+    /// system has no direct reads, or the process has no free descriptor.
+    fn read_medium(&self, offset: u64, count: usize) -> io::Result<Vec<u8>> {
+        #[cfg(target_os = "linux")]
+        if let Some(Handle::Link(link)) = &self.handle
+            && let Ok(file) = File::options().read(true).custom_flags(OFlags::DIRECT.bits() as i32).open(link)
+        {
+            let mut memory = vec![0; count + PAGE_BYTES as usize];
+            let start = memory.as_ptr().align_offset(PAGE_BYTES as usize);
+            let aligned = &mut memory[start..start + count];
+            match file.read_exact_at(aligned, offset) {
+                Err(error) if error.kind() == io::ErrorKind::InvalidInput => {}
+                read => return read.map(|()| aligned.to_vec()),
+            }
+        }
+        self.backend.read(offset, count)
+    }
 }
 
 impl StorageBackend for Locked {

@@ -56,10 +56,12 @@
 mod adapter;
 mod backend;
 mod catalog;
+mod checksums;
 mod copy;
 mod fields;
 mod file;
 mod head;
+mod integrity;
 mod machine;
 mod moves;
 mod staging;

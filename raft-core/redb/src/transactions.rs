@@ -250,6 +250,11 @@ impl Transactions {
         }
     }
 
+    /// Makes all later steps fail with this error.
+    pub(crate) fn fail(&mut self, error: StoreError) {
+        self.phase = Phase::Failed(error);
+    }
+
     fn check_not_failed(&self) -> Result<(), StoreError> {
         if let Phase::Failed(error) = &self.phase { Err(error.clone()) } else { Ok(()) }
     }

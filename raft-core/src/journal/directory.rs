@@ -6,7 +6,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::fmt;
 
-use super::{DiskOp, Files, View};
+use super::{DiskOp, Files, View, read_around_bad_sectors};
 use crate::collections::inserted;
 use crate::error::RestoreError;
 
@@ -20,7 +20,10 @@ pub trait Directory {
     /// Up to `bytes` bytes of a file from `offset` on; fewer only where it ends.
     ///
     /// # Errors
-    /// The file is missing, or can't be read.
+    /// The file is missing, or can't be read. Never return zeros in place of bytes that can't be read. After a failure,
+    /// the library reads the range again in smaller parts, and treats each sector that still fails as damaged. If even
+    /// a read of zero bytes fails, as it must when the file can't be opened, nothing counts as damaged and the
+    /// operation fails.
     fn read(&self, file: &str, offset: u64, bytes: u64) -> Result<Vec<u8>, ReadFailed>;
     /// The same bytes as [`read`](Directory::read). A directory that has its files in memory can save the copy.
     ///
@@ -145,7 +148,7 @@ pub(super) fn read<'a>(
     offset: u64,
     bytes: u64,
 ) -> Result<Cow<'a, [u8]>, RestoreError> {
-    directory.read_borrowed(file, offset, bytes).map_err(|failed| unreadable(file, &failed))
+    read_around_bad_sectors(directory, file, offset, bytes).map_err(|failed| unreadable(file, &failed))
 }
 
 pub(super) fn unreadable(file: &str, failed: &ReadFailed) -> RestoreError {

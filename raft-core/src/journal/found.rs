@@ -232,7 +232,9 @@ pub(super) fn has_other_voters(found: &Found<'_>) -> Option<bool> {
     let mut scratch = Vec::new();
     for (number, segment) in segments {
         let Some(header) = segment.header() else { continue };
-        let Ok(file) = directory.read(&segment::file_name(*number), 0, header.bytes) else { continue };
+        let Ok(file) = directory::read(*directory, &segment::file_name(*number), 0, header.bytes) else {
+            continue;
+        };
         for (batch, bytes) in segment::scan(&file, header.bytes, header.place()) {
             let records =
                 reading.layout.records(segment::payload(batch, bytes, &mut scratch)).unwrap_or_default();

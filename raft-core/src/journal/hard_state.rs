@@ -289,9 +289,11 @@ pub(super) fn repair_ops(files: &View<'_>, both: &Both, ops: &mut Vec<DiskOp>) {
             ops.push(DiskOp::Sync { file });
             ops.push(DiskOp::SyncDirectory);
         } else if slots().next().is_some() {
-            for slot in slots() {
-                let offset = slot * SECTOR as u64;
-                ops.push(DiskOp::Write { file: file.clone(), offset, bytes: repaired(slot) });
+            // Adjacent slots share a write. The kernel must read a page before it changes a part of it, which fails if that page
+            // is unreadable.
+            for run in Vec::from_iter(slots()).chunk_by(|slot, next| slot + 1 == *next) {
+                let bytes = run.iter().flat_map(|slot| repaired(*slot)).collect();
+                ops.push(DiskOp::Write { file: file.clone(), offset: run[0] * SECTOR as u64, bytes });
             }
             ops.push(DiskOp::Sync { file });
         }

@@ -1,9 +1,11 @@
 //! An index of the log on disk. It has enough places to find any entry by reading on from one of them.
 
+use alloc::borrow::Cow;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use super::bad_sectors::read_around;
 use super::directory::{ReadBytes, ReadFailed};
 use super::record::{self, Record};
 use super::sector::{SECTOR, is_zero};
@@ -191,11 +193,16 @@ impl<'a, 'b> ReadAhead<'a, 'b> {
     pub(super) fn at_least(&mut self, segment: u64, offset: u64, bytes: u64) -> Result<&[u8], Unread> {
         let end = self.offset + self.piece.len() as u64;
         if self.segment != segment || offset < self.offset || end < offset.saturating_add(bytes) {
-            let piece = (self.read)(&segment::file_name(segment), offset, bytes.max(PIECE));
-            self.piece = piece.map_err(|failed| match failed {
-                ReadFailed::Missing => Unread::Missing,
-                ReadFailed::Failed(what) => Unread::Refused(what),
-            })?;
+            // The piece may reach into an unreadable sector that no batch needs.
+            let file = segment::file_name(segment);
+            let mut read = |offset, bytes| (self.read)(&file, offset, bytes).map(Cow::Owned);
+            self.piece =
+                read_around(offset, bytes.max(PIECE), &mut read).map(Cow::into_owned).map_err(|failed| {
+                    match failed {
+                        ReadFailed::Missing => Unread::Missing,
+                        ReadFailed::Failed(what) => Unread::Refused(what),
+                    }
+                })?;
             (self.segment, self.offset) = (segment, offset);
         }
         Ok(&self.piece[(offset - self.offset) as usize..])

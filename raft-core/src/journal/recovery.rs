@@ -54,8 +54,8 @@
 //! Segment 3 counts, unchanged, until the header of 4 is written, and does not count afterwards. So a crash at any point leaves one of these
 //! two states.
 //!
-//! A read that the disk refuses is not damage: recovery ends with `Unreadable` and changes nothing, and another start may succeed. In a
-//! running node, such a read stops the node, unless it belongs to a scrub.
+//! A sector that the disk can't read is damaged, and never counts as zero. If a file can't be read at all, for example for lack of a
+//! permission, recovery ends with `Unreadable` and changes nothing, and another start may succeed.
 //!
 //! # Snapshots and markers
 //! A node's own snapshot is created at its full length. A received snapshot grows with its pieces, and so may the copy of a store, whose

@@ -78,8 +78,8 @@ pub(super) fn read<'a>(
 fn replace_hard_state(directory: &dyn Directory) -> Result<Vec<DiskOp>, RestoreError> {
     let mut files = Files::new();
     for name in hard_state::FILES.into_iter().chain([identity::IDENTITY]) {
-        match directory.read(name, 0, hard_state::FILE_BYTES) {
-            Ok(bytes) => _ = files.insert(name.to_owned(), bytes),
+        match super::read_around_bad_sectors(directory, name, 0, hard_state::FILE_BYTES) {
+            Ok(bytes) => _ = files.insert(name.to_owned(), bytes.into_owned()),
             Err(ReadFailed::Missing) => {}
             Err(failed) => return Err(directory::unreadable(name, &failed)),
         }
@@ -205,7 +205,9 @@ pub(super) fn set_aside(found: &Found<'_>) -> Vec<u64> {
         let is_missing = |entry: &Entry| {
             is_beyond(entry.id(), found) || (needs_older && entry.index <= found.log.base.index)
         };
+        // A sector that is unreadable now may be readable when the bootstrap needs it.
         has_entry(found, *number, &is_missing) != Ok(false)
+            || found.directory.read_borrowed(&super::segment::file_name(*number), 0, u64::MAX).is_err()
     };
     let mut superseded: Vec<u64> = found.segments.keys().copied().filter(is_superseded).collect();
     superseded.retain(|number| !found.segments[number].is_void() || may_add(number));

@@ -4,14 +4,20 @@
 //! a round:  the current snapshot -> the oldest segment -> ... -> the segment that was the last one when the round began
 //! ```
 
+use alloc::borrow::Cow;
 use alloc::string::String;
+use alloc::vec::Vec;
 use core::fmt;
 
-use super::directory::ReadBytes;
+use super::bad_sectors::read_around;
+use super::directory::{self, ReadBytes};
 use super::index::{ReadAhead, intact_batch};
-use super::sector::SECTOR;
+use super::layout::Layout;
+use super::sector::{SECTOR, identity_digest};
 use super::segment::{self, HEADER_BYTES, HeaderState, Place};
 use super::snapshot::{self, Home, Unread};
+use super::{DiskOp, Files, hard_state, identity};
+use crate::error::RestoreError;
 
 /// A job ends with the first batch or block that reaches so many bytes.
 const PIECE_BYTES: u64 = 256 << 10;
@@ -140,6 +146,31 @@ impl ScrubJob {
         }
         Ok(at.batch >= self.end)
     }
+}
+
+/// Checks the records of which a directory has two copies: the identity, the initial configuration and the hard state.
+/// Returns the operations that replace each damaged copy by the other one.
+///
+/// Call it once in each round of the [`Scrubber`](crate::replica::Scrubber), and perform the operations before the next
+/// batch. No batch may be in progress. `read` should bypass the page cache, as for [`ScrubJob::run`].
+///
+/// # Errors
+/// A file can't be read at all, or both copies of a record are damaged, so that the node would not start again.
+pub fn repair_copies(read: &mut ReadBytes<'_>) -> Result<Vec<DiskOp>, RestoreError> {
+    let (mut files, mut ops) = (Files::new(), Vec::new());
+    for name in [identity::IDENTITY, identity::FOUNDING].into_iter().chain(hard_state::FILES) {
+        let content =
+            read_around(0, PIECE_BYTES, &mut |offset, bytes| read(name, offset, bytes).map(Cow::Owned));
+        files.insert(
+            name.into(),
+            content.map_err(|failed| directory::unreadable(name, &failed))?.into_owned(),
+        );
+    }
+    let files = directory::view(&files);
+    let record = identity::read_identity(&files, &mut ops)?;
+    identity::read_founding(&files, &record, Layout::Current, &mut ops)?;
+    hard_state::repair_ops(&files, &hard_state::read(&files, identity_digest(record.identity))?, &mut ops);
+    Ok(ops)
 }
 
 impl Scrubbed {

@@ -1,5 +1,6 @@
 //! Stories about bytes: what survives a crash, and what is refused rather than lost.
 
+mod bad_sectors;
 mod crash;
 mod damage;
 mod disk;

@@ -203,6 +203,10 @@ impl AnyApplier {
         self.0.sync()
     }
 
+    pub fn scrub(&mut self, offset: u64) -> Result<Option<u64>, StoreError> {
+        self.0.scrub(offset)
+    }
+
     #[must_use]
     pub fn applied(&self) -> Index {
         self.0.applied()
@@ -253,6 +257,7 @@ trait Applies: Inspected + Send {
         is_time_up: &mut dyn FnMut() -> bool,
     ) -> Worked<Erased>;
     fn sync(&mut self) -> Result<(), StoreError>;
+    fn scrub(&mut self, offset: u64) -> Result<Option<u64>, StoreError>;
     fn session_count(&self) -> usize;
     fn state_mut(&mut self) -> &mut dyn Any;
     fn see(&self, look: Look) -> Seen<AnyImage>;
@@ -279,6 +284,10 @@ where
 
     fn sync(&mut self) -> Result<(), StoreError> {
         Applier::sync(self)
+    }
+
+    fn scrub(&mut self, offset: u64) -> Result<Option<u64>, StoreError> {
+        Applier::scrub(self, offset)
     }
 
     fn session_count(&self) -> usize {

@@ -72,7 +72,7 @@ pub fn replay_directory<S: StateMachine>(
     program.check().map_err(ReplayError)?;
     let mut files = Files::new();
     for name in directory.names().map_err(|error| ReplayError(error.to_string()))? {
-        let bytes = directory.read(&name, 0, u64::MAX);
+        let bytes = crate::journal::read_around_bad_sectors(directory, &name, 0, u64::MAX).map(Into::into);
         files.insert(name.clone(), bytes.map_err(|error| ReplayError(format!("{name}: {error}")))?);
     }
     // Nothing is appended, so the new segment needs no room.

@@ -1,6 +1,7 @@
 //! Scrubbing: finds the damage of a disk while the state in memory can still repair it.
 
-use super::{Replica, StateMachine};
+use super::store::StoreError;
+use super::{Applier, Replica, StateMachine};
 use crate::journal::{Cursor, DamagedFile, LogFile, ScrubJob, Scrubbed};
 use crate::types::{Instant, Span};
 
@@ -31,6 +32,9 @@ pub struct Scrubber {
     pause: Span,
     /// None between two rounds.
     round: Option<Cursor>,
+    /// Whether each round ends with the store, and where the round continues once it has reached the store.
+    includes_store: bool,
+    store_offset: Option<u64>,
     /// The next job is due so long after this moment. None while one is under way.
     wait: Option<(Instant, Span)>,
     rounds: u64,
@@ -47,7 +51,22 @@ impl Scrubber {
     #[must_use]
     pub fn new(now: Instant) -> Scrubber {
         let (bytes_per_second, pause) = (Scrubber::BYTES_PER_SECOND, Scrubber::PAUSE);
-        Scrubber { bytes_per_second, pause, round: None, wait: Some((now, pause)), rounds: 0 }
+        Scrubber {
+            bytes_per_second,
+            pause,
+            round: None,
+            includes_store: false,
+            store_offset: None,
+            wait: Some((now, pause)),
+            rounds: 0,
+        }
+    }
+
+    /// Makes each round end with the store of an on-disk state machine. Call [`poll_store`](Scrubber::poll_store) after
+    /// each [`poll`](Scrubber::poll) that returns no job.
+    #[must_use]
+    pub fn with_store(self) -> Scrubber {
+        Scrubber { includes_store: true, ..self }
     }
 
     /// Sets the rate, and the time between two rounds. With a rate of 0 nothing is read. The next job is due at once.
@@ -67,13 +86,50 @@ impl Scrubber {
     pub fn poll<S: StateMachine>(&mut self, now: Instant, replica: &Replica<S>) -> Option<ScrubJob> {
         // A clock that was set back delays nothing for long.
         self.wait = self.wait.map(|(from, wait)| (from.min(now), wait));
-        self.next_tick().filter(|due| *due <= now)?;
+        self.next_tick().filter(|due| *due <= now && self.store_offset.is_none())?;
         let job = replica.journal.plan_scrub(self.round);
-        self.wait = None;
-        if job.is_none() {
-            (self.round, self.wait, self.rounds) = (None, Some((now, self.pause)), self.rounds + 1);
+        if job.is_some() {
+            self.wait = None;
+        } else if self.includes_store && replica.raft.uses_checkpoints() {
+            self.store_offset = Some(0);
+        } else {
+            self.end_round(now);
         }
         job
+    }
+
+    /// The offset to pass to [`Applier::scrub`], if that is due.
+    #[must_use]
+    pub fn poll_store(&mut self, now: Instant) -> Option<u64> {
+        self.next_tick().filter(|due| *due <= now)?;
+        self.store_offset.inspect(|_| self.wait = None)
+    }
+
+    /// Reports the result of [`Applier::scrub`]. Returns about how many bytes were checked.
+    pub fn finish_store(&mut self, now: Instant, next: Option<u64>) -> u64 {
+        let bytes = Scrubber::store_bytes(self.store_offset.unwrap_or(0), next);
+        self.store_offset = next;
+        if next.is_some() {
+            self.wait_for(now, bytes)
+        } else {
+            self.end_round(now)
+        }
+        bytes
+    }
+
+    /// About how many bytes a call of [`Applier::scrub`] has read. It may have skipped unused space.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn store_bytes(offset: u64, next: Option<u64>) -> u64 {
+        next.map_or(0, |next| next.saturating_sub(offset).min(256 << 10))
+    }
+
+    fn wait_for(&mut self, now: Instant, bytes: u64) {
+        self.wait = Some((now, Span(bytes.saturating_mul(1_000_000).div_ceil(self.bytes_per_second.max(1)))));
+    }
+
+    fn end_round(&mut self, now: Instant) {
+        (self.round, self.wait, self.rounds) = (None, Some((now, self.pause)), self.rounds + 1);
     }
 
     /// Reports the result of the last job. Returns the damage that the job found, unless the replica has since replaced
@@ -85,8 +141,8 @@ impl Scrubber {
         scrubbed: Scrubbed,
         replica: &Replica<S>,
     ) -> Option<DamagedFile> {
-        let micros = scrubbed.bytes().saturating_mul(1_000_000).div_ceil(self.bytes_per_second.max(1));
-        (self.round, self.wait) = (Some(scrubbed.next), Some((now, Span(micros))));
+        self.round = Some(scrubbed.next);
+        self.wait_for(now, scrubbed.bytes());
         scrubbed.damage.filter(|damaged| replica.journal.confirms(damaged))
     }
 
@@ -94,6 +150,23 @@ impl Scrubber {
     #[must_use]
     pub fn rounds(&self) -> u64 {
         self.rounds
+    }
+}
+
+impl<S: StateMachine> Applier<S> {
+    /// Whether the state machine keeps its state on disk.
+    #[must_use]
+    pub fn has_store(&mut self) -> bool {
+        self.state.store().is_some()
+    }
+
+    /// Checks a part of the store for damage: see [`DiskMachine::scrub`](super::store::DiskMachine::scrub).
+    ///
+    /// # Errors
+    /// The store is damaged, or has failed before. Call [`Replica::handle_applier_failed`].
+    pub fn scrub(&mut self, offset: u64) -> Result<Option<u64>, StoreError> {
+        self.check_whole()?;
+        self.state.store().map_or(Ok(None), |store| store.scrub(offset)).inspect_err(|_| self.note_failure())
     }
 }
 

@@ -218,6 +218,14 @@ pub trait DiskMachine {
     fn state_bytes(&self) -> Option<u64> {
         None
     }
+    /// Checks the next part of the store's file for damage, beginning at `offset`. Returns the offset at which the next
+    /// call should continue, or `None` at the end of the file. Each pass of scrubbing begins at offset 0.
+    ///
+    /// Read at most about 256 KiB, and bypass all caches. Return an error for damage, which stops the node. The default
+    /// checks nothing.
+    fn scrub(&mut self, _offset: u64) -> Result<Option<u64>, StoreError> {
+        Ok(None)
+    }
     /// See [`StateMachine::time`].
     fn time(&self) -> Option<Time> {
         None
@@ -279,6 +287,9 @@ pub trait Store<S: StateMachine> {
     fn sync(&mut self) -> Result<(), StoreError>;
     fn query(&mut self, query: S::Query) -> Result<S::Answer, StoreError>;
     fn freeze(&mut self) -> Result<S::Image, StoreError>;
+    fn scrub(&mut self, _offset: u64) -> Result<Option<u64>, StoreError> {
+        Ok(None)
+    }
     fn install(&mut self, input: &mut dyn Source, mark: &Mark) -> Result<(), StoreError>;
 }
 
@@ -380,6 +391,10 @@ impl<M: DiskMachine> Store<OnDisk<M>> for OnDisk<M> {
 
     fn freeze(&mut self) -> Result<M::View, StoreError> {
         self.0.freeze()
+    }
+
+    fn scrub(&mut self, offset: u64) -> Result<Option<u64>, StoreError> {
+        self.0.scrub(offset)
     }
 
     fn install(&mut self, input: &mut dyn Source, mark: &Mark) -> Result<(), StoreError> {

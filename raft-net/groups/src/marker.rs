@@ -18,29 +18,39 @@ const NAME: &str = "groups-owner";
 pub(crate) struct Marker {
     file: PathBuf,
     directory: PathBuf,
-    /// The member for which the log was created, as text. None if the file does not exist.
+    /// The member for which the log was created, as text. None if the file does not exist or is damaged.
     owner: Option<String>,
+    /// The file exists, and its content is lost. It then proves only that there was a log.
+    is_damaged: bool,
 }
 
 impl Marker {
     /// Also fails if the directory of the groups must exist, and does not.
     pub(crate) fn read(config: &GroupsConfig) -> Result<Marker, StartError> {
         let file = config.root.directory.join(NAME);
-        let owner = match fs::read_to_string(&file) {
-            Ok(text) => Some(text.trim().to_owned()),
-            Err(error) if error.kind() == ErrorKind::NotFound => None,
+        let (owner, is_damaged) = match File::open(&file).map(io::read_to_string) {
+            Ok(Ok(text)) => (Some(text.trim().to_owned()), false),
+            Ok(Err(error)) => {
+                tracing::warn!(file = %file.display(), %error, "this file is damaged, and is written again");
+                (None, true)
+            }
+            Err(error) if error.kind() == ErrorKind::NotFound => (None, false),
             Err(error) => {
                 return Err(StartError::system(format!("{} can't be read: {error}", file.display())));
             }
         };
-        let marker = Marker { file, directory: config.directory.clone(), owner };
-        if marker.owner.is_some() && !marker.directory.exists() { Err(marker.mismatch()) } else { Ok(marker) }
+        let marker = Marker { file, directory: config.directory.clone(), owner, is_damaged };
+        if marker.exists() && !marker.directory.exists() { Err(marker.mismatch()) } else { Ok(marker) }
+    }
+
+    fn exists(&self) -> bool {
+        self.owner.is_some() || self.is_damaged
     }
 
     /// Fails unless the log is the one that this root has run with.
     pub(crate) fn check(&self, recovery: &Recovery) -> Result<(), StartError> {
-        let fits = |owner: &String| !recovery.is_new() && *owner == recovery.owner().to_string();
-        if self.owner.as_ref().is_none_or(fits) { Ok(()) } else { Err(self.mismatch()) }
+        let is_other = self.owner.as_ref().is_some_and(|owner| *owner != recovery.owner().to_string());
+        if is_other || (self.exists() && recovery.is_new()) { Err(self.mismatch()) } else { Ok(()) }
     }
 
     /// Names a log that is durable. A full disk must not prevent the start, so a failure is only logged, and the next start tries again.

@@ -93,7 +93,7 @@ pub(crate) enum Action {
         #[command(flatten)]
         client: ClientArguments,
     },
-    /// Rebuild the cluster from one survivor after a majority is lost, or from a copy of one directory. Shows first what may be lost.
+    /// Rebuild the cluster from one survivor after a majority is lost, or from a copy of one directory. Shows first what may be lost, and refuses while the cluster is alive.
     Recover {
         /// The data directory of a stopped node. Choose an intact survivor whose last entry has the highest term, and then the highest index.
         #[arg(value_parser = path())]

@@ -79,3 +79,20 @@ fn a_directory_is_not_wiped_while_it_has_the_file_of_an_epoch() {
     let state = eventually("it listens", || cluster.try_ask(1, "GET", "/state"));
     assert_eq!(state.json()["role"], "newcomer");
 }
+
+#[test]
+fn recover_refuses_a_copy_and_a_stopped_node_of_a_cluster_that_serves() {
+    let mut cluster = Cluster::start(3);
+    assert_eq!(cluster.command(1, "SET k v").status, 200);
+    let (data, copy) = (cluster.path("node-3"), cluster.path("copy"));
+    cluster.signal(3, "-STOP");
+    assert!(std::process::Command::new("cp").args(["-a", &data, &copy]).status().unwrap().success());
+    cluster.signal(3, "-CONT");
+    let (code, why) = refused(&["recover", &copy, "--yes"]);
+    assert!(code == 4 && why.contains("this directory is a copy"), "{why}");
+    cluster.kill(3);
+    let (code, why) = refused(&["recover", &data, "--yes"]);
+    assert!(code == 4 && why.contains("no bootstrap was forced"), "{why}");
+    assert_eq!((epochs(copy.as_ref()), epochs(data.as_ref())), (vec![], vec![]));
+    eventually("the others serve", || (cluster.command(1, "SET k w").status == 200).then_some(()));
+}

@@ -57,6 +57,8 @@ fn two_recoveries_are_two_epochs() {
     (1..=3).for_each(|id| cluster.kill(id));
     for id in [1, 2] {
         said(&["recover", &cluster.path(&format!("node-{id}")), "--yes"]);
+    }
+    for id in [1, 2] {
         // Two epochs that reach each other do not both go on.
         let text = std::fs::read_to_string(cluster.config(id)).unwrap();
         let apart = text.replace(&format!(":{}\"", cluster.raft[2 - id]), &format!(":{}\"", cluster.line[2]));

@@ -49,7 +49,10 @@ const COUNTERS: &[(&str, &str)] = &[
     ("raft_disk_syncs_total", "Disk syncs made by the journal."),
     ("raft_disk_bytes_total", "Bytes that the journal wrote, including padding."),
     ("raft_disk_entries_total", "Entries made durable."),
-    ("raft_disk_scrubbed_bytes_total", "Log and snapshot bytes that scrubbing has reread and verified."),
+    (
+        "raft_disk_scrubbed_bytes_total",
+        "Log, snapshot and store bytes that scrubbing has reread and verified.",
+    ),
     ("raft_disk_damaged_files_total", "Damaged files detected by scrubbing or at startup."),
     ("raft_datagrams_in_total", "Datagrams that arrived, valid or not."),
     ("raft_datagrams_out_total", "Datagrams handed to the kernel."),

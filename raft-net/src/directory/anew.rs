@@ -1,5 +1,6 @@
 //! Forces a bootstrap from one directory: that of a last survivor, or a copy.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use raft_core::Index;
@@ -26,6 +27,11 @@ pub type ForcedBootstrapPlan<S> = Recover<S>;
 /// Use it only if a majority of the voters are permanently lost, or to go back to a copy of one directory. A normal
 /// start after a crash does not need it. Stop all members first, and pass the same `config` and `state` as to
 /// [`Node::start`](crate::Node::start). Nothing changes until you call [`perform`](Recover::perform).
+///
+/// This call and `perform` both ask the members at all addresses that `config` and the directory know. They block
+/// for up to four seconds if an address is silent, and for five election timeouts if a member answers. The bootstrap is
+/// refused if a member has a leader, if this member and the running ones are a majority, or if the directory is a copy
+/// and its member runs. Members that this machine can't reach, or that use your own transport, can't be asked.
 ///
 /// The cluster begins a new *epoch*, which makes old members stop when they reach it. No index or session id is reused,
 /// provided that this machine's clock is right. `docs/how-to/operations.md` has the full procedure.
@@ -74,14 +80,14 @@ pub type ForcedBootstrapPlan<S> = Recover<S>;
 /// without a hole. If an interrupted start or bootstrap has left an unfinished copy of a segment, that copy can fill a
 /// hole.
 ///
-/// | Damaged or lost | Kept |
+/// | Damaged, unreadable or lost | Kept |
 /// |---|---|
 /// | a checkpoint, a segment header, both hard-state files, or entries that the snapshot or the store already covers | everything |
 /// | a later entry | all entries before its batch |
 /// | the end of the log, while the store has more (`Misfit::Ahead`) | the state of the store |
 /// | the snapshot of an in-memory state | everything if the log begins at entry 1; otherwise the call is refused |
 /// | the store (`Misfit::Behind`) | everything if the log reaches back to the store's state, or to entry 1 for a new store; otherwise the call is refused |
-/// | both copies of the identity, the founding configuration, the key or the file `members`; any unreadable file | the call is refused: copy the readable files to another disk, or restore a backup |
+/// | both copies of the identity, the founding configuration, the key or the file `members` | the call is refused: restore a backup |
 ///
 /// An ordinary start of a damaged member may use less of the log, but it leaves the remaining segments on the disk for
 /// a later forced bootstrap. They are removed once a leader has repaired the member, or with its next snapshot, so
@@ -101,12 +107,13 @@ pub type ForcedBootstrapPlan<S> = Recover<S>;
 /// bootstrap again. Each repetition may add `lost_time` again.
 ///
 /// # Errors
-/// Returns a [`DirectoryError`]: for example, if a node is running in the directory, if the store belongs to another
-/// member, or if no data would be kept.
+/// Returns a [`DirectoryError`]: for example, if the cluster [is alive](DirectoryError::ClusterAlive), if a node is running
+/// in the directory, if the store belongs to another member, or if no data would be kept.
 pub fn recover<S: StateMachine>(config: &NodeConfig, state: S) -> Result<Recover<S>, DirectoryError> {
     let faults = config.disk.faults.clone();
-    let survivor =
+    let mut survivor =
         Survivor::open(&config.directory, faults, &|member, founding| check(config, member, founding))?;
+    survivor.addresses = survey::addresses_in(config);
     let recover = survivor.plan(&config.journal, (state, &config.replica), None)?;
     if recover.report().has_lost_all() {
         let what =
@@ -117,6 +124,7 @@ pub fn recover<S: StateMachine>(config: &NodeConfig, state: S) -> Result<Recover
             io::Error::new(ErrorKind::InvalidData, what),
         ));
     }
+    recover.survivor.check_cluster_is_lost(recover.report())?;
     Ok(recover)
 }
 
@@ -134,8 +142,8 @@ impl<S: StateMachine> Recover<S> {
     /// not use the time.
     ///
     /// # Errors
-    /// Fails if the disk fails or is full, or if the log cannot be applied. After an error or a crash, begin again with
-    /// [`recover`].
+    /// Fails if the cluster has come back since the plan, if the disk fails or is full, or if the log cannot be applied.
+    /// After an error or a crash, begin again with [`recover`].
     pub fn perform(self, lost_time: Duration) -> Result<(), DirectoryError> {
         let ahead = index_after_loss(self.report().last.index, since_1970(), random()?);
         self.perform_ahead(ahead, lost_time)
@@ -143,6 +151,7 @@ impl<S: StateMachine> Recover<S> {
 
     fn perform_ahead(self, ahead: Index, lost_time: Duration) -> Result<(), DirectoryError> {
         let Recover { mut survivor, bootstrap } = self;
+        survivor.check_cluster_is_lost(bootstrap.report())?;
         survivor.keep_keys(&bootstrap.report().before)?;
         let Survivor { directory, reader, files, .. } = &mut survivor;
         bootstrap
@@ -174,7 +183,8 @@ impl std::fmt::Debug for FoundAnew {
 /// [`journal::found_anew`] has the details.
 ///
 /// # Errors
-/// Returns a [`DirectoryError`], for example if a node is running on the directory.
+/// Returns a [`DirectoryError`], for example if a node is running on the directory, or if the cluster
+/// [is alive](DirectoryError::ClusterAlive).
 pub fn found_anew(directory: &Path, config: &JournalConfig) -> Result<FoundAnew, DirectoryError> {
     found_anew_with(directory, config, None)
 }
@@ -192,6 +202,7 @@ pub(crate) fn found_anew_with(
     let (journal, restored) = recovery.finish();
     let report = journal::found_anew(journal, &restored, survivor.random)
         .map_err(|error| refused(directory, BootstrapError::Member(error)))?;
+    survivor.check_cluster_is_lost(&report)?;
     Ok(FoundAnew { report, survivor, repairs, config: config.clone(), translate })
 }
 
@@ -202,6 +213,7 @@ impl FoundAnew {
     /// # Errors
     /// Fails if a disk operation fails.
     pub fn perform(mut self) -> Result<(), DirectoryError> {
+        self.survivor.check_cluster_is_lost(&self.report)?;
         self.survivor.keep_keys(&self.report.before)?;
         [&self.repairs, &self.report.ops]
             .into_iter()
@@ -238,6 +250,8 @@ struct Survivor {
     founding: FoundingRecord,
     reader: DataReader,
     files: DataFiles,
+    /// The addresses in the settings, if the caller has given any.
+    addresses: Vec<(NodeId, SocketAddr)>,
     /// Draws the epoch.
     random: u64,
 }
@@ -258,6 +272,7 @@ impl Survivor {
             founding,
             reader,
             files,
+            addresses: Vec::new(),
             random: random()?,
         })
     }
@@ -272,6 +287,10 @@ impl Survivor {
             .map_err(|error| refused(&self.directory, error))?;
         self.check_identity(bootstrap.identity())?;
         Ok(Recover { survivor: self, bootstrap })
+    }
+
+    fn check_cluster_is_lost(&self, report: &FoundedAnew) -> Result<(), DirectoryError> {
+        survey::check_cluster_is_lost(&self.directory, (self.member, &self.founding), &self.addresses, report)
     }
 
     fn check_identity(&self, journal: Identity) -> Result<(), DirectoryError> {

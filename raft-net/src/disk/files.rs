@@ -125,6 +125,11 @@ impl DataFiles {
         &self.path
     }
 
+    /// Whether all writing has ended.
+    pub(super) fn is_closed(&self) -> bool {
+        self.shared.closed.load(Ordering::SeqCst)
+    }
+
     /// Performs one operation. After the first failure, no thread performs an operation on this directory.
     pub(crate) fn perform(&mut self, op: &DiskOp) -> io::Result<()> {
         if self.shared.closed.load(Ordering::SeqCst) {

@@ -1,12 +1,13 @@
 //! Runs a job of the scrubber, and finds out what its result allows.
 
 use std::io::{self, ErrorKind};
+use std::path::Path;
 
-use raft_core::journal::{ScrubJob, Scrubbed};
+use raft_core::journal::{ScrubJob, Scrubbed, repair_copies};
 use rustix::io::Errno;
 
-use super::files::{DataReader, read_failed};
-use super::room;
+use super::files::{DataFiles, DataReader, read_failed};
+use super::{perform, room, uncached};
 
 /// The result of a job.
 pub(crate) struct ScrubReport {
@@ -25,6 +26,29 @@ pub(super) fn run(reader: &DataReader, job: &ScrubJob) -> ScrubReport {
         read.map_err(read_failed)
     });
     ScrubReport { scrubbed, is_inconclusive, free_bytes: room::free_bytes(reader.directory()) }
+}
+
+/// Replaces each damaged copy of a small file, as a start would. Otherwise the other copy could be lost before the next start.
+pub(super) fn repair_small_files(files: &mut DataFiles, mend: fn(&Path)) -> Result<(), String> {
+    if files.is_closed() {
+        return Ok(());
+    }
+    let (directory, activity) = (files.directory().to_path_buf(), files.activity());
+    activity.during(|| mend(&directory));
+    let mut read = |file: &str, offset, count| {
+        activity.during(|| uncached::read(&directory.join(file), offset, count)).map_err(read_failed)
+    };
+    match repair_copies(&mut read) {
+        Ok(ops) if ops.is_empty() => {}
+        Ok(ops) => {
+            tracing::warn!(directory = %directory.display(), "a copy of the identity or the hard state was damaged, and is written again");
+            perform(files, &ops)?;
+        }
+        Err(error) => {
+            tracing::error!(%error, "scrubbing can't check or repair a small file, so this node may not start again")
+        }
+    }
+    Ok(())
 }
 
 /// Whether the file is gone, or the medium or a checksum of the file system has failed.

@@ -45,6 +45,8 @@ pub(crate) enum StaleAsker {
     Query(AnyQuery, oneshot::Sender<AnyAnswer>),
     Call(Inspection, CallReply),
     Inspect(AnyQuery, oneshot::Sender<(AnyAnswer, NodeStatus)>),
+    /// The scrubber wants the store checked from this offset on.
+    Scrub(u64),
 }
 
 /// What a round of the event loop has for the thread.
@@ -66,6 +68,8 @@ pub(super) enum Report {
     Worked(Worked<Erased>),
     /// An answer from the state at this index, which still needs its status.
     Inspected(AnyAnswer, Index, oneshot::Sender<(AnyAnswer, NodeStatus)>),
+    /// Where the scrubbing of the store continues.
+    Scrubbed(Option<u64>),
     Failed(StoreError),
     Panicked,
 }
@@ -261,6 +265,9 @@ fn perform(state: &mut State, order: Order, read: &mut ReadBytes<'_>) -> Option<
                 Ok(answer) => Report::Inspected(answer, applier.applied(), reply),
                 Err(error) => Report::Failed(error),
             }),
+            StaleAsker::Scrub(offset) => {
+                Some(applier.scrub(offset).map_or_else(Report::Failed, Report::Scrubbed))
+            }
         },
         Order::Sync => applier.sync().err().map(Report::Failed),
     }

@@ -75,6 +75,8 @@ pub(crate) struct Engine {
     violations: Violations,
     advising: Advising,
     pub(crate) scrubbed: ScrubFigures,
+    /// The last round of scrubbing that has begun.
+    scrub_round: Option<u64>,
     pub(super) status: watch::Sender<NodeStatus>,
     published: Instant,
     is_published: bool,
@@ -149,6 +151,7 @@ impl Engine {
             violations: Violations::default(),
             advising: Advising::default(),
             scrubbed: ScrubFigures::default(),
+            scrub_round: None,
             status,
             published: Instant(0),
             is_published: false,
@@ -267,7 +270,16 @@ impl Engine {
                 }
                 Action::Served(end) => self.end_call(end),
                 Action::Probe(peer) => self.network.probe(peer),
-                Action::Scrub(job) => jobs.scrub(job),
+                Action::Scrub(job) => {
+                    let round = self.node.scrubber().rounds();
+                    if self.scrub_round.replace(round) != Some(round) {
+                        disk.scrub_small_files();
+                    }
+                    jobs.scrub(job);
+                }
+                Action::ScrubStore(offset) => {
+                    stale.push(Stale { asker: StaleAsker::Scrub(offset), _permit: None })
+                }
                 Action::Notice(notice) => self.take_notice(notice),
             }
         }

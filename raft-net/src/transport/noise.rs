@@ -5,6 +5,7 @@ mod probes;
 mod sending;
 
 use std::io;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use raft_core::{ConfigError, Epoch, Instant, Member, Span};
@@ -12,6 +13,7 @@ use raft_core::{ConfigError, Epoch, Instant, Member, Span};
 use self::handshakes::Handshakes;
 use self::probes::{PROBE, Probes};
 use self::sending::Sending;
+use super::inquiry::Responder;
 use super::{Endpoint, Figures, Inbox, Opening, Transport};
 use crate::alarm::Alarm;
 use crate::clock::Clock;
@@ -69,6 +71,7 @@ impl Transport for Noise {
             handshakes,
             clock,
             probes: Probes::new(opening.listen.ip()),
+            responder: opening.responder,
             alarm: Alarm::new(),
             outbox: Vec::new(),
             paused_until: None,
@@ -84,6 +87,7 @@ struct Sessions {
     handshakes: Handshakes,
     clock: Clock,
     probes: Probes,
+    responder: Arc<Responder>,
     /// Rings by the time that a flush has work of its own.
     alarm: Alarm,
     /// Stored only to reuse its capacity.
@@ -129,14 +133,20 @@ impl Endpoint for Sessions {
             inbox.went_back = self.secure.poll_went_back();
             return Poll::Ready(Ok(()));
         }
+        let mut answers = Vec::new();
         let received = self.udp.poll_recv(context, |from, datagram| {
             self.figures.datagrams_in += 1;
-            if datagram != PROBE
+            if let Some(answer) = self.responder.answer(datagram) {
+                answers.push(Transmit { address: from, datagram: answer });
+            } else if datagram != PROBE
                 && let Ok(Some(received)) = self.secure.handle_datagram(self.clock.now(), from, datagram)
             {
                 inbox.push_of_boot(received.from, Some(received.boot), received.payload);
             }
         });
+        if !answers.is_empty() {
+            self.udp.try_send_all(&answers);
+        }
         match received {
             Poll::Ready(Ok(_)) => {}
             // This socket may be fine: the error may be an unreachable port of a peer, for example.

@@ -178,6 +178,7 @@ fn name(error: &DirectoryError) -> &'static str {
         | DirectoryError::WrongNode { .. }
         | DirectoryError::Founding(_)
         | DirectoryError::FoundAnew { .. }
+        | DirectoryError::ClusterAlive { .. }
         | DirectoryError::Random(_) => panic!("{error}"),
     }
 }

@@ -11,6 +11,7 @@ mod disk_damage;
 mod disk_every_operation;
 mod faults;
 mod feed;
+mod forced_bootstrap;
 mod leaders;
 mod membership;
 mod metrics;

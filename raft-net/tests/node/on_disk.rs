@@ -509,3 +509,26 @@ async fn a_cluster_that_is_founded_with_a_store_goes_on_from_its_time() {
     let after = stores.nodes[&ONE].client().propose("time".into()).await.unwrap();
     assert!(after >= before, "replicated microseconds: {before}, {after}");
 }
+
+#[tokio::test]
+async fn scrubbing_finds_damage_in_the_store_of_a_running_node() {
+    let cluster = Cluster::initialised(1);
+    let path = cluster.root.path().join("state.redb");
+    let start = async || {
+        let state = OnDisk(Redb::open(&path, DiskList::default()).unwrap());
+        Node::start(cluster.config(ONE), state).await.unwrap()
+    };
+    let node = start().await;
+    node.client().propose("balance=1000".into()).await.unwrap();
+    node.shutdown().await;
+    let node = start().await;
+    node.scrub(u64::MAX, Duration::from_millis(10)).await.unwrap();
+    raft_net_support::waiting::until("two passes", async || node.scrubbed().await.unwrap().rounds > 1).await;
+
+    let at = fs::read(&path).unwrap().windows(12).position(|bytes| bytes == b"balance=1000").unwrap();
+    let file = fs::File::options().write(true).open(&path).unwrap();
+    std::os::unix::fs::FileExt::write_all_at(&file, b"9", at as u64 + 8).unwrap();
+    let reason = timeout(PATIENCE, node.stopped()).await.unwrap().to_string();
+    assert!(reason.contains("the file is damaged"), "{reason}");
+    assert!(Redb::open(&path, DiskList::default()).is_err());
+}

@@ -70,3 +70,21 @@ async fn a_cluster_whose_files_are_all_damaged_repairs_them_and_starts_again_wit
     let nodes = start_all(&cluster).await;
     assert_eq!(nodes[2].client().query(()).await.unwrap().len(), 16);
 }
+
+/// A node does not start if both copies are damaged, so each copy must be repaired before the other one is hit.
+#[tokio::test]
+async fn scrubbing_repairs_one_copy_of_each_small_file_after_the_other() {
+    let cluster = Cluster::initialised(1);
+    let (node, directory) = (start(&cluster, 1).await, cluster.directory(NodeId(1)));
+    node.client().propose("a".into()).await.unwrap();
+    node.scrub(u64::MAX, Duration::from_millis(10)).await.unwrap();
+    let first = [("hard-state-a", 0, 32 << 10), ("identity", 0, 512), ("members", 0, 20)];
+    let second = [("hard-state-b", 0, 32 << 10), ("identity", 512, 512), ("members.copy", 0, 20)];
+    for (name, offset, bytes) in first.into_iter().chain(second) {
+        let path = directory.join(name);
+        File::options().write(true).open(&path).unwrap().write_all_at(&vec![0xA5; bytes], offset).unwrap();
+        until(name, async || !fs::read(&path).unwrap().windows(20).any(|part| part == [0xA5; 20])).await;
+    }
+    node.shutdown().await;
+    assert_eq!(start(&cluster, 1).await.client().query(()).await.unwrap(), ["a"]);
+}

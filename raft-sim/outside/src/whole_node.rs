@@ -249,6 +249,7 @@ impl<'s> WholeNode<'s> {
                 rig(io).heard.push_back(probes);
             }
             Action::Scrub(job) => self.scrub(io, &job),
+            Action::ScrubStore(_) => unreachable!("these nodes keep their states in memory"),
             Action::Served(served) => self.serve(io, served),
             Action::Notice(_) => {}
         }

@@ -16,6 +16,7 @@ use super::moves::Moves;
 use super::node::Node;
 use super::reads::Reads;
 use super::restoring::Restoring;
+use super::survey::Survey;
 use super::writes::Writing;
 use crate::action::{Action, Seat};
 use crate::job::{Inspection, Job, JobKind, Task};
@@ -41,8 +42,8 @@ pub(super) struct Group<S: StateMachine> {
     /// When the replica has started, or has last gained or lost a leader.
     pub(super) role_changed: Instant,
     pub(super) knows_leader: bool,
-    /// When a leader has last sent it a message while it did not run.
-    pub(super) leader_heard: Option<Instant>,
+    /// The questions of a forced bootstrap that was refused.
+    pub(super) survey: Option<Box<Survey>>,
     /// When its state machine got its last job.
     pub(super) applies_since: Instant,
     /// The replica was told that a disk is low.
@@ -70,6 +71,9 @@ pub(super) struct Running<S: StateMachine> {
     /// For bounded reads, while the group has no service.
     pub(super) fresh_at: Option<Box<(Boot, Instant)>>,
     pub(super) inspections: Vec<Inspection<S>>,
+    pub(super) has_store: bool,
+    /// Scrubbing waits for a check of its store from this offset on.
+    pub(super) scrubs_at: Option<u64>,
     /// Inspections and work alternate.
     was_inspected: bool,
     pub(super) chunks: Option<Box<Chunks>>,
@@ -88,8 +92,10 @@ pub(super) struct Chunks {
 }
 
 impl<S: StateMachine> Running<S> {
-    pub(super) fn new(replica: Box<Replica<S>>, applier: Box<Applier<S>>) -> Running<S> {
+    pub(super) fn new(replica: Box<Replica<S>>, mut applier: Box<Applier<S>>) -> Running<S> {
         Running {
+            has_store: applier.has_store(),
+            scrubs_at: None,
             skipped: Skipped::after(replica.applied()),
             replica,
             applier: Some(applier),
@@ -109,6 +115,9 @@ impl<S: StateMachine> Running<S> {
         take_turn: impl FnOnce(&Replica<S>) -> bool,
     ) -> Option<Job<S>> {
         self.applier.as_ref()?;
+        if let Some(offset) = self.scrubs_at.take() {
+            return Some(Job::new(Some(of), Task::ScrubStore(self.applier.take()?, offset)));
+        }
         let (replica, is_awaited) = (&mut self.replica, !self.inspections.is_empty());
         let work = if is_awaited && !self.was_inspected {
             None
@@ -155,7 +164,7 @@ impl<S: StateMachine> Group<S> {
             role_changed: Instant(0),
             is_followed: false,
             knows_leader: false,
-            leader_heard: None,
+            survey: None,
             refuses_commands: false,
         }
     }

@@ -43,6 +43,10 @@ impl<S: StateMachine> Groups<S> {
                 self.node.space.is_refill_put_off = created.is_err();
                 return self.node.log.handle_reserved(created);
             }
+            (Some((seat, slot)), Done::StoreScrubbed(applier, next)) => {
+                self.handle_store_scrubbed(seat.group, next);
+                (seat, slot, Done::Worked(applier, None))
+            }
             (Some((seat, slot)), done) if !effects.has_disk_failed => (seat, slot, done),
             _ => return self.handle_disk_failed(now),
         };

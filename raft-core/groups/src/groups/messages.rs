@@ -51,6 +51,15 @@ impl<S: StateMachine> Groups<S> {
                         group.handle_note(node, Member { id: from, incarnation }, note);
                     }
                 }
+                Arrival::Survey(id, number) => {
+                    let report = self.groups.get_mut(&id).and_then(|group| group.answer_survey(node));
+                    node.peers.send_report(from, id, number, report.as_ref());
+                }
+                Arrival::Report(id, number, report) => {
+                    if let Some(group) = self.groups.get_mut(&id) {
+                        group.handle_report(from, number, report.map(|report| *report));
+                    }
+                }
                 Arrival::Service(id, [incarnation, to], note) => {
                     if self.groups.get(&id).is_some_and(|group| group.seat.member.incarnation == to) {
                         let cue = Cue::Note(Member { id: from, incarnation }, note);
@@ -96,9 +105,6 @@ impl<S: StateMachine> Group<S> {
         }
         let before = self.held;
         if self.replica().is_none() {
-            if matches!(envelope.message, Message::Heartbeat(_) | Message::Append(_)) {
-                self.leader_heard = Some(node.now);
-            }
             self.wake(node);
         } else if envelope.epoch > Epoch(0) && node.log.adopt_epoch(self.slot, envelope.epoch) {
             self.restart(node, true);

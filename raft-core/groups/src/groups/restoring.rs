@@ -11,10 +11,10 @@
 use alloc::boxed::Box;
 use core::time::Duration;
 
+use raft_core::Instant;
 use raft_core::replica::StateMachine;
 use raft_core::shared::{FirstSnapshot, SharedStart};
 use raft_core::snapshot::Source;
-use raft_core::{Configuration, Instant, Member};
 
 use super::Groups;
 use super::group::Group;
@@ -23,9 +23,6 @@ use super::node::Node;
 use crate::action::GroupId;
 use crate::error::GroupError;
 use crate::job::Origin;
-
-/// A node may not know yet who is present for this many election timeouts after its start, and an election may take as long.
-const DOUBT_TIMEOUTS: u64 = 8;
 
 /// A restore or a forced bootstrap that waits for its job.
 pub(super) enum Restoring {
@@ -69,10 +66,11 @@ impl<S: StateMachine> Groups<S> {
     /// stopped until the call is repeated.
     ///
     /// # Errors
-    /// - [`GroupError::HasMajority`] during the first eight election timeouts after the node's start, and while a
-    ///   majority of the voters is present. A present majority is ignored if it seems unable to elect a leader: this
-    ///   replica is a running member, and for eight election timeouts it has known no leader and no node has become
-    ///   present or absent.
+    /// - [`GroupError::HasMajority`] until all present nodes have told this node about their replicas. The call asks
+    ///   them, so repeat it, at least once in 16 election timeouts. The error persists while one of those replicas
+    ///   has a leader, or while a majority of the newest configuration that any of them knows is present and able to
+    ///   vote. A voter with a damaged log is unable to vote, but an election gets eight election timeouts to succeed
+    ///   after each change. You also get the error during the first eight election timeouts after the node's start.
     /// - [`GroupError::NoData`] if the replica has no data to keep.
     /// - Another [`GroupError`] if the replica is unknown, starting or being removed.
     pub fn force_bootstrap(
@@ -92,7 +90,7 @@ impl<S: StateMachine> Groups<S> {
         if !node.log.has_data(group.slot) {
             return Err(GroupError::NoData(group.seat.group));
         }
-        if group.has_majority(node) {
+        if group.may_have_majority(node) {
             return Err(GroupError::HasMajority(group.seat.group));
         }
         group.restart(node, false);
@@ -105,27 +103,6 @@ impl<S: StateMachine> Groups<S> {
 }
 
 impl<S: StateMachine> Group<S> {
-    /// Whether a majority of the voters seems to exist, and may be serving. In doubt it does, since a needless bootstrap loses writes.
-    fn has_majority(&self, node: &Node<S>) -> bool {
-        let is_recent = |at| node.now.since(at).0 < DOUBT_TIMEOUTS * node.timeout().0;
-        let is_present = |it: Member| node.peers.present.contains(&it.id) && !self.moves.is_missing(it);
-        // The first call has found no working majority, but one may have returned since.
-        if node.log.is_unfinished(self.slot) {
-            return is_recent(node.started) || self.leader_heard.is_some_and(is_recent);
-        }
-        let Some(raft) = self.replica().map(|replica| replica.raft()) else {
-            let members = node.log.start(self.slot).map(last_configuration);
-            return is_recent(node.started) || members.is_some_and(|members| members.is_quorum(is_present));
-        };
-        // Voters that exist may be unable to elect a leader, because most of them are damaged.
-        // But no leader talks to a replica that has left, and one that was cut off has not heard its leader yet.
-        let may_be_led = raft.leader().is_some()
-            || raft.is_outside()
-            || is_recent(self.role_changed.max(node.presence_changed));
-        is_recent(node.started)
-            || (may_be_led && raft.configuration().is_quorum(|it| it == self.seat.member || is_present(it)))
-    }
-
     /// What the replica starts from, and what a new log must be made from first, if anything. None if its log is lost.
     pub(super) fn plan_start(&mut self, node: &Node<S>) -> Option<(SharedStart, Option<Origin>)> {
         let origin = match self.restoring.take().map(|restoring| *restoring) {
@@ -146,10 +123,4 @@ impl<S: StateMachine> Group<S> {
         node.log.begin_with(self.slot, snapshot);
         self.restart(node, true);
     }
-}
-
-fn last_configuration(mut disk: SharedStart) -> Configuration {
-    let of_snapshot = disk.snapshot.map(|(_, snapshot)| (snapshot.last.index, snapshot.configuration));
-    let newest = disk.configurations.pop().into_iter().chain(of_snapshot).max_by_key(|(at, _)| *at);
-    newest.map_or(disk.founding, |(_, members)| members)
 }

@@ -41,6 +41,10 @@ impl<S: StateMachine> Scope<'_, S> {
                 }
                 Done::Worked(applier, None)
             }
+            Task::ScrubStore(mut applier, offset) => {
+                let next = applier.scrub(offset).map_err(|error| format!("its store has failed: {error}"))?;
+                Done::StoreScrubbed(applier, next)
+            }
             Task::Snapshot(job) => match job.write(&mut |op| self.perform(op)) {
                 Ok(written) => Done::Written(Box::new(written)),
                 Err(_) if self.effects.lacks_space => {

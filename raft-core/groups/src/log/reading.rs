@@ -3,7 +3,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use raft_core::journal::{Directory, ReadFailed};
+use raft_core::journal::{Directory, ReadFailed, read_around_bad_sectors};
 use raft_core::shared::SharedStart;
 use raft_core::{Entry, Index, LogId, Member, Payload};
 
@@ -22,7 +22,7 @@ const RUNS_MAX: usize = 256;
 pub struct Reading {
     owner: Member,
     pub(super) runs: Vec<ReadRun>,
-    /// The file that the disk has refused to read, and why. That proves no damage.
+    /// The file that could not be read at all, and why. That proves no damage.
     pub refused: Option<(String, String)>,
 }
 
@@ -62,7 +62,8 @@ impl Reading {
             let (start, end) = (first.at / CONTENT as u32, (last.at + last.bytes).div_ceil(CONTENT as u32));
             named.take_if(|(segment, _)| *segment != first.segment);
             let (_, file) = named.get_or_insert_with(|| (first.segment, segment_file(first.segment)));
-            let bytes = match directory.read_borrowed(file, bytes_of(start), bytes_of(end - start)) {
+            let bytes = match read_around_bad_sectors(directory, file, bytes_of(start), bytes_of(end - start))
+            {
                 Ok(bytes) => bytes,
                 Err(ReadFailed::Missing) => continue,
                 Err(ReadFailed::Failed(what)) => return self.refused = Some((file.clone(), what)),

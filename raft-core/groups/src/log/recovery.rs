@@ -22,7 +22,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use raft_core::journal::{Directory, DiskOp};
+use raft_core::journal::{BAD_SECTOR, Directory, DiskOp};
 use raft_core::{Member, Payload};
 
 use super::frames::{Frames, Record, SECTOR, Sector, bytes_of};
@@ -36,7 +36,7 @@ use crate::record;
 
 /// Damage within so many sectors after the last batch may have been a later one, even if zeros lie between. Further on it is taken for damage to
 /// free space: that is most of a segment, and would hit all groups.
-const TRACE_SECTORS: u32 = 128;
+pub(super) const TRACE_SECTORS: u32 = 128;
 
 /// A log that counts once its operations are performed. A new recovery can follow a crash at any point.
 #[derive(Debug)]
@@ -226,8 +226,7 @@ impl Recovered {
             let unsure =
                 bytes.get(last.start as usize * SECTOR..segment.used.min(frames.end()) as usize * SECTOR);
             if let Some(unsure) = unsure.filter(|bytes| !bytes.is_empty()) {
-                let offset = bytes_of(last.start);
-                self.ops.push(DiskOp::Write { file: file.clone(), offset, bytes: unsure.to_vec() });
+                self.ops.extend(rewrite(&file, bytes_of(last.start), unsure));
                 self.ops.push(DiskOp::Sync { file: file.clone() });
             }
         }
@@ -255,6 +254,18 @@ impl Recovered {
         );
         Ok(())
     }
+}
+
+/// The writes that put these sectors back at their place. They leave out unreadable sectors, whose true content may still be there.
+fn rewrite(file: &str, mut offset: u64, bytes: &[u8]) -> Vec<DiskOp> {
+    let mut writes = Vec::new();
+    for readable in bytes.as_chunks::<SECTOR>().0.split(|sector| *sector == BAD_SECTOR) {
+        if !readable.is_empty() {
+            writes.push(DiskOp::Write { file: file.into(), offset, bytes: readable.as_flattened().to_vec() });
+        }
+        offset += bytes_of(readable.len() as u32 + 1);
+    }
+    writes
 }
 
 /// The newest generation that can be read. While an earlier one is there, nothing depends on a later one.

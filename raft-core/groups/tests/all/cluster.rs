@@ -1,15 +1,19 @@
 //! Nodes in virtual time: 250 µs and 1 Gbit/s between them, disks with 1 ms a sync and 200 MB/s, and no time for the CPU.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+use std::time::Duration;
 
 use raft_core::journal::{Batch, Directory, DiskOp, Files, ReadFailed, perform};
 use raft_core::replica::store::StoreError;
 use raft_core::replica::{Outcome, OutcomeOf, StateMachine, Ticket};
 use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
 use raft_core::{Incarnation, Index, Instant, Member, NodeId};
-use raft_groups::{Action, Event, GroupId, Groups, Host, Job, JobKind, Options, Recovery, Seat};
+use raft_groups::{Action, Event, GroupError, GroupId, Groups, Host, Job, JobKind, Options, Recovery, Seat};
 
 pub(crate) const MS: u64 = 1_000;
+
+pub(crate) const TODAY: Duration = Duration::from_secs(1_800_000_000);
 
 /// The snapshot of this sum has as many bytes.
 pub(crate) const BULKY: u64 = 777_777;
@@ -56,6 +60,8 @@ pub(crate) struct Disk {
     pub(crate) syncs: u64,
     /// Jobs can't read this file.
     pub(crate) unreadable: Option<String>,
+    /// A read fails if it includes one of these bytes of this file.
+    pub(crate) bad_sectors: Option<(String, Range<u64>)>,
     /// All snapshots are lost once the next start has checked them.
     pub(crate) loses_snapshots: bool,
     /// The most bytes of all files.
@@ -90,7 +96,13 @@ impl Directory for Disk {
 
     fn read(&self, file: &str, offset: u64, bytes: u64) -> Result<Vec<u8>, ReadFailed> {
         if self.unreadable.as_deref() == Some(file) {
-            return Err(ReadFailed::Failed("a bad sector".into()));
+            return Err(ReadFailed::Failed("permission denied".into()));
+        }
+        if let Some((name, bad)) = &self.bad_sectors
+            && name == file
+            && bad.start.max(offset) < bad.end.min(offset.saturating_add(bytes))
+        {
+            return Err(ReadFailed::Failed("input/output error".into()));
         }
         self.files.read(file, offset, bytes)
     }
@@ -133,6 +145,8 @@ pub(crate) struct Machine {
     pub(crate) disk: Disk,
     pub(crate) services: raft_groups::Services,
     pub(crate) is_cut_off: bool,
+    /// Nothing passes between this node and that one.
+    pub(crate) cut_from: Option<usize>,
     /// No batch ends.
     pub(crate) is_stalled: bool,
     pub(crate) panics: bool,
@@ -179,8 +193,7 @@ impl Cluster {
     pub(crate) fn start(&mut self, at: usize) {
         let nodes: Vec<NodeId> = (0..self.machines.len() as u64).map(NodeId).collect();
         let machine = &mut self.machines[at];
-        let recovery =
-            Recovery::start(self.options.clone(), owner(at), &machine.disk.files).expect("it opens");
+        let recovery = Recovery::start(self.options.clone(), owner(at), &machine.disk).expect("it opens");
         machine.disk.perform_all(recovery.ops());
         machine.groups.insert(recovery.finish(self.now, self.now.0)).set_peers(self.now, &nodes);
         (machine.batch, machine.reads, machine.events, machine.replies) = Default::default();
@@ -220,6 +233,24 @@ impl Cluster {
         self.call(at, |groups, now| groups.enter(now, id, instead_of.map(NodeId))).expect("it has a replica");
     }
 
+    /// Forces a bootstrap. If that is refused, it repeats the call once the other nodes have answered.
+    pub(crate) fn bootstrap(&mut self, at: usize, id: GroupId) -> Result<(), GroupError> {
+        let force = |groups: &mut Groups<Sum>, now| groups.force_bootstrap(now, id, TODAY, Duration::ZERO);
+        self.call(at, force).or_else(|_| {
+            self.pass(5 * MS);
+            self.call(at, force)
+        })
+    }
+
+    /// Repeats a forced bootstrap for at most 16 election timeouts, as raft-net-groups does.
+    #[track_caller]
+    pub(crate) fn until_bootstrapped(&mut self, at: usize, id: GroupId) {
+        let end = self.now.0 + 16 * self.options.replica.raft.election_timeout.0;
+        while let Err(error) = self.bootstrap(at, id) {
+            assert!(self.now.0 < end, "{error}");
+        }
+    }
+
     /// Waits for the first event at a node that `is_it`.
     #[track_caller]
     pub(crate) fn event(&mut self, at: usize, is_it: fn(&Event) -> bool) -> Event {
@@ -249,7 +280,9 @@ impl Cluster {
         for from in 0..self.machines.len() {
             let due = self.machines[from].sent.partition_point(|(at, ..)| *at <= now.0);
             for (_, to, datagram) in self.machines[from].sent.drain(..due).collect::<Vec<_>>() {
-                let is_lost = self.machines[from].is_cut_off || self.machines[to.0 as usize].is_cut_off;
+                let is_lost = [(from, to.0 as usize), (to.0 as usize, from)].iter().any(|(one, other)| {
+                    self.machines[*one].is_cut_off || self.machines[*one].cut_from == Some(*other)
+                });
                 if let Some(groups) = self.machines[to.0 as usize].groups.as_mut().filter(|_| !is_lost) {
                     groups.handle_datagram(now, NodeId(from as u64), &datagram).expect("it is intact");
                 }

@@ -1,19 +1,11 @@
 //! Recovery, moves and full disks at their edges.
 
-use std::time::Duration;
-
 use raft_core::replica::Outcome;
 use raft_core::{Span, Target};
-use raft_groups::{Event, GroupError, GroupId};
+use raft_groups::Event;
 
 use crate::calls::small;
 use crate::cluster::{Cluster, MS};
-
-const TODAY: Duration = Duration::from_secs(1_800_000_000);
-
-fn bootstrap(cluster: &mut Cluster, at: usize, id: GroupId) -> Result<(), GroupError> {
-    cluster.call(at, |groups, now| groups.force_bootstrap(now, id, TODAY, Duration::ZERO))
-}
 
 fn outcome(cluster: &mut Cluster, at: usize) -> Event {
     cluster.event(at, |event| matches!(event, Event::Entered | Event::NotEntered(_)))
@@ -73,11 +65,11 @@ fn a_crash_at_each_moment_of_a_bootstrap_loses_nothing() {
         cluster.commit(0, &[id], "abc");
         (1..3).for_each(|at| cluster.machines[at].groups = None);
         cluster.pass(1_000 * MS);
-        bootstrap(&mut cluster, 0, id).unwrap();
+        cluster.bootstrap(0, id).unwrap();
         cluster.pass(steps * 100);
         cluster.start(0);
         cluster.pass(2_500 * MS);
-        _ = bootstrap(&mut cluster, 0, id);
+        _ = cluster.bootstrap(0, id);
         assert_eq!(cluster.commit(0, &[id], "")[0].0, 9_003);
     }
 }
@@ -152,9 +144,9 @@ fn survive(is_joint: bool, rests: bool) {
     if rests {
         cluster.rest();
     }
-    _ = bootstrap(&mut cluster, 3, id);
+    _ = cluster.bootstrap(3, id);
     cluster.pass(3_000 * MS);
-    _ = bootstrap(&mut cluster, 3, id);
+    _ = cluster.bootstrap(3, id);
     assert_eq!(cluster.commit(3, &[id], "")[0].0, 3);
     cluster.enter(0, id, None);
     assert_eq!(outcome(&mut cluster, 0), Event::Entered);

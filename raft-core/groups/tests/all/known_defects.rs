@@ -1,10 +1,10 @@
 //! The known defects of `docs/reference/known-issues.md`. Each test asserts today's wrong behaviour, so it fails when the defect is fixed.
 
-use raft_groups::{Event, Groups, OpenError, Recovery};
+use raft_groups::{Event, Groups};
 
 use crate::calls::small;
-use crate::cluster::{BULKY, Cluster, MS, owner};
-use crate::disks::{FIRST_SEGMENT, with_laggard};
+use crate::cluster::{BULKY, Cluster, MS};
+use crate::disks::with_laggard;
 
 #[test]
 fn known_defect_a_leader_whose_read_hangs_leaves_a_follower_behind() {
@@ -54,15 +54,6 @@ fn known_defect_a_restart_discards_a_partly_received_snapshot() {
     cluster.start(3);
     cluster.pass(1_000 * MS);
     assert!(!has_file(&cluster));
-}
-
-#[test]
-fn known_defect_an_unreadable_segment_keeps_the_node_from_starting() {
-    let mut cluster = Cluster::new(3, small());
-    cluster.found(1);
-    cluster.machines[0].disk.unreadable = Some(FIRST_SEGMENT.into());
-    let error = Recovery::start(small(), owner(0), &cluster.machines[0].disk).err();
-    assert!(matches!(error, Some(OpenError::Unreadable { .. })), "{error:?}");
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Nodes of many groups in virtual time. `raft-sim/groups` has the faults, and `fuzz/harness` the crashes of the log.
 
 mod backups;
+mod bad_sectors;
 mod calls;
 mod cluster;
 mod disks;

@@ -3,6 +3,7 @@
 
 mod batches;
 mod copies;
+mod damage;
 mod disk;
 mod growth;
 mod opening;

@@ -10,6 +10,7 @@ use xxhash_rust::xxh3::Xxh3;
 use super::{BLOCK, BLOCKS_AT_ONCE, BODY, Home, file_name};
 use crate::error::RestoreError;
 use crate::journal::layout::Layout;
+use crate::journal::read_around_bad_sectors;
 use crate::journal::replay::Damage;
 use crate::journal::{Directory, ReadBytes, ReadFailed, unknown_format};
 use crate::snapshot::{SnapshotMeta, Source, SourceError};
@@ -106,7 +107,8 @@ pub(in crate::journal) fn verify(
     directory: &dyn Directory,
     layout: Layout,
 ) -> Result<SnapshotMeta, Unread> {
-    let head = directory.read_borrowed(&file_name(home.serial), 0, BLOCK as u64).map_err(unread)?;
+    let head =
+        read_around_bad_sectors(directory, &file_name(home.serial), 0, BLOCK as u64).map_err(unread)?;
     let (snapshot, _) = home.read_head(&head, layout)?;
     if digest_through(home, directory, snapshot.length)?.digest() == snapshot.digest {
         Ok(snapshot)
@@ -118,7 +120,7 @@ pub(in crate::journal) fn verify(
 /// The digest of the content before `end`.
 pub(super) fn digest_through(home: Home, directory: &dyn Directory, end: u64) -> Result<Xxh3, Unread> {
     let file = file_name(home.serial);
-    let read = |offset, bytes| directory.read_borrowed(&file, offset, bytes);
+    let read = |offset, bytes| read_around_bad_sectors(directory, &file, offset, bytes);
     let mut digest = Xxh3::new();
     let mut offset = 0;
     while offset < end {

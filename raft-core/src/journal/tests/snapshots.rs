@@ -401,10 +401,9 @@ fn every_damage_to_a_compacted_directory_is_repaired_or_refused() {
     assert!(score.harmless > 500 && score.refused > 500, "{score:?}");
 }
 
-/// What a disk refuses to read now it may read another time: a start ends with that, and throws nothing away, not even
-/// where damage would make the node abstain.
+/// What a disk refuses to read now it may read another time: a start repeats the read, and throws nothing away.
 #[test]
-fn a_read_that_fails_at_a_start_is_no_damage() {
+fn a_read_that_fails_once_at_a_start_is_no_damage() {
     struct Refuses<'a>(&'a Files, core::cell::Cell<u64>);
     impl Directory for Refuses<'_> {
         fn names(&self) -> Result<Vec<std::string::String>, ReadFailed> {
@@ -423,16 +422,17 @@ fn a_read_that_fails_at_a_start_is_no_damage() {
     }
     let mut node = Node::start(Disk::initialised());
     carry_out(&mut node, script(), &mut |_, _, _| {});
-    let mut refused = 0;
+    let intact = Recovery::start(config(), &node.disk.cache, OnDamage::Refuse).expect("it is intact");
+    let mut repeated = 0;
     for failing in 0.. {
         let disk = Refuses(&node.disk.cache, core::cell::Cell::new(failing));
         match Recovery::start(config(), &disk, OnDamage::Abstain) {
             Ok(_) if failing > disk.1.get() => break,
-            Err(RestoreError::Unreadable { .. }) => refused += 1,
+            Ok(recovery) if recovery.report() == intact.report() => repeated += 1,
             other => panic!("read {failing} failed: {:?}", other.map(|recovery| recovery.report().clone())),
         }
     }
-    assert!(refused >= 8, "{refused} reads");
+    assert!(repeated >= 8, "{repeated} reads");
 }
 
 /// A checkpoint, a copy and a checkpoint again, all of one index, while the disk is behind.

@@ -189,3 +189,23 @@ async fn hang(group: &Group<OnDisk<Redb<Sum>>>, stores: &Stores) -> JoinHandle<R
     until("it hangs", async || stores.1.applied.load(SeqCst) > before).await;
     waiting
 }
+
+#[tokio::test]
+async fn scrubbing_stops_only_the_replica_whose_store_is_damaged() {
+    let cluster = Cluster::initialised(1);
+    let (stores, mut config) = (Stores::new(&cluster), config(&cluster, 1));
+    (config.options.scrub_pause, config.options.scrub_bytes_per_second) =
+        (raft_net::Span::from_millis(50), 64 << 20);
+    let node = launch(&cluster, config, stores.clone()).await.unwrap().0;
+    let (intact, damaged) = (node.found(0).await.unwrap(), node.found(1).await.unwrap());
+    assert_eq!(damaged.client().propose(1).await, Ok(1));
+    let seat = node.list().await.unwrap().into_iter().find(|seat| seat.tag == 1).unwrap();
+    let file = File::options().write(true).open(stores.path(&seat)).unwrap();
+    // The store is in use, so the damage goes to the header, which stays at its place.
+    let is_stopped = async || {
+        std::os::unix::fs::FileExt::write_all_at(&file, b"rot", 100).unwrap();
+        damaged.status().await.is_err_and(|error| error.to_string().contains("the file is damaged"))
+    };
+    until("scrubbing finds it", is_stopped).await;
+    assert_eq!(intact.client().propose(2).await, Ok(2));
+}

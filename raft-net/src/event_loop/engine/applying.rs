@@ -35,6 +35,10 @@ impl Engine {
                 status.raft.applied = applied;
                 let _ = reply.send((answer, status));
             }
+            Report::Scrubbed(next) => {
+                self.scrubbed.bytes += self.node.scrubber().finish_store(now, next);
+                self.counters.scrubbed(self.scrubbed);
+            }
             Report::Failed(error) => self.node.replica_mut().handle_applier_failed(now, error),
             Report::Panicked => {
                 self.node

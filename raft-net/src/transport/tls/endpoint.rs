@@ -40,7 +40,7 @@ pub(super) struct Connections {
     paused_until: Option<Instant>,
     handshakes: Handshakes,
     /// The handshakes of callers, oldest first. At most [`ANSWERS_MAX`].
-    answers: VecDeque<Handshake<Result<Greeted, Refusal>>>,
+    answers: VecDeque<Handshake<Result<Option<Greeted>, Refusal>>>,
     /// At most [`PEERS_MAX`].
     peers: Vec<PeerState>,
     /// The place of the peer that was read first in the last round. It moves on, so that a busy peer starves no other.
@@ -62,8 +62,9 @@ impl Connections {
             ))
         })?;
         let own = Greeting { member, boot };
-        let handshakes = Handshakes::start(Greeter { holder, cluster, own })
-            .map_err(|error| StartError::System(format!("no thread for handshakes: {error}")))?;
+        let handshakes =
+            Handshakes::start(Greeter { holder, cluster, own, responder: opening.responder.clone() })
+                .map_err(|error| StartError::System(format!("no thread for handshakes: {error}")))?;
         let clock = Clock::start();
         let mut connections = Connections {
             own,
@@ -104,7 +105,8 @@ impl Connections {
         self.answers.retain_mut(|answer| {
             let Poll::Ready(result) = Pin::new(answer).poll(context) else { return true };
             match result {
-                Ok(Ok(greeted)) => {
+                Ok(Ok(None)) => {}
+                Ok(Ok(Some(greeted))) => {
                     match self.peers.iter_mut().find(|peer| peer.member == greeted.greeting.member) {
                         Some(peer) => peer.accept(now, greeted, self.own),
                         None => self.refusals.count(Refusal::UnknownPeer),

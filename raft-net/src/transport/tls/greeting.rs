@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use raft_core::{Boot, ClusterId, Incarnation, Member, NodeId};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -11,6 +12,7 @@ use tokio_rustls::{TlsStream, rustls};
 use super::Holder;
 use super::credentials::{PROTOCOL, is_issued_to, server_name};
 use super::refusals::Refusal;
+use crate::transport::inquiry::{self, Responder};
 
 pub(super) type Stream = TlsStream<TcpStream>;
 
@@ -34,6 +36,7 @@ pub(super) struct Greeter {
     pub(super) holder: Holder,
     pub(super) cluster: ClusterId,
     pub(super) own: Greeting,
+    pub(super) responder: Arc<Responder>,
 }
 
 impl Greeter {
@@ -56,7 +59,15 @@ impl Greeter {
     }
 
     /// Finds out who calls. The caller gets no greeting here: only the event loop knows whether it is a peer.
-    pub(super) async fn answer(self, socket: TcpStream) -> Result<Greeted, Refusal> {
+    /// The result is None if the caller has only asked a question before a forced bootstrap.
+    pub(super) async fn answer(self, mut socket: TcpStream) -> Result<Option<Greeted>, Refusal> {
+        let mut first = [0];
+        if socket.peek(&mut first).await.is_ok() && first[0] == inquiry::QUESTION[0] {
+            let mut question = [0; inquiry::BYTES];
+            socket.read_exact(&mut question).await.map_err(|_| Refusal::BadHandshake)?;
+            let answer = self.responder.answer(&question).ok_or(Refusal::BadHandshake)?;
+            return socket.write_all(&answer).await.map(|()| None).map_err(|_| Refusal::BadHandshake);
+        }
         let greeted = self.hear(socket).await.map_err(|error| {
             tracing::debug!(%error, "the handshake of a caller failed");
             match error.get_ref().and_then(|error| error.downcast_ref()) {
@@ -70,7 +81,7 @@ impl Greeter {
         if !certificate.is_some_and(|it| is_issued_to(it, self.cluster, greeted.greeting.member)) {
             return Err(Refusal::WrongIdentity);
         }
-        Ok(greeted)
+        Ok(Some(greeted))
     }
 
     async fn hear(&self, socket: TcpStream) -> io::Result<Greeted> {

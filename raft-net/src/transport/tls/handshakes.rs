@@ -63,7 +63,7 @@ impl Handshakes {
         })
     }
 
-    pub(super) fn answer(&self, socket: TcpStream) -> Handshake<Result<Greeted, Refusal>> {
+    pub(super) fn answer(&self, socket: TcpStream) -> Handshake<Result<Option<Greeted>, Refusal>> {
         let answer = self.greeter.clone().answer(socket).in_current_span();
         let handshake =
             async { timeout(HANDSHAKE_TIMEOUT, answer).await.unwrap_or(Err(Refusal::BadHandshake)) };

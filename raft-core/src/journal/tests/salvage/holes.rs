@@ -303,7 +303,9 @@ fn an_unreadable_copy_that_may_fill_a_hole_is_not_removed() {
     perform_until_header(&mut disk, start.ops());
     damage_batch(&mut disk.cache, 2);
     let directory = BadSector(disk.cache.clone());
-    assert!(matches!(Recovery::salvage(config(), &directory), Err(RestoreError::Unreadable { .. })));
+    let (_, without_copy) =
+        Recovery::salvage(config(), &directory).expect("it keeps what it can read").finish();
+    assert!(without_copy.hard_state.abstaining && without_copy.last.index < Index(4));
     disk.perform_all(Recovery::start(config(), &directory, OnDamage::Abstain).expect("it abstains").ops());
     assert_eq!(salvaged(&disk, None).len(), 4);
 }
