@@ -20,7 +20,7 @@ use raft_groups::{Action, GroupError, GroupId, Groups, Job, JobKind, Recovery, S
 use raft_node::Call;
 use raft_sim_world::disk_ops::recorded;
 
-pub(crate) use self::disk::{Disk, Fuse, Mishap, Work};
+pub(crate) use self::disk::{Disk, Fuse, Mishap, UNREADABLE, Work};
 use self::records::Watch;
 use self::services::OpenCall;
 pub(crate) use self::services::Purpose;

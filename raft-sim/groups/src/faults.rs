@@ -5,7 +5,7 @@ mod damage;
 use raft_groups::{Groups, JobKind};
 use raft_sim_world::disk::VirtualDisk;
 
-pub(crate) use self::damage::uncover;
+pub(crate) use self::damage::{damage_end_of_log, uncover};
 use crate::cluster::{Cluster, Fuse, Mishap, Trouble, Work};
 use crate::judge::DiskRecord;
 use crate::plan::{Kind, Rate, TIMEOUT};
@@ -33,7 +33,7 @@ impl Faults {
                 let disk = &cluster.machines[node].disk;
                 self.copy = Some((disk.files.clone(), disk.number, cluster.judge.disks[node].clone()));
             }
-            Some((_, node)) => damage::strike(cluster, node),
+            Some((kind, node)) => damage::strike(cluster, node, kind == Kind::BadSector),
             None => {}
         }
         let (dice, nodes) = (&mut cluster.env.dice, cluster.plan.nodes());
@@ -61,7 +61,12 @@ impl Faults {
             Kind::RefusedRead => cluster.machines[node].disk.refuses_read = true,
             Kind::DamageAtRest => {
                 cluster.crash(frail, Mishap::PowerLoss);
-                damage::strike(cluster, frail);
+                damage::strike(cluster, frail, false);
+            }
+            Kind::BadSector if dice.one_in(2) => self.waiting = Some((Kind::BadSector, frail)),
+            Kind::BadSector => {
+                cluster.crash(frail, Mishap::PowerLoss);
+                damage::strike(cluster, frail, true);
             }
             Kind::Damage => self.waiting = Some((Kind::Damage, frail)),
             Kind::Rollback => self.roll_back(cluster),

@@ -91,7 +91,8 @@
 //! - `calm`: in the second half of the stage `slow-node`, each group begins at most one new term.
 //! - `fair-share`: in the stage `busy-follower`, a short write takes at most 4 election timeouts.
 //! - `recovery`: a lost group comes back, and each of its replicas has the state from before the loss. No other rule
-//!   checks that group from then on.
+//!   checks that group from then on. In the stage `needless-bootstrap`, a group that serves refuses a forced bootstrap.
+//! - `scrub`: in the stage `idle-damage`, scrubbing repairs all damage that the next start would find.
 //! - `copies`: in the stage `growth`, the copies of databases on the disk are counted too.
 //! - `log-length`: in the stage `stuck-follower`, the live bytes grow by at most three times `log_bytes_max`.
 //!

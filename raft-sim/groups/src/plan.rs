@@ -99,6 +99,8 @@ pub(crate) enum Kind {
     DamageAtRest,
     /// The same damage while the node runs.
     Damage,
+    /// Sectors become unreadable, in half of the cases just after a power loss.
+    BadSector,
     /// A disk is replaced by an earlier copy of itself.
     Rollback,
 }
@@ -167,10 +169,14 @@ pub(crate) enum Stage {
     FarDeadline,
     /// A newcomer starts with another digest than the founder, and must not become a voter.
     OtherState,
+    /// The operator forces a bootstrap at a follower that cannot reach its leader, or whose configuration is outdated.
+    NeedlessBootstrap,
+    /// The sectors around the end of an idle node's log are damaged, and scrubbing must repair that.
+    IdleDamage,
 }
 
 /// The stages that come after the histories were checked. A seed has at most one of them.
-pub(crate) const BAD_DAYS: [Stage; 11] = [
+pub(crate) const BAD_DAYS: [Stage; 13] = [
     Stage::StartOnFullDisk,
     Stage::SnapshotOnFullDisk,
     Stage::WritesOnFullDisk,
@@ -182,6 +188,8 @@ pub(crate) const BAD_DAYS: [Stage; 11] = [
     Stage::BusyFollower,
     Stage::FarDeadline,
     Stage::OtherState,
+    Stage::NeedlessBootstrap,
+    Stage::IdleDamage,
 ];
 
 impl Plan {
@@ -247,8 +255,10 @@ impl Plan {
         if plan.stages.contains(&Stage::BusyFollower) {
             plan.settings.fit_to_long_commands();
         }
-        plan.settings.scrub_pause = dice.one_in(4).then_some(2 * TIMEOUT);
+        plan.settings.scrub_pause =
+            (dice.one_in(4) || plan.stages.contains(&Stage::IdleDamage)).then_some(2 * TIMEOUT);
         (plan.has_services, plan.applies_in_place) = (dice.one_in(2), dice.one_in(2));
+        plan.faults.extend(dice.one_in(4).then_some(Kind::BadSector));
         plan
     }
 

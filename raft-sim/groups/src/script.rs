@@ -1,6 +1,7 @@
 //! The stages of a run.
 
 mod bad_days;
+mod guards;
 mod recovery;
 mod sharing;
 
@@ -103,7 +104,7 @@ impl Run<'_> {
         self.drain(None)?;
         match stage {
             // Shrinking takes nodes away, and these stages cannot happen without them.
-            Stage::Growth if self.cluster.plan.nodes() < 3 => Some(()),
+            Stage::Growth | Stage::NeedlessBootstrap if self.cluster.plan.nodes() < 3 => Some(()),
             Stage::BusyFollower | Stage::OtherState if self.cluster.plan.nodes() < 2 => Some(()),
             Stage::StartOnFullDisk | Stage::SnapshotOnFullDisk | Stage::WritesOnFullDisk => {
                 self.fill_disk(stage)
@@ -116,6 +117,8 @@ impl Run<'_> {
             Stage::BusyFollower => self.flood_follower(),
             Stage::FarDeadline => self.await_far_deadline(),
             Stage::OtherState => self.enter_with_other_state(),
+            Stage::NeedlessBootstrap => self.bootstrap_needlessly(),
+            Stage::IdleDamage => self.damage_idle_log(),
             Stage::Lasting | Stage::Rest | Stage::Outage | Stage::PowerLoss | Stage::Overload => Some(()),
         }?;
         self.verdicts()

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 /// Whatever may speak first, by the name that reports show. A name that is only here, or a ghost oracle that is not,
 /// fails a test below.
-const ORACLES: [&str; 120] = [
+const ORACLES: [&str; 121] = [
     "fair-share",
     "asked-for",
     "calm",
@@ -120,6 +120,7 @@ const ORACLES: [&str; 120] = [
     "quiet",
     "read-round",
     "recall-first",
+    "recovery",
     "recovery-refused",
     "refusal",
     "removed-leader",

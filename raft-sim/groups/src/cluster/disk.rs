@@ -1,10 +1,13 @@
 //! A virtual disk at whose operations a process may end.
 
-use raft_core::journal::DiskOp;
+use raft_core::journal::{Directory, DiskOp, ReadFailed};
 use raft_sim_world::disk::{SECTOR, VirtualDisk};
 use raft_sim_world::disk_ops::{describe, perform};
 
 use crate::env::Env;
+
+/// A sector with this content can't be read. As on a real disk, a write makes it readable again.
+pub(crate) const UNREADABLE: [u8; SECTOR] = [0xEB; SECTOR];
 
 #[derive(Default)]
 pub(crate) struct Disk {
@@ -45,6 +48,22 @@ pub(crate) enum Mishap {
     Kill,
     PowerLoss,
     Error,
+}
+
+impl Directory for Disk {
+    fn names(&self) -> Result<Vec<String>, ReadFailed> {
+        Directory::names(&self.files)
+    }
+
+    fn read(&self, file: &str, offset: u64, bytes: u64) -> Result<Vec<u8>, ReadFailed> {
+        let read = Directory::read(&self.files, file, offset, bytes)?;
+        let (first, end) = (offset as usize / SECTOR, (offset as usize + read.len()).div_ceil(SECTOR));
+        let mut sectors = self.files.read(file).unwrap_or_default().chunks(SECTOR).take(end).skip(first);
+        if !read.is_empty() && sectors.any(|sector| sector == UNREADABLE) {
+            return Err(ReadFailed::Failed("I/O error".into()));
+        }
+        Ok(read)
+    }
 }
 
 impl Disk {

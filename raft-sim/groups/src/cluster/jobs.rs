@@ -159,7 +159,7 @@ impl Directory for Hand<'_, '_> {
         if disk.refuses_read {
             Err(ReadFailed::Failed("I/O error".into()))
         } else {
-            Directory::read(&disk.files, file, offset, bytes)
+            disk.read(file, offset, bytes)
         }
     }
 }

@@ -25,7 +25,7 @@ impl Cluster<'_> {
         let mut options = self.plan.settings.options();
         // As while a rolling restart turns leases on or off.
         options.replica.raft.lease_drift_ppm.take_if(|_| self.env.dice.one_in(2));
-        match Recovery::start(options, owner, &machine.disk.files) {
+        match Recovery::start(options, owner, &machine.disk) {
             Ok(recovery) => {
                 let ops = machine.recovery.insert(recovery).ops().to_vec();
                 self.begin_on_disk(node, ops);

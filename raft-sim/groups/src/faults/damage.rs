@@ -5,7 +5,7 @@ use std::ops::Range;
 use raft_sim_world::disk::SECTOR;
 use raft_sim_world::trace::What;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, UNREADABLE};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Damage {
@@ -14,9 +14,10 @@ enum Damage {
     Misplaced,
     Lost,
     Short,
+    Unreadable,
 }
 
-pub(super) fn strike(cluster: &mut Cluster<'_>, node: usize) {
+pub(super) fn strike(cluster: &mut Cluster<'_>, node: usize, is_unreadable: bool) {
     use Damage::{Bit, Lost, Misplaced, Short, Zeros};
     let (machine, dice) = (&cluster.machines[node], &mut cluster.env.dice);
     let kind = dice.pick(&["log-", "log-", "log-", "log-", "group-", "table-"]);
@@ -32,7 +33,11 @@ pub(super) fn strike(cluster: &mut Cluster<'_>, node: usize) {
     let Some(last) = bytes.chunks(SECTOR).rposition(|sector| sector != [0; SECTOR]) else { return };
     let first = last - dice.place(if is_at_end { last.min(5) } else { last } + 1);
     let sectors = first..(first + dice.pick(&[1, 1, 2, 4])).min(last + 1);
-    let damage = dice.pick(&[Bit, Bit, Bit, Bit, Zeros, Misplaced, Lost, Short]);
+    let damage = if is_unreadable {
+        Damage::Unreadable
+    } else {
+        dice.pick(&[Bit, Bit, Bit, Bit, Zeros, Misplaced, Lost, Short])
+    };
     let is_at_rest = machine.process.is_none();
     if kind == "table-" && is_at_rest && dice.one_in(6) {
         ['a', 'b'].into_iter().for_each(|copy| {
@@ -55,6 +60,19 @@ pub(crate) fn uncover(cluster: &mut Cluster<'_>) {
     }
 }
 
+/// Damages the last two sectors that the log has written, and the two after them.
+pub(crate) fn damage_end_of_log(cluster: &mut Cluster<'_>, node: usize) {
+    let files = &cluster.machines[node].disk.files;
+    let Some(file) = files.names().filter(|file| file.starts_with("log-")).last().map(String::from) else {
+        return;
+    };
+    let mut sectors = files.read(&file).unwrap_or_default().chunks(SECTOR);
+    let count = sectors.len();
+    let end = sectors.rposition(|sector| sector != [0; SECTOR]).map_or(0, |last| last + 1);
+    let damage = cluster.env.dice.pick(&[Damage::Bit, Damage::Unreadable]);
+    change(cluster, node, &file, damage, end.saturating_sub(2)..count.min(end + 2));
+}
+
 fn change(cluster: &mut Cluster<'_>, node: usize, file: &str, damage: Damage, sectors: Range<usize>) {
     let (machine, env) = (&mut cluster.machines[node], &mut cluster.env);
     let files = &mut machine.disk.files;
@@ -74,6 +92,10 @@ fn change(cluster: &mut Cluster<'_>, node: usize, file: &str, damage: Damage, se
         Damage::Misplaced => {
             rot(&mut |bytes| bytes.copy_from_slice(&before[..SECTOR]));
             "fault: a sector has the bytes of another"
+        }
+        Damage::Unreadable => {
+            rot(&mut |bytes| bytes.fill(UNREADABLE[0]));
+            "fault: a sector is unreadable"
         }
         Damage::Lost => {
             machine.disk.has_lost_file |= files.lose(file);

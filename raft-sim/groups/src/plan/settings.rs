@@ -31,7 +31,7 @@ pub(crate) struct Settings {
     pub(crate) balances_leaders: bool,
     /// Without it, the pause is the default one, which is longer than any run.
     #[serde(default)]
-    pub(super) scrub_pause: Option<u64>,
+    pub(crate) scrub_pause: Option<u64>,
 }
 
 impl Settings {

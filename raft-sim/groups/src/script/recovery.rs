@@ -20,7 +20,7 @@ use crate::plan::TIMEOUT;
 use crate::progress;
 
 /// A plausible time since 1970. The new log goes on after that many microseconds.
-const TIME_OF_DAY: Duration = Duration::from_secs(1_800_000_000);
+pub(super) const TIME_OF_DAY: Duration = Duration::from_secs(1_800_000_000);
 
 /// A backup in memory, which is read from the front.
 #[derive(Clone)]
@@ -135,14 +135,19 @@ impl Run<'_> {
     }
 
     /// Calls `step` every three election timeouts until it returns true.
-    fn until(&mut self, otherwise: &str, node: usize, step: &mut dyn FnMut(&mut Self) -> bool) -> Option<()> {
+    pub(super) fn until(
+        &mut self,
+        otherwise: &str,
+        node: usize,
+        step: &mut dyn FnMut(&mut Self) -> bool,
+    ) -> Option<()> {
         for _ in 0..REST_TIMEOUTS / 3 {
             if step(self) {
                 return Some(());
             }
             self.pass(3 * TIMEOUT)?;
         }
-        self.cluster.env.breach("recovery", None, node, &format!("has a lost group that {otherwise}"));
+        self.cluster.env.breach("recovery", None, node, &format!("has a group that {otherwise}"));
         None
     }
 }

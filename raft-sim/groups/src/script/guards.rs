@@ -1,0 +1,128 @@
+//! Stages that test what protects a healthy cluster: the refusal of a needless forced bootstrap, and scrubbing.
+
+use std::time::Duration;
+
+use raft_core::{Incarnation, Member, Target};
+use raft_groups::{Groups, Recovery};
+
+use super::Run;
+use super::recovery::TIME_OF_DAY;
+use crate::cluster::Trouble;
+use crate::faults;
+use crate::judge::id_of;
+use crate::operator::created;
+use crate::plan::TIMEOUT;
+use crate::progress;
+
+/// The operator repeats the call for this many election timeouts, which is longer than a replica doubts that its leader is gone.
+const INSIST_TIMEOUTS: u64 = 24;
+
+impl Run<'_> {
+    /// The operator forces a bootstrap at a follower of a group that serves. That follower cannot reach its leader, or it has missed
+    /// the replacement of all other voters.
+    pub(super) fn bootstrap_needlessly(&mut self) -> Option<()> {
+        self.stage("the operator forces a bootstrap of a healthy group");
+        let group = self.found_groups(1, 3)?[0];
+        let Some(leader) = self.cluster.leader(group) else { return Some(()) };
+        let followers = (0..self.cluster.plan.nodes()).filter(|node| *node != leader);
+        let [victim, other] =
+            Vec::from_iter(followers.filter(|node| self.cluster.raft(*node, group).is_some()))[..]
+        else {
+            return Some(());
+        };
+        (self.operator.is_away, self.cluster.judge.groups[group].is_void) = (true, true);
+        if self.cluster.env.dice.one_in(2) {
+            self.cluster.afflict(victim, Trouble::Cut { to: 1 << leader, from: 1 << leader }, u64::MAX);
+        } else {
+            self.cluster.afflict(victim, Trouble::Down, u64::MAX);
+            self.move_to_new_replica(group, leader, other)?;
+            self.heal(u64::MAX)?;
+        }
+        self.cluster.env.count("judged: a needless bootstrap");
+        for _ in 0..INSIST_TIMEOUTS {
+            self.pass(TIMEOUT)?;
+            let reaches_other =
+                self.cluster.call(victim, |groups, _| groups.present().contains(&id_of(other)));
+            if reaches_other == Some(true)
+                && self.cluster.command(victim, group, &|groups, now, id| {
+                    groups.force_bootstrap(now, id, TIME_OF_DAY, Duration::ZERO)
+                })
+            {
+                self.cluster.env.breach(
+                    "recovery",
+                    group,
+                    victim,
+                    "accepts a forced bootstrap of a group that serves",
+                );
+            }
+        }
+        self.heal(u64::MAX)
+    }
+
+    /// Makes a new replica at `node` the only voter, and removes the old replicas there and at the leader.
+    fn move_to_new_replica(&mut self, group: usize, leader: usize, node: usize) -> Option<()> {
+        let id = self.cluster.judge.groups[group].id;
+        let is_alone = |run: &Self, at| {
+            run.cluster.raft(at, group).is_some_and(|raft| {
+                let voters = raft.live_configurations().flat_map(|it| it.members());
+                raft.is_leader() && voters.into_iter().all(|it| it == raft.identity().member)
+            })
+        };
+        self.until("does not shrink", leader, &mut |run| {
+            let keeper = run.cluster.raft(leader, group).map(|raft| raft.identity().member);
+            for at in [leader, node] {
+                run.cluster
+                    .call(at, |groups, now| _ = groups.change_membership(now, id, Target::of_voters(keeper)));
+            }
+            is_alone(run, leader)
+        })?;
+        self.cluster.command(node, group, &Groups::force_remove);
+        self.until("does not take a new replica", node, &mut |run| {
+            run.cluster.call(node, |groups, now| groups.join(now, id, group as u64)) == Some(Ok(()))
+        })?;
+        created(&mut self.cluster, node, id);
+        self.cluster.command(node, group, &|groups, now, id| groups.enter(now, id, Some(id_of(leader))));
+        self.until("does not move", node, &mut |run| is_alone(run, node))?;
+        self.cluster.command(leader, group, &Groups::force_remove);
+        Some(())
+    }
+
+    /// The sectors around the end of an idle node's log go bad. Scrubbing must repair all that the next start would find.
+    pub(super) fn damage_idle_log(&mut self) -> Option<()> {
+        self.stage("the end of an idle log is damaged");
+        let node = self.cluster.env.dice.place(self.cluster.plan.nodes());
+        let is_idle = self.cluster.machines[node].is_between_batches();
+        if self.cluster.plan.settings.scrub_pause.is_none() || !is_idle || self.start_finds_damage(node) {
+            return Some(());
+        }
+        faults::damage_end_of_log(&mut self.cluster, node);
+        self.cluster.env.count("judged: damage to an idle log");
+        for _ in 0..INSIST_TIMEOUTS {
+            self.pass(2 * TIMEOUT)?;
+            if !self.start_finds_damage(node) {
+                return Some(());
+            }
+        }
+        self.cluster.env.breach(
+            "scrub",
+            None,
+            node,
+            "would find damage at its next start, although it has scrubbed its files",
+        );
+        None
+    }
+
+    /// Whether a start of this node would now find a damaged replica of a group that has a majority.
+    fn start_finds_damage(&self, node: usize) -> bool {
+        let (disk, owner) =
+            (&self.cluster.machines[node].disk, Member { id: id_of(node), incarnation: Incarnation(0) });
+        let Ok(recovery) = Recovery::start(self.cluster.plan.settings.options(), owner, disk) else {
+            return true;
+        };
+        let viable = progress::viable(&self.cluster);
+        recovery
+            .verify(disk)
+            .iter()
+            .any(|(seat, damage)| damage.is_some() && viable.contains(&(seat.tag as usize)))
+    }
+}
