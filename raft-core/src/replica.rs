@@ -18,12 +18,14 @@ mod digests;
 #[doc(hidden)]
 pub mod erased;
 mod expiry;
+mod fingerprint;
 mod format;
 mod forward;
 mod found_ahead;
 #[allow(dead_code)]
 pub(crate) mod hash;
 mod invariants;
+mod lost;
 mod membership;
 mod plain;
 pub mod recording;
@@ -58,7 +60,7 @@ use alloc::vec::Vec;
 pub use self::action::{ActionOf, ReplicaAction};
 pub use self::applier::Applier;
 pub use self::backup::{Backup, restore};
-pub use self::begin_with::begin_with;
+pub use self::begin_with::{begin_after_loss, begin_with};
 pub use self::bootstrap::{Bootstrap, BootstrapError, ForcedBootstrap, index_after_loss};
 pub use self::config::ReplicaConfig;
 pub use self::detached::DetachError;

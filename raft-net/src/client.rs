@@ -118,8 +118,7 @@ pub enum Freshness {
     /// The answer includes all commands through this index. After a write, [`Client::applied`] returns a suitable
     /// index.
     ///
-    /// After a restore or a forced bootstrap, indexes continue above the old indexes. A read with the index of a lost
-    /// write therefore succeeds, although its answer lacks that write.
+    /// If a restore or a forced bootstrap has lost the write with this index, the read fails with [`ClientError::Lost`].
     After(Index),
     /// The answer comes from whatever this replica has applied. It may be stale, but never waits for a message.
     Any,
@@ -159,6 +158,7 @@ where
     ///   [forced bootstrap](crate::directory::plan_forced_bootstrap), which can revive discarded entries.
     /// - [`ClientError::UnknownOutcome`]: the command may have been applied, or may be applied later, at most once.
     ///   The next [`query`](Client::query) settles that. Calling `propose` again sends a new command.
+    /// - [`ClientError::ResponseLost`]: the command was applied, but its response can't be stored and read back.
     pub async fn propose(&self, command: S::Command) -> Result<S::Response, ClientError> {
         let answer = self.call(Ask::Command(self.shared.id, AnyCommand::new::<S>(command))).await?;
         let Answer::Response(response) = answer else { unreachable!("a command ends in a response") };
@@ -187,6 +187,7 @@ where
     /// # Errors
     /// - [`ClientError::Refused`], as for [`query`](Client::query).
     /// - [`ClientError::Ahead`] if the index in [`Freshness::After`] is beyond the end of the cluster's log.
+    /// - [`ClientError::Lost`] if a disaster recovery has lost the write with that index.
     pub async fn read(&self, query: S::Query, freshness: Freshness) -> Result<S::Answer, ClientError> {
         self.answer(Ask::Read(AnyQuery::new::<S>(query), freshness.bound())).await
     }
@@ -217,7 +218,11 @@ where
     }
 
     async fn answer(&self, ask: Ask) -> Result<S::Answer, ClientError> {
-        let (Answer::Answer(answer) | Answer::Read(answer, _)) = self.call(ask).await? else {
+        let answer = self.call(ask).await?;
+        if let Answer::Lost(kept) = answer {
+            return Err(ClientError::Lost { kept });
+        }
+        let (Answer::Answer(answer) | Answer::Read(answer, _)) = answer else {
             unreachable!("a query ends in an answer")
         };
         Ok(answer.open())

@@ -99,7 +99,7 @@ use raft_core::journal::{
     self, Directory, DiskOp, FoundedAnew, Journal, JournalConfig, OnDamage, ReadFailed, Recovery,
     RecoveryReport,
 };
-use raft_core::replica::{StateMachine, begin_with};
+use raft_core::replica::{StateMachine, begin_after_loss};
 use raft_core::{
     ClusterId, Configuration, Epoch, FeatureLevel, Identity, Incarnation, LogId, Member, NodeId,
     RestoreError, Restored,
@@ -118,7 +118,7 @@ pub(crate) use anew::found_anew_with;
 /// Plans the recovery of a cluster from one survivor. This function is also exported under its older name, [`recover`].
 pub use anew::recover as plan_forced_bootstrap;
 pub use anew::{ForcedBootstrapPlan, FoundAnew, Recover, found_anew, recover};
-pub use beginning::{found_with, restore};
+pub use beginning::{found_after_loss, found_with, restore};
 /// Completes the directory of a new cluster's member, and never touches a directory that has data. This function is
 /// also exported under its older name, [`bootstrap`], which has nothing to do with a forced bootstrap.
 pub use bootstrap as create_cluster;

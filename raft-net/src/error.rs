@@ -258,6 +258,11 @@ pub enum ProposeError {
     UnknownOutcome,
     /// The command's session has expired. If this was a retry, an earlier attempt may have been applied.
     Expired,
+    /// **A different command was applied under this sequence number.** This request did not apply its command. If it
+    /// was meant as a retry, its content has changed, and the first attempt has taken effect.
+    Reused,
+    /// **The command was applied** by an earlier attempt, but the stored response can't be returned. The text says why.
+    ResponseLost(String),
     /// The node has stopped. The command is never applied.
     Stopped,
 }
@@ -278,6 +283,17 @@ impl fmt::Display for ProposeError {
                 f,
                 "the session has expired; if this was not the first try, an earlier one may have been applied"
             ),
+            ProposeError::Reused => write!(
+                f,
+                "a different command was already applied under this sequence number; repeat that command unchanged to get its \
+                 response, and give each new command a new number"
+            ),
+            ProposeError::ResponseLost(why) => {
+                write!(
+                    f,
+                    "the command was applied, so do not send it again; only its response is lost, because {why}"
+                )
+            }
             ProposeError::Stopped => write!(f, "the node has stopped; nothing happened"),
         }
     }

@@ -240,8 +240,9 @@ where
     /// several times with the same sequence number.
     ///
     /// # Errors
-    /// Returns a [`ProposeError`]. It is safe to retry with the same sequence number after any error except
-    /// [`Expired`](ProposeError::Expired).
+    /// Returns a [`ProposeError`]. It is always safe to repeat the same request with the same command. After
+    /// [`Expired`](ProposeError::Expired), only a linearizable query can tell whether an earlier attempt was applied.
+    /// A different command with a used sequence number fails with [`Reused`](ProposeError::Reused).
     pub async fn propose_in(
         &self,
         request: SessionRequest,

@@ -78,13 +78,13 @@ pub enum Notice {
 #[must_use]
 pub fn outcome_name(outcome: &OutcomeOf<Erased>) -> &'static str {
     match outcome {
-        Outcome::Done(_) => "done",
+        Outcome::Done(_) | Outcome::ResponseLost(_) => "done",
         Outcome::Opened(_) => "opened",
         Outcome::Closed => "closed",
         Outcome::Answer(..) => "answered",
         Outcome::Lost => "lost",
         Outcome::Unknown => "unknown",
-        Outcome::Refused(_) => "refused",
+        Outcome::Refused(_) | Outcome::Reused => "refused",
         Outcome::Expired => "expired",
     }
 }

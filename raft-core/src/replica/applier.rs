@@ -3,11 +3,10 @@
 use alloc::format;
 use core::fmt::Display;
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::command::{Origin, ReplicaCommand, has_logged_expiry, session_limit};
-use super::sessions::{Claim, Sessions};
+use super::command::{Origin, ReplicaCommand, fingerprint, has_logged_expiry, session_limit};
+use super::sessions::{Claim, Sessions, StoredResponse};
 use super::snapshots::RestoredState;
 use super::store::{Mark, Owner, StoreError};
 use super::time::split_stamp;
@@ -256,9 +255,7 @@ impl<S: StateMachine> Applier<S> {
                 self.advance(at.index, stamp)?;
                 match session {
                     None => Outcome::Done(self.execute(at.index, command)?),
-                    Some(request) => {
-                        self.execute_once(at, request, command, has_logged_expiry(bytes), is_skipped)?
-                    }
+                    Some(request) => self.execute_once(at, request, command, bytes, is_skipped)?,
                 }
             }
         };
@@ -288,23 +285,26 @@ impl<S: StateMachine> Applier<S> {
         at: LogId,
         request: SessionRequest,
         command: S::Command,
-        has_logged_expiry: bool,
+        logged: &[u8],
         is_skipped: &mut bool,
     ) -> Result<OutcomeOf<S>, StopReason> {
-        let broken = |error: &dyn Display| StopReason::Response { at, what: format!("{error}") };
-        let claim = self.sessions.claim(at.index, request);
+        let fingerprint = fingerprint(logged);
+        let claim = self.sessions.claim_command(at.index, request, fingerprint);
         *is_skipped = !matches!(claim, Claim::Fresh);
         match claim {
             Claim::Fresh => {
                 let response = self.execute(at.index, command)?;
-                let bytes = S::RESPONSES.encode(&response).map_err(|error| broken(&error))?;
-                let store = if has_logged_expiry { Sessions::keep } else { Sessions::record };
-                store(&mut self.sessions, request, Bytes::from(bytes));
+                let store = if has_logged_expiry(logged) { Sessions::keep } else { Sessions::record };
+                store(
+                    &mut self.sessions,
+                    request,
+                    StoredResponse::new(&S::RESPONSES, &response, fingerprint),
+                );
                 Ok(Outcome::Done(response))
             }
-            Claim::Duplicate(bytes) => {
-                Ok(Outcome::Done(S::RESPONSES.decode(&bytes).map_err(|error| broken(&error))?))
-            }
+            Claim::Duplicate(bytes) => Ok(StoredResponse::decode(&S::RESPONSES, &bytes)
+                .map_or_else(Outcome::ResponseLost, Outcome::Done)),
+            Claim::Reused => Ok(Outcome::Reused),
             Claim::Expired => Ok(Outcome::Expired),
         }
     }

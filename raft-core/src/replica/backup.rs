@@ -6,7 +6,8 @@
 //! block  = length (4 bytes; the top bit marks the last block), bytes of the state, checksum (8 bytes)
 //! ```
 //!
-//! Each checksum is seeded with the one before it. From version 2 on, the state follows its shape, which has a length of 4 bytes. A backup has no sessions, members or keys.
+//! Each checksum is seeded with the one before it. From version 2 on, two sections precede the state, each with a length of 4 bytes: the
+//! shape of the state, and the indexes that earlier recoveries have skipped. A backup has no sessions, members or keys.
 
 use alloc::format;
 use alloc::string::String;
@@ -17,6 +18,7 @@ use core::time::Duration;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::bootstrap::{check_index, leap, open, owner, plausible_micros};
+use super::lost::LostIndexes;
 use super::sessions::Sessions;
 use super::store::{Mark, StoreError};
 use super::types::{Program, checked_source};
@@ -41,6 +43,7 @@ pub struct Backup<I> {
     pub(super) last: LogId,
     pub(super) image: I,
     pub(super) program: Program,
+    pub(super) lost: LostIndexes,
     pub(super) write: fn(&I, &mut dyn Sink) -> Result<(), StoreError>,
 }
 
@@ -65,8 +68,10 @@ impl<I> Backup<I> {
     pub fn write(&self, taken_at: Duration, out: &mut dyn Sink) -> Result<(), StoreError> {
         let mut blocks = Writer::begin(self.last, taken_at, out);
         let shape = &self.program.types.state;
-        blocks.write(&(shape.len() as u32).to_le_bytes());
-        blocks.write(shape);
+        for section in [&shape[..], &self.lost.encode()] {
+            blocks.write(&(section.len() as u32).to_le_bytes());
+            blocks.write(section);
+        }
         self.program.read_back.write(shape, &|out| (self.write)(&self.image, out), &mut blocks)?;
         blocks.end_block(LAST_BLOCK);
         Ok(())
@@ -82,7 +87,8 @@ impl<S: StateMachine> Applier<S> {
     pub fn backup(&mut self) -> Result<Backup<S::Image>, StoreError> {
         self.check_whole()?;
         let image = self.freeze().inspect_err(|_| self.note_failure())?;
-        Ok(Backup { last: self.last, image, program: self.program.clone(), write: S::try_write })
+        let lost = self.sessions.lost().clone();
+        Ok(Backup { last: self.last, image, program: self.program.clone(), lost, write: S::try_write })
     }
 }
 
@@ -140,7 +146,8 @@ pub(super) fn read_backup<S: StateMachine>(
     let ahead = index_after_loss(last.index, now, random);
     check_index(ahead, last.index)?;
     let mut applier = open(state, restored, &ReplicaConfig::default())?;
-    let shape = blocks.shape().map_err(refused)?;
+    let shape = blocks.section().map_err(refused)?;
+    let lost = blocks.lost_indexes().map_err(refused)?;
     let read = match applier.state.store() {
         Some(store) => {
             let mark = Mark::new(owner(restored), last, Vec::new());
@@ -159,7 +166,8 @@ pub(super) fn read_backup<S: StateMachine>(
     // Damage is the cause of whatever the state machine has made of it.
     blocks.error.clone().map_or(read, |error| Err(refused(error)))?;
     blocks.finish().map_err(refused)?;
-    applier.sessions = Sessions::new(0, 0);
+    (applier.last, applier.sessions) = (last, Sessions::new(0, 0));
+    *applier.sessions.lost_mut() = lost;
     let clocks = plausible_micros(now).zip(plausible_micros(taken_at));
     let lost_time = Duration::from_micros(clocks.map_or(0, |(now, then)| now.saturating_sub(then)));
     Ok((applier, last, (ahead, lost_time)))
@@ -266,9 +274,18 @@ impl<'a> Reader<'a> {
         Ok((reader, LogId { term: Term(term), index: Index(index) }, Duration::from_micros(micros)))
     }
 
-    /// Reads the shape of the state, which comes first. Version 1 has none.
-    fn shape(&mut self) -> Result<Vec<u8>, SourceError> {
-        let (mut length, mut shape) = ([0; 4], Vec::new());
+    fn lost_indexes(&mut self) -> Result<LostIndexes, SourceError> {
+        let section = self.section()?;
+        if section.is_empty() {
+            Ok(LostIndexes::default())
+        } else {
+            crate::encode::decode_all(&section).map_err(|_| self.damaged())
+        }
+    }
+
+    /// Reads one of the two sections that precede the state. Version 1 has none.
+    fn section(&mut self) -> Result<Vec<u8>, SourceError> {
+        let (mut length, mut bytes) = ([0; 4], Vec::new());
         if self.version > 1 {
             self.read(&mut length)?;
         }
@@ -277,9 +294,9 @@ impl<'a> Reader<'a> {
             if self.read(&mut byte)? == 0 {
                 return Err(self.damaged());
             }
-            shape.extend(byte);
+            bytes.extend(byte);
         }
-        Ok(shape)
+        Ok(bytes)
     }
 
     fn next_block(&mut self) -> Result<(), SourceError> {
@@ -378,7 +395,7 @@ mod tests {
     const VERSION_2: &[u8] =
         b"RAFTback\x02\x00\x00\x00\x03\x00\x00\x00\x00\x00\x00\x00\x28\x00\x00\x00\x00\x00\x00\x00\
         \x00\x80\x98\x28\x17\x65\x06\x00\xda\x47\x1b\xee\xb6\xaf\x81\xed\
-        \x09\x00\x00\x80\x00\x00\x00\x00state\xcf\x03\x76\x99\x4b\x78\x27\x83";
+        \x0e\x00\x00\x80\x00\x00\x00\x00\x01\x00\x00\x00\x00state\x1c\xd1\x73\x31\x50\xf3\x32\x2f";
 
     /// What is written is read from the front.
     struct Pipe(Vec<u8>);
@@ -403,7 +420,7 @@ mod tests {
             Ok(())
         };
         let mut pipe = Pipe(Vec::new());
-        Backup { last: LAST, image: state, program: Program::unknown(), write }
+        Backup { last: LAST, image: state, program: Program::unknown(), lost: LostIndexes::default(), write }
             .write(TAKEN_AT, &mut pipe)
             .expect("the state is in memory");
         pipe.0
@@ -412,7 +429,8 @@ mod tests {
     fn read(backup: &[u8]) -> Result<(Vec<u8>, LogId, Duration), SourceError> {
         let mut pipe = Pipe(backup.to_vec());
         let (mut reader, last, taken_at) = Reader::begin(&mut pipe)?;
-        reader.shape()?;
+        reader.section()?;
+        reader.lost_indexes()?;
         let mut state = vec![0; backup.len()];
         let count = reader.read(&mut state)?;
         Ok((state[..count].to_vec(), last, taken_at))
@@ -427,7 +445,7 @@ mod tests {
 
     #[test]
     fn a_state_reads_back_wherever_its_last_block_ends() {
-        for bytes in [0, 1, BLOCK_BYTES - 5, BLOCK_BYTES - 4, BLOCK_BYTES - 3, 2 * BLOCK_BYTES - 4] {
+        for bytes in [0, 1, BLOCK_BYTES - 10, BLOCK_BYTES - 9, BLOCK_BYTES - 8, 2 * BLOCK_BYTES - 9] {
             let state: Vec<u8> = (0..bytes).map(|place| (place % 251) as u8).collect();
             assert!(read(&written(&state)) == Ok((state, LAST, TAKEN_AT)), "{bytes} bytes");
         }

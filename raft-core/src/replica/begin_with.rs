@@ -4,7 +4,7 @@ use alloc::string::{String, ToString};
 
 use super::StateMachine;
 use super::bootstrap::{begin_log, check_index, write_first};
-use super::types::TypeRecord;
+use super::sessions::Sessions;
 use crate::journal::{DiskOp, Founding, Journal, SnapshotWriteError};
 use crate::snapshot::Sink;
 use crate::types::{Index, LogId};
@@ -12,8 +12,8 @@ use crate::write::Restored;
 
 /// Makes `state` the initial state of a new member, as if all entries through `last` had been applied to it.
 ///
-/// The member starts without client sessions. If the state comes from a lost cluster, take the index from
-/// [`index_after_loss`](super::index_after_loss). If the state has a store, the store must be
+/// The member starts without client sessions. If the state comes from a lost cluster, use [`begin_after_loss`] instead.
+/// If the state has a store, the store must be
 /// [open](super::store::DiskMachine::open). It is only read, and the member must start with a new store.
 ///
 /// The member must be the only member of a new cluster, and must not have run yet. Create its directory with
@@ -29,8 +29,27 @@ use crate::write::Restored;
 /// # Panics
 /// If the log is not empty and the directory is not marked for a restore.
 pub fn begin_with<S: StateMachine, E>(
-    (journal, restored): (Journal, &Restored),
+    directory: (Journal, &Restored),
     state: &S,
+    last: LogId,
+    perform: &mut dyn FnMut(DiskOp) -> Result<(), E>,
+) -> Result<(), SnapshotWriteError<E>> {
+    begin_after_loss(directory, (state, last.index), last, perform)
+}
+
+/// As [`begin_with`], for the state of a lost cluster that has the entries through the index `kept`.
+///
+/// Take the index of `last` from [`index_after_loss`](super::index_after_loss). The new cluster records that the indexes
+/// in between are lost.
+///
+/// # Errors
+/// As for [`begin_with`].
+///
+/// # Panics
+/// As for [`begin_with`].
+pub fn begin_after_loss<S: StateMachine, E>(
+    (journal, restored): (Journal, &Restored),
+    (state, kept): (&S, Index),
     last: LogId,
     perform: &mut dyn FnMut(DiskOp) -> Result<(), E>,
 ) -> Result<(), SnapshotWriteError<E>> {
@@ -40,6 +59,10 @@ pub fn begin_with<S: StateMachine, E>(
     );
     // No other member would get a snapshot that ends before the first entry.
     let (ahead, founding) = (last.index.max(Index(1)), Founding::first(restored, last.term));
+    let mut sessions = Sessions::new(0, 0);
+    if kept < last.index {
+        sessions.lost_mut().add(kept, last.index);
+    }
     let (image, mut failure) = (state.freeze(), None);
     let mut perform = |op| {
         perform(op).map_err(|error| {
@@ -50,13 +73,7 @@ pub fn begin_with<S: StateMachine, E>(
     check_index(ahead, Index(1))
         .and_then(|()| {
             let (mut journal, state) = (journal, &|out: &mut dyn Sink| S::try_write(&image, out));
-            let written = write_first(
-                &mut journal,
-                &founding,
-                ahead,
-                Some((TypeRecord::default(), state)),
-                &mut perform,
-            )?;
+            let written = write_first(&mut journal, &founding, ahead, Some((sessions, state)), &mut perform)?;
             begin_log((journal, restored), &founding, &written, &mut perform)
         })
         .map_err(|error| {

@@ -23,7 +23,7 @@ use core::time::Duration;
 
 use super::applier::Rules;
 use super::replay::load_entries;
-use super::sessions::Sessions;
+use super::sessions::{LOST_NOTE, Sessions};
 use super::snapshots::write_content;
 use super::store::{Mark, Misfit, Owner, StoreError};
 use super::types::{Program, TypeRecord, check_stored};
@@ -393,7 +393,8 @@ pub(super) fn move_ahead<S: StateMachine>(
     (ahead, lost_time): (Index, Duration),
     perform: &mut Perform<'_>,
 ) -> Result<WrittenSnapshot, BootstrapError> {
-    let Applier { mut state, mut sessions, program, .. } = applier;
+    let Applier { mut state, mut sessions, program, last, .. } = applier;
+    sessions.lost_mut().add(last.index, ahead);
     let now = state.time().filter(|_| !lost_time.is_zero()).map(|time| Now::new(ahead, time + lost_time));
     let Some(store) = state.store() else {
         now.into_iter().for_each(|now| state.advance(now));
@@ -401,19 +402,16 @@ pub(super) fn move_ahead<S: StateMachine>(
         let write = |out: &mut dyn Sink| {
             program.read_back.write(&program.types.state, &|out| S::try_write(&image, out), out)
         };
-        return write_first(
-            journal,
-            founding,
-            ahead,
-            Some((TypeRecord::of(&program.types), &write)),
-            perform,
-        );
+        let mut kept = Sessions::new(0, 0);
+        *kept.types_mut() = TypeRecord::of(&program.types);
+        *kept.lost_mut() = sessions.lost().clone();
+        return write_first(journal, founding, ahead, Some((kept, &write)), perform);
     };
     // The store comes first. After a crash it is ahead of the log then, and the next attempt goes on from it.
     now.map_or(Ok(()), |now| store.advance(now))?;
     sessions.follow_changes(true);
     let mut expired = sessions.take_changes();
-    expired.iter_mut().for_each(|(_, note)| *note = None);
+    expired.iter_mut().filter(|(key, _)| key != LOST_NOTE).for_each(|(_, note)| *note = None);
     store.commit(&Mark::new(owner(restored), LogId { term: founding.term, index: ahead }, expired))?;
     store.sync()?;
     write_first(journal, founding, ahead, None, perform)
@@ -427,15 +425,13 @@ pub(super) fn write_first(
     journal: &mut Journal,
     founding: &Founding,
     ahead: Index,
-    state: Option<(TypeRecord, WriteState<'_>)>,
+    state: Option<(Sessions, WriteState<'_>)>,
     perform: &mut Perform<'_>,
 ) -> Result<WrittenSnapshot, BootstrapError> {
     let failed = Cell::new(None);
     let content = |out: &mut dyn Sink| {
-        let Some((types, state)) = &state else { return };
-        let mut sessions = Sessions::new(0, 0);
-        *sessions.types_mut() = types.clone();
-        write_content(&sessions, &|out| failed.set(failed.take().or_else(|| state(out).err())), out);
+        let Some((sessions, state)) = &state else { return };
+        write_content(sessions, &|out| failed.set(failed.take().or_else(|| state(out).err())), out);
     };
     let last = LogId { term: founding.term, index: ahead };
     let written = journal.plan_snapshot().write(last, &founding.configuration, &content, perform);

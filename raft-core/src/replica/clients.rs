@@ -6,7 +6,8 @@ use core::fmt;
 use bytes::Bytes;
 
 use super::admission::Request;
-use super::command::ReplicaCommand;
+use super::command::{ReplicaCommand, encode_in_session};
+use super::fingerprint::Fingerprint;
 use super::tickets::Waiting;
 use super::types::Program;
 use super::{Outcome, Replica, SessionId, SessionRequest, StateMachine, Ticket};
@@ -38,7 +39,8 @@ impl<S: StateMachine> Replica<S> {
     /// Proposes a command, which a follower forwards to the leader if forwarding is on. The request ends in
     /// [`Outcome::Done`] once the command is applied on *this* member.
     ///
-    /// A command of a session is applied at most once, however often it is proposed under one sequence number.
+    /// A command of a session is applied at most once, however often it is proposed under one sequence number. A
+    /// different command with that number ends in [`Outcome::Reused`].
     pub fn propose(&mut self, now: Instant, request: Option<SessionRequest>, command: S::Command) -> Ticket {
         self.propose_encoded(now, request, encode_command::<S>(&command), true)
     }
@@ -121,8 +123,17 @@ impl<S: StateMachine> Replica<S> {
     }
 
     pub(super) fn encode(&self, command: &ReplicaCommand<'_>) -> Result<Bytes, Refused> {
-        let bytes = command.encode_for(|| self.raft.feature_level()).map_err(|_| Refused::Unencodable)?;
-        let bytes = Bytes::from(bytes);
+        let bytes = if let ReplicaCommand::Command { session: Some(request), origin, body } = *command {
+            encode_in_session(
+                self.raft.feature_level(),
+                (self.checks.fingerprint)(body),
+                (request, origin),
+                body,
+            )
+        } else {
+            command.encode()
+        };
+        let bytes = Bytes::from(bytes.map_err(|_| Refused::Unencodable)?);
         let (length, bytes_max) =
             (bytes.len() as u64 + self.stamp_bytes(), self.config.raft.command_bytes_max);
         if length > bytes_max {
@@ -153,6 +164,7 @@ pub(super) struct CommandChecks {
     pub(super) is_readable: fn(&[u8]) -> bool,
     /// See [`StateMachine::frees_room`].
     pub(super) frees_room: fn(&[u8]) -> bool,
+    pub(super) fingerprint: fn(&[u8]) -> Fingerprint,
 }
 
 impl CommandChecks {
@@ -161,6 +173,7 @@ impl CommandChecks {
             program,
             is_readable: |body| S::COMMANDS.decode(body).is_ok(),
             frees_room: |body| S::COMMANDS.decode(body).is_ok_and(|command| S::frees_room(&command)),
+            fingerprint: |body| S::COMMANDS.fingerprint(body),
         }
     }
 }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use postcard::ser_flavors::Size;
 use serde::{Deserialize, Serialize, Serializer};
 
+use super::fingerprint::Fingerprint;
 pub use super::time::split_stamp;
 use super::{SessionId, SessionRequest};
 use crate::encode::decode_all;
@@ -59,11 +60,39 @@ pub enum ReplicaCommand<'a> {
 #[derive(Deserialize)]
 #[serde(rename = "ReplicaCommand")]
 enum Logged<'a> {
-    Open { origin: Option<Origin> },
-    Command { session: Option<SessionRequest>, origin: Option<Origin>, body: &'a [u8] },
-    Close { session: SessionId, origin: Option<Origin> },
-    WithLoggedExpiry { session: Option<SessionRequest>, origin: Option<Origin>, body: &'a [u8] },
-    OpenWithLimit { _sessions_max: u64, origin: Option<Origin> },
+    Open {
+        origin: Option<Origin>,
+    },
+    Command {
+        session: Option<SessionRequest>,
+        origin: Option<Origin>,
+        body: &'a [u8],
+    },
+    Close {
+        session: SessionId,
+        origin: Option<Origin>,
+    },
+    WithLoggedExpiry {
+        session: Option<SessionRequest>,
+        origin: Option<Origin>,
+        body: &'a [u8],
+    },
+    OpenWithLimit {
+        _sessions_max: u64,
+        origin: Option<Origin>,
+    },
+    InSession {
+        _fingerprint: Fingerprint,
+        request: SessionRequest,
+        origin: Option<Origin>,
+        body: &'a [u8],
+    },
+    InSessionWithLoggedExpiry {
+        _fingerprint: Fingerprint,
+        request: SessionRequest,
+        origin: Option<Origin>,
+        body: &'a [u8],
+    },
 }
 
 /// An entry that changes nothing, because no session has this id. See `settling.rs`.
@@ -80,6 +109,10 @@ const CLOSE: u8 = 2;
 const COMMAND: u8 = 1;
 /// That of one at which no session expires, however long its response is: see `expiry.rs`.
 const WITH_LOGGED_EXPIRY: u8 = 3;
+/// The first byte of a command in a session that continues with its [`Fingerprint`].
+const IN_SESSION: u8 = 5;
+/// The same, for a command at which no session expires.
+const IN_SESSION_WITH_LOGGED_EXPIRY: u8 = 6;
 /// The first bytes of a command without a session and an origin. Its length follows.
 const PLAIN: [u8; 3] = [COMMAND, 0, 0];
 
@@ -91,6 +124,10 @@ impl<'a> From<Logged<'a>> for ReplicaCommand<'a> {
             | Logged::WithLoggedExpiry { session, origin, body } => {
                 ReplicaCommand::Command { session, origin, body }
             }
+            Logged::InSession { request, origin, body, .. }
+            | Logged::InSessionWithLoggedExpiry { request, origin, body, .. } => {
+                ReplicaCommand::Command { session: Some(request), origin, body }
+            }
             Logged::Close { session, origin } => ReplicaCommand::Close { session, origin },
         }
     }
@@ -98,13 +135,39 @@ impl<'a> From<Logged<'a>> for ReplicaCommand<'a> {
 
 /// A forwarded command as the leader logs it. The member that has encoded it may not know the level: it may have no log yet.
 pub(super) fn for_level(command: &Bytes, level: FeatureLevel) -> Bytes {
-    let is_of_session = matches!(command[..], [COMMAND | WITH_LOGGED_EXPIRY, 1, ..]);
-    let kind = if level >= FeatureLevel::LOGGED_EXPIRY { WITH_LOGGED_EXPIRY } else { COMMAND };
+    let is_of_session = matches!(command[..], [IN_SESSION | IN_SESSION_WITH_LOGGED_EXPIRY, ..]);
+    let kind = kind_in_session(level);
     if is_of_session && command[0] != kind {
         [&[kind], &command[1..]].concat().into()
     } else {
         command.clone()
     }
+}
+
+fn kind_in_session(level: FeatureLevel) -> u8 {
+    if level >= FeatureLevel::LOGGED_EXPIRY { IN_SESSION_WITH_LOGGED_EXPIRY } else { IN_SESSION }
+}
+
+/// Encodes a command in a session, for a cluster with this level.
+pub(super) fn encode_in_session(
+    level: FeatureLevel,
+    fingerprint: Fingerprint,
+    (request, origin): (SessionRequest, Option<Origin>),
+    body: &[u8],
+) -> Result<Vec<u8>, postcard::Error> {
+    let head = (kind_in_session(level), fingerprint, request, origin, body.len() as u64);
+    let mut out = Vec::with_capacity(
+        postcard::serialize_with_flavor::<_, _, usize>(&head, Size::default())? + body.len(),
+    );
+    crate::encode::append(&head, &mut out)?;
+    out.extend_from_slice(body);
+    Ok(out)
+}
+
+/// The fingerprint in a command of [`encode_in_session`]. Releases before 0.2.0 logged none.
+pub(super) fn fingerprint(command: &[u8]) -> Option<Fingerprint> {
+    let [IN_SESSION | IN_SESSION_WITH_LOGGED_EXPIRY, rest @ ..] = command else { return None };
+    postcard::from_bytes(rest).ok()
 }
 
 /// Adds the leader's `sessions_max` to a command that opens a session, if the level allows it. Each member then evicts the same sessions,
@@ -129,12 +192,12 @@ pub(super) fn session_limit(command: &[u8]) -> Option<u64> {
 
 /// Whether these are the bytes of a [`BARRIER`], whatever its origin.
 pub(super) fn is_barrier(command: &[u8]) -> bool {
-    command.starts_with(&[CLOSE, 0])
+    split_stamp(command).is_ok_and(|(_, command)| command.starts_with(&[CLOSE, 0]))
 }
 
 #[inline]
 pub(super) fn has_logged_expiry(command: &[u8]) -> bool {
-    command.first() == Some(&WITH_LOGGED_EXPIRY)
+    matches!(command, [WITH_LOGGED_EXPIRY | IN_SESSION_WITH_LOGGED_EXPIRY, ..])
 }
 
 impl<'a> ReplicaCommand<'a> {
@@ -170,24 +233,10 @@ impl<'a> ReplicaCommand<'a> {
     #[inline]
     pub(super) fn feature_level_in(&self, bytes: &[u8]) -> FeatureLevel {
         match bytes.first() {
-            Some(&WITH_LOGGED_EXPIRY) => FeatureLevel::LOGGED_EXPIRY,
+            Some(&WITH_LOGGED_EXPIRY | &IN_SESSION_WITH_LOGGED_EXPIRY) => FeatureLevel::LOGGED_EXPIRY,
             Some(&OPEN_WITH_LIMIT) => FeatureLevel::LOGGED_SESSION_LIMIT,
             _ => self.feature_level(),
         }
-    }
-
-    /// Encodes the command for a cluster with this level.
-    pub(super) fn encode_for(
-        &self,
-        level: impl FnOnce() -> FeatureLevel,
-    ) -> Result<Vec<u8>, postcard::Error> {
-        let mut bytes = self.encode()?;
-        if matches!(self, ReplicaCommand::Command { session: Some(_), .. })
-            && level() >= FeatureLevel::LOGGED_EXPIRY
-        {
-            bytes[0] = WITH_LOGGED_EXPIRY;
-        }
-        Ok(bytes)
     }
 
     /// Encodes the command. The encoding is the same at all feature levels.
@@ -256,11 +305,22 @@ mod tests {
         let golden = [1, 1, 5, 9, 8, 1, 2, 7, 3, 0xAC, 2, 2, 0xAA, 0xBB];
         assert_eq!(command.encode().expect("it can be written"), golden);
         assert_eq!(ReplicaCommand::decode(&golden), Ok(command));
-        assert_eq!(command.encode_for(|| FeatureLevel(2)).expect("it can be written"), golden);
-        let later = command.encode_for(|| FeatureLevel(3)).expect("it can be written");
-        assert_eq!((later[0], &later[1..], ReplicaCommand::decode(&later)), (3, &golden[1..], Ok(command)));
-        let (earlier, later) = (Bytes::from(golden.to_vec()), Bytes::from(later));
+        assert_eq!(ReplicaCommand::decode(&[&[3], &golden[1..]].concat()), Ok(command));
+        assert_eq!(fingerprint(&golden), None);
+
+        let content = Fingerprint { known_version: 2, stored_version: 1, hash: 0x0B0A };
+        let [earlier, later] = [2, 3].map(|level| {
+            let bytes =
+                encode_in_session(FeatureLevel(level), content, (session, Some(origin())), &[0xAA, 0xBB]);
+            Bytes::from(bytes.expect("it can be written"))
+        });
+        assert_eq!(earlier, [&[5, 2, 1, 0x0A, 0x0B, 0, 0, 0, 0, 0, 0], &golden[2..]].concat());
+        assert_eq!((later[0], &later[1..]), (6, &earlier[1..]));
         for forwarded in [&earlier, &later] {
+            assert_eq!(
+                (ReplicaCommand::decode(forwarded), fingerprint(forwarded)),
+                (Ok(command), Some(content))
+            );
             assert_eq!([2, 3].map(|level| for_level(forwarded, FeatureLevel(level))), [&earlier, &later]);
         }
         let open = ReplicaCommand::Open { origin: None };
@@ -296,7 +356,7 @@ mod tests {
 
     #[test]
     fn what_is_unknown_short_or_long_is_an_error() {
-        assert!(ReplicaCommand::decode(&[5, 0]).is_err(), "a variant of the future");
+        assert!(ReplicaCommand::decode(&[100, 0]).is_err(), "a variant of the future");
         assert!(ReplicaCommand::decode(&[1, 0]).is_err(), "cut short");
         assert!(ReplicaCommand::decode(&[0, 0, 0]).is_err(), "a byte left over");
         assert!(ReplicaCommand::decode(&[]).is_err());

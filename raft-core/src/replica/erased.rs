@@ -174,6 +174,11 @@ pub fn decode_command<S: StateMachine>(body: &[u8]) -> Result<S::Command, String
     S::COMMANDS.decode(body).map_err(|error| error.to_string())
 }
 
+/// Checks that a session could store this response, and return it to a retry.
+pub fn check_response<S: StateMachine>(response: &S::Response) -> Result<(), String> {
+    S::RESPONSES.encode(response).map(drop)
+}
+
 /// An [`Applier`] of any state machine, with the methods of that type.
 pub struct AnyApplier(Box<dyn Applies>);
 
@@ -231,6 +236,8 @@ pub trait Inspected {
     fn query(&mut self, query: AnyQuery) -> Result<AnyAnswer, StoreError>;
     fn backup(&mut self) -> Result<Backup<AnyImage>, StoreError>;
     fn applied(&self) -> Index;
+    /// If a restore or a forced bootstrap has skipped this index, returns the last index that it kept.
+    fn kept_before(&self, index: Index) -> Option<Index>;
 }
 
 impl<S: StateMachine<Answer: Send> + 'static> Inspected for Applier<S> {
@@ -239,12 +246,16 @@ impl<S: StateMachine<Answer: Send> + 'static> Inspected for Applier<S> {
     }
 
     fn backup(&mut self) -> Result<Backup<AnyImage>, StoreError> {
-        let Backup { last, image, program, .. } = Applier::backup(self)?;
-        Ok(Backup { last, image: AnyImage::new::<S>(image), write: Erased::try_write, program })
+        let Backup { last, image, program, lost, .. } = Applier::backup(self)?;
+        Ok(Backup { last, image: AnyImage::new::<S>(image), write: Erased::try_write, program, lost })
     }
 
     fn applied(&self) -> Index {
         Applier::applied(self)
+    }
+
+    fn kept_before(&self, index: Index) -> Option<Index> {
+        self.sessions.lost().kept_before(index)
     }
 }
 
@@ -350,6 +361,8 @@ where
         Outcome::Unknown => Outcome::Unknown,
         Outcome::Refused(refused) => Outcome::Refused(refused),
         Outcome::Expired => Outcome::Expired,
+        Outcome::Reused => Outcome::Reused,
+        Outcome::ResponseLost(why) => Outcome::ResponseLost(why),
     }
 }
 

@@ -16,6 +16,7 @@ use core::fmt;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::fingerprint::Fingerprint;
 use super::hash::hash_value;
 use crate::encode::decode_all;
 use crate::shape::{Shape, check_written};
@@ -101,6 +102,8 @@ pub struct Format<T> {
     /// The shape of each version, the oldest first.
     shapes: fn() -> Vec<Shape>,
     check: fn(&T, &[Shape]) -> Result<(), String>,
+    /// The version of an encoded value, and its hash in that version.
+    hash: fn(&[u8]) -> Option<(u8, u64)>,
 }
 
 impl<T: Serialize + DeserializeOwned> Format<T> {
@@ -115,6 +118,7 @@ impl<T: Serialize + DeserializeOwned> Format<T> {
         read: |stream| stream.last_value().map_err(Unreadable::Bytes),
         shapes: || Vec::from([Shape::of::<T>()]),
         check: check_written,
+        hash: |bytes| Some((1, hash_value(&decode_all::<T>(bytes).ok()?))),
     };
 
     /// Writes a state. Use it to implement [`StateMachine::write`](super::StateMachine::write).
@@ -155,6 +159,10 @@ impl<T: Versioned> Format<T> {
         read: read_versioned,
         shapes: || [T::PREVIOUS.shapes(), Vec::from([Shape::of::<T>()])].concat(),
         check: check_written,
+        hash: |bytes| {
+            let newest = || Some((T::PREVIOUS.version + 1, hash_value(&decode_versioned::<T>(bytes).ok()?)));
+            (T::PREVIOUS.hash)(bytes).or_else(newest)
+        },
     };
 }
 
@@ -199,6 +207,19 @@ impl<T> Format<T> {
 
     pub(super) fn encode_unchecked(&self, value: &T) -> Result<Vec<u8>, postcard::Error> {
         (self.encode)(value, 64)
+    }
+
+    /// Replaces the function that returns the version and the hash of a command. The simulator needs this, because it marks each try.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn hashed_by(self, hash: fn(&[u8]) -> Option<(u8, u64)>) -> Format<T> {
+        Format { hash, ..self }
+    }
+
+    /// The fingerprint of a command that this program has encoded.
+    pub(super) fn fingerprint(&self, bytes: &[u8]) -> Fingerprint {
+        let (stored_version, hash) = (self.hash)(bytes).unwrap_or_default();
+        Fingerprint { known_version: self.version, stored_version, hash }
     }
 
     pub(super) fn shapes(&self) -> Vec<Shape> {

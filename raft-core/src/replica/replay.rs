@@ -5,8 +5,8 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::fmt;
 
-use super::command::{ReplicaCommand, has_logged_expiry, session_limit, split_stamp};
-use super::sessions::{Claim, Sessions};
+use super::command::{ReplicaCommand, fingerprint, has_logged_expiry, session_limit, split_stamp};
+use super::sessions::{Claim, Sessions, StoredResponse};
 use super::types::{Program, split_shapes};
 use super::{Now, ReplicaConfig, RestoreJob, RestoredState, StateMachine};
 use crate::entry::{Entry, Payload};
@@ -159,7 +159,11 @@ fn apply<S: StateMachine>(
                 let response = state.apply(entry.index, command);
                 if let Some(request) = session {
                     let store = if has_logged_expiry(bytes) { Sessions::keep } else { Sessions::record };
-                    store(sessions, request, S::RESPONSES.encode(&response).map_err(ReplayError)?.into());
+                    store(
+                        sessions,
+                        request,
+                        StoredResponse::new(&S::RESPONSES, &response, fingerprint(bytes)),
+                    );
                 }
                 return Ok(true);
             }

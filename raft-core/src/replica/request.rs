@@ -1,5 +1,7 @@
 //! The requests of clients, and their outcomes.
 
+use alloc::string::String;
+
 use serde::{Deserialize, Serialize};
 
 use super::state_machine::StateMachine;
@@ -34,7 +36,8 @@ pub struct SessionId(pub u64);
 pub struct SessionRequest {
     /// The session.
     pub session: SessionId,
-    /// The number of the command. Use a higher number for each new command, and the same number for a retry.
+    /// The number of the command. Use a higher number for each new command, and the same number for a retry. A
+    /// different command with a used number ends in [`Outcome::Reused`].
     pub sequence: u64,
     /// The lowest sequence number for which the client still awaits a response. Responses below it may be discarded.
     ///
@@ -68,6 +71,10 @@ pub enum Outcome<R, A> {
     /// The session has expired. This request did not apply the command, but an earlier try may have applied it. For a client
     /// that tried more than once, this is as uncertain as [`Unknown`](Outcome::Unknown).
     Expired,
+    /// A different command was applied under this sequence number, so this request did not apply its command.
+    Reused,
+    /// An earlier try applied the command, but the stored response can't be returned. The text says why.
+    ResponseLost(String),
 }
 
 /// The [`Outcome`] type for the state machine `S`.

@@ -4,6 +4,7 @@
 //! every member discards the same session at the same entry.
 
 mod notes;
+mod response;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -12,6 +13,10 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+pub(super) use self::notes::LOST_NOTE;
+pub use self::response::StoredResponse;
+use super::fingerprint::Fingerprint;
+use super::lost::LostIndexes;
 use super::types::TypeRecord;
 use super::{SessionId, SessionRequest};
 use crate::invariant::{Checked, check};
@@ -28,6 +33,8 @@ pub enum Claim {
     Fresh,
     /// The command was applied before, with this response. It must not be applied again.
     Duplicate(Bytes),
+    /// A different command was applied under this number. This one must not be applied.
+    Reused,
     /// The session or the stored response is discarded, so an earlier copy may have been applied. The command
     /// must not be applied now.
     Expired,
@@ -49,7 +56,9 @@ pub struct Sessions {
     changed: Option<BTreeSet<notes::Place>>,
     /// This is no session, but it is stored wherever the table is.
     types: TypeRecord,
-    /// The store of a state on disk does not have `types` yet.
+    /// Neither is this.
+    lost: LostIndexes,
+    /// The store of a state on disk does not have `types` and `lost` yet.
     is_types_changed: bool,
 }
 
@@ -57,6 +66,9 @@ pub struct Sessions {
 #[derive(Default, Serialize, Deserialize)]
 struct Additions {
     types: TypeRecord,
+    lost: LostIndexes,
+    /// One for each stored response, in the order of the table.
+    fingerprints: Vec<Option<Fingerprint>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,7 +78,7 @@ struct Session {
     /// The client has all answers below this number; no response below it is stored.
     unanswered: u64,
     /// The stored responses, by sequence.
-    responses: BTreeMap<u64, Bytes>,
+    responses: BTreeMap<u64, StoredResponse>,
 }
 
 impl Sessions {
@@ -83,6 +95,7 @@ impl Sessions {
             bytes_max,
             changed: None,
             types: TypeRecord::default(),
+            lost: LostIndexes::default(),
             is_types_changed: false,
         }
     }
@@ -115,6 +128,16 @@ impl Sessions {
     /// # Panics
     /// If `index` is not above the index of every earlier use.
     pub fn claim(&mut self, index: Index, request: SessionRequest) -> Claim {
+        self.claim_command(index, request, None)
+    }
+
+    /// As [`claim`](Sessions::claim), but also compares the command with the one that was applied, if both have a fingerprint.
+    pub(super) fn claim_command(
+        &mut self,
+        index: Index,
+        request: SessionRequest,
+        command: Option<Fingerprint>,
+    ) -> Claim {
         // An unknown session is never opened again here: its record of applied commands is gone, so a retry
         // could be applied twice.
         let Some(session) = self.open.get_mut(&request.session) else {
@@ -130,16 +153,17 @@ impl Sessions {
             for (sequence, response) in core::mem::replace(&mut session.responses, kept) {
                 self.changed
                     .iter_mut()
-                    .for_each(|changed| _ = changed.insert((request.session, Some(sequence))));
-                self.bytes -= response_size(&response);
-                self.digest = self.digest.wrapping_sub(response_digest(request.session, sequence, &response));
+                    .for_each(|changed| _ = changed.insert(response.place(request.session, sequence)));
+                self.bytes -= response.size();
+                self.digest = self.digest.wrapping_sub(response.digest(request.session, sequence));
             }
         }
         let forgotten = request.sequence < session.unanswered;
         self.digest = self.digest.wrapping_add(session.digest(request.session));
         self.enqueue(request.session, index);
         match answered {
-            Some(response) => Claim::Duplicate(response),
+            Some(response) if response.is_for_another(command) => Claim::Reused,
+            Some(response) => Claim::Duplicate(response.bytes),
             None if forgotten => Claim::Expired,
             None => Claim::Fresh,
         }
@@ -150,19 +174,19 @@ impl Sessions {
     ///
     /// # Panics
     /// If the request was not claimed just before.
-    pub fn record(&mut self, request: SessionRequest, response: Bytes) {
-        self.keep(request, response);
+    pub fn record(&mut self, request: SessionRequest, response: impl Into<StoredResponse>) {
+        self.keep(request, response.into());
         while self.bytes > self.bytes_max {
             self.expire_oldest();
         }
     }
 
     /// As [`record`](Sessions::record), but no session expires.
-    pub(super) fn keep(&mut self, request: SessionRequest, response: Bytes) {
-        self.note_change((request.session, Some(request.sequence)));
+    pub(super) fn keep(&mut self, request: SessionRequest, response: StoredResponse) {
+        self.note_change(response.place(request.session, request.sequence));
         let session = self.open.get_mut(&request.session).expect("its claim found the session");
-        self.bytes += response_size(&response);
-        self.digest = self.digest.wrapping_add(response_digest(request.session, request.sequence, &response));
+        self.bytes += response.size();
+        self.digest = self.digest.wrapping_add(response.digest(request.session, request.sequence));
         let before = session.responses.insert(request.sequence, response);
         assert!(before.is_none(), "a request is recorded once");
     }
@@ -174,7 +198,7 @@ impl Sessions {
         while bytes > self.bytes_max
             && let Some(id) = oldest.next()
         {
-            bytes -= self.open[id].responses.values().map(response_size).sum::<u64>();
+            bytes -= self.open[id].responses.values().map(StoredResponse::size).sum::<u64>();
             excess.push(*id);
         }
         excess.reverse();
@@ -215,8 +239,21 @@ impl Sessions {
         &mut self.types
     }
 
-    /// All stored responses.
+    pub(super) fn lost(&self) -> &LostIndexes {
+        &self.lost
+    }
+
+    pub(super) fn lost_mut(&mut self) -> &mut LostIndexes {
+        self.is_types_changed = self.changed.is_some();
+        &mut self.lost
+    }
+
+    /// The bytes of all responses that could be encoded.
     pub(super) fn responses(&self) -> impl Iterator<Item = &Bytes> {
+        self.stored().filter(|response| response.is_encoded()).map(|response| &response.bytes)
+    }
+
+    fn stored(&self) -> impl Iterator<Item = &StoredResponse> {
         self.open.values().flat_map(|session| session.responses.values())
     }
 
@@ -224,12 +261,16 @@ impl Sessions {
     pub(super) fn recode(&mut self, recode: &dyn Fn(&[u8]) -> Option<Vec<u8>>) {
         for (id, session) in &mut self.open {
             for (sequence, response) in &mut session.responses {
-                let Some(new) = recode(response).filter(|new| new != response) else { continue };
-                let old = core::mem::replace(response, new.into());
-                self.bytes = self.bytes - response_size(&old) + response_size(response);
-                self.digest = self.digest.wrapping_sub(response_digest(*id, *sequence, &old));
-                self.digest = self.digest.wrapping_add(response_digest(*id, *sequence, response));
-                self.changed.iter_mut().for_each(|changed| _ = changed.insert((*id, Some(*sequence))));
+                let Some(new) = recode(&response.bytes).filter(|new| *new != response.bytes) else {
+                    continue;
+                };
+                let old = core::mem::replace(response, StoredResponse { bytes: new.into(), ..*response });
+                self.bytes = self.bytes - old.size() + response.size();
+                self.digest = self.digest.wrapping_sub(old.digest(*id, *sequence));
+                self.digest = self.digest.wrapping_add(response.digest(*id, *sequence));
+                self.changed
+                    .iter_mut()
+                    .for_each(|changed| _ = changed.insert(response.place(*id, *sequence)));
             }
         }
     }
@@ -237,20 +278,24 @@ impl Sessions {
     /// Encodes the table in version 2, for a snapshot.
     pub(super) fn encode(&self) -> Vec<u8> {
         let table: Vec<_> = self.open.iter().map(|(id, session)| (*id, session)).collect();
-        crate::encode::to_vec(&(table, Additions { types: self.types.clone() }))
+        let fingerprints = self.stored().map(|response| response.fingerprint).collect();
+        let additions = Additions { types: self.types.clone(), lost: self.lost.clone(), fingerprints };
+        crate::encode::to_vec(&(table, additions))
             .expect("a vector grows, and the types have only shapes that postcard knows")
     }
 
     /// Decodes the bytes of [`encode`](Sessions::encode). None if they are not a table, or break its invariant: two sessions
     /// with the same last use, or one that was used before it was opened.
     pub(super) fn decode(bytes: &[u8], version: u8, sessions_max: usize, bytes_max: u64) -> Option<Sessions> {
-        let (table, rest): (Vec<(SessionId, Session)>, _) = postcard::take_from_bytes(bytes).ok()?;
-        let Additions { types } = match (version, rest) {
+        let (mut table, rest): (Vec<(SessionId, Session)>, _) = postcard::take_from_bytes(bytes).ok()?;
+        let Additions { types, lost, fingerprints } = match (version, rest) {
             (1, []) => Additions::default(),
             (2, _) => crate::encode::decode_all(rest).ok()?,
             _ => return None,
         };
-        Some(Sessions { types, ..Sessions::from_table(table, sessions_max, bytes_max)? })
+        let responses = table.iter_mut().flat_map(|(_, session)| session.responses.values_mut());
+        responses.zip(fingerprints).for_each(|(response, fingerprint)| response.fingerprint = fingerprint);
+        Some(Sessions { types, lost, ..Sessions::from_table(table, sessions_max, bytes_max)? })
     }
 
     fn from_table(
@@ -262,8 +307,8 @@ impl Sessions {
         for (id, session) in table {
             sessions.digest = sessions.digest.wrapping_add(session.digest(id));
             for (sequence, response) in &session.responses {
-                sessions.bytes += response_size(response);
-                sessions.digest = sessions.digest.wrapping_add(response_digest(id, *sequence, response));
+                sessions.bytes += response.size();
+                sessions.digest = sessions.digest.wrapping_add(response.digest(id, *sequence));
             }
             let is_first = sessions.by_use.insert(session.last_use, id).is_none();
             // A session has the index of the entry that has opened it.
@@ -289,7 +334,7 @@ impl Sessions {
         let last = self.by_use.last_key_value();
         assert!(last.is_none_or(|(last, _)| *last < index), "entries are applied in order");
         self.by_use.insert(index, session);
-        self.note_change((session, None));
+        self.note_change(notes::Place::Session(session));
     }
 
     fn note_change(&mut self, place: notes::Place) {
@@ -308,11 +353,11 @@ impl Sessions {
         let Some(session) = self.open.remove(&id) else { return };
         self.by_use.remove(&session.last_use);
         self.digest = self.digest.wrapping_sub(session.digest(id));
-        self.note_change((id, None));
+        self.note_change(notes::Place::Session(id));
         for (sequence, response) in &session.responses {
-            self.note_change((id, Some(*sequence)));
-            self.bytes -= response_size(response);
-            self.digest = self.digest.wrapping_sub(response_digest(id, *sequence, response));
+            self.note_change(response.place(id, *sequence));
+            self.bytes -= response.size();
+            self.digest = self.digest.wrapping_sub(response.digest(id, *sequence));
         }
     }
 
@@ -326,8 +371,8 @@ impl Sessions {
             digest = digest.wrapping_add(session.digest(*id));
             for (sequence, response) in &session.responses {
                 check(*sequence >= session.unanswered, "no response stays that its client has")?;
-                bytes += response_size(response);
-                digest = digest.wrapping_add(response_digest(*id, *sequence, response));
+                bytes += response.size();
+                digest = digest.wrapping_add(response.digest(*id, *sequence));
             }
         }
         check(
@@ -342,15 +387,6 @@ impl Session {
     fn digest(&self, id: SessionId) -> u64 {
         digest_of([id.0, self.last_use.0, self.unanswered])
     }
-}
-
-fn response_size(response: &Bytes) -> u64 {
-    response.len() as u64 + RESPONSE_OVERHEAD_BYTES
-}
-
-fn response_digest(session: SessionId, sequence: u64, response: &Bytes) -> u64 {
-    // A hash map in a response is encoded in a different order on each member.
-    digest_of([session.0, sequence, super::hash::hash_unordered_bytes(response), 1])
 }
 
 fn digest_of<const N: usize>(words: [u64; N]) -> u64 {
@@ -379,6 +415,37 @@ mod tests {
         sessions.record(first, bytes("one"));
         assert_eq!(sessions.claim(Index(3), first), Claim::Duplicate(bytes("one")));
         assert_eq!(sessions.claim(Index(4), request(a, 2, 1)), Claim::Fresh);
+    }
+
+    #[test]
+    fn another_command_with_a_used_number_is_refused_unless_the_first_has_no_fingerprint() {
+        let content = |hash| Some(Fingerprint { known_version: 1, stored_version: 1, hash });
+        let mut sessions = Sessions::new(2, 1_000);
+        sessions.follow_changes(false);
+        let a = sessions.open(Index(1));
+        for (sequence, fingerprint) in [(1, None), (2, content(5))] {
+            assert_eq!(
+                sessions.claim_command(Index(1 + sequence), request(a, sequence, 1), fingerprint),
+                Claim::Fresh
+            );
+            sessions.record(request(a, sequence, 1), StoredResponse { bytes: bytes("x"), fingerprint });
+        }
+        let notes: BTreeMap<_, _> = sessions.take_changes().into_iter().collect();
+        let notes = notes.iter().filter_map(|(key, value)| Some((&key[..], &value.as_ref()?[..])));
+        for copy in [Sessions::from_notes(notes, 2, 1_000), Sessions::decode(&sessions.encode(), 2, 2, 1_000)]
+        {
+            let mut copy = copy.expect("it is a table");
+            assert_eq!(copy.digest(), sessions.digest());
+            assert_eq!(
+                copy.claim_command(Index(4), request(a, 1, 1), content(7)),
+                Claim::Duplicate(bytes("x"))
+            );
+            assert_eq!(copy.claim_command(Index(5), request(a, 2, 1), content(7)), Claim::Reused);
+            assert_eq!(
+                copy.claim_command(Index(6), request(a, 2, 1), content(5)),
+                Claim::Duplicate(bytes("x"))
+            );
+        }
     }
 
     #[test]

@@ -68,13 +68,6 @@ pub enum StopReason {
         /// What is wrong with it.
         what: String,
     },
-    /// A response of the state machine can't be encoded, or its encoding can't be decoded. Its serde implementation is at fault.
-    Response {
-        /// The entry.
-        at: LogId,
-        /// What is wrong with it.
-        what: String,
-    },
     /// A majority of the voters has a different state after the same entries. Either `apply` is not deterministic, or
     /// the members have different versions or session limits, or this machine or its data directory can't be trusted.
     Differs {
@@ -137,10 +130,6 @@ impl fmt::Display for StopReason {
             StopReason::Undecodable { at, what } => {
                 write!(f, "the command of the entry {at} can't be read ({what}); start a version that can")
             }
-            StopReason::Response { at, what } => write!(
-                f,
-                "the response to the entry {at} can't be encoded and read back ({what}); fix its serde implementation"
-            ),
             StopReason::Differs { ours, theirs } => write!(
                 f,
                 "the state differs from that of most members (entry/state/sessions: {ours} here, {theirs} there); {NEXT_STEPS}"

@@ -152,6 +152,8 @@ impl<Q> Waiting<Q> {
             | Outcome::Opened(_)
             | Outcome::Closed
             | Outcome::Expired
+            | Outcome::Reused
+            | Outcome::ResponseLost(_)
             | Outcome::Lost
             | Outcome::Unknown => is_command,
         }

@@ -50,7 +50,8 @@ impl fmt::Display for StartError {
 impl std::error::Error for StartError {}
 
 /// Why a call failed. After [`UnknownOutcome`](CallError::UnknownOutcome), the command may be applied, now or later.
-/// After [`Expired`](CallError::Expired), an earlier attempt may have been applied. After any other error, this call
+/// After [`Expired`](CallError::Expired), an earlier attempt may have been applied, and after
+/// [`Reused`](CallError::Reused) or [`ResponseLost`](CallError::ResponseLost), one was. After any other error, this call
 /// never applies the command.
 ///
 /// | Error | What to do |
@@ -61,6 +62,8 @@ impl std::error::Error for StartError {}
 /// | `Group(Starting)`, `Refused` | Nothing happened. Try again, unless the reason is permanent, as `TooLarge` is. |
 /// | `UnknownOutcome` | Repeat a command with the same session and sequence number, or settle it with a linearizable query at the same node. |
 /// | `Expired` | Read the state to learn whether an earlier attempt was applied, before you repeat the command in a new session. |
+/// | `Reused` | Give each new command a new sequence number, and repeat a command only unchanged. |
+/// | `ResponseLost` | Do not repeat the command. Fix the response type. |
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CallError {
@@ -75,6 +78,10 @@ pub enum CallError {
     UnknownOutcome,
     /// The session has expired. An earlier try of the command may have been applied.
     Expired,
+    /// **A different command was applied under this sequence number.** This call did not apply its command.
+    Reused,
+    /// **The command was applied** by an earlier try, but the stored response can't be returned. The text says why.
+    ResponseLost(String),
     /// The replica has not become a voter in time, and the call was cancelled. A change that was nearly done may still complete.
     NotEntered(GroupId),
     /// The node still leads this number of groups, and keeps trying to hand them over.
@@ -90,6 +97,7 @@ impl CallError {
     pub(crate) fn of(unanswered: Unanswered) -> CallError {
         match unanswered {
             Unanswered::Refused(refused) => CallError::Refused(refused),
+            Unanswered::ResponseLost(why) => CallError::ResponseLost(why),
             Unanswered::NoState => CallError::Refused(Refused::TimedOut),
             Unanswered::Unknown
             | Unanswered::Ahead(_)
@@ -122,6 +130,8 @@ impl fmt::Display for CallError {
                 "unknown: the call may or may not take effect, now or later; a linearizable read at this node settles a command",
             ),
             CallError::Expired => raft_net::ProposeError::Expired.fmt(f),
+            CallError::Reused => raft_net::ProposeError::Reused.fmt(f),
+            CallError::ResponseLost(why) => raft_net::ProposeError::ResponseLost(why.clone()).fmt(f),
             CallError::NotEntered(group) => write!(
                 f,
                 "this node is no voter of the group {group} yet; check the id, that most of its voters run, and that this node is in the root cluster"

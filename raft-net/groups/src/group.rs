@@ -315,6 +315,8 @@ fn error_of(outcome: OutcomeOf<Erased>) -> CallError {
         Outcome::Refused(refused) => CallError::Refused(refused),
         Outcome::Lost => CallError::Refused(Refused::LeaderChanged),
         Outcome::Expired => CallError::Expired,
+        Outcome::Reused => CallError::Reused,
+        Outcome::ResponseLost(why) => CallError::ResponseLost(why),
         Outcome::Unknown | Outcome::Done(_) | Outcome::Opened(_) | Outcome::Closed | Outcome::Answer(..) => {
             CallError::UnknownOutcome
         }

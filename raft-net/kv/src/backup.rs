@@ -264,9 +264,12 @@ pub(crate) async fn restore(arguments: RestoreArguments) -> Result<(), Fatal> {
         )
     })?;
     let secret = ClusterSecret::generate().map_err(|error| Fatal::new(Exit::Other, error.to_string()))?;
-    let last = LogId { term: Term(head.term), index: index_after_loss(store.newest().max(head.index)) };
+    let kept = Index(store.newest().max(head.index));
+    let last = LogId { term: Term(head.term), index: index_after_loss(kept.0) };
     let cluster =
-        directory::found_with(&data, (NodeId(id), Some(address)), &secret, (&store, last))?.cluster.0;
+        directory::found_after_loss(&data, (NodeId(id), Some(address)), &secret, (&store, kept), last)?
+            .cluster
+            .0;
     let (keys, cluster, secret_file) = (store.len(), format!("{cluster:016x}"), data.join("cluster-secret"));
     let json = json!({"keys": keys, "cluster": cluster, "index": last.index.0, "secret_file": secret_file.display().to_string()});
     let http = http.unwrap_or_else(|| format!("{}:8001", without_port(&raft)));

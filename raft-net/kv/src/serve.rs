@@ -247,9 +247,7 @@ fn exit_of(reason: &StopReason) -> Exit {
         ) => Exit::Directory,
         StopReason::Shutdown
         | StopReason::Broken
-        | StopReason::Replica(
-            Replica::OldVersion { .. } | Replica::Undecodable { .. } | Replica::Response { .. },
-        ) => Exit::Other,
+        | StopReason::Replica(Replica::OldVersion { .. } | Replica::Undecodable { .. }) => Exit::Other,
     }
 }
 

@@ -341,6 +341,17 @@ impl Service {
                     "give the number in the ETag of one of its answers",
                 ))
             }
+            Err(ClientError::Lost { kept, .. }) => {
+                let error = format!(
+                    "a restore or a recovery has lost this version, and kept only those through {}",
+                    kept.0
+                );
+                Err(Failure::new(
+                    Kind::Gone,
+                    error,
+                    "read without min_version, and continue with the new ETag",
+                ))
+            }
             Err(_) => Err(failures::odd()),
         }
     }

@@ -52,6 +52,12 @@ fn conditions_and_request_ids_are_honoured_or_refused_on_every_route() {
     for _ in 0..2 {
         assert_eq!(ask("POST /command", &[("Request-Id", &id)], "INCR a").json()["value"], "6");
     }
+    let reused = ask("POST /key", &[("Request-Id", &id)], r#"{"b":"2"}"#);
+    assert!(reused.status == 409 && reused.body.contains("was already applied"), "{}", reused.body);
+    assert_eq!(ask("POST /command", &[], &format!("{id} INCR a 2")).status, 409);
+    let node = cluster.address(1).to_string();
+    assert_eq!(refused(&["put", "b", "2", "--request-id", &id, "--node", &node]).0, 9);
+    assert_eq!(ask("GET /key/b", &[], "").status, 404);
 }
 
 #[test]
@@ -113,12 +119,22 @@ fn after_recover_or_a_second_restore_no_version_or_session_comes_again() {
         newest > lost_version + (1 << 31) && session(&cluster, survivor) > lost_session && newest < 1 << 53
     );
     assert_eq!(cluster.ask(survivor, "GET", &format!("/watch?from={lost_version}"), "").status, 410);
+    let read_after = |cluster: &Cluster, version| {
+        cluster.ask(survivor, "GET", &format!("/key/n?min_version={version}"), "").status
+    };
+    assert_eq!([2, lost_version, newest].map(|version| read_after(&cluster, version)), [200, 410, 200]);
+    let condition = format!("\"{lost_version}\"");
+    assert_eq!(
+        http(cluster.address(survivor), "DELETE", "/key/n", &[("If-Match", &condition)], "").status,
+        412
+    );
 
     let at = |name: &str| cluster.directory.path().join(name).display().to_string();
     let (backup, copies, node) =
         (at("backup"), [at("first"), at("second")], cluster.address(survivor).to_string());
     let raft = format!("127.0.0.1:{}", cluster.raft[survivor - 1]);
     said(&["backup", &backup, "--node", &node]);
+    let backed_up = newest;
     for data in copies {
         cluster.kill(survivor);
         said(&["restore", &backup, "--data", &data, "--raft", &raft]);
@@ -126,6 +142,7 @@ fn after_recover_or_a_second_restore_no_version_or_session_comes_again() {
         cluster.wait_ready(survivor);
         let before = std::mem::replace(&mut newest, version(&cluster, survivor));
         assert!(newest > before + 1_000, "{newest} after {before}");
+        assert_eq!(read_after(&cluster, before), if before == backed_up { 200 } else { 410 });
     }
 }
 

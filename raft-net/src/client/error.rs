@@ -6,6 +6,7 @@ use raft_core::{Index, Refused};
 use raft_node::Unanswered;
 
 use crate::backup::BackupError;
+use crate::error::ProposeError;
 use crate::feed::FeedError;
 use crate::members::MemberError;
 
@@ -20,8 +21,9 @@ use crate::members::MemberError;
 /// | `Refused`: `Stopped` | no | `Elsewhere` |
 /// | `Refused`: any other reason, such as `TooLarge` | no | `Never` |
 /// | `UnknownOutcome` | **possibly**, now or later | `IfIdempotent` |
+/// | `ResponseLost` | **yes** | `Never` |
 /// | `NotMember`, `NoState`, `Feed` | no | `Elsewhere` |
-/// | `Ahead`, `Io` | no | `Never` |
+/// | `Ahead`, `Lost`, `Io` | no | `Never` |
 /// | `Member` | possibly, but it is safe to repeat | depends on the [`MemberError`] |
 ///
 /// # Example
@@ -32,6 +34,7 @@ use crate::members::MemberError;
 ///     match error.retry() {
 ///         Retry::Later | Retry::Elsewhere => 503, // It is safe for the caller to try again.
 ///         Retry::IfIdempotent => 504,             // The command may have been applied.
+///         _ if matches!(error, ClientError::ResponseLost(_)) => 500, // The command was applied.
 ///         _ => 400,
 ///     }
 /// }
@@ -51,6 +54,15 @@ pub enum ClientError {
     /// retry could settle it. The next successful [`query`](crate::Client::query) at the same node does: its answer
     /// includes the command, or the command is never applied. A read at another node gives no such guarantee.
     UnknownOutcome,
+    /// **The command was applied** by an earlier attempt, but the stored response can't be returned. The text says why.
+    ResponseLost(String),
+    /// The index in [`Freshness::After`](crate::Freshness::After) belongs to writes that a restore or a forced bootstrap
+    /// has lost.
+    #[non_exhaustive]
+    Lost {
+        /// The index of the last entry that the recovery kept.
+        kept: Index,
+    },
     /// The index in [`Freshness::After`](crate::Freshness::After) is beyond the end of the cluster's log.
     #[non_exhaustive]
     Ahead {
@@ -126,7 +138,11 @@ impl ClientError {
             ClientError::Member(error) => error.retry(),
             // Members compact their logs at different times, so another one may still have the commands.
             ClientError::Feed(_) => Retry::Elsewhere,
-            ClientError::Refused(_) | ClientError::Ahead { .. } | ClientError::Io { .. } => Retry::Never,
+            ClientError::Refused(_)
+            | ClientError::ResponseLost(_)
+            | ClientError::Lost { .. }
+            | ClientError::Ahead { .. }
+            | ClientError::Io { .. } => Retry::Never,
         }
     }
 
@@ -134,6 +150,7 @@ impl ClientError {
         match unanswered {
             Unanswered::Refused(refused) => ClientError::Refused(refused),
             Unanswered::Unknown => ClientError::UnknownOutcome,
+            Unanswered::ResponseLost(why) => ClientError::ResponseLost(why),
             Unanswered::Ahead(last) => ClientError::Ahead { last },
             Unanswered::NotMember => ClientError::NotMember,
             Unanswered::NoState => ClientError::NoState(String::from(
@@ -167,6 +184,13 @@ impl fmt::Display for ClientError {
                 "the cluster has only reached index {}; give an index that one of its members has returned",
                 last.0
             ),
+            ClientError::Lost { kept } => write!(
+                f,
+                "a restore or a forced bootstrap has lost the write with this index, and kept only those through index {}; \
+                 read linearizably, and continue with a new index",
+                kept.0
+            ),
+            ClientError::ResponseLost(why) => ProposeError::ResponseLost(why.clone()).fmt(f),
             ClientError::UnknownOutcome => f.write_str(
                 "unknown: the command may or may not be applied, now or later; a linearizable read at this node settles it",
             ),

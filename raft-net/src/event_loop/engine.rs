@@ -325,7 +325,9 @@ impl Engine {
             (Served::Ended(_, result), Some(Caller::Call(reply, began))) => {
                 // A client's call counts once, however many tries it has taken.
                 match &result {
-                    Ok(raft_node::Answer::Response(_)) => self.counters.outcome("done"),
+                    Ok(raft_node::Answer::Response(_)) | Err(Unanswered::ResponseLost(_)) => {
+                        self.counters.outcome("done")
+                    }
                     Ok(raft_node::Answer::Answer(_)) => self.counters.outcome("answered"),
                     Err(Unanswered::Refused(_)) => self.counters.outcome("refused"),
                     Err(Unanswered::Unknown) => self.counters.outcome("unknown"),

@@ -129,6 +129,8 @@ fn propose_error(outcome: OutcomeOf<Erased>) -> ProposeError {
     match outcome {
         Outcome::Lost => ProposeError::Lost,
         Outcome::Expired => ProposeError::Expired,
+        Outcome::Reused => ProposeError::Reused,
+        Outcome::ResponseLost(why) => ProposeError::ResponseLost(why),
         Outcome::Refused(Refused::NotLeader(leader)) => ProposeError::NotLeader(leader),
         Outcome::Refused(Refused::Stopped) => ProposeError::Stopped,
         Outcome::Refused(refused) => ProposeError::Refused(refused),
@@ -145,6 +147,8 @@ fn query_error(outcome: OutcomeOf<Erased>) -> QueryError {
         Outcome::Refused(refused) => QueryError::Refused(refused),
         Outcome::Lost
         | Outcome::Expired
+        | Outcome::Reused
+        | Outcome::ResponseLost(_)
         | Outcome::Unknown
         | Outcome::Done(_)
         | Outcome::Opened(_)

@@ -13,8 +13,8 @@ use raft_core::journal::OnDamage;
 use raft_core::{LogId, Term};
 use raft_net::secure::ClusterSecret;
 use raft_net::{
-    BackupError, Consistency, DirectoryError, Index, NodeConfig, NodeId, ProposeError, SessionRequest, Time,
-    directory,
+    BackupError, ClientError, Consistency, DirectoryError, FeedError, Freshness, Index, NodeConfig, NodeId,
+    ProposeError, SessionRequest, Time, directory,
 };
 use site::{Diary, InMemory, InRedb, ONE, Site};
 
@@ -98,6 +98,23 @@ async fn goes_back<S: Diary>(voters: u64, from: From) {
         let request = SessionRequest { session, sequence: 1, unanswered: 1 };
         assert_eq!(node.propose_in(request, "old".to_owned()).await, Err(ProposeError::Expired));
     }
+    let request = SessionRequest { session: node.open_session().await.unwrap(), sequence: 1, unanswered: 1 };
+    node.propose_in(request, "once".to_owned()).await.unwrap();
+    site.lines.push("once".to_owned());
+    site.stop_all().await;
+
+    // A store or a snapshot remembers the skipped indexes, and a store or the log remembers the command.
+    site.start(ONE).await;
+    site.check_lines(ONE).await;
+    let node = &site.nodes[&ONE];
+    assert_eq!(node.propose_in(request, "other".to_owned()).await, Err(ProposeError::Reused));
+    let is_lost = async |index| match node.client().read((), Freshness::After(index)).await {
+        Err(ClientError::Lost { .. }) => true,
+        result => result.map(|_| false).unwrap(),
+    };
+    assert_eq!(is_lost(lost.index).await, !site.lines.iter().any(|line| line.starts_with("lost-2")));
+    assert!(!is_lost(Index(2)).await && !is_lost(new.index).await);
+    assert!(matches!(node.feed(lost.index).next().await, Err(FeedError::Gone { .. })));
     site.check_growth().await;
     site.stop_all().await;
 }

@@ -23,6 +23,7 @@ mod reads;
 mod recording;
 mod references;
 mod released;
+mod retries;
 mod scrub;
 mod secure_hostile;
 mod secure_recovery;

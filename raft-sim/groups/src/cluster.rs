@@ -379,7 +379,12 @@ impl<'a> Cluster<'a> {
             Outcome::Done(response) => Ended::Response(response),
             Outcome::Answer(answer, _) => Ended::Answer(answer.take()),
             Outcome::Lost | Outcome::Refused(_) => Ended::Refused,
-            Outcome::Unknown | Outcome::Expired | Outcome::Opened(_) | Outcome::Closed => Ended::Unknown,
+            Outcome::Unknown
+            | Outcome::Expired
+            | Outcome::Reused
+            | Outcome::ResponseLost(_)
+            | Outcome::Opened(_)
+            | Outcome::Closed => Ended::Unknown,
         };
         self.replies.push((id, how));
     }

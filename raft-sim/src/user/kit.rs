@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use raft_check::{Outcome, ProcessId, Stamp};
-use raft_core::replica::erased::{check_types, encode_command};
+use raft_core::replica::erased::{check_response, check_types, encode_command};
 use raft_sim_oracles::failure::panic_message;
 use raft_sim_oracles::failure::{Failure, FailureKind};
 use raft_sim_world::choices::Draw;
@@ -152,6 +152,12 @@ impl<S: Machine, C: Clients<S>> Kit<S, C> {
         }
         let types = call("restore", || check_types(&mut self.prototype.clone()));
         types.map_err(|what| Failure::new(FailureKind::Invariant, "unreadable-type", what))?;
+        for step in &self.log.steps {
+            check_response::<S>(&step.response).map_err(|why| {
+                let what = format!("a retry would not get the response {}: {why}", short(&step.response));
+                Failure::new(FailureKind::Invariant, "unreadable-type", what)
+            })?;
+        }
         let mut queries: Vec<S::Query> = Vec::new();
         let mut known: Vec<String> = Vec::new();
         for operation in self.operations.iter().rev() {

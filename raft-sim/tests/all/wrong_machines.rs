@@ -289,6 +289,33 @@ fn a_command_that_cant_be_encoded_is_named_and_only_its_test_replays_it() {
     }
 }
 
+/// Its response omits a field, so that it can't be read back.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+struct Terse {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    note: Option<u8>,
+}
+
+impl PlainMachine for Terse {
+    type Command = u8;
+    type Response = Terse;
+    type Query = ();
+    type Answer = ();
+
+    fn apply(&mut self, _: u8) -> Terse {
+        Terse { note: None }
+    }
+
+    fn query(&self, (): ()) {}
+}
+
+#[test]
+fn a_response_that_a_retry_would_not_get_is_named() {
+    let message =
+        failure(Check::plain(Terse { note: Some(1) }, |_| 1, |_| ()).nodes(1).events(1_000).seeds(0..1));
+    assert!(message.contains("unreadable-type") && message.contains("note"), "{message}");
+}
+
 #[test]
 fn long_wrong_machines_are_caught_under_faults_that_last() {
     let all = [

@@ -174,6 +174,8 @@ impl<S: StateMachine> StateMachine for Observed<S> {
     type Query = S::Query;
     type Answer = S::Answer;
     type Image = ImageOf<S>;
+    /// The tries of one command differ in their number and their padding.
+    const COMMANDS: Format<Self::Command> = Format::FIRST.hashed_by(|_| Some((1, 0)));
     const RESPONSES: Format<S::Response> = S::RESPONSES;
     const READ_BACK_BYTES_MAX: u64 = S::READ_BACK_BYTES_MAX;
 

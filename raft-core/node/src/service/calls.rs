@@ -89,6 +89,8 @@ pub enum Answer {
     Answer(AnyAnswer),
     /// Of the local state, with the index of that state.
     Read(AnyAnswer, Index),
+    /// A recovery has skipped the index of a [`Bound::Index`], and kept the entries only through this index.
+    Lost(Index),
     Applied(Index),
     Page(Page),
     Amended,
@@ -102,6 +104,8 @@ pub enum Unanswered {
     Refused(Refused),
     /// One of its tries may be applied.
     Unknown,
+    /// The command was applied, but its stored response can't be returned, for this reason.
+    ResponseLost(String),
     /// A read names an index that the cluster has not reached: its entries end at this one.
     Ahead(Index),
     /// The replica has no state to back up yet, has lost a part of its log, or waits for a copy of the state.
@@ -126,7 +130,7 @@ pub enum Unchanged {
 /// A look at the state as it is.
 #[allow(missing_docs, reason = "each variant ends in the `Answer` of the same name")]
 pub enum Inspection {
-    Read(AnyQuery),
+    Read(AnyQuery, Bound),
     Applied,
     Backup,
 }
@@ -138,7 +142,13 @@ impl Inspection {
     /// The store has failed, so the replica must stop.
     pub fn run(self, state: &mut dyn Inspected) -> Result<Answer, StoreError> {
         Ok(match self {
-            Inspection::Read(query) => Answer::Read(state.query(query)?, state.applied()),
+            Inspection::Read(query, bound) => {
+                let kept = if let Bound::Index(index) = bound { state.kept_before(index) } else { None };
+                match kept {
+                    Some(kept) => Answer::Lost(kept),
+                    None => Answer::Read(state.query(query)?, state.applied()),
+                }
+            }
             Inspection::Applied => Answer::Applied(state.applied()),
             Inspection::Backup => Answer::Backup(Box::new(state.backup()?)),
         })

@@ -225,6 +225,9 @@ impl Clients {
         let took = tries.out.take().map_or(Span(0), |(_, since)| now.since(since));
         let served = match outcome {
             Outcome::Done(response) => Served::Ended(call, Ok(Answer::Response(response))),
+            Outcome::ResponseLost(why) => Served::Ended(call, Err(Unanswered::ResponseLost(why))),
+            // Only a caller of `propose_in` who names this client's session can have used the number.
+            Outcome::Reused => Served::Ended(call, Err(Unanswered::Unknown)),
             Outcome::Answer(answer, _) => Served::Ended(call, Ok(Answer::Answer(answer))),
             Outcome::Opened(_) | Outcome::Closed => Served::Inspect(call, Inspection::Backup),
             Outcome::Expired => {

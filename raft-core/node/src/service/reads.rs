@@ -79,7 +79,7 @@ impl Service {
             self.reads.renewal = Some(renewal);
             self.confirm(now, renewal, (query.clone(), bound), now.plus(self.patience), server);
         }
-        self.out.push_back(Served::Inspect(call, Inspection::Read(query)));
+        self.out.push_back(Served::Inspect(call, Inspection::Read(query, bound)));
     }
 
     fn confirm(
@@ -105,7 +105,7 @@ impl Service {
             else {
                 return true;
             };
-            self.out.push_back(Served::Inspect(*call, Inspection::Read(query)));
+            self.out.push_back(Served::Inspect(*call, Inspection::Read(query, *bound)));
             false
         });
     }

@@ -65,7 +65,6 @@ impl Outputs {
     /// Answers to queries are left out: a replay does not know the queries.
     fn add_outcome<R: Serialize, A>(&mut self, outcome: &Outcome<R, A>) {
         match outcome {
-            // A response that can't be encoded stops the replica anyway.
             Outcome::Done(response) => self.add(1, &postcard::to_allocvec(response).unwrap_or_default()),
             Outcome::Opened(session) => self.add(2, session),
             Outcome::Closed => self.bytes.push(3),
@@ -74,6 +73,8 @@ impl Outputs {
             Outcome::Unknown => self.bytes.push(6),
             Outcome::Refused(_) => self.bytes.push(7),
             Outcome::Expired => self.bytes.push(8),
+            Outcome::Reused => self.bytes.push(9),
+            Outcome::ResponseLost(_) => self.bytes.push(10),
         }
     }
 }

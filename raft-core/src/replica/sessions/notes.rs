@@ -3,6 +3,8 @@
 //! ```text
 //! key "s", session              the last use, and the first unanswered sequence (postcard)
 //! key "r", session, sequence    the response                     numbers in keys have 8 bytes, big-endian
+//! key "q", session, sequence    instead of "r": the fingerprint of the command (postcard), and then the response
+//! key "l"                       the indexes that recoveries have skipped (postcard), if there are any
 //! key "t"                       the record of the user's types (postcard)
 //! ```
 
@@ -11,19 +13,54 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::{Session, SessionId, Sessions, TypeRecord};
+use super::{LostIndexes, Session, SessionId, Sessions, StoredResponse, TypeRecord};
 use crate::collections::inserted;
 use crate::encode::decode_all;
 
-/// A session, or its response with this sequence.
-pub(super) type Place = (SessionId, Option<u64>);
+/// The key of the note that outlives a recovery.
+pub(in crate::replica) const LOST_NOTE: &[u8] = b"l";
+
+/// A part of the table that has a note of its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Place {
+    Session(SessionId),
+    /// `kind` is the first byte of the key.
+    Response {
+        session: SessionId,
+        sequence: u64,
+        kind: u8,
+    },
+}
+
+impl StoredResponse {
+    pub(super) fn place(&self, session: SessionId, sequence: u64) -> Place {
+        Place::Response { session, sequence, kind: if self.fingerprint.is_some() { b'q' } else { b'r' } }
+    }
+
+    fn note(&self) -> Bytes {
+        let Some(fingerprint) = &self.fingerprint else { return self.bytes.clone() };
+        let mut note = crate::encode::to_vec(fingerprint).expect("numbers can be encoded");
+        note.extend_from_slice(&self.bytes);
+        note.into()
+    }
+
+    fn from_note(kind: u8, note: &[u8]) -> Option<StoredResponse> {
+        if kind == b'r' {
+            return Some(Bytes::copy_from_slice(note).into());
+        }
+        let (fingerprint, bytes) = postcard::take_from_bytes(note).ok()?;
+        Some(StoredResponse { bytes: Bytes::copy_from_slice(bytes), fingerprint: Some(fingerprint) })
+    }
+}
 
 impl Sessions {
     /// From now on, changes are remembered. With `is_all_new`, the whole table counts as changed.
     pub(in crate::replica) fn follow_changes(&mut self, is_all_new: bool) {
         let sessions = self.open.iter().filter(|_| is_all_new);
         let places = sessions.flat_map(|(id, session)| {
-            session.responses.keys().map(|sequence| (*id, Some(*sequence))).chain([(*id, None)])
+            let responses =
+                session.responses.iter().map(|(sequence, response)| response.place(*id, *sequence));
+            responses.chain([Place::Session(*id)])
         });
         self.changed = Some(inserted(places));
         self.is_types_changed = is_all_new;
@@ -35,21 +72,24 @@ impl Sessions {
         let types = core::mem::take(&mut self.is_types_changed).then(|| {
             (b"t".to_vec(), Some(crate::encode::to_vec(&self.types).expect("bytes can be encoded").into()))
         });
-        changed.into_iter().map(|place| self.note(place)).chain(types).collect()
+        let lost = (types.is_some() && !self.lost.is_empty())
+            .then(|| (LOST_NOTE.to_vec(), Some(self.lost.encode().into())));
+        changed.into_iter().map(|place| self.note(place)).chain(types).chain(lost).collect()
     }
 
-    fn note(&self, (id, sequence): Place) -> (Vec<u8>, Option<Bytes>) {
-        let (session, id) = (self.open.get(&id), id.0.to_be_bytes());
-        match sequence {
-            None => {
+    fn note(&self, place: Place) -> (Vec<u8>, Option<Bytes>) {
+        match place {
+            Place::Session(id) => {
                 let encode =
                     |session: &Session| postcard::to_allocvec(&(session.last_use, session.unanswered));
-                let value = session.map(|session| encode(session).expect("numbers can be encoded").into());
-                ([b"s".as_slice(), &id].concat(), value)
+                let value =
+                    self.open.get(&id).map(|session| encode(session).expect("numbers can be encoded").into());
+                ([b"s".as_slice(), &id.0.to_be_bytes()].concat(), value)
             }
-            Some(sequence) => {
-                let value = session.and_then(|session| session.responses.get(&sequence).cloned());
-                ([b"r".as_slice(), &id, &sequence.to_be_bytes()].concat(), value)
+            Place::Response { session, sequence, kind } => {
+                let response = self.open.get(&session).and_then(|session| session.responses.get(&sequence));
+                let key = [[kind].as_slice(), &session.0.to_be_bytes(), &sequence.to_be_bytes()].concat();
+                (key, response.map(StoredResponse::note))
             }
         }
     }
@@ -62,6 +102,7 @@ impl Sessions {
     ) -> Option<Sessions> {
         let number = |bytes: &[u8]| bytes.try_into().ok().map(u64::from_be_bytes);
         let (mut table, mut types) = (BTreeMap::new(), TypeRecord::default());
+        let mut lost = LostIndexes::default();
         // From the end, sessions come before responses.
         for (key, value) in notes.rev() {
             match key.split_first()? {
@@ -72,16 +113,17 @@ impl Sessions {
                         Session { last_use, unanswered, responses: BTreeMap::new() },
                     );
                 }
-                (b'r', numbers) => {
+                (kind @ (b'q' | b'r'), numbers) => {
                     let (id, sequence) = numbers.split_at_checked(8)?;
                     let session = table.get_mut(&SessionId(number(id)?))?;
-                    session.responses.insert(number(sequence)?, Bytes::copy_from_slice(value));
+                    session.responses.insert(number(sequence)?, StoredResponse::from_note(*kind, value)?);
                 }
+                (b'l', []) => lost = decode_all(value).ok()?,
                 (b't', []) => types = decode_all(value).ok()?,
                 _ => return None,
             }
         }
-        let mut sessions = Sessions { types, ..Sessions::from_table(table, sessions_max, bytes_max)? };
+        let mut sessions = Sessions { types, lost, ..Sessions::from_table(table, sessions_max, bytes_max)? };
         sessions.follow_changes(false);
         Some(sessions)
     }

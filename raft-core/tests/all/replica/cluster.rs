@@ -340,7 +340,12 @@ fn outcomes_tell_the_truth_under_loss_copies_delays_and_restarts() {
                 Outcome::Lost | Outcome::Refused(_) => {
                     assert_eq!(applied, 0, "seed {seed}: {value} ended in {outcome:?}");
                 }
-                Outcome::Opened(_) | Outcome::Closed | Outcome::Answer(..) | Outcome::Expired => {
+                Outcome::Opened(_)
+                | Outcome::Closed
+                | Outcome::Answer(..)
+                | Outcome::Expired
+                | Outcome::Reused
+                | Outcome::ResponseLost(_) => {
                     panic!("{outcome:?}")
                 }
             }

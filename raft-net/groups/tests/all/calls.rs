@@ -132,6 +132,7 @@ async fn a_session_applies_once_and_a_backup_becomes_a_cluster() {
     assert_eq!(group.propose(2).await, Ok(1));
     let request = SessionRequest { session: group.open_session().await.unwrap(), sequence: 1, unanswered: 1 };
     assert_eq!([group.propose_in(request, 3).await, group.propose_in(request, 3).await], [Ok(2), Ok(2)]);
+    assert_eq!(group.propose_in(request, 4).await, Err(CallError::Reused));
     group.close_session(request.session).await.unwrap();
     assert_eq!(group.propose_in(request, 3).await, Err(CallError::Expired));
     assert_eq!(group.query((), Consistency::Stale).await.unwrap(), [1, 2, 3]);

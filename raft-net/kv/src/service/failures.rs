@@ -33,6 +33,15 @@ impl Service {
                 let hint = "if it was sent before, read the key to see what became of it; then POST /session for a new one";
                 (false, Failure::new(Kind::Conflict, error, hint))
             }
+            ProposeError::Reused => {
+                let error = "a different command was already applied under this request id";
+                let hint =
+                    "repeat that command unchanged to get its answer, and give each new command a new number";
+                (false, Failure::new(Kind::Conflict, error, hint))
+            }
+            lost @ ProposeError::ResponseLost(_) => {
+                (false, Failure::new(Kind::Unknown, lost.to_string(), "read the key to see the result"))
+            }
             ProposeError::Stopped => (false, stopped()),
         }
     }

@@ -116,7 +116,13 @@ impl Service {
         });
         turn.wait().await;
         match outcome?.await {
-            result @ (Ok(_) | Err(ProposeError::UnknownOutcome | ProposeError::Expired)) => Some(result),
+            result @ (Ok(_)
+            | Err(
+                ProposeError::UnknownOutcome
+                | ProposeError::Expired
+                | ProposeError::Reused
+                | ProposeError::ResponseLost(_),
+            )) => Some(result),
             Err(
                 ProposeError::NotLeader(_)
                 | ProposeError::Refused(_)

@@ -13,7 +13,7 @@ use crate::workspace::{Build, Planted};
 
 /// Whether no rule of `run` is expected to catch a bug.
 pub(super) fn is_needed_for(bug: &Bug) -> bool {
-    matches!(&bug.expected[..], [rule, ..] if ["availability", "feed", "freshness", "learner", "succession"].contains(&rule.as_str()))
+    matches!(&bug.expected[..], [rule, ..] if ["availability", "feed", "freshness", "learner", "settled", "succession"].contains(&rule.as_str()))
 }
 
 /// Returns whether all were caught.

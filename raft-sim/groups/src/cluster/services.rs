@@ -107,7 +107,7 @@ impl Cluster<'_> {
                 let how = match result {
                     Ok(Answer::Response(response)) => Ended::Response(response.open()),
                     Ok(Answer::Answer(answer)) => Ended::Answer(answer.open::<Opaque>().take()),
-                    Ok(_) | Err(Unanswered::Unknown) => Ended::Unknown,
+                    Ok(_) | Err(Unanswered::Unknown | Unanswered::ResponseLost(_)) => Ended::Unknown,
                     Err(_) => Ended::Refused,
                 };
                 self.replies.push((number, how));

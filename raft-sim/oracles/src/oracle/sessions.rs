@@ -16,8 +16,8 @@ use crate::sorted::Map;
 
 const NAME: &str = "session-table";
 
-/// The first byte of a command below feature level 3. From that level on, only entries that close sessions keep the limit of bytes.
-const EXPIRING: u8 = 1;
+/// The first bytes of the commands below feature level 3. From that level on, only entries that close sessions keep the limit of bytes.
+const EXPIRING: [u8; 2] = [1, 5];
 
 /// What an entry does to the table.
 #[derive(Clone, Copy, Debug)]
@@ -61,7 +61,7 @@ impl Sessions {
             Some(ReplicaCommand::Open { .. }) => Use::Open,
             Some(ReplicaCommand::Close { session, .. }) => Use::Close(session.0),
             Some(ReplicaCommand::Command { session: Some(request), .. }) => {
-                Use::Command(request, bytes[0] == EXPIRING)
+                Use::Command(request, EXPIRING.contains(&bytes[0]))
             }
             Some(ReplicaCommand::Command { session: None, .. }) | None => Use::Nothing,
         };

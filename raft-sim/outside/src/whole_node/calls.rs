@@ -45,10 +45,11 @@ impl WholeNode<'_> {
             Err(Unanswered::Unfed(Unfed::Removed)) => page(Err(None)),
             Err(
                 Unanswered::Unknown
+                | Unanswered::ResponseLost(_)
                 | Unanswered::Ahead(_)
                 | Unanswered::Unamended(Unamended::TimedOut | Unamended::Stopped),
             ) => Reply::Unknown,
-            Err(_) => Reply::Refused,
+            Ok(Answer::Lost(_)) | Err(_) => Reply::Refused,
         };
         io.reply(self.calls.remove(&call).expect("each call ends once"), reply);
     }

@@ -58,6 +58,8 @@ pub(super) fn record_reply(env: &mut Env, reply: &Reply<'_>) {
         Some(Outcome::Unknown) => "the outcome is unknown".to_owned(),
         Some(Outcome::Refused(why)) => format!("refused: {why}"),
         Some(Outcome::Expired) => "the session has expired".to_owned(),
+        Some(Outcome::Reused) => "its number belongs to another command".to_owned(),
+        Some(Outcome::ResponseLost(why)) => format!("the response is lost: {why}"),
         None => "no process listens".to_owned(),
     };
     env.add_record(Some(reply.node), What::Answered { client: reply.asker.0, answer });

@@ -296,6 +296,16 @@ impl<'s> Turn<'_, 's> {
                     .for_each(|one| _ = one.session.take_if(|own| Some(*own) == session));
                 self.give_up(client, &asking);
             }
+            Outcome::Reused => {
+                self.env.note_violation(None, || {
+                    format!("a retry of client {client} was taken for another command")
+                });
+            }
+            Outcome::ResponseLost(why) => {
+                self.env.note_violation(None, || {
+                    format!("a retry of client {client} got no response, because {why}")
+                });
+            }
             Outcome::Opened(_) | Outcome::Closed => {
                 let what = format!(
                     "a session was opened or closed for client {client}, which asked for something else"

@@ -260,6 +260,8 @@ impl<S: Machine> AnyReplica for Typed<S, Hosted<S>> {
             Outcome::Unknown => Outcome::Unknown,
             Outcome::Refused(why) => Outcome::Refused(why),
             Outcome::Expired => Outcome::Expired,
+            Outcome::Reused => Outcome::Reused,
+            Outcome::ResponseLost(why) => Outcome::ResponseLost(why),
         };
         Some(match self.inner.replica.poll_action()? {
             ReplicaAction::Send(envelope) => Action::Send(envelope),

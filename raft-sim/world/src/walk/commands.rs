@@ -15,6 +15,14 @@ pub(super) struct Command {
     pub(super) flaw: Option<Flaw>,
 }
 
+/// Each try has its own number, so only the presence of an alarm makes two commands different.
+pub(super) const COMMANDS: Format<Command> = Format::VERSIONED.hashed_by(|bytes| {
+    // Only the third version has an alarm.
+    let third = bytes.strip_prefix(&[0xFF, 3]).filter(|_| bytes.len() != size_of::<First>());
+    let head = third.and_then(|value| postcard::from_bytes::<(usize, bool, Option<u64>)>(value).ok());
+    Some((1, head.is_some_and(|(_, _, alarm)| alarm.is_some()).into()))
+});
+
 /// A command with one of these must never enter a log.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) enum Flaw {

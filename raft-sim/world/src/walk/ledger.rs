@@ -12,7 +12,7 @@ use raft_core::replica::{Format, Now, Plain, PlainMachine, StateMachine, Time};
 use raft_core::snapshot::{Sink, Source};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::commands::Command;
+use super::commands::{COMMANDS, Command};
 use crate::dice::Dice;
 use crate::machine::Unread;
 
@@ -84,7 +84,7 @@ impl PlainMachine for Ledger {
     type Query = ();
     type Answer = Balance;
 
-    const COMMANDS: Format<Command> = Format::VERSIONED;
+    const COMMANDS: Format<Command> = COMMANDS;
 
     fn apply(&mut self, command: Command) -> Receipt {
         let time = self.time.unwrap_or_default();
@@ -171,7 +171,7 @@ impl DiskMachine for Store {
     /// None if it can't be read.
     type View = Option<Ledger>;
 
-    const COMMANDS: Format<Command> = Format::VERSIONED;
+    const COMMANDS: Format<Command> = COMMANDS;
 
     fn open(&mut self) -> Result<Stored, StoreError> {
         self.call().map(|()| self.stored.clone())

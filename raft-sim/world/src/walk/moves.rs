@@ -149,6 +149,7 @@ impl Cluster<'_> {
                 let frees_room = self.settings.store.is_some() && d.one_in(4);
                 let (attempt, request) = requests.attempt(session, what == Move::Retry, d);
                 let alarm = d.one_in(8).then(|| d.below(2 * ELECTION_TIMEOUT));
+                requests.note_alarm(attempt, alarm.is_some());
                 let padding = filler(if d.one_in(4) { self.settings.padding + d.octaves(10) } else { 0 });
                 let flaw = d.one_in(64).then(|| d.pick(&[Flaw::Unwritable, Flaw::Unreadable]));
                 self.log.counts.tally_many(Tally::WalkFlawedCommands, flaw.is_some().into());

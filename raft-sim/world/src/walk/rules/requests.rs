@@ -36,6 +36,8 @@ struct Attempt {
     applied: Option<(usize, Receipt)>,
     /// Its client was told that it has no effect.
     is_denied: bool,
+    /// Two attempts with one request number are the same command if they agree in this.
+    has_alarm: bool,
 }
 
 struct Session {
@@ -103,8 +105,12 @@ impl Requests {
             first = session.commands[sequence as usize - 1];
             SessionRequest { session: session.id, sequence, unanswered: last.saturating_sub(UNANSWERED) + 1 }
         });
-        self.attempts.push(Attempt { request, first, applied: None, is_denied: false });
+        self.attempts.push(Attempt { request, first, applied: None, is_denied: false, has_alarm: false });
         (attempt, request)
+    }
+
+    pub(in crate::walk) fn note_alarm(&mut self, attempt: usize, has_alarm: bool) {
+        self.attempts[attempt].has_alarm = has_alarm;
     }
 
     pub(in crate::walk) fn has_attempt(&self, attempt: usize, request: Option<SessionRequest>) -> bool {
@@ -163,7 +169,11 @@ impl Requests {
                 ("disk-reserve", false)
             }
             (Asked::Command { attempt, .. }, Outcome::Done(receipt)) => {
-                ("outcome", self.effect_of(attempt).is_some_and(|(_, due)| due == *receipt))
+                let is_due = |(by, due)| due == *receipt && self.is_same_command(by, attempt);
+                ("outcome", self.effect_of(attempt).is_some_and(is_due))
+            }
+            (Asked::Command { attempt, .. }, Outcome::Reused) => {
+                ("outcome", self.effect_of(attempt).is_some_and(|(by, _)| !self.is_same_command(by, attempt)))
             }
             (Asked::Command { attempt, .. }, Outcome::Expired) if !self.may_expire(attempt) => {
                 ("session-table", false)
@@ -266,6 +276,10 @@ impl Requests {
         self.attempts[self.attempts[attempt].first].applied
     }
 
+    fn is_same_command(&self, one: usize, other: usize) -> bool {
+        self.attempts[one].has_alarm == self.attempts[other].has_alarm
+    }
+
     fn may_expire(&self, attempt: usize) -> bool {
         let Some(request) = self.attempts[attempt].request else { return false };
         let is_over =
@@ -285,5 +299,7 @@ pub(in crate::walk) fn opened(outcome: Outcome<AnyResponse, AnyAnswer>) -> Outco
         Outcome::Unknown => Outcome::Unknown,
         Outcome::Refused(why) => Outcome::Refused(why),
         Outcome::Expired => Outcome::Expired,
+        Outcome::Reused => Outcome::Reused,
+        Outcome::ResponseLost(why) => Outcome::ResponseLost(why),
     }
 }
