@@ -97,6 +97,8 @@ pub enum Message {
     Quiesce(Heartbeat),
     /// Wakes a quiescent receiver. The sender was quiescent and has received a request, or hears from no leader.
     Wake(Wake),
+    /// Arranges a comparison of the states. Handled by the replica.
+    DigestRequest(DigestRequest),
 }
 
 /// See [`Message::PreVote`].
@@ -437,10 +439,34 @@ pub struct RecallAnswer {
 pub struct StateDigest {
     /// The last entry that the state contains.
     pub last: LogId,
-    /// [`StateMachine::digest`](crate::replica::StateMachine::digest).
+    /// The digest of the state. See [`StateMachine::digest`](crate::replica::StateMachine::digest).
     pub state: u64,
     /// The digest of the session table.
     pub sessions: u64,
+    /// Identifies how `state` was computed. Two versions of a program may have different methods.
+    pub method: u64,
+}
+
+impl StateDigest {
+    /// Whether two digests of the same index prove a difference. The states are compared only if the methods are equal.
+    #[must_use]
+    pub fn contradicts(self, other: StateDigest) -> bool {
+        (self.last, self.sessions) != (other.last, other.sessions)
+            || (self.method == other.method && self.state != other.state)
+    }
+}
+
+/// See [`Message::DigestRequest`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DigestRequest {
+    /// The leader asks each member to take a digest after this entry, and to send it to all others.
+    At(Index),
+    /// A follower asks the leader for such a round, because no majority has agreed with its state yet.
+    Wanted,
+    /// A new member asks the leader for a round, and for the leader's digest at this index.
+    Joining(Index),
+    /// The leader tells a new member that it compares no states.
+    Off,
 }
 
 /// For people who compare two of them: last entry, state, sessions.

@@ -320,7 +320,10 @@ impl Raft {
             }
             Message::TimeoutNow(_) => return self.handle_timeout_now(from),
             Message::NotMember(m) => self.handle_not_member(m),
-            Message::Forward(_) | Message::ForwardAnswer(_) | Message::StateDigest(_) => {
+            Message::Forward(_)
+            | Message::ForwardAnswer(_)
+            | Message::StateDigest(_)
+            | Message::DigestRequest(_) => {
                 return Err(Violation::NotForTheCore);
             }
             message @ (Message::AppendAcknowledgement(_)

@@ -22,7 +22,6 @@ mod fingerprint;
 mod format;
 mod forward;
 mod found_ahead;
-#[allow(dead_code)]
 pub(crate) mod hash;
 mod invariants;
 mod lost;
@@ -64,6 +63,8 @@ pub use self::begin_with::{begin_after_loss, begin_with};
 pub use self::bootstrap::{Bootstrap, BootstrapError, ForcedBootstrap, index_after_loss};
 pub use self::config::ReplicaConfig;
 pub use self::detached::DetachError;
+#[doc(hidden)]
+pub use self::digests::{Comparison, HashJob, Measured, OutputHash};
 pub use self::format::{Format, Versioned};
 pub use self::found_ahead::found_anew_ahead;
 pub use self::plain::{Plain, PlainMachine};
@@ -303,7 +304,9 @@ impl<S: StateMachine> Replica<S> {
             let rule = "must be started by Replica::detached";
             return Err(RestoreError::Config(ConfigError { setting: "a state on disk", rule }));
         }
-        Ok(Replica { glance: applier.glance(), applier: Some(applier), ..replica })
+        let mut replica = Replica { glance: applier.glance(), applier: Some(applier), ..replica };
+        replica.note_lag();
+        Ok(replica)
     }
 
     fn without_applier(
@@ -318,7 +321,9 @@ impl<S: StateMachine> Replica<S> {
         checks.program.check().map_err(RestoreError::Types)?;
         let raft = Raft::new(config.raft.clone(), disk, now, seed)?;
         let term = raft.term();
-        let digests = Digests::new(raft.snapshot_last().index);
+        let started_from = raft.snapshot_last().index;
+        let is_new = started_from == Index(0) && !raft.configuration().is_voter(raft.identity().member);
+        let digests = Digests::new(started_from, now, is_new && config.digest_every > 0);
         Ok(Replica {
             applier: None,
             backlog: None,
@@ -387,6 +392,12 @@ impl<S: StateMachine> Replica<S> {
                 let is_ignored = !admitted || self.is_read_early(&envelope);
                 if is_ignored { Ok(()) } else { self.raft.handle_message(now, envelope) }
             })
+        } else if let Message::DigestRequest(request) = envelope.message {
+            self.raft.admit(&envelope).map(|admitted| {
+                if admitted && !self.raft.is_silent() {
+                    self.handle_digest_request(envelope.from, request);
+                }
+            })
         } else {
             self.raft.handle_message(now, envelope)
         };
@@ -419,6 +430,7 @@ impl<S: StateMachine> Replica<S> {
         }
         if self.stopped.is_none() {
             self.tick_wake(now);
+            self.tick_round();
         }
     }
 
@@ -428,7 +440,13 @@ impl<S: StateMachine> Replica<S> {
         if self.stopped.is_some() {
             return None;
         }
-        let own = [self.tickets.next_timer(), self.next_wake(), self.held_deadline(), self.barrier_due_at()];
+        let own = [
+            self.tickets.next_timer(),
+            self.next_wake(),
+            self.held_deadline(),
+            self.barrier_due_at(),
+            self.next_round(),
+        ];
         let own = own.into_iter().flatten().min();
         let own = own.map(|timer| self.reading.plus(timer.since(self.now)));
         self.raft.next_tick().into_iter().chain(own).min()
@@ -520,6 +538,7 @@ impl<S: StateMachine> Replica<S> {
                 self.propose_barrier();
             }
             if self.tickets.has_sends()
+                && !self.is_joining()
                 && let Some(envelope) = self.poll_forward()
             {
                 return Some(ReplicaAction::Send(envelope));
@@ -533,6 +552,7 @@ impl<S: StateMachine> Replica<S> {
                 continue;
             }
             if self.log_missing_shapes()
+                || self.check_stability()
                 || self.judge_by_new_members()
                 || (self.expiry.is_due() && self.close_excess())
             {

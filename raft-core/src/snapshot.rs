@@ -113,6 +113,12 @@ pub trait Sink {
     fn accepts(&mut self, _check: &CheckValue<'_>) -> bool {
         true
     }
+
+    /// The hash, if the output is only hashed to compare states.
+    #[doc(hidden)]
+    fn as_hash(&mut self) -> Option<&mut crate::replica::OutputHash> {
+        None
+    }
 }
 
 /// Checks that a reader with one of these shapes would read a value back.
@@ -155,6 +161,9 @@ impl Source for Slice<'_> {
 /// # Panics
 /// If the value's own `Serialize` fails, and `out` is not a replica's sink.
 pub fn write_value<T: Serialize>(value: &T, out: &mut dyn Sink) {
+    if let Some(hash) = out.as_hash() {
+        return hash.add_value(value);
+    }
     struct Into<'a>(&'a mut dyn Sink);
     impl Flavor for Into<'_> {
         type Output = ();

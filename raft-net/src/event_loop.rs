@@ -91,8 +91,10 @@ pub(crate) async fn recover(
     log_recovery(restored.identity().member, restored.boot(), &report);
 
     let (clock, is_quick) = (Clock::start(), state.is_quick());
-    let (replica, applier) =
-        detach(config.replica.clone(), (journal, restored), state, clock, config.directory.clone()).await?;
+    let settings = crate::build::identified(config.replica.clone());
+    let (mut replica, applier) =
+        detach(settings, (journal, restored), state, clock, config.directory.clone()).await?;
+    replica.hash_elsewhere();
     Ok(Recovered { config, files, reader, key, founding, build, clock, replica, applier, is_quick })
 }
 

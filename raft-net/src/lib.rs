@@ -108,6 +108,8 @@
 mod abandoned;
 mod alarm;
 mod backup;
+#[doc(hidden)]
+pub mod build;
 mod client;
 mod clock;
 #[doc(hidden)]

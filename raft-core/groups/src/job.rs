@@ -12,8 +12,8 @@ use raft_core::LoadRequest;
 use raft_core::journal::{Directory, DiskOp, ReadFailed, StopMarker, WrittenSnapshot};
 use raft_core::replica::store::StoreError;
 use raft_core::replica::{
-    Applier, LoadJob, LoadOutcome, Replica, ReplicaConfig, SnapshotJob, StateMachine, StopReason, Work,
-    Worked,
+    Applier, HashJob, LoadJob, LoadOutcome, Measured, Replica, ReplicaConfig, SnapshotJob, StateMachine,
+    StopReason, Work, Worked,
 };
 use raft_core::shared::{FirstSnapshot, SharedStart};
 use raft_core::snapshot::Source;
@@ -91,7 +91,7 @@ pub enum JobKind {
     Apply,
     /// It reads a part of the log or of a snapshot.
     Read,
-    /// It starts or removes a replica, writes or restores a snapshot, refills the log's reserve, or scrubs a file.
+    /// It starts or removes a replica, writes or restores a snapshot, hashes a state, refills the log's reserve, or scrubs a file.
     Files,
 }
 
@@ -143,6 +143,7 @@ pub(crate) enum Task<S: StateMachine> {
     /// Checks the store from this offset on.
     ScrubStore(Box<Applier<S>>, u64),
     Snapshot(Box<SnapshotJob<S::Image>>),
+    Hash(Box<HashJob<S::Image>>),
     Receive(Vec<DiskOp>),
     LoadChunk(Box<LoadJob>),
     /// Without a request, for collection.
@@ -170,6 +171,7 @@ pub(crate) enum Done<S: StateMachine> {
     /// With the offset at which the check of the store continues.
     StoreScrubbed(Box<Applier<S>>, Option<u64>),
     Written(Box<WrittenSnapshot>),
+    Hashed(Measured),
     Received,
     Chunk(Box<LoadOutcome>),
     Read(Option<Box<LoadRequest>>, Reading),
@@ -196,6 +198,7 @@ impl<S: StateMachine> Job<S> {
             Task::Read(None, _) | Task::Page(..) | Task::LoadChunk(_) => (JobKind::Read, 0),
             Task::Start(_)
             | Task::Snapshot(_)
+            | Task::Hash(_)
             | Task::Receive(_)
             | Task::RecordStop(_)
             | Task::Remove(_)

@@ -229,6 +229,12 @@ impl Node {
         self.serve(now, |service, door| service.handle_progress(now, door));
     }
 
+    /// The host has hashed a state on another thread.
+    pub fn handle_hashed(&mut self, now: Instant, measured: raft_core::replica::Measured) {
+        self.replica.handle_hashed(now, measured);
+        self.serve(now, |service, door| service.handle_progress(now, door));
+    }
+
     /// The batch under way is synced.
     pub fn handle_batch_done(&mut self, now: Instant) {
         self.seal_from = Some(now);

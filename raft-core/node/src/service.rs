@@ -72,6 +72,7 @@ pub struct View<'a> {
     pub(crate) applied: Index,
     pub(crate) skipped: &'a Skipped,
     is_damaged: bool,
+    is_joining: bool,
     has_stopped: bool,
     is_removed: bool,
 }
@@ -81,7 +82,7 @@ impl<'a> View<'a> {
     pub fn of<S: StateMachine>(replica: &'a Replica<S>, skipped: &'a Skipped, is_removed: bool) -> View<'a> {
         let (raft, applied) = (replica.raft(), replica.applied());
         let (is_damaged, has_stopped) = (replica.is_damaged(), replica.stopping().is_some());
-        View { raft, applied, skipped, is_damaged, has_stopped, is_removed }
+        View { raft, applied, skipped, is_damaged, is_joining: replica.is_joining(), has_stopped, is_removed }
     }
 }
 

@@ -53,7 +53,9 @@ pub(crate) fn write(
         table.scan(state, &mut |key, value| {
             out.write(&[ROW]);
             write_field(key, out)?;
-            write_field(value, out)
+            write_field(value, out)?;
+            out.as_hash().into_iter().for_each(|hash| hash.end_record());
+            Ok(())
         })?;
     }
     out.write(&[END]);

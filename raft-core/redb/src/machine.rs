@@ -114,7 +114,7 @@ pub trait RedbMachine {
 
     /// See [`StateMachine::digest`](raft_core::replica::StateMachine::digest). This method must not modify the tables,
     /// and must read only a little data. So maintain the digest incrementally in a table, instead of scanning the
-    /// state.
+    /// state. Without a digest, the library hashes all tables in the background.
     fn digest(&self, _state: &WriteTransaction) -> Result<Option<u64>, StoreError> {
         Ok(None)
     }

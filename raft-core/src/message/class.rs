@@ -24,7 +24,7 @@ pub enum MessageClass {
     Recall,
     /// Any node reports the promises that it has seen from the receiver.
     RecallAnswer,
-    /// A member tells the others about its state. Nobody answers.
+    /// The members compare their states, in any term.
     Comparison,
 }
 
@@ -57,6 +57,7 @@ impl Message {
             Message::Recall(m) => m.term,
             Message::RecallAnswer(m) => m.term,
             Message::StateDigest(m) => m.last.term,
+            Message::DigestRequest(_) => Term(0),
             Message::SnapshotRequest(m) => m.term,
             Message::Quiesce(m) => m.term,
             Message::Wake(m) => m.term,
@@ -91,6 +92,7 @@ impl Message {
             Message::Recall(_) => "Recall",
             Message::RecallAnswer(_) => "RecallAnswer",
             Message::StateDigest(_) => "StateDigest",
+            Message::DigestRequest(_) => "DigestRequest",
             Message::SnapshotRequest(_) => "SnapshotRequest",
             Message::Quiesce(_) => "Quiesce",
             Message::Wake(_) => "Wake",
@@ -124,7 +126,7 @@ impl Message {
             Message::StaleTerm(_) => MessageClass::StaleTerm,
             Message::Recall(_) => MessageClass::Recall,
             Message::RecallAnswer(_) => MessageClass::RecallAnswer,
-            Message::StateDigest(_) => MessageClass::Comparison,
+            Message::StateDigest(_) | Message::DigestRequest(_) => MessageClass::Comparison,
         }
     }
 
@@ -157,6 +159,7 @@ impl Message {
             | Message::Recall(_)
             | Message::RecallAnswer(_)
             | Message::StateDigest(_)
+            | Message::DigestRequest(_)
             | Message::SnapshotRequest(_)
             | Message::Wake(_) => None,
         }
@@ -201,6 +204,7 @@ impl Message {
             | Message::Recall(_)
             | Message::RecallAnswer(_)
             | Message::StateDigest(_)
+            | Message::DigestRequest(_)
             | Message::SnapshotRequest(_)
             | Message::Wake(_) => None,
         }

@@ -85,6 +85,7 @@ fn outdated(message: &Message) -> Outdated {
         | Message::TimeoutNow(_)
         | Message::Claim(_)
         | Message::StateDigest(_)
+        | Message::DigestRequest(_)
         | Message::SnapshotRequest(_)
         | Message::Wake(_) => Outdated::Void,
     }

@@ -6,6 +6,7 @@ use core::fmt::Display;
 use serde::{Deserialize, Serialize};
 
 use super::command::{Origin, ReplicaCommand, fingerprint, has_logged_expiry, session_limit};
+use super::digests::Comparison;
 use super::sessions::{Claim, Sessions, StoredResponse};
 use super::snapshots::RestoredState;
 use super::store::{Mark, Owner, StoreError};
@@ -46,6 +47,10 @@ pub(super) struct Rules {
 impl Rules {
     pub(super) fn of(config: &ReplicaConfig) -> Rules {
         Rules { feature_level: config.raft.feature_level, digest_every: config.digest_every }
+    }
+
+    pub(super) fn without_digests(self) -> Rules {
+        Rules { digest_every: 0, ..self }
     }
 }
 
@@ -339,7 +344,7 @@ impl<S: StateMachine> Applier<S> {
         *self = Applier::new(content, last, self.owner, self.program.clone());
     }
 
-    /// The digest of the state, if one is due after its last entry.
+    /// The digest of the state, if its last entry is a multiple of `digest_every`. The output of `write` takes too long to hash here.
     #[inline]
     pub(super) fn digest(&mut self, rules: Rules) -> Result<Option<StateDigest>, StoreError> {
         // No index is a multiple of 0, which turns the digests off.
@@ -352,11 +357,8 @@ impl<S: StateMachine> Applier<S> {
     #[cold]
     fn digest_now(&mut self) -> Result<Option<StateDigest>, StoreError> {
         self.commit()?;
-        Ok(self.state.digest().map(|state| StateDigest {
-            last: self.last,
-            state,
-            sessions: self.sessions.digest(),
-        }))
+        let Comparison::Digest { hash, method, .. } = self.state.comparison() else { return Ok(None) };
+        Ok(Some(StateDigest { last: self.last, state: hash, sessions: self.sessions.digest(), method }))
     }
 
     /// All of a glance but the length of a snapshot.

@@ -1,6 +1,6 @@
 //! Applies committed entries, and answers the clients that wait for them.
 
-use super::applier::{Applied, Glance, Rules};
+use super::applier::{Applied, Glance};
 use super::command::Origin;
 use super::tickets::{ForwardState, Waiting};
 use super::{Outcome, OutcomeOf, Replica, StateMachine, StopReason};
@@ -14,7 +14,7 @@ impl<S: StateMachine> Replica<S> {
         if let Some(backlog) = &mut self.backlog {
             return backlog.push(entries);
         }
-        let rules = Rules::of(&self.config);
+        let rules = self.rules();
         for entry in entries {
             let applied = self.applier_mut().apply(entry, rules);
             if let Err(reason) = applied.and_then(|applied| self.note_applied(entry, applied)) {
@@ -64,7 +64,8 @@ impl<S: StateMachine> Replica<S> {
         if matches!(entry.payload, Payload::Noop) {
             self.end_cut_off(id); // Each term begins with such an entry.
         }
-        digest.map_or(Ok(()), |digest| self.take_digest(digest))
+        digest.map_or(Ok(()), |digest| self.take_digest(digest))?;
+        self.take_planned_digest()
     }
 
     /// Ends the request that waits for this entry. The proposer finds it by term and index. A member that forwarded the
@@ -105,7 +106,7 @@ impl<S: StateMachine> Replica<S> {
     /// Answers the queries whose index is applied, and no others. A linearizable read has two steps. The core finds the index
     /// through which the state must be applied (thesis §6.4). Then the query waits for that index here, and only here.
     pub(super) fn answer_queries(&mut self) {
-        if self.is_damaged || self.backlog.is_some() {
+        if self.is_damaged || self.backlog.is_some() || self.is_joining() {
             return;
         }
         let visible: Index = self.applied;

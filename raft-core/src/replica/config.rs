@@ -76,14 +76,24 @@ pub struct ReplicaConfig {
     /// The wait doubles each time, up to 64 times this value. While the leader answers nothing, only a few commands are
     /// retransmitted at a time. A retransmission goes only to the same leader in the same term.
     pub forward_retry: Span,
-    /// The number of log entries between two comparisons of the members' state digests, or 0 to never compare them.
+    /// The number of log entries after which the members compare their states at the latest, or 0 to never compare them.
     ///
-    /// Members compare after each entry whose index is a multiple of this number, and a replica that differs from a
-    /// majority stops. A comparison costs one call of [`StateMachine::digest`] and one short message to each other member.
-    /// Members with different values compare at the common multiples.
+    /// Members also compare within four election timeouts of a write, or within 2 s if that is shorter, and before a new
+    /// member answers. That interval grows in a cluster of more than five members. A replica that differs from a majority stops. A comparison costs one [`StateMachine::digest`] and
+    /// one short message to each other member.
+    ///
+    /// A large state is compared less often: after each comparison, a member pauses for 1 s for each 4 MB that it has
+    /// hashed, or for 20 times the duration if that is longer. This setting then does not apply to a `Plain` state above
+    /// 256 KiB, or to a state machine without a `digest`.
     ///
     /// [`StateMachine::digest`]: super::StateMachine::digest
     pub digest_every: u64,
+    /// Identifies the program's executable. raft-net replaces the default of 0 with a hash of the executable, and any
+    /// other host should set it likewise.
+    ///
+    /// A state machine without a `digest` is compared by the output of its `write`, which may change from one release to
+    /// the next. Members therefore compare that output only if their builds are equal.
+    pub build: u64,
 }
 
 impl ReplicaConfig {
@@ -122,6 +132,7 @@ impl Default for ReplicaConfig {
             snapshot_after_terms: 1_024,
             forward_retry: Span::from_millis(200),
             digest_every: 4_096,
+            build: 0,
         }
     }
 }

@@ -14,7 +14,7 @@ use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::applier::{Applied, Applier, Glance, Rules};
+use super::applier::{Applied, Applier, Glance};
 use super::clients::CommandChecks;
 use super::sessions::Sessions;
 use super::store::{Misfit, StoreError, Stored};
@@ -228,12 +228,19 @@ impl<S: StateMachine> Replica<S> {
         backlog.is_out = true;
         backlog.busy.get_or_insert(Busy { since: now, entries: 0, work_began: now }).work_began = now;
         backlog.asked = if let Task::Apply { queries, .. } = &task { queries.len() } else { 0 };
-        Some(Work { task, rules: Rules::of(&self.config), look: None })
+        Some(Work { task, rules: self.rules(), look: None })
     }
 
     fn next_task(&mut self) -> Option<Task<S::Query>> {
+        if self.is_stability_due() {
+            return Some(Task::CheckStability);
+        }
+        if let Some(is_elsewhere) = self.begin_planned_digest() {
+            return Some(Task::Digest { build: self.config.build, is_elsewhere });
+        }
         let due = self.take_due_snapshot();
         let blocked = self.blocked_from();
+        let (pause_at, may_answer) = (self.planned_digest(), !self.is_damaged && !self.is_joining());
         let backlog = self.backlog.as_mut()?;
         // While a copy keeps checkpoints away, what a store has not synced would grow, and with it the next sync and a restart.
         let is_sync_due = self.raft.uses_checkpoints()
@@ -245,24 +252,22 @@ impl<S: StateMachine> Replica<S> {
         }
         let young = self.now.plus(Span(self.config.raft.read_timeout.0 / 2));
         let is_put_off = || self.now < backlog.queries_again && self.raft.is_outrun();
-        if backlog.is_turn_of_queries && !self.is_damaged && !is_put_off() {
+        if backlog.is_turn_of_queries && may_answer && !is_put_off() {
             let queries = self.tickets.copy_ready(self.applied, blocked, young, WORK_MAX);
             if !queries.is_empty() {
                 return Some(Task::Apply { entries: Vec::new(), queries });
             }
         }
-        let entries: Vec<Entry> = backlog.entries.iter().take(WORK_MAX).cloned().collect();
+        let count = pause_at.map_or(WORK_MAX, |at| (at.0 - self.applied.0).min(WORK_MAX as u64) as usize);
+        let entries: Vec<Entry> = backlog.entries.iter().take(count).cloned().collect();
         if entries.is_empty()
             && let Some(job) = backlog.restore.take()
         {
             return Some(Task::Restore(job));
         }
         let reaches = entries.last().map_or(self.applied, |entry| entry.index);
-        let queries = if self.is_damaged {
-            Vec::new()
-        } else {
-            self.tickets.copy_ready(reaches, blocked, young, WORK_MAX)
-        };
+        let queries =
+            if may_answer { self.tickets.copy_ready(reaches, blocked, young, WORK_MAX) } else { Vec::new() };
         (!entries.is_empty() || !queries.is_empty()).then_some(Task::Apply { entries, queries })
     }
 
@@ -290,7 +295,12 @@ impl<S: StateMachine> Replica<S> {
                 self.note_rest();
                 self.take_installed(last, result)
             }
-            Done::Nothing => Ok(()),
+            Done::Digest(measured) => self.take_measured(measured),
+            Done::Stability(is_stable) => {
+                self.take_stability(is_stable);
+                Ok(())
+            }
+            Done::Hashing(_) | Done::Nothing => Ok(()),
         };
         match taken.err().or(worked.failure) {
             Some(reason) => self.stop(reason),
@@ -404,12 +414,15 @@ impl<S: StateMachine> Replica<S> {
 
     /// Tells the core how far behind the state machine is.
     pub(super) fn note_lag(&mut self) {
-        let (Some(backlog), raft) = (&mut self.backlog, &self.raft) else { return };
+        let may_lack_data = self.may_lack_data();
+        let (Some(backlog), raft) = (&mut self.backlog, &self.raft) else {
+            return self.raft.note_lag(Span(0), Span(0), may_lack_data);
+        };
         let busy = backlog.busy.map_or(Span(0), |busy| self.now.since(busy.since));
         backlog.first_commit =
             backlog.first_commit.or(Some(raft.leader_commit()).filter(|it| *it > Index(0)));
         let is_new = backlog.first_commit.is_none_or(|first| self.applied < first)
             && !raft.configuration().is_voter(raft.identity().member);
-        self.raft.note_lag(self.wait_after(Span(self.wait_max().0 / 16)), busy, is_new);
+        self.raft.note_lag(self.wait_after(Span(self.wait_max().0 / 16)), busy, is_new || may_lack_data);
     }
 }

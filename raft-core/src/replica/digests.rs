@@ -1,10 +1,8 @@
 //! Compares the states of the members, so that no replica differs from the others for good and unnoticed: because `apply` is not
 //! deterministic, a machine's memory is bad, or a data directory was set back.
 //!
-//! ```text
-//! entries   ... 8191  8192  8193 ...     digest_every = 4,096
-//!                       └ each replica takes its digest here, and sends it to all other members
-//! ```
+//! The replicas take their digests after the same entry, and send them to each other. They do so at each multiple of `digest_every`, and
+//! at the indexes that the leader announces ([`rounds`]). [`taking`] computes a digest, and [`stability`] prevents false alarms.
 //!
 //! Each replica judges itself. No leader decides for it, so that the leader is judged too, and a change of the leader loses nothing:
 //! 1. What is committed never changes. So correct replicas have equal digests after the same entry, in every term and boot, and a
@@ -17,21 +15,27 @@
 //! 5. A leader's snapshot is a copy, and no second opinion: with it, one wrong state would outvote the right one. A replica that got
 //!    one sends no digests until it has compared some, and nobody has differed. A restart forgets that the state is a copy.
 //!
-//! A lost digest is not sent again, because a replica that differs for good also differs at the next index. But a replica that receives
-//! a digest which differs from its own sends its own back once, so a wrong state is found after a restart even without further writes.
-//! The digest covers the session table too, because members with different limits would answer retries differently.
+//! A replica that receives a digest which differs from its own sends its own back once, so that the sender has both. The digest covers the
+//! session table too, because members with different limits would answer retries differently.
+
+mod rounds;
+mod stability;
+mod taking;
 
 use alloc::collections::BTreeMap;
-use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Replica, ReplicaAction, StateMachine, StopReason};
+use self::rounds::Rounds;
+use self::stability::Stability;
+pub(super) use self::taking::Taking;
+pub use self::taking::{Comparison, HashJob, Measured, OutputHash};
+use super::{Replica, StateMachine, StopReason};
 use crate::error::Violation;
 use crate::invariant::{Checked, check};
 use crate::membership::Configuration;
 use crate::message::{Envelope, Message, StateDigest};
-use crate::types::{Boot, Index, LogId, Member};
+use crate::types::{Boot, Index, Instant, LogId, Member};
 
 /// How many digests a replica remembers of each member. A replica that lags further behind is compared once it has caught up.
 const KEPT: usize = 64;
@@ -51,6 +55,8 @@ pub(super) struct Digests {
     is_copy: bool,
     /// The entry of the configuration by which the digests were judged.
     judged_by: Option<LogId>,
+    rounds: Rounds,
+    stability: Stability,
 }
 
 /// The digests that a member took in one boot, by index. Invariant: at most [`KEPT`].
@@ -65,7 +71,7 @@ struct Taken {
 enum Verdict {
     /// Too few voters have sent theirs.
     Open,
-    /// A majority of each half has the digest of this replica.
+    /// A majority of each half has the digest of this replica, or one that does not contradict it.
     Agreed,
     /// A majority of each half has this one instead.
     Outvoted(StateDigest),
@@ -74,8 +80,8 @@ enum Verdict {
 }
 
 impl Digests {
-    pub(super) fn new(started_from: Index) -> Digests {
-        Digests { started_from, ..Digests::default() }
+    pub(super) fn new(started_from: Index, now: Instant, is_joining: bool) -> Digests {
+        Digests { started_from, rounds: Rounds::new(now, is_joining), ..Digests::default() }
     }
 
     /// A snapshot through this index replaces the state.
@@ -90,7 +96,7 @@ impl Digests {
             let others = self.members.keys().filter(|member| **member != own);
             others
                 .filter_map(|other| self.get(*other, ours.last.index))
-                .any(|theirs| (theirs == *ours) == is_equal)
+                .any(|theirs| theirs.contradicts(*ours) != is_equal)
         };
         let is_disputed = taken.digests.values().rev().take(AGREEMENTS).any(|ours| meets(ours, false));
         let agreements = taken.digests.values().filter(|ours| meets(ours, true)).count();
@@ -123,7 +129,12 @@ impl Digests {
         let has_majority =
             |digest: &StateDigest| configuration.is_quorum(|member| of(member) == Some(*digest));
         if let Some(digest) = all().find(has_majority) {
-            return if digest == ours { Verdict::Agreed } else { Verdict::Outvoted(digest) };
+            return if digest.contradicts(ours) { Verdict::Outvoted(digest) } else { Verdict::Agreed };
+        }
+        // During an upgrade, each member may have another method.
+        if !all().any(|one| all().any(|other| one.contradicts(other))) {
+            let has_heard_enough = configuration.is_quorum(|member| of(member).is_some());
+            return if has_heard_enough { Verdict::Agreed } else { Verdict::Open };
         }
         // A voter that was silent at the index before, too, may be down. It is not waited for.
         let taken = self.members.get(&own).and_then(|taken| taken.digests.range(..index).next_back());
@@ -134,6 +145,19 @@ impl Digests {
             configuration.is_quorum(|member| of(member) == Some(digest) || may_come(member))
         };
         if all().any(may_win) { Verdict::Open } else { Verdict::Split }
+    }
+
+    /// Frees the digests that a majority has agreed with. A copy needs them to become a witness.
+    #[cfg(feature = "groups")]
+    pub(super) fn forget_agreed(&mut self) {
+        let agreed = self.rounds.agreed();
+        if self.is_copy || self.members.is_empty() {
+            return;
+        }
+        self.members.retain(|_, taken| taken.digests.keys().next_back().is_some_and(|last| *last > agreed));
+        if self.members.is_empty() {
+            self.members = BTreeMap::new(); // An emptied map keeps its last node.
+        }
     }
 
     pub(super) fn check_invariants(&self) -> Checked {
@@ -160,22 +184,28 @@ impl<S: StateMachine> Replica<S> {
     /// # Errors
     /// A majority has already sent another digest: this replica must stop.
     pub(super) fn take_digest(&mut self, ours: StateDigest) -> Result<(), StopReason> {
-        let own = self.raft.identity().member;
+        let (own, ours) = (self.raft.identity().member, self.isolate_if_unstable(ours));
         self.digests.is_copy = self.digests.is_copy && !self.digests.is_confirmed(own);
         self.digests.store(own, self.raft.boot(), ours);
-        if let Verdict::Outvoted(theirs) = self.judge(ours) {
+        self.digests.rounds.note_taken(ours.last.index);
+        if let Verdict::Outvoted(theirs) = self.compare(ours) {
             return Err(StopReason::Differs { ours, theirs });
         }
-        let others: Vec<Member> = self.raft.configuration().members().filter(|to| *to != own).collect();
-        for to in others {
-            self.send_digest(to, ours);
-        }
+        self.send_to_others(ours);
+        self.compare_with_leader(ours);
         Ok(())
     }
 
     /// The state was replaced: its earlier digests say nothing about it.
     pub(super) fn forget_own_digests(&mut self) {
         self.digests.members.remove(&self.raft.identity().member);
+        self.digests.rounds.note_replaced();
+    }
+
+    /// The index of this replica's newest digest, or 0.
+    fn last_digest(&self) -> Index {
+        let taken = self.digests.members.get(&self.raft.identity().member);
+        taken.and_then(|taken| taken.digests.keys().next_back()).copied().unwrap_or_default()
     }
 
     /// Takes the digest of another member.
@@ -194,14 +224,17 @@ impl<S: StateMachine> Replica<S> {
         let own = self.raft.identity().member;
         self.digests.members.retain(|member, _| *member == own || configuration.names(*member));
         let is_new = self.digests.store(from, envelope.from_boot, theirs);
-        let Some(ours) = self.digest_at(theirs.last.index).filter(|ours| *ours != theirs) else {
+        let Some(ours) = self.digest_at(theirs.last.index) else { return Ok(()) };
+        let verdict = self.compare(ours);
+        self.compare_with_leader(ours);
+        if !ours.contradicts(theirs) {
             return Ok(());
-        };
+        }
         if is_new {
             // The first copy of ours may be lost, or have come before that member's restart.
             self.send_digest(from, ours);
         }
-        match self.judge(ours) {
+        match verdict {
             Verdict::Open | Verdict::Agreed => Ok(()),
             Verdict::Outvoted(theirs) => {
                 self.stop(StopReason::Differs { ours, theirs });
@@ -215,28 +248,56 @@ impl<S: StateMachine> Replica<S> {
     /// no others come. Returns whether this replica has stopped.
     pub(super) fn judge_by_new_members(&mut self) -> bool {
         let own = self.raft.identity().member;
-        let Some(taken) = self.digests.members.get(&own) else { return false };
+        if !self.digests.members.contains_key(&own) {
+            return false;
+        }
         let entry = self.raft.configurations().last().and_then(|(at, _)| self.raft.id_at(*at));
         if core::mem::replace(&mut self.digests.judged_by, entry) == entry {
             return false;
         }
-        let reason = taken.digests.values().find_map(|ours| match self.judge(*ours) {
-            Verdict::Outvoted(theirs) => Some(StopReason::Differs { ours: *ours, theirs }),
+        self.stop_if_outvoted()
+    }
+
+    /// Judges all of this replica's digests again. Returns whether it has stopped.
+    fn stop_if_outvoted(&mut self) -> bool {
+        let taken = self.digests.members.get(&self.raft.identity().member).cloned().unwrap_or_default();
+        let reason = taken.digests.into_values().rev().find_map(|ours| match self.compare(ours) {
+            Verdict::Outvoted(theirs) => Some(StopReason::Differs { ours, theirs }),
             Verdict::Open | Verdict::Agreed | Verdict::Split => None,
         });
         reason.map(|reason| self.stop(reason)).is_some()
     }
 
+    /// Judges a digest, and notes an agreement. A difference stays open until the digest is known to be stable.
+    fn compare(&mut self, ours: StateDigest) -> Verdict {
+        let verdict = self.judge(ours);
+        match verdict {
+            Verdict::Agreed if self.digests.rounds.note_agreed(ours.last.index) => {
+                if self.digests.stability == Stability::Stable {
+                    self.digests.stability = Stability::Unchecked;
+                }
+            }
+            Verdict::Outvoted(_) | Verdict::Split if !self.is_trusted(ours) => return Verdict::Open,
+            Verdict::Open | Verdict::Agreed | Verdict::Outvoted(_) | Verdict::Split => {}
+        }
+        verdict
+    }
+
     fn judge(&self, ours: StateDigest) -> Verdict {
+        if self.may_lack_data() {
+            return Verdict::Open; // It takes the leader's state instead of stopping.
+        }
         self.digests.judge(self.raft.identity().member, ours, self.raft.configuration())
     }
 
+    fn send_to_others(&mut self, digest: StateDigest) {
+        self.others().into_iter().for_each(|to| self.send_digest(to, digest));
+    }
+
     fn send_digest(&mut self, to: Member, digest: StateDigest) {
-        if self.digests.is_copy {
-            return;
+        if !self.digests.is_copy && !self.is_joining() {
+            self.send(to, Message::StateDigest(digest));
         }
-        let envelope = self.envelope(to, Boot(0), Message::StateDigest(digest));
-        self.out.push_back(ReplicaAction::Send(envelope));
     }
 }
 
@@ -252,7 +313,7 @@ mod tests {
     }
 
     fn digest(index: Index, state: u64) -> StateDigest {
-        StateDigest { last: LogId { term: Term(1), index }, state, sessions: 0 }
+        StateDigest { last: LogId { term: Term(1), index }, state, sessions: 0, method: 0 }
     }
 
     /// The judgement of member 1, whose state is 6, when these members have sent these states.
@@ -277,6 +338,24 @@ mod tests {
             Verdict::Split,
             "a majority against the other"
         );
+    }
+
+    #[test]
+    fn states_are_compared_only_by_the_same_method_and_sessions_always() {
+        let voters = Configuration::of_voters([1, 2, 3].map(member));
+        let judge = |others: [StateDigest; 2]| {
+            let mut digests = Digests::default();
+            for (id, digest) in (1..).zip([digest(AT, 6), others[0], others[1]]) {
+                digests.store(member(id), Boot(1), digest);
+            }
+            digests.judge(member(1), digest(AT, 6), &voters)
+        };
+        let by = |method| StateDigest { method, ..digest(AT, 7) };
+        assert_eq!(judge([by(1), by(1)]), Verdict::Agreed);
+        assert_eq!(judge([by(1), by(2)]), Verdict::Agreed);
+        assert_eq!(judge([by(0), by(1)]), Verdict::Split);
+        let other_sessions = StateDigest { sessions: 1, ..by(1) };
+        assert_eq!(judge([other_sessions; 2]), Verdict::Outvoted(other_sessions));
     }
 
     #[test]

@@ -26,7 +26,8 @@ use super::store::{Misfit, Owner, StoreError};
 use super::types::Program;
 use super::work::{Done, Look, Seen, Task};
 use super::{
-    Applier, Backup, DetachError, LoadJob, Outcome, Replica, ReplicaConfig, StateMachine, Work, Worked,
+    Applier, Backup, DetachError, HashJob, LoadJob, Outcome, Replica, ReplicaConfig, StateMachine, Work,
+    Worked,
 };
 use crate::error::Refused;
 use crate::journal::{Journal, ReadBytes};
@@ -322,6 +323,8 @@ fn open_task<S: StateMachine + 'static>(task: Task<AnyQuery>) -> Task<S::Query> 
         }
         Task::Freeze(due) => Task::Freeze(due),
         Task::Restore(job) => Task::Restore(job),
+        Task::Digest { build, is_elsewhere } => Task::Digest { build, is_elsewhere },
+        Task::CheckStability => Task::CheckStability,
         Task::Sync => Task::Sync,
         Task::Nothing => Task::Nothing,
     }
@@ -344,6 +347,12 @@ where
             Done::Frozen(due, content.map(|content| Box::new((content.0, AnyImage::new::<S>(content.1)))))
         }
         Done::Restored(last, result) => Done::Restored(last, result),
+        Done::Digest(measured) => Done::Digest(measured),
+        Done::Hashing(job) => Done::Hashing(job.map(|job| {
+            let image = AnyImage::new::<S>(job.image);
+            Box::new(HashJob { digest: job.digest, image, write: Erased::try_write })
+        })),
+        Done::Stability(is_stable) => Done::Stability(is_stable),
         Done::Nothing => Done::Nothing,
     }
 }

@@ -17,7 +17,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::fingerprint::Fingerprint;
-use super::hash::hash_value;
+use super::hash::{Hashed, Order, hash_value};
 use crate::encode::decode_all;
 use crate::shape::{Shape, check_written};
 use crate::snapshot::{Sink, Source, SourceError, Stream, read_value, write_value};
@@ -104,6 +104,7 @@ pub struct Format<T> {
     check: fn(&T, &[Shape]) -> Result<(), String>,
     /// The version of an encoded value, and its hash in that version.
     hash: fn(&[u8]) -> Option<(u8, u64)>,
+    digest: fn(&T) -> (u8, Hashed),
 }
 
 impl<T: Serialize + DeserializeOwned> Format<T> {
@@ -119,6 +120,7 @@ impl<T: Serialize + DeserializeOwned> Format<T> {
         shapes: || Vec::from([Shape::of::<T>()]),
         check: check_written,
         hash: |bytes| Some((1, hash_value(&decode_all::<T>(bytes).ok()?))),
+        digest: |value| (1, Hashed::of(value, Order::OfLists)),
     };
 
     /// Writes a state. Use it to implement [`StateMachine::write`](super::StateMachine::write).
@@ -128,7 +130,7 @@ impl<T: Serialize + DeserializeOwned> Format<T> {
     /// # Panics
     /// As [`write_value`] does.
     pub fn write(&self, value: &T, out: &mut dyn Sink) {
-        if self.version == 1 {
+        if self.version == 1 || out.as_hash().is_some() {
             return write_value(value, out);
         }
         if out.accepts(&|readers| check_written(value, readers)) {
@@ -163,6 +165,7 @@ impl<T: Versioned> Format<T> {
             let newest = || Some((T::PREVIOUS.version + 1, hash_value(&decode_versioned::<T>(bytes).ok()?)));
             (T::PREVIOUS.hash)(bytes).or_else(newest)
         },
+        digest: digest_versioned,
     };
 }
 
@@ -231,6 +234,11 @@ impl<T> Format<T> {
         if self.version == 1 { None } else { self.encode(&self.decode(bytes).ok()?).ok() }
     }
 
+    /// The oldest version that can hold a value, and the hash of the value in that version.
+    pub(super) fn digest(&self, value: &T) -> (u8, Hashed) {
+        (self.digest)(value)
+    }
+
     pub(super) fn decode(&self, bytes: &[u8]) -> Result<T, Unreadable> {
         (self.decode)(bytes)
     }
@@ -270,6 +278,16 @@ fn encode_versioned<T: Versioned>(value: &T) -> Result<Vec<u8>, postcard::Error>
         marked.push(0);
     }
     Err(postcard::Error::SerdeSerCustom)
+}
+
+fn digest_versioned<T: Versioned>(value: &T) -> (u8, Hashed) {
+    let own = Hashed::of(value, Order::OfLists);
+    let older = value.downgrade().and_then(|previous| {
+        let (version, hashed) = T::PREVIOUS.digest(&previous);
+        let is_lossless = Hashed::of(&T::upgrade(previous), Order::OfLists).hash == own.hash;
+        is_lossless.then_some((version, Hashed { bytes: hashed.bytes + 2 * own.bytes, ..hashed }))
+    });
+    older.unwrap_or((T::PREVIOUS.version + 1, own))
 }
 
 fn decode_versioned<T: Versioned>(bytes: &[u8]) -> Result<T, Unreadable> {

@@ -113,6 +113,7 @@ impl<S: StateMachine> Replica<S> {
                     *index > self.applied
                         || *ticket >= self.blocked_from()
                         || self.is_damaged
+                        || self.is_joining()
                         || self.backlog.is_some(),
                     "a query is answered once its index is applied",
                 )?,

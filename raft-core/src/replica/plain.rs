@@ -4,9 +4,8 @@ use core::ops::Deref;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Format, Now, StateMachine, Time};
+use super::{Comparison, Format, Now, StateMachine, Time};
 use crate::snapshot::{Sink, Source, SourceError};
 use crate::types::Index;
 
@@ -16,7 +15,8 @@ use crate::types::Index;
 /// Implement [`StateMachine`] yourself if some commands must be accepted while the disk is nearly full, because this
 /// trait has no [`frees_room`](StateMachine::frees_room).
 ///
-/// The state machine must be deterministic. Use `BTreeMap` rather than `HashMap`, whose order differs on each member.
+/// The state machine must be deterministic. It may keep a `HashMap` or a `HashSet`, but the result of `apply` must not
+/// depend on their order, which differs on each member.
 ///
 /// # Example
 /// ```
@@ -86,7 +86,7 @@ pub trait PlainMachine: Clone + Serialize + DeserializeOwned + Send {
 
 /// Turns a [`PlainMachine`] into a [`StateMachine`]. See [`PlainMachine`] for an example.
 ///
-/// A snapshot is the entire value encoded with postcard, and the digest is a hash of the same bytes. Each snapshot
+/// A snapshot is the entire value encoded with postcard, and the digest is a hash of the same value. Each snapshot
 /// starts by cloning the state, so for a state of many megabytes, implement [`StateMachine`] with a cheaper image and
 /// digest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -143,10 +143,13 @@ impl<T: PlainMachine> StateMachine for Plain<T> {
         T::STATE.read(input).map(Plain)
     }
 
-    /// # Panics
-    /// If the value's own `Serialize` fails, as it does in snapshots.
     fn digest(&self) -> Option<u64> {
-        let bytes = T::STATE.encode_unchecked(&self.0).expect("a state machine can be serialized");
-        Some(xxh3_64(&bytes))
+        Some(T::STATE.digest(&self.0).1.hash)
+    }
+
+    /// Members whose states are stored in different versions have different types, so they can't be compared.
+    fn comparison(&self) -> Comparison {
+        let (version, hashed) = T::STATE.digest(&self.0);
+        Comparison::Digest { hash: hashed.hash, method: version.into(), bytes: hashed.bytes }
     }
 }

@@ -2,7 +2,6 @@
 
 use alloc::sync::Arc;
 
-use super::applier::Rules;
 use super::clients::encode_command;
 use super::detached::Backlog;
 use super::snapshots::Form;
@@ -86,12 +85,13 @@ impl<S: StateMachine> Replica<S> {
             && !self.is_damaged
             && self.stopped.is_none()
             && !self.raft.uses_checkpoints()
+            && self.planned_digest().is_none()
     }
 
     /// Applies those entries on this thread, without a `Work`. `skipped` gets the indexes of the commands that a session has kept from the
     /// state machine.
     pub fn apply_in_place(&mut self, applier: &mut Applier<S>, skipped: &mut dyn FnMut(Index)) {
-        let rules = Rules::of(&self.config);
+        let rules = self.rules();
         while let Some(entry) = self.backlog.as_mut().and_then(Backlog::pop) {
             let applied = applier.apply(&entry, rules);
             if applied.as_ref().is_ok_and(|applied| applied.is_skipped) {
@@ -178,6 +178,8 @@ impl<S: StateMachine> Replica<S> {
     pub fn may_have_work(&self) -> bool {
         self.backlog.as_ref().is_some_and(|backlog| backlog.bytes > 0 || backlog.restore.is_some())
             || self.tickets.has_ready()
+            || self.planned_digest().is_some()
+            || self.is_stability_due()
             || self.raft.uses_checkpoints()
     }
 
@@ -219,6 +221,9 @@ impl<S: StateMachine> Replica<S> {
     pub fn shrink_to_fit(&mut self) {
         self.raft.evict_all();
         self.dedup.forget(if self.raft.is_quiet() { 0 } else { DECISIONS_KEPT });
+        if self.raft.is_quiet() {
+            self.digests.forget_agreed();
+        }
         self.journal.shrink_to_fit();
         self.tickets.shrink_to_fit();
         self.admission.shrink_to_fit();

@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 
 pub use self::jobs::{LoadJob, LoadOutcome, RestoreJob, RestoredState, SnapshotJob};
 pub(super) use self::jobs::{read_sessions, write_content};
-use super::applier::Rules;
 use super::sessions::Sessions;
 use super::{ActionOf, Outcome, Replica, ReplicaAction, StateMachine, StopReason};
 use crate::error::Refused;
@@ -300,7 +299,7 @@ impl<S: StateMachine> Replica<S> {
         if self.is_overtaken(last) {
             return;
         }
-        let rules = Rules::of(&self.config);
+        let rules = self.rules();
         let result = result.map(|content| self.applier_mut().replace(last, content));
         let digest = result.map(|()| self.applier_mut().digest(rules).ok().flatten());
         self.note_glance(self.applier().glance());
@@ -339,7 +338,9 @@ impl<S: StateMachine> Replica<S> {
         self.end_cut_off(last);
         self.forget_own_digests();
         digest.map_or(Ok(()), |digest| self.take_digest(digest))?;
+        self.take_planned_digest()?;
         self.raft.handle_applied(self.applied);
+        self.note_lag();
         Ok(())
     }
 

@@ -3,6 +3,7 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::digests::Comparison;
 use super::format::Format;
 use super::store::{Store, StoreError};
 use super::time::{Now, Time};
@@ -112,11 +113,16 @@ pub trait StateMachine {
     fn restore(input: &mut dyn Source) -> Result<Self, SourceError>
     where
         Self: Sized;
-    /// Returns a hash of the state, or `None` to opt out of comparisons.
+    /// Returns a hash of the state, by which the members [compare](super::ReplicaConfig::digest_every) their states. A
+    /// member that differs from a majority stops.
     ///
-    /// Members compare their digests every [`digest_every`](super::ReplicaConfig::digest_every) entries, and a member that
-    /// differs from a majority stops. Equal states must therefore have equal digests on all members. If a new release
-    /// computes the digest differently, turn the comparison off until every member runs that release.
+    /// With the default of `None`, the library hashes the output of [`write`](StateMachine::write), ignoring its order.
+    /// Only members that run the same [build](super::ReplicaConfig::build) compare such hashes.
+    ///
+    /// Implement this method to compare a large state more often, or if `write` includes something that is not
+    /// replicated, such as a local cache or the page layout of a database file. Equal states must have equal
+    /// digests on all members. If a new release computes the digest differently, turn the comparison off until every
+    /// member runs that release.
     fn digest(&self) -> Option<u64> {
         None
     }
@@ -148,6 +154,11 @@ pub trait StateMachine {
     /// wake-up repeats forever and writes a log entry each time.
     fn wake_at(&self) -> Option<Time> {
         None
+    }
+    /// Replicas call this in the place of `digest`.
+    #[doc(hidden)]
+    fn comparison(&self) -> Comparison {
+        self.digest().map_or(Comparison::Output(core::any::type_name::<Self>()), Comparison::by)
     }
     /// The store of [`OnDisk`](super::store::OnDisk). If there is one, replicas call its methods.
     #[doc(hidden)]

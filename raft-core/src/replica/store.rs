@@ -203,7 +203,8 @@ pub trait DiskMachine {
     /// If reading `input` fails, return that error and keep the old state, because the node may keep running.
     fn install(&mut self, input: &mut dyn Source, mark: &Mark) -> Result<(), StoreError>;
 
-    /// See [`StateMachine::digest`]. Maintain the digest incrementally, because a scan of the store is too slow.
+    /// See [`StateMachine::digest`]. Commands wait during this call, so maintain the digest incrementally. Without a
+    /// digest, the library hashes the output of [`write`](DiskMachine::write) in the background.
     fn digest(&self) -> Option<u64> {
         None
     }

@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use super::applier::{Applied, Applier, Glance, Rules};
+use super::digests::{HashJob, Measured, Taking};
 use super::sessions::Sessions;
 use super::snapshots::DueSnapshot;
 use super::types::check_stored;
@@ -15,8 +16,8 @@ use crate::message::StateDigest;
 use crate::snapshot::{Source, SourceError};
 use crate::types::{Index, LogId};
 
-/// A unit of work for the state machine: applying entries and answering queries, freezing or restoring a snapshot, or
-/// syncing the store. Pass it to [`Applier::run`].
+/// A unit of work for the state machine: applying entries and answering queries, freezing or restoring a snapshot,
+/// taking a digest, or syncing the store. Pass it to [`Applier::run`].
 #[derive(Clone)]
 #[must_use]
 pub struct Work<S: StateMachine> {
@@ -35,6 +36,12 @@ pub(super) enum Task<Q> {
     },
     Freeze(Box<DueSnapshot>),
     Restore(Box<RestoreJob>),
+    /// With `is_elsewhere`, the output of `write` is not hashed here.
+    Digest {
+        build: u64,
+        is_elsewhere: bool,
+    },
+    CheckStability,
     /// Without a checkpoint.
     Sync,
     /// A recorder's work, of which the replica knows nothing.
@@ -82,6 +89,11 @@ pub(super) enum Done<R, A, I> {
     Frozen(Box<DueSnapshot>, Content<I>),
     /// The digest of the new state, if one is due; or the snapshot could not be read, and the state is as it was.
     Restored(LogId, Result<Option<StateDigest>, SourceError>),
+    Digest(Measured),
+    /// Whether equal states have equal digests.
+    Stability(bool),
+    /// The host takes the job out.
+    Hashing(Option<Box<HashJob<I>>>),
     Nothing,
 }
 
@@ -102,6 +114,8 @@ impl<S: StateMachine> fmt::Debug for Work<S> {
             Task::Freeze(due) if due.is_whole => write!(f, "freeze at {}", due.last),
             Task::Freeze(due) => write!(f, "sync at {}", due.last),
             Task::Restore(job) => write!(f, "restore {}", job.last),
+            Task::Digest { .. } => f.write_str("digest"),
+            Task::CheckStability => f.write_str("check the digest"),
             Task::Sync => f.write_str("sync"),
             Task::Nothing => f.write_str("look at the state"),
         }
@@ -162,6 +176,17 @@ impl<S: StateMachine> Applier<S> {
             Task::Freeze(due) => self.content(due.is_whole).map(|content| done = Done::Frozen(due, content)),
             Task::Restore(job) => {
                 self.restore(&job, work.rules, read).map(|how| done = Done::Restored(job.last, how))
+            }
+            Task::Digest { build, is_elsewhere } => {
+                done = match self.begin_digest(build)? {
+                    Taking::Job(job) if is_elsewhere => Done::Hashing(Some(job)),
+                    taking @ (Taking::Job(_) | Taking::Ready(_)) => Done::Digest(taking.finish()),
+                };
+                Ok(())
+            }
+            Task::CheckStability => {
+                done = Done::Stability(self.has_stable_digest());
+                Ok(())
             }
             Task::Sync => self.sync().map_err(StopReason::from),
             Task::Nothing => Ok(()),

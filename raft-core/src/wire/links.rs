@@ -456,6 +456,7 @@ fn delivery_of(message: &Message) -> Delivery {
         | Message::Recall(_)
         | Message::RecallAnswer(_)
         | Message::StateDigest(_)
+        | Message::DigestRequest(_)
         | Message::SnapshotRequest(_)
         | Message::Quiesce(_)
         | Message::Wake(_) => Delivery::Urgent,

@@ -9,6 +9,7 @@ mod detached_recording;
 mod digests;
 mod expiry;
 mod recording;
+mod rounds;
 mod scrub;
 mod settling;
 mod single;

@@ -41,6 +41,7 @@ pub(crate) async fn start<S: Machine, R: Machine>(
     let (transport, outlet) = share(transport, Box::new(move |it| _ = news.send(Input::Network(it))));
     let root = Node::start_on(config.root.clone(), root, transport).await.map_err(StartError::Node)?;
     config.options.datagram_bytes_max = outlet.datagram_bytes_max();
+    config.options.replica = raft_net::build::identified(config.options.replica);
 
     let ((events, first), (publish, stopped)) = (broadcast::channel(EVENTS_MAX), watch::channel(None));
     // If this future is dropped, the handle stops what was started.

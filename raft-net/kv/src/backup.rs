@@ -217,7 +217,11 @@ async fn from_node(client: &ClientArguments, stale: bool) -> Result<Vec<u8>, Fat
     let token = read_token(client.token_file.as_deref())?;
     let question =
         Question::get(if stale { "/backup?consistency=stale" } else { "/backup" }).within(client.timeout);
-    let downloaded = download(&client.nodes, token.as_deref(), &question).await?;
+    let check = |bytes: &[u8]| {
+        let backup = str::from_utf8(bytes).map_err(|error| error.to_string()).and_then(read);
+        backup.map(drop).map_err(|why| format!("this node's backup can't be used: {why}"))
+    };
+    let downloaded = download(&client.nodes, token.as_deref(), &question, check).await?;
     downloaded.or_else(|refusal| good(client, refusal).map(|_| Vec::new()))
 }
 

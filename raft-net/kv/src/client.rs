@@ -258,17 +258,24 @@ fn request(node: &str, question: &Question) -> Result<Request<Full<Bytes>>, hype
     request.body(Full::new(Bytes::from(question.body.clone())))
 }
 
-/// The body of an answer, from the first node that sends all of it. If no node does, it returns the first refusal.
+/// The body of an answer, from the first node that sends all of it and passes `check`. If no node does, it returns the first refusal.
 pub(crate) async fn download(
     nodes: &[String],
     token: Option<&str>,
     question: &Question,
+    mut check: impl FnMut(&[u8]) -> Result<(), String>,
 ) -> Result<Result<Vec<u8>, Answer>, Fatal> {
     let (mut refusal, mut failures) = (None, Vec::new());
     for node in nodes {
         match stream(node, token, question).await {
             Ok(Ok(body)) => match receive(body, question.patience).await {
-                Ok(bytes) => return Ok(Ok(bytes)),
+                Ok(bytes) => match check(&bytes) {
+                    Ok(()) => return Ok(Ok(bytes)),
+                    Err(why) => {
+                        crate::print::complain(format!("raft-kv: {node}: {why}"));
+                        failures.push(format!("{node}: its answer is damaged"));
+                    }
+                },
                 Err(why) => failures.push(format!("{node}: the answer broke off: {why}")),
             },
             Ok(Err(answer)) => refusal = refusal.or(Some(answer)),

@@ -109,6 +109,7 @@ pub(crate) async fn run(arguments: ServeArguments) -> Result<(), Fatal> {
     let reason = tokio::select! {
         () = told_to_stop => None,
         reason = node.stopped() => Some(reason),
+        reason = store::scrub::until_damaged(&node) => Some(reason),
     };
     // The others need not wait for an election timeout. A node without a successor stops all the same.
     if reason.is_none() && node.status().raft.role == RoleName::Leader {

@@ -6,11 +6,13 @@
 mod changes;
 pub(crate) mod early;
 mod quota;
+pub(crate) mod scrub;
 
 use std::ops::Bound;
 
 use raft_core::Index;
 use raft_core::replica::StateMachine;
+use raft_core::replica::store::StoreError;
 use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
 use rpds::RedBlackTreeMapSync;
 use serde::{Deserialize, Serialize};
@@ -272,7 +274,8 @@ impl StateMachine for Store {
     type Response = Response;
     type Query = Query;
     type Answer = Answer;
-    type Image = (Keys, Option<Quota>);
+    /// The keys, the quota, and the digest of the keys.
+    type Image = (Keys, Option<Quota>, u64);
     /// A trial restore of a large store would need memory for another copy, and the types of the keys are the same at any size.
     const READ_BACK_BYTES_MAX: u64 = 64 << 10;
     // Keys, values and pages are limited, an image shares the keys, and the digest is kept up to date.
@@ -320,11 +323,17 @@ impl StateMachine for Store {
     }
 
     fn freeze(&self) -> Self::Image {
-        (self.keys.clone(), self.quota)
+        (self.keys.clone(), self.quota, self.digest)
     }
 
-    fn write((keys, quota): &Self::Image, out: &mut dyn Sink) {
+    fn write((keys, quota, _): &Self::Image, out: &mut dyn Sink) {
         write_value(&quota::with_quota(keys, *quota), out);
+    }
+
+    /// A snapshot would make damage in memory permanent, and pass it on to other nodes.
+    fn try_write(image: &Self::Image, out: &mut dyn Sink) -> Result<(), StoreError> {
+        Store::write(image, out);
+        scrub::verify(&image.0, image.2).map_err(StoreError::new)
     }
 
     fn restore(input: &mut dyn Source) -> Result<Store, SourceError> {

@@ -10,9 +10,9 @@ use std::{io, thread};
 
 use raft_core::Index;
 use raft_core::journal::{Directory, ReadBytes, ReadFailed};
-use raft_core::replica::erased::{AnyAnswer, AnyApplier, AnyQuery, Erased};
+use raft_core::replica::erased::{AnyAnswer, AnyApplier, AnyImage, AnyQuery, Erased};
 use raft_core::replica::store::StoreError;
-use raft_core::replica::{Work, Worked};
+use raft_core::replica::{HashJob, Measured, Work, Worked};
 use raft_node::Inspection;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
@@ -59,6 +59,7 @@ pub(super) struct Turn {
 enum Order {
     Work(Work<Erased>),
     Stale(Stale),
+    Hash(Box<HashJob<AnyImage>>),
     Sync,
 }
 
@@ -70,6 +71,7 @@ pub(super) enum Report {
     Inspected(AnyAnswer, Index, oneshot::Sender<(AnyAnswer, NodeStatus)>),
     /// Where the scrubbing of the store continues.
     Scrubbed(Option<u64>),
+    Hashed(Measured),
     Failed(StoreError),
     Panicked,
 }
@@ -160,7 +162,17 @@ impl Applying {
             self.rest.as_mut().reset(tokio::time::Instant::now() + REST);
         }
         let is_quick = self.is_quick && !work.is_restore();
-        self.order(Order::Work(work), is_quick)
+        self.order(Order::Work(work), is_quick).map(|report| self.start_hashing(report))
+    }
+
+    /// Starts the job that hashes a frozen state, if a work has left one.
+    fn start_hashing(&self, mut report: Report) -> Report {
+        if let Report::Worked(worked) = &mut report
+            && let Some(job) = worked.take_hash_job()
+        {
+            let _ = self.orders.send(Order::Hash(job));
+        }
+        report
     }
 
     /// Returns a report if there is one already.
@@ -199,11 +211,16 @@ impl Applying {
             self.rest.as_mut().await;
             self.is_resting = false;
         }
-        self.reports.recv().await.unwrap_or(Report::Panicked)
+        let report = self.reports.recv().await.unwrap_or(Report::Panicked);
+        self.start_hashing(report)
     }
 
     pub(super) fn try_next(&mut self) -> Option<Report> {
-        if self.is_resting { None } else { self.reports.try_recv().ok() }
+        if self.is_resting {
+            None
+        } else {
+            self.reports.try_recv().ok().map(|report| self.start_hashing(report))
+        }
     }
 
     /// Ends the thread and waits for it. It gives up a restore, and drops the queries that wait. After an orderly shutdown, a state on disk is synced.
@@ -237,7 +254,12 @@ fn serve(
             Err(ReadFailed::Failed("the node stops".into()))
         }
     };
-    for order in orders.iter().filter(|order| is_open() || !matches!(order, Order::Stale(_))) {
+    for order in orders.iter().filter(|order| is_open() || !matches!(order, Order::Stale(_) | Order::Hash(_)))
+    {
+        if let Order::Hash(job) = order {
+            hash_in_background(*job, reports);
+            continue;
+        }
         // The lock is free again before the event loop has the report.
         let Ok(report) = applier.lock().map(|mut applier| perform(&mut applier, order, &mut read)) else {
             return;
@@ -245,6 +267,21 @@ fn serve(
         if report.is_some_and(|report| reports.send(report).is_err()) {
             return;
         }
+    }
+}
+
+/// Hashes a frozen state on a thread of its own, so that commands go on meanwhile. A shutdown waits for that thread, because the frozen
+/// state may keep a store open.
+fn hash_in_background(job: HashJob<AnyImage>, reports: &UnboundedSender<Report>) {
+    let (skipped, outbox) = (job.skip(), reports.clone());
+    let (runtime, span) = (tokio::runtime::Handle::current(), tracing::Span::current());
+    let hash = move || {
+        let _context = (runtime.enter(), span.enter());
+        let measured = catch_unwind(AssertUnwindSafe(|| job.run())).unwrap_or(skipped);
+        let _ = outbox.send(Report::Hashed(measured));
+    };
+    if thread::Builder::new().name(String::from("raft-hash")).stack_size(STACK_BYTES).spawn(hash).is_err() {
+        let _ = reports.send(Report::Hashed(skipped));
     }
 }
 
@@ -269,6 +306,7 @@ fn perform(state: &mut State, order: Order, read: &mut ReadBytes<'_>) -> Option<
                 Some(applier.scrub(offset).map_or_else(Report::Failed, Report::Scrubbed))
             }
         },
+        Order::Hash(job) => Some(Report::Hashed(job.run())),
         Order::Sync => applier.sync().err().map(Report::Failed),
     }
 }

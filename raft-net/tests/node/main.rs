@@ -7,6 +7,7 @@
 mod backups;
 mod client;
 mod cluster;
+mod comparisons;
 mod disk_damage;
 mod disk_every_operation;
 mod faults;

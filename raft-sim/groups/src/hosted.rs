@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft_core::Index;
 use raft_core::replica::store::{Mark, Store, StoreError, Stored};
-use raft_core::replica::{Now, StateMachine, Time};
+use raft_core::replica::{Comparison, Now, StateMachine, Time};
 use raft_core::snapshot::{Sink, Source, SourceError};
 use send_wrapper::SendWrapper;
 use xxhash_rust::xxh3::xxh3_64;
@@ -147,6 +147,11 @@ impl StateMachine for Hosted {
 
     fn digest(&self) -> Option<u64> {
         self.inner().digest().map(|digest| digest ^ VISIT.with_borrow(|visit| visit.difference))
+    }
+
+    /// A fault makes the digest wrong, and not the data, so the output of `write` is never compared.
+    fn comparison(&self) -> Comparison {
+        Comparison::by(self.digest().unwrap_or_else(|| VISIT.with_borrow(|visit| visit.difference)))
     }
 
     fn time(&self) -> Option<Time> {

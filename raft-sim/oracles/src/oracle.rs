@@ -123,6 +123,7 @@ fn check_durable(model: &mut MemberModel, envelope: &Envelope) -> Result<(), Fai
         | Message::Recall(_)
         | Message::RecallAnswer(_)
         | Message::StateDigest(_)
+        | Message::DigestRequest(_)
         | Message::SnapshotRequest(_)
         | Message::Wake(_) => return Ok(()),
     }
@@ -249,6 +250,7 @@ impl Oracles {
             | Message::Recall(_)
             | Message::RecallAnswer(_)
             | Message::StateDigest(_)
+            | Message::DigestRequest(_)
             | Message::SnapshotRequest(_)
             | Message::Wake(_) => Ok(()),
         }

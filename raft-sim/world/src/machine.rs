@@ -12,7 +12,7 @@ use bytes::Bytes;
 use postcard::ser_flavors::Size;
 use raft_core::Index;
 use raft_core::replica::store::{Store, StoreError};
-use raft_core::replica::{Format, Now, StateMachine, Time};
+use raft_core::replica::{Comparison, Format, Now, StateMachine, Time};
 use raft_core::snapshot::{Sink, Source, SourceError};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
@@ -214,6 +214,11 @@ impl<S: StateMachine> StateMachine for Observed<S> {
 
     fn digest(&self) -> Option<u64> {
         self.inner.digest().map(|digest| digest ^ self.observations.head.difference)
+    }
+
+    /// The ballast in a snapshot differs from node to node, so the output of `write` is never compared.
+    fn comparison(&self) -> Comparison {
+        Comparison::by(self.digest().unwrap_or(self.observations.head.difference))
     }
 
     /// An estimate may be missing, and may be wrong.

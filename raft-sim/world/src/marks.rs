@@ -342,6 +342,7 @@ impl Watch {
             | Message::Recall(_)
             | Message::RecallAnswer(_)
             | Message::StateDigest(_)
+            | Message::DigestRequest(_)
             | Message::SnapshotRequest(_)
             | Message::Wake(_) => {}
         }

@@ -353,7 +353,7 @@ pub fn message_kind(message: &Message) -> u8 {
         Message::Claim(_) => 20,
         Message::Recall(_) => 21,
         Message::RecallAnswer(_) => 22,
-        Message::StateDigest(_) => 23,
+        Message::StateDigest(_) | Message::DigestRequest(_) => 23,
         Message::SnapshotRequest(_) => 24,
         Message::Quiesce(_) => 25,
         Message::Wake(_) => 26,

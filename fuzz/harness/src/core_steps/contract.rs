@@ -195,6 +195,7 @@ impl Contract {
             | Message::Claim(_)
             | Message::Recall(_)
             | Message::StateDigest(_)
+            | Message::DigestRequest(_)
             | Message::SnapshotRequest(_)
             | Message::Wake(_) => {}
         }
@@ -349,7 +350,10 @@ impl Contract {
             }
             // They promise nothing.
             Message::Recall(_) | Message::RecallAnswer(_) | Message::Wake(_) => {}
-            Message::Forward(_) | Message::ForwardAnswer(_) | Message::StateDigest(_) => {
+            Message::Forward(_)
+            | Message::ForwardAnswer(_)
+            | Message::StateDigest(_)
+            | Message::DigestRequest(_) => {
                 panic!("the core sends no {message:?}")
             }
         }

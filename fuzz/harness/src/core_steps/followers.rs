@@ -125,6 +125,7 @@ impl Follower {
             | Message::Claim(_)
             | Message::RecallAnswer(_)
             | Message::StateDigest(_)
+            | Message::DigestRequest(_)
             | Message::SnapshotRequest(_)
             | Message::Wake(_) => return None,
         })

@@ -220,6 +220,7 @@ impl Forge {
             | Message::Claim(_)
             | Message::RecallAnswer(_)
             | Message::StateDigest(_)
+            | Message::DigestRequest(_)
             | Message::SnapshotRequest(_)
             | Message::Wake(_) => return None,
         };

@@ -81,9 +81,8 @@ impl<S: StateMachine> Groups<S> {
     /// after it has succeeded changes nothing.
     ///
     /// The leader refuses the call for the reasons in [`EnterRefusal`]. (A leader of version 0.1.2 makes none of these
-    /// checks, and a new member of that version is not told of a refusal.) Only `enter` compares the initial states. A
-    /// member that is added by a membership change is compared at the next digest, and may give wrong answers until
-    /// then.
+    /// checks, and a new member of that version is not told of a refusal.) Any other new replica whose state differs
+    /// from the leader's takes the leader's snapshot before it answers or votes.
     ///
     /// The leader gives up on a replica that has been silent for six election timeouts, and resumes when the replica is
     /// back. A change of leader can leave the replica behind as a learner; if its node has another member, the next

@@ -112,16 +112,32 @@ impl<S: StateMachine> Groups<S> {
     }
 }
 
+impl<S: StateMachine> Node<S> {
+    /// All groups share one budget for hashing their states.
+    fn charge_hashing(&mut self, replica: &mut Replica<S>) {
+        let debt = replica.charge_hashing(self.hashing_rests_until.since(self.now));
+        self.hashing_rests_until = self.now.plus(debt);
+    }
+}
+
 impl<S: StateMachine> Group<S> {
     fn handle_done(&mut self, node: &mut Node<S>, done: Done<S>) {
         let (id, now) = (self.seat.group, node.now);
         match (&mut self.phase, done) {
             (Phase::Running(running), Done::Worked(applier, worked)) => {
                 running.applier = Some(applier);
-                if let Some(worked) = worked {
-                    running.skipped.note(&worked, running.replica.raft().standing().log_start);
-                    running.replica.handle_worked(now, worked);
+                let Some(mut worked) = worked else { return };
+                let hash_job = worked.take_hash_job();
+                running.skipped.note(&worked, running.replica.raft().standing().log_start);
+                running.replica.handle_worked(now, worked);
+                node.charge_hashing(&mut running.replica);
+                if let Some(job) = hash_job {
+                    self.begin_job(node, Task::Hash(job));
                 }
+            }
+            (Phase::Running(running), Done::Hashed(measured)) => {
+                running.replica.handle_hashed(now, measured);
+                node.charge_hashing(&mut running.replica);
             }
             (Phase::Running(running), Done::Written(written)) => {
                 node.writing.end_if(id, || true);
@@ -138,6 +154,7 @@ impl<S: StateMachine> Group<S> {
             (Phase::Starting, Done::Started(mut replica, applier, initial_digest)) => {
                 (self.entering.initial_digest, self.role_changed) = (initial_digest, now);
                 replica.begin_at(now, &node.config);
+                replica.hash_elsewhere();
                 self.moves.begin_search(now, node.timeout());
                 self.phase = Phase::Running(Running::new(replica, applier));
                 if let Some(tapped) = &mut node.tapped {

@@ -69,6 +69,8 @@ pub(super) struct Node<S: StateMachine> {
     pub(super) sending: Transfers,
     pub(super) receiving: Transfers,
     pub(super) leaders: usize,
+    /// When the rest ends that the digests of all groups have cost.
+    pub(super) hashing_rests_until: Instant,
     slow_until: Instant,
     /// See [`Groups::set_feature_level`](super::Groups::set_feature_level).
     pub(super) feature_level: Option<FeatureLevel>,
@@ -107,6 +109,7 @@ impl<S: StateMachine> Node<S> {
             sending: Transfers::new(options.copies_max, turn),
             receiving: Transfers::new(options.copies_max, turn),
             leaders: 0,
+            hashing_rests_until: now,
             slow_until: Instant(0),
             feature_level: None,
             is_set_back: false,

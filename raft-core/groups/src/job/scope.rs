@@ -59,6 +59,7 @@ impl<S: StateMachine> Scope<'_, S> {
                 Err(_) if self.effects.lacks_space => Done::NoSpace { is_received: true },
                 received => received.map(|()| Done::Received)?,
             },
+            Task::Hash(job) => Done::Hashed(job.run()),
             Task::LoadChunk(job) => Done::Chunk(Box::new(job.run(&mut read))),
             Task::RecordStop(stop) => {
                 let (marker, reason) = *stop;

@@ -61,7 +61,7 @@ impl Service {
         deadline: Instant,
         server: &mut dyn Server,
     ) {
-        let view = server.view().ok().filter(|view| !view.is_damaged);
+        let view = server.view().ok().filter(|view| !view.is_damaged && !view.is_joining);
         let is_of_this_boot =
             |(boot, _): &(Boot, Instant)| view.as_ref().is_some_and(|view| view.raft.boot() == *boot);
         let age = self.reads.fresh_at.filter(is_of_this_boot).map(|(_, at)| now.since(at));
@@ -96,7 +96,7 @@ impl Service {
 
     /// A read whose index is applied by now needs no majority any more.
     pub(super) fn release_reads(&mut self, view: &View<'_>) {
-        if view.is_damaged || view.has_stopped {
+        if view.is_damaged || view.is_joining || view.has_stopped {
             return;
         }
         self.reads.open.retain(|call, (_, bound)| {

@@ -348,7 +348,7 @@ fn only_contradictions_prove_that_safety_is_broken() {
     let (known, other) = (member(2), member(3));
     let (ours, theirs) = (id(1, 3), id(2, 3));
     let (bytes, bytes_max) = (2, 1);
-    let digest = StateDigest { last: ours, state: 1, sessions: 2 };
+    let digest = StateDigest { last: ours, state: 1, sessions: 2, method: 0 };
     let table = [
         (Violation::Misaddressed, Severity::Harmless),
         (Violation::Stranger(other), Severity::Harmless),

@@ -429,7 +429,8 @@ pub(super) fn line(message: &Message) -> String {
         | Message::ForwardAnswer(_)
         | Message::TimeoutNow(_)
         | Message::Claim(_)
-        | Message::StateDigest(_) => String::from(message.name()),
+        | Message::StateDigest(_)
+        | Message::DigestRequest(_) => String::from(message.name()),
     }
 }
 

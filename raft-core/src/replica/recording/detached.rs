@@ -12,7 +12,7 @@ use crate::replica::applier::Rules;
 use crate::replica::erased::{AnyApplier, AnyCommand, AnyImage, Erased};
 use crate::replica::store::StoreError;
 use crate::replica::work::{Done, Look, Seen, Task};
-use crate::replica::{Applier, SessionRequest, StateMachine, Ticket, Work, Worked};
+use crate::replica::{Applier, Measured, SessionRequest, StateMachine, Ticket, Work, Worked};
 use crate::types::Instant;
 
 impl<S: StateMachine> Recorder<S> {
@@ -104,6 +104,13 @@ impl Recorder<Erased> {
     #[inline]
     pub fn record_any(&mut self, head: Head, tape: Tape<AnyImage>, applier: &AnyApplier) -> bool {
         self.record_seen(head, tape, || applier.see(Look::State))
+    }
+
+    /// See [`Replica::handle_hashed`](crate::replica::Replica::handle_hashed).
+    #[inline]
+    pub fn handle_hashed(&mut self, now: Instant, measured: Measured) {
+        self.note(now, || Event::Hashed(measured));
+        self.replica.handle_hashed(now, measured);
     }
 
     /// As [`propose`](Recorder::propose).

@@ -89,6 +89,9 @@ pub enum Event<'a> {
     Checkpoint(Checkpoint),
     /// `abandon`
     Abandon(Ticket),
+    /// The host has hashed a state on another thread.
+    #[doc(hidden)]
+    Hashed(crate::replica::Measured),
 }
 
 /// The calls that have no [`Event`] of their own.

@@ -122,7 +122,7 @@ impl Image {
         mut content: RestoredState<S>,
     ) -> Replica<S> {
         let owner = Owner { cluster: self.raft.identity().cluster, member: self.raft.identity().member };
-        let last = LogId { index: self.applied, ..LogId::default() };
+        let last = self.raft.id_at(self.applied).unwrap_or(LogId { index: self.applied, ..LogId::default() });
         let program = Program::of(&mut content.state);
         let mut applier = Applier::new(content, last, owner, program.clone());
         applier.is_unrecorded = self.glance.is_unrecorded;

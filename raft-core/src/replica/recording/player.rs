@@ -124,6 +124,7 @@ impl<S: StateMachine<Query = ()>> Player<S> {
             Event::Reconfigure(config) => drop(replica.reconfigure(now, config.into_owned())),
             Event::TakeSnapshot => replica.take_snapshot(),
             Event::RequestSnapshot => drop(replica.request_snapshot(now)),
+            Event::Hashed(measured) => replica.handle_hashed(now, measured),
             Event::Polled { .. } | Event::Checkpoint(_) => {}
         }
         Ok(())

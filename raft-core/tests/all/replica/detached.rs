@@ -178,7 +178,7 @@ fn commands_are_refused_while_they_would_wait_too_long_and_no_longer() {
     assert_eq!(world.at(leader).status().last, last, "a refusal has no effect");
     apply(&mut world, 10);
     assert_eq!([(); 2].map(|()| limit(&mut world, leader)), [None, Some(Limit::Proposals)]);
-    apply(&mut world, 51);
+    apply(&mut world, 51 + 1); // One work is the digest at the end of the burst.
     assert_eq!((world.at(leader).apply_wait(), world.state(leader).sum), (Span(0), 81));
     assert!(tickets.iter().all(|ticket| matches!(world.reply(leader, *ticket), Some(Outcome::Done(_)))));
 }

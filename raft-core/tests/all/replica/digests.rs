@@ -56,7 +56,7 @@ fn digest_from(from: u64, to: u64, boot: u64, index: u64, state: u64) -> Envelop
         from_boot: Boot(boot),
         to: member(to),
         to_boot: Boot(0),
-        message: Message::StateDigest(StateDigest { last, state, sessions: 0 }),
+        message: Message::StateDigest(StateDigest { last, state, sessions: 0, method: 0 }),
     }
 }
 
@@ -80,7 +80,7 @@ fn all_take_the_digest_after_the_same_entries_however_these_come() {
         let sum = history.iter().filter(|(at, _)| at.0 <= index).count() as u64;
         assert_eq!(first.state, sum, "of the state then, not of a later one");
     }
-    assert_eq!(world.at(leader).digest_at(Index(35)), None);
+    assert_eq!(world.at(leader).digest_at(Index(34)), None);
 }
 
 #[test]

@@ -64,7 +64,7 @@ fn message() -> impl Strategy<Value = Message> {
         Just(ForwardOutcome::Refused(ForwardRefusal::Stopped)),
     ];
     let numbers = (number(), number(), number(), any::<bool>());
-    (0..27, numbers, configuration(), log_id(), log_id(), vec(entry(), 0..20), bytes(3_000), outcome)
+    (0..28, numbers, configuration(), log_id(), log_id(), vec(entry(), 0..20), bytes(3_000), outcome)
         .prop_map(|(kind, (a, b, c, yes), configuration, id, other, entries, command, outcome)| {
             let (term, round, index) = (Term(a), Round(b), Index(c));
             match kind {
@@ -126,10 +126,18 @@ fn message() -> impl Strategy<Value = Message> {
                     },
                     configuration: Box::new(configuration),
                 }),
-                22 => Message::StateDigest(StateDigest { last: id, state: b, sessions: c }),
+                22 => Message::StateDigest(StateDigest { last: id, state: b, sessions: c, method: b }),
                 23 => Message::SnapshotRequest(SnapshotRequest { term, least: index }),
                 24 => Message::Quiesce(Heartbeat { term, round, commit: index }),
                 25 => Message::Wake(Wake { term }),
+                26 => Message::DigestRequest(
+                    [
+                        DigestRequest::At(index),
+                        DigestRequest::Wanted,
+                        DigestRequest::Joining(index),
+                        DigestRequest::Off,
+                    ][c as usize % 4],
+                ),
                 _ => Message::SnapshotChunkAnswer(SnapshotChunkAnswer {
                     term,
                     snapshot: id,
@@ -283,10 +291,11 @@ pub(crate) fn one_of_each() -> Vec<Envelope> {
             },
             configuration: Box::new(configuration.clone()),
         }),
-        Message::StateDigest(StateDigest { last: id(3, 69_632), state: u64::MAX, sessions: 300 }),
+        Message::StateDigest(StateDigest { last: id(3, 69_632), state: u64::MAX, sessions: 300, method: 0 }),
         Message::SnapshotRequest(SnapshotRequest { term, least: index }),
         Message::Quiesce(Heartbeat { term, round, commit: index }),
         Message::Wake(Wake { term }),
+        Message::DigestRequest(DigestRequest::At(index)),
     ];
     messages.into_iter().map(around).collect()
 }

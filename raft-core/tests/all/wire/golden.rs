@@ -61,10 +61,11 @@ fn every_kind_of_message_is_among_the_samples() {
         Message::SnapshotRequest(_) => 24,
         Message::Quiesce(_) => 25,
         Message::Wake(_) => 26,
+        Message::DigestRequest(_) => 27,
     };
     let kinds: std::collections::BTreeSet<u32> =
         any::one_of_each().iter().map(|envelope| number(&envelope.message)).collect();
-    assert_eq!(kinds, (0..27).collect());
+    assert_eq!(kinds, (0..28).collect());
 }
 
 #[test]

@@ -6,6 +6,7 @@ mod adversity;
 mod calls;
 mod client;
 mod client_edges;
+mod comparisons;
 mod copies;
 #[cfg(target_os = "linux")]
 mod disasters;

@@ -29,6 +29,7 @@ impl Engine {
         let now = self.clock.now();
         match report {
             Report::Worked(worked) => self.node.handle_worked(now, worked),
+            Report::Hashed(measured) => self.node.handle_hashed(now, measured),
             Report::Inspected(answer, applied, reply) => {
                 self.publish(now);
                 let mut status = self.status.borrow().clone();

@@ -185,7 +185,8 @@ fn translate(message: &CoreMessage) -> Option<Message> {
         | CoreMessage::ForwardAnswer(_)
         | CoreMessage::Recall(_)
         | CoreMessage::RecallAnswer(_)
-        | CoreMessage::StateDigest(_) => return None,
+        | CoreMessage::StateDigest(_)
+        | CoreMessage::DigestRequest(_) => return None,
     })
 }
 

@@ -66,4 +66,8 @@ impl<S: StateMachine> StateMachine for Watched<S> {
     fn digest(&self) -> Option<u64> {
         self.inner.digest()
     }
+
+    fn comparison(&self) -> raft_core::replica::Comparison {
+        self.inner.comparison()
+    }
 }

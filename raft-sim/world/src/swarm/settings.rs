@@ -187,11 +187,17 @@ impl Settings {
             forwarding: self.forwarding,
             forward_retry: Span(self.forward_retry),
             digest_every: self.digest_every,
+            build: 0,
             snapshot_after_bytes: self.snapshot_after_bytes,
             // These runs aim at frequent transfers of large snapshots. The walks use the default.
             snapshot_after_percent: 0,
             snapshot_after_terms: count(self.snapshot_after_terms),
         }
+    }
+
+    /// A cluster of this size compares its states within this time of a write.
+    pub(crate) fn comparison_interval(&self, members: u64) -> u64 {
+        self.election_timeout.saturating_mul(4).min(2_000_000) * (members * (members - 1)).div_ceil(20).max(1)
     }
 
     /// The settings of the journal.

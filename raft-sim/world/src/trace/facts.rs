@@ -100,6 +100,7 @@ impl Facts {
             Message::RecallAnswer(m) => facts.term(m.term),
             Message::StateDigest(m) => facts.entry(m.last),
             Message::SnapshotRequest(m) => facts.term(m.term).index(m.least),
+            Message::DigestRequest(_) => facts,
             Message::Wake(m) => facts.term(m.term),
         }
     }

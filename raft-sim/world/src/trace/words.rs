@@ -179,6 +179,7 @@ impl Facts {
             "Recall" => format!("a rollback check (term {term})"),
             "RecallAnswer" => format!("an answer to a rollback check (term {term})"),
             "StateDigest" => format!("the digest of its state at entry {index}"),
+            "DigestRequest" => String::from("a request to compare the states"),
             "SnapshotRequest" => format!("a request for a snapshot through entry {index} or later"),
             "Quiesce" => format!("a last heartbeat before silence (term {term})"),
             "Wake" => format!("a wake-up call (term {term})"),

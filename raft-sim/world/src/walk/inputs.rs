@@ -59,6 +59,7 @@ impl Input {
                     | Message::PreVote(_)
                     | Message::Recall(_)
                     | Message::StateDigest(_)
+                    | Message::DigestRequest(_)
             ),
             Input::Work(work) => work.is_restore(),
             Input::Tick

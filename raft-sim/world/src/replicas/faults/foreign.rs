@@ -84,6 +84,7 @@ fn ahead(message: &Message) -> Message {
         | Message::SnapshotChunk(_)
         | Message::TimeoutNow(_)
         | Message::Recall(_)
+        | Message::DigestRequest(_)
         | Message::Wake(_) => {}
     }
     message

@@ -323,7 +323,13 @@ impl Audit<'_, '_> {
         // A command is forwarded again whatever its node has learned meanwhile, and that promises nothing.
         let is_forward = matches!(message, Message::Forward(_));
         if is_forward
-            || matches!(message, Message::Recall(_) | Message::RecallAnswer(_) | Message::StateDigest(_))
+            || matches!(
+                message,
+                Message::Recall(_)
+                    | Message::RecallAnswer(_)
+                    | Message::StateDigest(_)
+                    | Message::DigestRequest(_)
+            )
         {
             return Ok(());
         }

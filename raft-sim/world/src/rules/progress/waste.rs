@@ -5,7 +5,7 @@
 //!
 //! | what | where | the bound |
 //! |---|---|---|
-//! | digests of states | without a fault | one from each node to each other one, every `digest_every` entries |
+//! | digests of states | without a fault | one from each node to each other one, and one request, every `digest_every` entries and in each round; see `comparisons_max` |
 //! | bytes read again | always | one batch for each read after the first: the end of a read can cut a batch |
 //! | snapshots | always | none for a follower that has acknowledged, to this leader in this term, all entries of the snapshot, unless it asked for one |
 
@@ -89,7 +89,7 @@ impl Waste {
             }
             return Ok(());
         }
-        let is_digest = matches!(envelope.message, Message::StateDigest(_));
+        let is_digest = matches!(envelope.message, Message::StateDigest(_) | Message::DigestRequest(_));
         self.digests += u64::from(is_digest);
         self.messages +=
             u64::from(!is_digest && !matches!(envelope.message, Message::SnapshotChunkAnswer(_)));
@@ -238,12 +238,22 @@ impl Waste {
         notes.measure(Measure::EntriesAgain, again * 100 / (REPEATS_MAX * fresh).max(1));
         notes.measure(Measure::Messages, messages * 100 / allowed);
         let nodes = scene.cluster.nodes.len() as u64;
-        let taken = entries.checked_div(scene.env.setup.settings.digest_every).unwrap_or(0);
-        if digests > taken * nodes * (nodes - 1) {
+        let taken = comparisons_max(scene, entries);
+        if digests > taken * (nodes + 2) * (nodes - 1) {
             return Err(wasted(format!("{digests} digests were sent, and {nodes} nodes took {taken} each")));
         }
         Ok(())
     }
+}
+
+/// How often the members may have compared their states in a run without a fault.
+fn comparisons_max(scene: Scene<'_>, entries: u64) -> u64 {
+    let settings = &scene.env.setup.settings;
+    let Some(by_entries) = entries.checked_div(settings.digest_every) else { return 0 };
+    let by_time = scene.env.now / settings.comparison_interval(1) + 1;
+    // A cluster compares each time that it falls quiet after a write, and each follower may ask for one more round.
+    let rounds = by_time + if settings.quiescence { entries } else { 0 };
+    by_entries + rounds * scene.cluster.nodes.len() as u64
 }
 
 /// A load is done.

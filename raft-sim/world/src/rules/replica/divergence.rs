@@ -27,7 +27,7 @@ struct Comparisons {
     others: Map<Member, (Boot, Map<Index, StateDigest>)>,
 }
 
-/// A node of the healed core must have noticed after so many digests.
+/// A node of the healed core must have noticed after so many digests, or after so many intervals without a new entry.
 const DIGESTS: u64 = 3;
 
 /// The same, if links lose or delay some of them.
@@ -41,6 +41,11 @@ pub(crate) struct Divergence {
     comparisons: ByNode<Comparisons>,
     /// By node: how many digests it had taken when the core was healed.
     digests_before: Vec<u64>,
+    /// By node: the last entry that it had applied when its state became wrong.
+    wrong_after: ByNode<Index>,
+    /// By node: the last entry that it has applied, and since when.
+    settled: ByNode<(Index, u64)>,
+    healed_at: Option<u64>,
     /// How often a node has stopped since then.
     stops: u64,
 }
@@ -49,7 +54,10 @@ impl Divergence {
     #[inline(always)]
     pub(in crate::rules) fn see(&mut self, fact: Fact<'_>, scene: Scene<'_>) -> Result<(), Breach> {
         match fact {
-            Fact::Diverged { node } => self.comparisons[node] = Comparisons::default(),
+            Fact::Diverged { node } => {
+                (self.comparisons[node], self.wrong_after[node]) =
+                    (Comparisons::default(), applied(scene, node));
+            }
             Fact::Sent { node, envelope: Envelope { message: Message::StateDigest(digest), .. } } => {
                 check_witness(scene, node, digest.last.index)?;
                 self.note_own_digest(scene, node, *digest)
@@ -60,7 +68,12 @@ impl Divergence {
                     self.note_digest(scene, node, (envelope.from, envelope.from_boot), digest);
                 }
             }
-            Fact::Handled { node } => self.check_outvoted(scene, node)?,
+            Fact::Handled { node } if scene.differs(node) => {
+                if self.settled[node].0 != applied(scene, node) {
+                    self.settled[node] = (applied(scene, node), scene.env.now);
+                }
+                self.check_outvoted(scene, node)?;
+            }
             Fact::Restored { node, .. } | Fact::Opened { node, .. } => self.note_new_state(scene, node),
             Fact::StoppedForDifference { node } => {
                 self.stops += u64::from(scene.env.is_healed());
@@ -91,14 +104,10 @@ impl Divergence {
 
     /// A node with a wrong state tells its digest.
     fn note_own_digest(&mut self, scene: Scene<'_>, node: usize, digest: StateDigest) {
-        let Some(running) = scene.running(node).filter(|_| scene.differs(node)) else {
+        if scene.running(node).is_none() || !scene.differs(node) {
             return;
-        };
-        let (copies, at) = running.copied;
-        // A copy of a leader's state has the right to count after it has been compared for a while, or after a restart.
-        let is_fresh =
-            copies > 0 && running.replica.applied().0 < at.0 + 2 * scene.env.setup.settings.digest_every;
-        if !is_fresh {
+        }
+        if !is_fresh_copy(scene, node) {
             self.wrong_witnesses
                 .entry((digest.last.index, digest.state))
                 .or_default()
@@ -110,6 +119,7 @@ impl Divergence {
     /// A snapshot has replaced the state of a node.
     fn note_new_state(&mut self, scene: Scene<'_>, node: usize) {
         self.comparisons[node] = Comparisons::default();
+        self.settled[node].1 = scene.env.now;
         let taken = digests_taken(scene, node);
         if let Some(before) = self.digests_before.get_mut(node) {
             *before = taken.max(*before);
@@ -164,6 +174,7 @@ impl Divergence {
     /// The core is healed: from now on, digests arrive.
     fn note_digests(&mut self, scene: Scene<'_>) {
         self.digests_before = (0..scene.cluster.nodes.len()).map(|node| digests_taken(scene, node)).collect();
+        self.healed_at = Some(scene.env.now);
     }
 
     /// At the end, no node of the healed core has a wrong state, if its peers could tell it.
@@ -184,8 +195,15 @@ impl Divergence {
         };
         let is_late = |node: &usize| {
             let before = self.digests_before.get(*node).copied().unwrap_or(u64::MAX);
+            let (last, since) = self.settled[*node];
+            let settings = &scene.env.setup.settings;
+            let interval = settings.comparison_interval(scene.cluster.nodes.len() as u64);
+            let has_waited = settings.digest_every > 0
+                && self.healed_at.is_some_and(|healed_at| since >= healed_at)
+                && last > self.wrong_after[*node]
+                && scene.env.now - since >= digests * interval;
             scene.differs(*node)
-                && digests_taken(scene, *node) >= before.saturating_add(digests)
+                && (has_waited || digests_taken(scene, *node) >= before.saturating_add(digests))
                 && is_outvoted(*node)
         };
         match nodes_of(members).find(is_late) {
@@ -195,23 +213,34 @@ impl Divergence {
     }
 }
 
-/// A node tells the digest of its state at this index.
+/// A node tells the digest of its state at this index. Only a new member may hear that of a fresh copy, from its leader.
 fn check_witness(scene: Scene<'_>, node: usize, index: Index) -> Result<(), Breach> {
     let Some(running) = scene.running(node) else { return Ok(()) };
-    let (copies, at) = running.copied;
-    if copies == 0
-        || index <= at
-        || running.replica.applied().0 > at.0 + scene.env.setup.settings.digest_every
-    {
+    let at = running.copied.1;
+    let may_be_new = || running.replica.raft().is_leader() && scene.env.has_changes;
+    if index <= at || !is_fresh_copy(scene, node) || may_be_new() {
         return Ok(());
     }
     Err(diverged(node, &format!("has copied a state at {at}, and already sends its digest for {index}")))
 }
 
+/// Whether a node's state is a copy of a leader's, and has been compared too rarely to count. A restart ends that.
+fn is_fresh_copy(scene: Scene<'_>, node: usize) -> bool {
+    let Some(running) = scene.running(node) else { return false };
+    let ((copies, at), applied) = (running.copied, running.replica.applied());
+    let has_digest = |index: &u64| running.replica.digest_at(Index(*index)).is_some();
+    copies > 0
+        && applied.0 < at.0 + 2 * scene.env.setup.settings.digest_every
+        && (at.0..=applied.0).filter(has_digest).count() < 3
+}
+
 /// The number of the last digest that a node took, counted from the beginning of the log.
 fn digests_taken(scene: Scene<'_>, node: usize) -> u64 {
-    let applied = scene.running(node).map_or(0, |running| running.replica.applied().0);
-    applied.checked_div(scene.env.setup.settings.digest_every).unwrap_or(0)
+    applied(scene, node).0.checked_div(scene.env.setup.settings.digest_every).unwrap_or(0)
+}
+
+fn applied(scene: Scene<'_>, node: usize) -> Index {
+    scene.running(node).map_or(Index(0), |running| running.replica.applied())
 }
 
 fn insert(digests: &mut Map<Index, StateDigest>, digest: StateDigest) {

@@ -117,7 +117,8 @@ impl RollbackChecks {
         let Some(running) = scene.running(node) else { return };
         // A node drops what was meant for an earlier start of it, except for a digest, which stays true.
         let is_old = ![Boot(0), running.replica.raft().boot()].contains(&envelope.to_boot);
-        if (is_old && !matches!(envelope.message, Message::StateDigest(_))) || scene.cluster.epochs.len() > 1
+        if (is_old && !matches!(envelope.message, Message::StateDigest(_) | Message::DigestRequest(_)))
+            || scene.cluster.epochs.len() > 1
         {
             return;
         }
@@ -164,7 +165,12 @@ impl RollbackChecks {
     /// A node on an old copy of its disk sends a message. Anything but the rollback check shows that it goes on.
     fn check_asked(&mut self, node: usize, message: &Message) -> Result<(), Breach> {
         self.must_ask[node] &= !matches!(message, Message::Recall(_));
-        if !self.must_ask[node] || matches!(message, Message::RecallAnswer(_) | Message::StateDigest(_)) {
+        if !self.must_ask[node]
+            || matches!(
+                message,
+                Message::RecallAnswer(_) | Message::StateDigest(_) | Message::DigestRequest(_)
+            )
+        {
             return Ok(());
         }
         let what =
