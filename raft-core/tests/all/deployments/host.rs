@@ -176,7 +176,17 @@ impl Deployment {
 
     /// The same with links, and the default settings.
     pub(super) fn linked(voters: u64, round_trip_ms: u64) -> Deployment {
-        let mut cluster = Deployment::new(voters, round_trip_ms, ReplicaConfig::default());
+        Deployment::linked_with(voters, round_trip_ms, ReplicaConfig::default())
+    }
+
+    /// The same without comparisons of states, for a test whose result depends on the fate of each datagram.
+    pub(super) fn linked_without_digests(voters: u64, round_trip_ms: u64) -> Deployment {
+        let config = ReplicaConfig { digest_every: 0, ..ReplicaConfig::default() };
+        Deployment::linked_with(voters, round_trip_ms, config)
+    }
+
+    fn linked_with(voters: u64, round_trip_ms: u64, config: ReplicaConfig) -> Deployment {
+        let mut cluster = Deployment::new(voters, round_trip_ms, config);
         (cluster.has_links, cluster.datagram_loss_percent) = (true, Some(0));
         (1..=voters).for_each(|id| cluster.start(id));
         cluster.make_leader(1);

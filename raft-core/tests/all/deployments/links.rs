@@ -232,7 +232,7 @@ fn lasting_overload_of_one_line_starves_no_follower() {
 /// The leader's line needs four seconds to carry 256 KiB to both followers.
 #[test]
 fn overload_of_a_very_slow_line_has_no_unknown_outcome() {
-    let mut cluster = Deployment::linked(3, 20);
+    let mut cluster = Deployment::linked_without_digests(3, 20);
     (cluster.rate_and_queue, cluster.has_one_line) = (Some((131, 1 << 20)), true);
     let done = offer_at_all(&mut cluster, 100, 30);
     assert!(done.iter().sum::<u64>() > 150, "{done:?}");
@@ -396,7 +396,7 @@ fn jitter_is_not_taken_for_a_queue() {
     for (round_trip_ms, jitter_ms, is_link_new) in
         [(30, 10, false), (30, 10, true), (180, 30, false), (120, 40, true)]
     {
-        let mut cluster = Deployment::linked(3, round_trip_ms);
+        let mut cluster = Deployment::linked_without_digests(3, round_trip_ms);
         cluster.jitter = Span::from_millis(jitter_ms);
         cluster.run(2_000);
         cluster.crash(3);
