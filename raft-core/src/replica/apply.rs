@@ -31,10 +31,8 @@ impl<S: StateMachine> Replica<S> {
     /// Takes news of the state. Data without a record of its types gets one in a snapshot, unless the program has turned
     /// snapshots off, because it may then have no working `restore`.
     pub(super) fn note_glance(&mut self, glance: Glance) {
-        const NO_SNAPSHOTS_BYTES: u64 = 1 << 40;
-        self.snapshot_wanted |= glance.is_unrecorded
-            && !self.glance.is_unrecorded
-            && self.config.snapshot_after_bytes < NO_SNAPSHOTS_BYTES;
+        self.snapshot_wanted |=
+            glance.is_unrecorded && !self.glance.is_unrecorded && self.config.takes_snapshots();
         self.glance = glance;
     }
 

@@ -97,6 +97,11 @@ pub struct ReplicaConfig {
 }
 
 impl ReplicaConfig {
+    /// A program that has turned snapshots off may have no working `freeze`, `write` or `restore`.
+    pub(super) fn takes_snapshots(&self) -> bool {
+        self.snapshot_after_bytes < 1 << 40
+    }
+
     /// Checks the settings.
     ///
     /// # Errors

@@ -236,7 +236,7 @@ impl<S: StateMachine> Replica<S> {
             return Some(Task::CheckStability);
         }
         if let Some(is_elsewhere) = self.begin_planned_digest() {
-            return Some(Task::Digest { build: self.config.build, is_elsewhere });
+            return Some(Task::Digest { build: self.build_of_output(), is_elsewhere });
         }
         let due = self.take_due_snapshot();
         let blocked = self.blocked_from();

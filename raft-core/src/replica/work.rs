@@ -38,7 +38,7 @@ pub(super) enum Task<Q> {
     Restore(Box<RestoreJob>),
     /// With `is_elsewhere`, the output of `write` is not hashed here.
     Digest {
-        build: u64,
+        build: Option<u64>,
         is_elsewhere: bool,
     },
     CheckStability,

@@ -126,6 +126,11 @@ impl<S: StateMachine> Replica<S> {
         if self.digests.rounds.bytes > PERIODIC_BYTES_MAX { rules.without_digests() } else { rules }
     }
 
+    /// The build whose `write` is hashed if the state has no digest. Without snapshots, only the sessions are compared then.
+    pub(in crate::replica) fn build_of_output(&self) -> Option<u64> {
+        self.config.takes_snapshots().then_some(self.config.build)
+    }
+
     /// The index at which the state must pause for a digest.
     #[inline]
     pub(in crate::replica) fn planned_digest(&self) -> Option<Index> {
@@ -148,7 +153,7 @@ impl<S: StateMachine> Replica<S> {
         if self.backlog.is_some() || self.begin_planned_digest().is_none() {
             return Ok(());
         }
-        let build = self.config.build;
+        let build = self.build_of_output();
         let measured = self.applier_mut().begin_digest(build).map(Taking::finish)?;
         self.take_measured(measured)
     }

@@ -138,16 +138,22 @@ impl<I> Taking<I> {
 }
 
 impl<S: StateMachine> Applier<S> {
-    /// Begins the digest of the present state. `build` is [`ReplicaConfig::build`](crate::replica::ReplicaConfig::build).
-    pub(in crate::replica) fn begin_digest(&mut self, build: u64) -> Result<Taking<S::Image>, StoreError> {
+    /// Begins the digest of the present state. Without a `build`, the state is never written for this.
+    pub(in crate::replica) fn begin_digest(
+        &mut self,
+        build: Option<u64>,
+    ) -> Result<Taking<S::Image>, StoreError> {
         let (last, sessions) = (self.last, self.sessions.digest());
         Ok(match self.state.comparison() {
             Comparison::Digest { hash, method, bytes } => {
                 Taking::Ready(Measured { digest: StateDigest { last, state: hash, sessions, method }, bytes })
             }
             Comparison::Output(machine) => {
-                let method = xxh3_64_with_seed(machine.as_bytes(), build);
+                let method = xxh3_64_with_seed(machine.as_bytes(), build.unwrap_or(u64::MAX));
                 let digest = StateDigest { last, state: 0, sessions, method };
+                if build.is_none() {
+                    return Ok(Taking::Ready(Measured { digest, bytes: 0 }));
+                }
                 Taking::Job(Box::new(HashJob { digest, image: self.freeze()?, write: S::try_write }))
             }
         })
