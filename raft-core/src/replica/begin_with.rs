@@ -5,6 +5,7 @@ use alloc::string::{String, ToString};
 use super::StateMachine;
 use super::bootstrap::{begin_log, check_index, write_first};
 use super::sessions::Sessions;
+use super::types::{Program, TypeRecord};
 use crate::journal::{DiskOp, Founding, Journal, SnapshotWriteError};
 use crate::snapshot::Sink;
 use crate::types::{Index, LogId};
@@ -59,7 +60,10 @@ pub fn begin_after_loss<S: StateMachine, E>(
     );
     // No other member would get a snapshot that ends before the first entry.
     let (ahead, founding) = (last.index.max(Index(1)), Founding::first(restored, last.term));
+    let program = Program::with_trial(Some(state));
+    program.check().map_err(SnapshotWriteError::Content)?;
     let mut sessions = Sessions::new(0, 0);
+    *sessions.types_mut() = TypeRecord::of(&program);
     if kept < last.index {
         sessions.lost_mut().add(kept, last.index);
     }
@@ -72,7 +76,8 @@ pub fn begin_after_loss<S: StateMachine, E>(
     };
     check_index(ahead, Index(1))
         .and_then(|()| {
-            let (mut journal, state) = (journal, &|out: &mut dyn Sink| S::try_write(&image, out));
+            let mut journal = journal;
+            let state = &|out: &mut dyn Sink| program.read_back.write(&program.types.state, &|out| S::try_write(&image, out), out);
             let written = write_first(&mut journal, &founding, ahead, Some((sessions, state)), &mut perform)?;
             begin_log((journal, restored), &founding, &written, &mut perform)
         })

@@ -309,6 +309,7 @@ impl<M: DiskMachine> StateMachine for OnDisk<M> {
     type Image = M::View;
     const COMMANDS: Format<M::Command> = M::COMMANDS;
     const RESPONSES: Format<M::Response> = M::RESPONSES;
+    const READ_BACK_BYTES_MAX: u64 = 0;
 
     fn apply(&mut self, index: Index, command: M::Command) -> M::Response {
         self.0.apply(index, command).expect("the store applies")

@@ -68,8 +68,15 @@ pub(super) struct TypeRecord {
 
 impl Program {
     pub(super) fn of<S: StateMachine>(state: &mut S) -> Program {
+        let has_store = state.store().is_some();
+        Program::of_shared(state, has_store)
+    }
+
+    /// The same for a caller that cannot ask the state for its store.
+    pub(super) fn of_shared<S: StateMachine>(state: &S, has_store: bool) -> Program {
         let (commands, responses) = (S::COMMANDS.shapes(), S::RESPONSES.shapes());
-        let (read_back, state) = ReadBack::of(state);
+        let (read_back, state) =
+            if has_store { (ReadBack::NEVER, Ok(Bytes::new())) } else { ReadBack::of(state) };
         let problem = check_readable("command", &commands)
             .and(check_readable("response", &responses))
             .and(state.as_ref().map(drop).map_err(String::clone));

@@ -317,6 +317,29 @@ fn a_response_that_a_retry_would_not_get_is_named() {
 }
 
 #[test]
+fn a_state_that_cant_be_read_back_is_found_without_a_command_that_reaches_it() {
+    #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+    struct Rarely {
+        extra: Option<serde_json::Value>,
+    }
+    impl PlainMachine for Rarely {
+        type Command = ();
+        type Response = ();
+        type Query = ();
+        type Answer = ();
+
+        fn apply(&mut self, (): ()) {}
+
+        fn query(&self, (): ()) {}
+    }
+    let message = failure(Check::plain(Rarely::default(), |_| (), |_| ()).nodes(1).events(1_000).seeds(0..1));
+    assert!(
+        message.contains("unreadable-type") && message.contains("the field `extra` of `Rarely`"),
+        "{message}"
+    );
+}
+
+#[test]
 fn long_wrong_machines_are_caught_under_faults_that_last() {
     let all = [
         (Flaw::DividesByZero, "panic"),

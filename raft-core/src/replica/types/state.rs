@@ -54,8 +54,8 @@ impl ReadBack {
     pub(in crate::replica) const NEVER: ReadBack = ReadBack { restore: |_| Ok(()), bytes_max: 0 };
 
     /// Also returns the encoded [`StateShape`], or why no state of that type can be read back.
-    pub(super) fn of<S: StateMachine>(state: &mut S) -> (ReadBack, Result<Bytes, String>) {
-        if state.store().is_some() || S::READ_BACK_BYTES_MAX == 0 {
+    pub(super) fn of<S: StateMachine>(state: &S) -> (ReadBack, Result<Bytes, String>) {
+        if S::READ_BACK_BYTES_MAX == 0 {
             return (ReadBack::NEVER, Ok(Bytes::new()));
         }
         let read_back =

@@ -22,3 +22,4 @@ mod site;
 mod stops;
 #[cfg(unix)]
 mod store_node;
+mod types;

@@ -110,6 +110,7 @@ impl<M: DiskMachine> StateMachine for Simulated<M> {
     type Image = View<M::View>;
     const COMMANDS: Format<M::Command> = M::COMMANDS;
     const RESPONSES: Format<M::Response> = M::RESPONSES;
+    const READ_BACK_BYTES_MAX: u64 = 0;
 
     fn apply(&mut self, index: Index, command: M::Command) -> M::Response {
         self.batch(index, |machine| machine.apply(index, command))
