@@ -297,7 +297,7 @@ impl<S: StateMachine> Replica<S> {
         now: Instant,
         seed: u64,
     ) -> Result<Replica<S>, RestoreError> {
-        let checks = CommandChecks::of::<S>(Program::of(&mut state));
+        let checks = CommandChecks::of::<S>(Program::of(&mut state, &config));
         let replica = Replica::without_applier(config, journal, disk, checks, now, seed)?;
         let mut applier = Applier::empty(state, &replica.config, replica.owner(), replica.program());
         if applier.state.store().is_some() {

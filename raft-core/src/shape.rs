@@ -4,6 +4,7 @@
 //! of its deserializer: its fields and variants in order, down to numbers and text. It is stored with the data, so that a program can
 //! tell whether it would misread what another program wrote.
 
+mod filler;
 mod trace;
 mod written;
 
@@ -105,7 +106,13 @@ impl Shape {
     /// # Errors
     /// Names the first difference that would change a meaning.
     pub(crate) fn check_compatible(&self, stored: &Shape) -> Result<(), String> {
-        let (mut pending, mut seen) = (Vec::from([(0, 0, Place::default())]), BTreeSet::new());
+        self.compare(stored, (0, 0), None)
+    }
+
+    /// Compares two nodes and their parts. `within` is a pair of enums that are being compared already, and are taken to be compatible.
+    fn compare(&self, stored: &Shape, first: (u32, u32), within: Option<(u32, u32)>) -> Result<(), String> {
+        let (mut pending, mut seen) =
+            (Vec::from([(first.0, first.1, Place::default())]), BTreeSet::from_iter(within));
         while let Some((our_number, their_number, place)) = pending.pop() {
             let Some((ours, theirs)) = self.node(our_number).zip(stored.node(their_number)) else { continue };
             if !seen.insert((our_number, their_number)) || ours.is_unknown() || theirs.is_unknown() {
@@ -120,7 +127,9 @@ impl Shape {
                 }
                 _ if self.is_bytes(ours) && stored.is_bytes(theirs) => {}
                 _ => {
-                    ours.check_compatible(theirs, place)?;
+                    let enums = Some((our_number, their_number));
+                    let differ = |pair| within.is_none() && self.compare(stored, pair, enums).is_err();
+                    ours.check_compatible(theirs, place, &differ)?;
                     let pairs = ours.parts.iter().zip(&theirs.parts).rev();
                     pending.extend(
                         pairs.map(|(part, stored)| (part.node, stored.node, place.enter(ours, part))),
@@ -158,8 +167,13 @@ impl Node {
         self.parts.iter().position(|part| part.has_name(name))
     }
 
-    /// Compares the nodes without the types of their parts.
-    fn check_compatible(&self, stored: &Node, place: Place<'_>) -> Result<(), String> {
+    /// Compares the nodes without the types of their parts. `differ` compares those for a pair of node numbers.
+    fn check_compatible(
+        &self,
+        stored: &Node,
+        place: Place<'_>,
+        differ: &dyn Fn((u32, u32)) -> bool,
+    ) -> Result<(), String> {
         let changed = |what: String| {
             let place =
                 if self.name.is_empty() { place } else { Place { owner: &self.name, ..Place::default() } };
@@ -178,7 +192,13 @@ impl Node {
             let stays =
                 self.parts.get(before).is_some_and(|ours| part.names.iter().any(|name| ours.has_name(name)));
             let moved = part.names.iter().find_map(|name| Some((name, self.position(name)?)));
-            if let Some((name, now)) = moved.filter(|_| !stays) {
+            // `Put` may have become `PutV1`, and have left its name to an appended variant with other fields.
+            let is_successor = |now: usize| {
+                self.kind == Kind::Enum
+                    && now.max(before) >= self.parts.len().min(stored.parts.len())
+                    && differ((self.parts[now].node, part.node))
+            };
+            if let Some((name, now)) = moved.filter(|(_, now)| !stays && !is_successor(*now)) {
                 return changed(format!(
                     "has moved its {noun} `{name}` from position {} to {}",
                     before + 1,

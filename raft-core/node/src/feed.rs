@@ -106,7 +106,10 @@ impl Fed {
         if applied < raft.snapshot_last().index && from < log_start {
             return None;
         }
-        if from < log_start {
+        // All commands of a term are skipped if its leader had other types, and only the last such term is known.
+        let may_be_skipped = from < skipped.known_from
+            && raft.id_at(from).is_some_and(|first| Some(first.term) <= view.skipped_term);
+        if from < log_start || may_be_skipped {
             return Some(Fed::Now(Err(Unfed::Gone(log_start.max(skipped.known_from)))));
         }
         let count = applied.0.checked_sub(from.0)?.min(LOADED_ENTRIES - 1) + 1;

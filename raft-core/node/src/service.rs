@@ -16,7 +16,7 @@ use alloc::vec::Vec;
 
 use raft_core::replica::erased::{AnyCommand, AnyQuery, Erased};
 use raft_core::replica::{OutcomeOf, Replica, SessionId, SessionRequest, StateMachine, Ticket};
-use raft_core::{ChangeId, Config, Index, Instant, Member, Raft, Refused, Span, Target};
+use raft_core::{ChangeId, Config, Index, Instant, Member, Raft, Refused, Span, Target, Term};
 
 pub(crate) use self::amendments::AMEND;
 use self::amendments::Amendments;
@@ -71,6 +71,7 @@ pub struct View<'a> {
     pub(crate) raft: &'a Raft,
     pub(crate) applied: Index,
     pub(crate) skipped: &'a Skipped,
+    pub(crate) skipped_term: Option<Term>,
     is_damaged: bool,
     is_joining: bool,
     has_stopped: bool,
@@ -82,7 +83,8 @@ impl<'a> View<'a> {
     pub fn of<S: StateMachine>(replica: &'a Replica<S>, skipped: &'a Skipped, is_removed: bool) -> View<'a> {
         let (raft, applied) = (replica.raft(), replica.applied());
         let (is_damaged, has_stopped) = (replica.is_damaged(), replica.stopping().is_some());
-        View { raft, applied, skipped, is_damaged, is_joining: replica.is_joining(), has_stopped, is_removed }
+        let (skipped_term, is_joining) = (replica.skipped_term(), replica.is_joining());
+        View { raft, applied, skipped, skipped_term, is_damaged, is_joining, has_stopped, is_removed }
     }
 }
 

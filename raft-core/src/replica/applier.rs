@@ -16,7 +16,7 @@ use super::{Now, Outcome, OutcomeOf, ReplicaConfig, SessionRequest, StateMachine
 use crate::entry::{Entry, Payload};
 use crate::message::StateDigest;
 use crate::snapshot::Source;
-use crate::types::{FeatureLevel, Index, LogId, Span};
+use crate::types::{FeatureLevel, Index, LogId, Span, Term};
 
 /// What a session adds to a snapshot beside its responses, at most.
 const SESSION_BYTES: u64 = 64;
@@ -78,6 +78,7 @@ pub(super) struct Glance {
     pub(super) wake_in: Option<Span>,
     pub(super) logged_shapes: LoggedShapes,
     pub(super) is_unrecorded: bool,
+    pub(super) skipped_term: Option<Term>,
     /// About how long a snapshot would be. It is in no image, since a replay need not get the same estimate.
     #[serde(skip)]
     pub(super) snapshot_bytes: Option<u64>,
@@ -226,7 +227,7 @@ impl<S: StateMachine> Applier<S> {
     ) -> Result<Decided<S::Response, S::Answer>, StopReason> {
         let undecodable = |error: &dyn Display| StopReason::Undecodable { at, what: format!("{error}") };
         if let (Some(shapes), _) = split_shapes(bytes).map_err(|error| undecodable(&error))? {
-            let noted = self.sessions.types_mut().note_logged(shapes, at.term, &self.program.types.commands);
+            let noted = self.sessions.types_mut().note_logged(shapes, at.term, &self.program.commands);
             noted.map_err(|what| StopReason::Types { what })?;
         }
         if self.sessions.types().skips(at.term) {
@@ -366,10 +367,15 @@ impl<S: StateMachine> Applier<S> {
         let logged_shapes = match &self.sessions.types().logged {
             None if self.sessions.types().is_trusted => LoggedShapes::Missing,
             None => LoggedShapes::None,
-            Some(logged) if *logged == self.program.types.commands => LoggedShapes::Own,
+            Some(logged) if *logged == self.program.commands => LoggedShapes::Own,
             Some(_) => LoggedShapes::Compatible,
         };
-        let glance = Glance { logged_shapes, is_unrecorded: self.is_unrecorded, ..Glance::default() };
+        let glance = Glance {
+            logged_shapes,
+            skipped_term: self.sessions.types().skipped_term,
+            is_unrecorded: self.is_unrecorded && logged_shapes != LoggedShapes::Missing,
+            ..Glance::default()
+        };
         let Some(time) = self.state.time() else { return glance };
         let wake_in = self.state.wake_at().map(|at| Span(at.as_micros().saturating_sub(time.as_micros())));
         Glance { is_timed: true, wake_in, ..glance }

@@ -28,8 +28,7 @@ impl<S: StateMachine> Replica<S> {
         self.answer_queries();
     }
 
-    /// Takes news of the state. Data without a record of its types gets one in a snapshot, unless the program has turned
-    /// snapshots off, because it may then have no working `restore`.
+    /// Takes news of the state. Data without a record of its types gets one in a snapshot.
     pub(super) fn note_glance(&mut self, glance: Glance) {
         self.snapshot_wanted |=
             glance.is_unrecorded && !self.glance.is_unrecorded && self.config.takes_snapshots();

@@ -77,7 +77,9 @@ pub fn begin_after_loss<S: StateMachine, E>(
     check_index(ahead, Index(1))
         .and_then(|()| {
             let mut journal = journal;
-            let state = &|out: &mut dyn Sink| program.read_back.write(&program.types.state, &|out| S::try_write(&image, out), out);
+            let state = &|out: &mut dyn Sink| {
+                program.read_back.write(&program.types.state, &|out| S::try_write(&image, out), out)
+            };
             let written = write_first(&mut journal, &founding, ahead, Some((sessions, state)), &mut perform)?;
             begin_log((journal, restored), &founding, &written, &mut perform)
         })

@@ -240,7 +240,7 @@ pub(super) fn open<S: StateMachine>(
 ) -> Result<Applier<S>, BootstrapError> {
     let (ours, (sessions_max, bytes_max)) =
         (owner(restored), (config.sessions_max, config.session_bytes_max));
-    let program = Program::of(&mut state);
+    let program = Program::of(&mut state, config);
     program.check().map_err(BootstrapError::State)?;
     let (mut last, mut sessions) = (LogId::default(), Sessions::new(sessions_max, bytes_max));
     if let Some(store) = state.store() {
@@ -403,7 +403,7 @@ pub(super) fn move_ahead<S: StateMachine>(
             program.read_back.write(&program.types.state, &|out| S::try_write(&image, out), out)
         };
         let mut kept = Sessions::new(0, 0);
-        *kept.types_mut() = TypeRecord::of(&program.types);
+        *kept.types_mut() = TypeRecord::of(&program);
         *kept.lost_mut() = sessions.lost().clone();
         return write_first(journal, founding, ahead, Some((kept, &write)), perform);
     };

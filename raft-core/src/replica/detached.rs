@@ -195,7 +195,7 @@ impl<S: StateMachine> Replica<S> {
         now: Instant,
         seed: u64,
     ) -> Result<(Replica<S>, Applier<S>), DetachError> {
-        let checks = CommandChecks::of::<S>(Program::of(&mut state));
+        let checks = CommandChecks::of::<S>(Program::of(&mut state, &config));
         let mut replica = Replica::without_applier(config, journal, disk, checks, now, seed)
             .map_err(DetachError::Restore)?;
         let mut applier = Applier::empty(state, &replica.config, replica.owner(), replica.program());

@@ -74,12 +74,12 @@ impl StateMachine for Erased {
 
 /// A state machine whose replica has not started yet.
 pub struct AnyMachine {
-    into_applier: Box<IntoApplier>,
-    checks: CommandChecks,
+    prepare: Box<Prepare>,
     is_quick: bool,
 }
 
-type IntoApplier = dyn FnOnce(&ReplicaConfig, Owner, Program) -> AnyApplier + Send;
+type Prepare = dyn FnOnce(&ReplicaConfig) -> (CommandChecks, Box<IntoApplier>) + Send;
+type IntoApplier = dyn FnOnce(&ReplicaConfig, Owner, Program) -> AnyApplier;
 
 impl AnyMachine {
     #[must_use]
@@ -87,11 +87,16 @@ impl AnyMachine {
     where
         S: StateMachine<Response: Send, Answer: Send> + Send + 'static,
     {
-        let checks = CommandChecks::of::<S>(Program::of(&mut state));
-        let into_applier: Box<IntoApplier> = Box::new(|config, owner, program| {
-            AnyApplier(Box::new(Applier::empty(state, config, owner, program)))
+        let prepare: Box<Prepare> = Box::new(|config| {
+            let checks = CommandChecks::of::<S>(Program::of(&mut state, config));
+            (
+                checks,
+                Box::new(|config, owner, program| {
+                    AnyApplier(Box::new(Applier::empty(state, config, owner, program)))
+                }),
+            )
         });
-        AnyMachine { into_applier, checks, is_quick: S::IS_QUICK }
+        AnyMachine { prepare, is_quick: S::IS_QUICK }
     }
 
     /// See [`StateMachine::IS_QUICK`].
@@ -113,9 +118,10 @@ impl AnyMachine {
         now: Instant,
         seed: u64,
     ) -> Result<(Replica<Erased>, AnyApplier), DetachError> {
-        let mut replica = Replica::without_applier(config, journal, disk, self.checks, now, seed)
+        let (checks, into_applier) = (self.prepare)(&config);
+        let mut replica = Replica::without_applier(config, journal, disk, checks, now, seed)
             .map_err(DetachError::Restore)?;
-        let mut applier = (self.into_applier)(&replica.config, replica.owner(), replica.program());
+        let mut applier = into_applier(&replica.config, replica.owner(), replica.program());
         replica.detach(|take| applier.0.open(take))?;
         Ok((replica, applier))
     }
@@ -167,7 +173,7 @@ impl<S: StateMachine> Worked<S> {
 
 /// Why no replica would start with this state machine, if one of its types cannot be read back.
 pub fn check_types<S: StateMachine>(state: &mut S) -> Result<(), String> {
-    Program::of(state).check()
+    Program::of(state, &ReplicaConfig::default()).check()
 }
 
 /// The command in the body of an entry.

@@ -263,7 +263,7 @@ impl<S: StateMachine> Replica<S> {
     /// would stop the whole cluster. Returns the command without its sender's shapes.
     fn check_forwarded<'a>(&self, request: Request, bytes: &'a [u8]) -> Result<&'a [u8], ForwardRefusal> {
         let (shapes, bytes) = split_shapes(bytes).map_err(|_| ForwardRefusal::Malformed)?;
-        if shapes.is_some_and(|shapes| check_commands(&self.checks.program.types.commands, shapes).is_err()) {
+        if shapes.is_some_and(|shapes| check_commands(&self.checks.program.commands, shapes).is_err()) {
             return Err(ForwardRefusal::Malformed);
         }
         if session_limit(bytes).is_some() {

@@ -68,7 +68,7 @@ pub fn replay_directory<S: StateMachine>(
     mut state: S,
     config: &ReplicaConfig,
 ) -> Result<Replayed<S>, ReplayError> {
-    let program = Program::of(&mut state);
+    let program = Program::of(&mut state, config);
     program.check().map_err(ReplayError)?;
     let mut files = Files::new();
     for name in directory.names().map_err(|error| ReplayError(error.to_string()))? {
@@ -136,7 +136,7 @@ fn apply<S: StateMachine>(
     };
     let failed = |error| ReplayError(format!("entry {}: {error}", entry.index));
     if let (Some(shapes), _) = split_shapes(bytes).map_err(failed)? {
-        sessions.types_mut().note_logged(shapes, entry.term, &program.types.commands).map_err(ReplayError)?;
+        sessions.types_mut().note_logged(shapes, entry.term, &program.commands).map_err(ReplayError)?;
     }
     if sessions.types().skips(entry.term) {
         return Ok(false);

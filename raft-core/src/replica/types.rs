@@ -10,8 +10,8 @@
 //! commands, before it has applied that far. The shape that it logs then conflicts with the one before it in the log. All replicas see that,
 //! and skip the commands of its term. No client was told that they were applied, because their leader never gets that far.
 //!
-//! Data of releases before 0.2 has no shapes. The first program that opens it is trusted. It records its own shapes in a snapshot
-//! at once, and its leader logs them without waiting for a command.
+//! Data of releases before 0.2 has no shapes. The first program that opens it is trusted. Once a leader has applied
+//! all old commands, it logs its shapes without waiting for a new one, and each replica then takes a snapshot.
 
 mod state;
 
@@ -25,9 +25,9 @@ use serde::{Deserialize, Serialize};
 pub(super) use self::state::{ReadBack, checked_source};
 use super::sessions::Sessions;
 use super::time::NO_TIME;
-use super::{Replica, StateMachine};
+use super::{Replica, ReplicaConfig, StateMachine};
 use crate::encode::{decode_all, to_vec};
-use crate::error::Refused;
+use crate::error::{Limit, Refused};
 use crate::shape::Shape;
 use crate::snapshot::Source;
 use crate::types::{Instant, LogId, Term};
@@ -35,10 +35,9 @@ use crate::types::{Instant, LogId, Term};
 /// The first byte of the shapes before a command. Neither a stamp nor a command begins with it.
 const SHAPES: u8 = 126;
 
-/// The types of one program. Each field has the encoded shapes of all versions of a type, and is empty if they are not known.
+/// The types that a program stores in snapshots. Each field has the encoded shapes of all versions of a type, and is empty if they are not known.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Types {
-    pub(super) commands: Bytes,
     responses: Bytes,
     /// See [`state::StateShape`].
     pub(super) state: Bytes,
@@ -47,6 +46,8 @@ pub(super) struct Types {
 /// What the library knows about the running program's state machine without its Rust type.
 #[derive(Clone)]
 pub(super) struct Program {
+    /// The encoded shapes of all versions of its command type.
+    pub(super) commands: Bytes,
     pub(super) types: Types,
     pub(super) read_back: ReadBack,
     /// Why the program must not start.
@@ -63,26 +64,26 @@ pub(super) struct TypeRecord {
     /// The state has commands from before any shapes were logged, and the program that first opened it was trusted.
     pub(super) is_trusted: bool,
     /// The last term whose leader logged conflicting shapes.
-    skipped_term: Option<Term>,
+    pub(super) skipped_term: Option<Term>,
 }
 
 impl Program {
-    pub(super) fn of<S: StateMachine>(state: &mut S) -> Program {
-        let has_store = state.store().is_some();
-        Program::of_shared(state, has_store)
+    pub(super) fn of<S: StateMachine>(state: &mut S, config: &ReplicaConfig) -> Program {
+        let can_restore = state.store().is_none() && config.takes_snapshots();
+        Program::with_trial(can_restore.then_some(&*state))
     }
 
-    /// The same for a caller that cannot ask the state for its store.
-    pub(super) fn of_shared<S: StateMachine>(state: &S, has_store: bool) -> Program {
+    /// Writes and restores the state as a trial, if there is one.
+    pub(super) fn with_trial<S: StateMachine>(state: Option<&S>) -> Program {
         let (commands, responses) = (S::COMMANDS.shapes(), S::RESPONSES.shapes());
-        let (read_back, state) =
-            if has_store { (ReadBack::NEVER, Ok(Bytes::new())) } else { ReadBack::of(state) };
+        let (read_back, state) = state.map_or((ReadBack::NEVER, Ok(Bytes::new())), ReadBack::of);
         let problem = check_readable("command", &commands)
             .and(check_readable("response", &responses))
             .and(state.as_ref().map(drop).map_err(String::clone));
         let (commands, responses) = (encode(&commands), encode(&responses));
         Program {
-            types: Types { commands, responses, state: state.unwrap_or_default() },
+            commands,
+            types: Types { responses, state: state.unwrap_or_default() },
             read_back,
             problem: problem.err(),
         }
@@ -90,7 +91,7 @@ impl Program {
 
     #[cfg(test)]
     pub(super) fn unknown() -> Program {
-        Program { types: Types::default(), read_back: ReadBack::NEVER, problem: None }
+        Program { commands: Bytes::new(), types: Types::default(), read_back: ReadBack::NEVER, problem: None }
     }
 
     /// # Errors
@@ -108,10 +109,10 @@ impl core::fmt::Debug for Program {
 
 impl TypeRecord {
     /// The record of a state that no log leads to.
-    pub(super) fn of(types: &Types) -> TypeRecord {
+    pub(super) fn of(program: &Program) -> TypeRecord {
         TypeRecord {
-            writer: Some(types.clone()),
-            logged: Some(types.commands.clone()),
+            writer: Some(program.types.clone()),
+            logged: Some(program.commands.clone()),
             ..TypeRecord::default()
         }
     }
@@ -148,7 +149,9 @@ pub(super) fn stored_state<'a>(source: &'a mut dyn Source, sessions: &Sessions) 
 /// Checks that a state machine can go on from a stored session table, and read the commands that follow it.
 pub(super) fn check_stored<S: StateMachine>(sessions: &Sessions) -> Result<(), String> {
     let TypeRecord { writer: Some(writer), logged, .. } = sessions.types() else { return Ok(()) };
-    check_compatible("command", &S::COMMANDS.shapes(), &decode(logged.as_ref().unwrap_or(&writer.commands)))?;
+    if let Some(logged) = logged {
+        check_compatible("command", &S::COMMANDS.shapes(), &decode(logged))?;
+    }
     if sessions.responses().next().is_none() {
         return Ok(());
     }
@@ -221,12 +224,19 @@ impl<S: StateMachine> Replica<S> {
     #[cold]
     fn propose_after_shapes(&mut self, now: Instant, entry: Bytes) -> Result<LogId, Refused> {
         let fits = |bytes: &Bytes| bytes.len() as u64 <= self.config.raft.command_bytes_max;
-        let shapes = &self.checks.program.types.commands;
+        let shapes = &self.checks.program.commands;
         let (both, alone) = (with_shapes(shapes, &entry), with_shapes(shapes, &NO_TIME));
+        // Commands without shapes are the only proof that this program is the right one, so it must first get through them.
+        if self.glance.logged_shapes == LoggedShapes::Missing
+            && fits(&alone)
+            && !self.has_applied_all_commands()
+        {
+            return Err(Refused::Busy(Limit::Proposals));
+        }
         if fits(&both) {
             return self.raft.propose(now, both);
         }
-        // With a limit that is too low even for the shapes, only snapshots record them.
+        // With a limit that is too low even for the shapes, commands go unchecked.
         if fits(&alone) && fits(&entry) {
             self.raft.propose(now, alone)?;
             self.shapes_logged_in = Some(self.raft.term());
@@ -240,15 +250,23 @@ impl<S: StateMachine> Replica<S> {
         if self.glance.logged_shapes != LoggedShapes::Missing
             || !self.raft.is_leader()
             || self.shapes_logged_in == Some(self.raft.term())
+            || !self.has_applied_all_commands()
         {
             return false;
         }
-        let entry = with_shapes(&self.checks.program.types.commands, &NO_TIME);
+        let entry = with_shapes(&self.checks.program.commands, &NO_TIME);
         let is_proposed = entry.len() as u64 <= self.config.raft.command_bytes_max
             && self.raft.check_disk_reserve().is_ok()
             && self.raft.propose(self.reading, entry).is_ok();
         self.shapes_logged_in = is_proposed.then(|| self.raft.term());
         is_proposed
+    }
+
+    /// The last term whose commands were skipped, because its leader had other types. It serves the feed of raft-node.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn skipped_term(&self) -> Option<Term> {
+        self.glance.skipped_term
     }
 
     /// A forwarded command has this replica's shapes until it has compared them with those of the log. The leader compares them instead.
@@ -258,7 +276,7 @@ impl<S: StateMachine> Replica<S> {
         {
             return command;
         }
-        let both = with_shapes(&self.checks.program.types.commands, &command);
+        let both = with_shapes(&self.checks.program.commands, &command);
         if both.len() as u64 <= self.config.raft.command_bytes_max { both } else { command }
     }
 }

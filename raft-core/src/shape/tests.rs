@@ -65,6 +65,17 @@ fn changes_that_keep_the_meaning_of_stored_bytes_are_compatible() {
 }
 
 #[test]
+fn an_appended_variant_with_other_fields_may_take_the_name_of_an_old_one() {
+    #[derive(Deserialize)]
+    enum Succeeded {
+        DepositV1(u32),
+        Withdraw { account: String, amount: u32 },
+        Deposit { amount: u32, currency: String },
+    }
+    assert_eq!((change::<Order, Succeeded>(), change::<Succeeded, Order>()), (Ok(()), Ok(())));
+}
+
+#[test]
 fn each_change_that_would_misread_is_named() {
     #[derive(Deserialize)]
     enum Inserted {
@@ -114,7 +125,7 @@ fn recursive_and_validating_types_are_traced_completely() {
         type Error = &'static str;
 
         fn try_from(text: String) -> Result<Name, &'static str> {
-            if text.starts_with(char::is_alphabetic) { Ok(Name(text)) } else { Err("it is no name") }
+            if text.contains('@') { Ok(Name(text)) } else { Err("it is no name") }
         }
     }
     #[derive(Deserialize)]
@@ -125,7 +136,12 @@ fn recursive_and_validating_types_are_traced_completely() {
     #[derive(Deserialize)]
     #[serde(transparent)]
     struct Nested(BTreeMap<Name, Nested>);
-    assert!(is_complete::<(Nested, BTreeMap<SocketAddr, Result<Duration, [u8; 32]>>, Tree<u8>)>());
+    #[derive(Deserialize)]
+    enum Sum {
+        Add(Box<Sum>, Box<Sum>),
+        Number(i64),
+    }
+    assert!(is_complete::<(Tree<u8>, Sum, Nested, BTreeMap<SocketAddr, Result<Duration, [u8; 32]>>, u8)>());
     assert_eq!(change::<Tree<u32>, Tree<u64>>(), Ok(()));
     assert_says(change::<Tree<u32>, Tree<i32>>(), "`Tree::Leaf` was an unsigned");
 }

@@ -2,7 +2,7 @@
 //!
 //! The trace calls `deserialize` once for each place in the type. A call is led along a path of fields and variants, notes what the type
 //! asks for at the end of the path, and then fails. So the trace builds no values, and a type that validates its input is traced like any
-//! other. The exception is a tuple, whose earlier elements must be built before the type asks for a later one: see [`FILLERS`].
+//! other. The exception is a tuple, whose earlier elements must be built before the type asks for a later one: see [`Filler`].
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::string::String;
@@ -17,23 +17,11 @@ use serde::de::{
 };
 use xxhash_rust::xxh3::Xxh3Default;
 
+use super::filler::Filler;
 use super::{Kind, Node, Part, Shape};
 
-/// The beginnings of the inputs that are tried for an earlier element of a tuple; zeros follow. Most types take the first one. The others
-/// are for non-zero numbers, UUIDs, keys, non-empty names, decimals, times, dates, addresses and URLs.
-const FILLERS: [&[u8]; 10] = [
-    b"",
-    &[1; 64],
-    &[16],
-    &[32],
-    b"\x01a",
-    b"\x011",
-    b"\x142000-01-01T00:00:00Z",
-    b"\x0a2000-01-01",
-    b"\x0da@example.org",
-    b"\x13http://example.org/",
-];
-const FILLER_BYTES: usize = 1_024;
+/// A place stays unknown if this many attempts have not built the earlier elements of its tuples.
+const ATTEMPTS_MAX: usize = 256;
 
 impl Shape {
     pub(crate) fn of<T: DeserializeOwned>() -> Shape {
@@ -74,18 +62,18 @@ impl Shape {
     }
 }
 
-/// Follows a path, with other fillers until each earlier element on the way has accepted one.
+/// Follows a path, with other fillers until each earlier element on the way has accepted its value.
 fn follow(deserialize: &dyn Fn(Probe<'_>), path: &[usize]) -> Run {
-    let mut fillers = Vec::new();
-    loop {
-        let mut run = Run { fillers, ..Run::default() };
+    let mut filler = Filler::default();
+    for _ in 0..ATTEMPTS_MAX {
+        let mut run = Run { filler, ..Run::default() };
         deserialize(Probe { path, run: &mut run });
-        match run.rejected {
-            Some(element) if run.fillers[element] + 1 < FILLERS.len() => run.fillers[element] += 1,
-            Some(_) | None => return run,
+        match run.is_rejected.then(|| core::mem::take(&mut run.filler).next()).flatten() {
+            Some(next) => filler = next,
+            None => return run,
         }
-        fillers = run.fillers;
     }
+    Run::default()
 }
 
 /// One call of `deserialize`.
@@ -97,10 +85,9 @@ struct Run {
     rust_type: Option<&'static str>,
     /// Identifies the last named field or variant on the path. serde lists aliases as further names, and they have equal values here.
     member: Option<u64>,
-    /// The filler for each element that is built on the way, the number of those built so far, and the one that failed.
-    fillers: Vec<usize>,
-    filled: usize,
-    rejected: Option<usize>,
+    filler: Filler,
+    /// An earlier element of a tuple has rejected its value.
+    is_rejected: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -132,28 +119,6 @@ impl Seen {
     fn identity(&self) -> Option<(String, (&'static str, &'static str))> {
         let types = if self.parts == 0 { Some(("", "")) } else { self.visitor };
         Some((alloc::format!("{:?} {} {:?}", self.kind, self.name, self.names), types?))
-    }
-}
-
-impl Run {
-    fn fill<'de, S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Error> {
-        /// Each filler, padded with zeros.
-        static PADDED: [[u8; FILLER_BYTES]; FILLERS.len()] = {
-            let (mut padded, mut filler) = ([[0; FILLER_BYTES]; FILLERS.len()], 0);
-            while filler < FILLERS.len() {
-                padded[filler].split_at_mut(FILLERS[filler].len()).0.copy_from_slice(FILLERS[filler]);
-                filler += 1;
-            }
-            padded
-        };
-        let element = self.filled;
-        self.filled += 1;
-        self.fillers.resize(self.fillers.len().max(self.filled), 0);
-        let value = seed.deserialize(&mut postcard::Deserializer::from_bytes(&PADDED[self.fillers[element]]));
-        value.map_err(|_| {
-            self.rejected = Some(element);
-            done()
-        })
     }
 }
 
@@ -334,7 +299,9 @@ impl<'de> SeqAccess<'de> for Inside<'_> {
             return self.part.read(seed).and(Err(done()));
         };
         self.position = position;
-        self.part.run.fill(seed).map(Some)
+        seed.deserialize(&mut self.part.run.filler)
+            .map(Some)
+            .inspect_err(|_| self.part.run.is_rejected = true)
     }
 }
 

@@ -128,6 +128,11 @@ impl<'de> Flavor<'de> for Input<'de, '_> {
         self.stream.take(1).map(|bytes| bytes[0])
     }
 
+    /// A collection reserves memory only for a length that the buffered bytes make plausible.
+    fn size_hint(&self) -> Option<usize> {
+        Some(self.stream.buffer.len() - self.stream.position)
+    }
+
     fn try_take_n(&mut self, count: usize) -> postcard::Result<&'de [u8]> {
         let element = Box::new((self.stream.take(count)?.into(), Borrowed::default()));
         let (bytes, end) = &**self.borrowed.0.get_or_init(|| element);

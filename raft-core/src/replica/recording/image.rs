@@ -21,7 +21,7 @@ use crate::replica::snapshots::{Form, RestoredState, TooLong};
 use crate::replica::store::Owner;
 use crate::replica::tickets::Tickets;
 use crate::replica::time::Stamps;
-use crate::replica::types::Program;
+use crate::replica::types::{LoggedShapes, Program};
 use crate::replica::{Replica, ReplicaConfig, StateMachine};
 use crate::types::{Index, Instant, LogId, Term};
 
@@ -123,9 +123,10 @@ impl Image {
     ) -> Replica<S> {
         let owner = Owner { cluster: self.raft.identity().cluster, member: self.raft.identity().member };
         let last = self.raft.id_at(self.applied).unwrap_or(LogId { index: self.applied, ..LogId::default() });
-        let program = Program::of(&mut content.state);
+        let program = Program::of(&mut content.state, &self.config);
         let mut applier = Applier::new(content, last, owner, program.clone());
-        applier.is_unrecorded = self.glance.is_unrecorded;
+        applier.is_unrecorded =
+            self.glance.is_unrecorded || self.glance.logged_shapes == LoggedShapes::Missing;
         Replica {
             config: self.config.into(),
             applier: Some(applier),
