@@ -258,14 +258,14 @@ fn byte_counts(bytes: &[u8]) -> [usize; 256] {
 
 fn encode_versioned<T: Versioned>(value: &T) -> Result<Vec<u8>, postcard::Error> {
     let head = [MARK, T::PREVIOUS.version + 1];
+    let exact = |value: &T| Hashed::of(value, Order::OfAllButHashTables).hash;
     let mut marked = postcard::to_extend(value, head.to_vec())?;
     if let Some(previous) = value.downgrade() {
         let older = T::PREVIOUS.encode_unchecked(&previous)?;
         // Only what is read back counts: the previous type may have fields that it does not store.
         if let Ok(previous) = T::PREVIOUS.decode(&older)
             && let again = T::upgrade(previous)
-            && (postcard::to_extend(&again, head.to_vec())? == marked
-                || hash_value(&again) == hash_value(value))
+            && (postcard::to_extend(&again, head.to_vec())? == marked || exact(&again) == exact(value))
         {
             return Ok(older);
         }

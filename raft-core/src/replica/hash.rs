@@ -51,6 +51,8 @@ static BYTE_HASHES: [u64; 256] = {
 /// Where the order of elements counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Order {
+    /// Everywhere but in a `HashMap` and a `HashSet`. So it counts in a map that keeps the order of insertion.
+    OfAllButHashTables,
     /// In lists and strings.
     OfLists,
     /// In no collection and no string, because any of them may have been filled from a hash map just to be written.
@@ -135,24 +137,32 @@ impl Hasher {
     }
 }
 
-/// A collection whose order does not count.
+/// A collection whose elements are hashed separately, so that their order need not count.
 struct Unordered<'a> {
     hasher: &'a mut Hasher,
     /// Where the stream begins that the collection is a part of.
     outer_start: usize,
     count: u64,
     sum: u64,
+    /// Each element is hashed with its position.
+    is_ordered: bool,
 }
 
 impl Unordered<'_> {
-    fn begin(hasher: &mut Hasher) -> Unordered<'_> {
+    /// `collection` is the name of its type, if that is known.
+    fn begin<'a>(hasher: &'a mut Hasher, collection: &str) -> Unordered<'a> {
+        let is_hash_table = || collection.split('<').next().is_some_and(|name| name.contains("::Hash"));
+        let is_ordered = hasher.order == Order::OfAllButHashTables && !is_hash_table();
         let outer_start = core::mem::replace(&mut hasher.start, hasher.stream.len());
-        Unordered { hasher, outer_start, count: 0, sum: 0 }
+        Unordered { hasher, outer_start, count: 0, sum: 0, is_ordered }
     }
 
     /// Adds the last part of an element.
     fn add<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
         self.hasher.put_field(value)?;
+        if self.is_ordered {
+            self.hasher.put_number(self.count)?;
+        }
         self.sum = self.sum.wrapping_add(self.hasher.take_hash());
         self.count += 1;
         Ok(())
@@ -239,7 +249,7 @@ impl<'a> Serializer for &'a mut Hasher {
     fn serialize_bytes(self, value: &[u8]) -> Result<()> {
         self.put_number(value.len() as u64)?;
         match self.order {
-            Order::OfLists => self.put(value),
+            Order::OfAllButHashTables | Order::OfLists => self.put(value),
             Order::Ignored => {
                 self.bytes += value.len() as u64;
                 self.put(&hash_unordered_bytes(value).to_le_bytes())
@@ -290,17 +300,24 @@ impl<'a> Serializer for &'a mut Hasher {
             self.put_number(elements.size_hint().0 as u64)?;
             return elements.try_for_each(|element| self.put_field(&element));
         }
-        let mut unordered = Unordered::begin(self);
+        let mut unordered = Unordered::begin(self, type_name::<I>());
         elements.try_for_each(|element| unordered.add(&element))?;
         unordered.finish()
     }
 
+    fn collect_map<K: Serialize, V: Serialize, I: IntoIterator<Item = (K, V)>>(self, map: I) -> Result<()> {
+        let mut unordered = Unordered::begin(self, type_name::<I>());
+        map.into_iter()
+            .try_for_each(|(key, value)| ser::SerializeMap::serialize_entry(&mut unordered, &key, &value))?;
+        unordered.finish()
+    }
+
     fn serialize_seq(self, _: Option<usize>) -> Result<Unordered<'a>> {
-        Ok(Unordered::begin(self))
+        Ok(Unordered::begin(self, ""))
     }
 
     fn serialize_map(self, _: Option<usize>) -> Result<Unordered<'a>> {
-        Ok(Unordered::begin(self))
+        Ok(Unordered::begin(self, ""))
     }
 
     fn serialize_tuple(self, _: usize) -> Result<Self> {

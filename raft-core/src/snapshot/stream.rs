@@ -1,10 +1,9 @@
 //! Decodes postcard from a [`Source`] through a small buffer, so that a state is not in memory a second time as bytes.
 
-use alloc::boxed::Box;
 use alloc::string::ToString;
 use alloc::vec::Vec;
-use core::cell::OnceCell;
 
+use bumpalo::Bump;
 use postcard::de_flavors::Flavor;
 use serde::de::DeserializeOwned;
 
@@ -44,7 +43,7 @@ impl Stream<'_> {
 
     /// Decodes one value.
     pub(crate) fn value<T: DeserializeOwned>(&mut self) -> postcard::Result<T> {
-        let borrowed = Borrowed::default();
+        let borrowed = Bump::new();
         T::deserialize(&mut postcard::Deserializer::from_flavor(Input { stream: self, borrowed: &borrowed }))
     }
 
@@ -102,21 +101,7 @@ struct Input<'de, 'a> {
     stream: &'de mut Stream<'a>,
     /// postcard lends a `&str` or `&[u8]` for the whole decoding to a type that asks for one, so those bytes are copied here.
     /// `String`, `Vec` and `Bytes` do not ask.
-    borrowed: &'de Borrowed,
-}
-
-/// The end of a list that grows while its elements are borrowed.
-#[derive(Default)]
-struct Borrowed(OnceCell<Box<(Box<[u8]>, Borrowed)>>);
-
-impl Drop for Borrowed {
-    /// A recursive drop would overflow the stack.
-    fn drop(&mut self) {
-        let mut next = self.0.take();
-        while let Some(mut element) = next {
-            next = element.1.0.take();
-        }
-    }
+    borrowed: &'de Bump,
 }
 
 impl<'de> Flavor<'de> for Input<'de, '_> {
@@ -134,10 +119,7 @@ impl<'de> Flavor<'de> for Input<'de, '_> {
     }
 
     fn try_take_n(&mut self, count: usize) -> postcard::Result<&'de [u8]> {
-        let element = Box::new((self.stream.take(count)?.into(), Borrowed::default()));
-        let (bytes, end) = &**self.borrowed.0.get_or_init(|| element);
-        self.borrowed = end;
-        Ok(bytes)
+        Ok(self.borrowed.alloc_slice_copy(self.stream.take(count)?))
     }
 
     #[inline]

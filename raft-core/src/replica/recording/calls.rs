@@ -1,6 +1,7 @@
 //! The methods of a replica that change it: each is recorded, and then called.
 
 use alloc::borrow::Cow;
+use alloc::boxed::Box;
 
 use alloc::vec::Vec;
 
@@ -254,7 +255,7 @@ impl<S: StateMachine> Recorder<S> {
         if let (Some(recording), Ok(restored)) = (&mut self.recording, &result) {
             recording.hand_over();
             let (sessions, image) = (restored.sessions.clone(), restored.state.freeze());
-            recording.hand_out(Content::Restored(State { sessions, image, write: S::write }));
+            recording.hand_out(Content::Restored(Box::new(State { sessions, image, write: S::write })));
         }
         let what = result.as_ref().err().map(|error| Cow::Borrowed(error.what.as_str()));
         self.note(now, || Event::Restored(job.last, what));

@@ -78,7 +78,7 @@ impl<S: StateMachine> Recorder<S> {
             let frozen = self.seen.as_mut().and_then(|seen| seen.frozen.take()).filter(|_| result.is_ok());
             if let (Some(recording), Some((sessions, image))) = (&mut self.recording, frozen) {
                 recording.hand_over();
-                recording.hand_out(Content::Restored(State { sessions, image, write: S::write }));
+                recording.hand_out(Content::Restored(Box::new(State { sessions, image, write: S::write })));
             }
             let what = result.as_ref().err().map(|error| Cow::Borrowed(error.what.as_str()));
             self.note(now, || Event::Restored(*last, what));

@@ -22,7 +22,7 @@ pub(super) enum Content<I> {
     /// A recording begins.
     Start(Box<(Head, Image, State<I>)>),
     /// A state that was read from a snapshot. The event comes with the next part.
-    Restored(State<I>),
+    Restored(Box<State<I>>),
     /// Events, with one free byte before them.
     Events(Vec<u8>),
 }
