@@ -56,7 +56,6 @@ use serde::{Deserialize, Serialize};
 use crate::config::ConfigError;
 use crate::error::RestoreError;
 
-#[cfg(feature = "groups")]
 #[doc(hidden)]
 pub use bad_sectors::BAD_SECTOR;
 #[doc(hidden)]
