@@ -32,7 +32,8 @@ use raft_net::raft_redb::{OnDisk, Redb};
 use raft_net::secure::{ClusterSecret, ClusterSecrets};
 use raft_net::{Consistency, Faults, Node, NodeConfig, directory};
 use raft_net_support::archives::{expected, unpack};
-use raft_net_support::nodes::free_addresses;
+use raft_net_support::nodes::{List, free_addresses};
+use raft_net_support::waiting::until;
 use serde_json::{Value, from_value};
 use tempfile::TempDir;
 
@@ -114,6 +115,22 @@ async fn a_node_of_b2acc02_without_a_snapshot_starts() {
     let early = Early::unpack("one-node");
     let keys = keys_of(&[early.node(1)]).await;
     assert_eq!(keys[0].keys().collect::<Vec<_>>(), ["colour"]);
+}
+
+/// The first start has trusted the program with the old data, and has recorded its types without any new command.
+#[tokio::test]
+async fn old_data_is_trusted_only_once() {
+    let early = Early::unpack("one-node");
+    let config = configs(&[early.node(1)]).remove(0);
+    let node = Node::start(config.clone(), Store::default()).await.unwrap();
+    until("a snapshot", async || node.status().raft.snapshot.index.0 > 0).await;
+    node.shutdown().await;
+
+    let other = Node::start(config, List::default()).await.unwrap();
+    let reason = other.stopped().await.to_string();
+    assert!(reason.contains("its command type differs"), "{reason}");
+    other.shutdown().await;
+    assert_eq!(keys_of(&[early.node(1)]).await[0].keys().collect::<Vec<_>>(), ["colour"]);
 }
 
 async fn check_nodes_of(release: &str) {

@@ -10,8 +10,8 @@ use raft_core::snapshot::SnapshotMeta;
 use raft_core::{Boot, Entry, FeatureLevel, HardState, Identity, Index, Knowledge, LogId, Member};
 use raft_sim_oracles::oracle::shared::OnMedium;
 use raft_sim_world::disk::{SECTOR, VirtualDisk};
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Deserializer};
 use xxhash_rust::xxh3::xxh3_64;
 
 use self::sectors::{File, RECORD_HEADER, Record};
@@ -30,6 +30,7 @@ pub(crate) struct Row {
     _founded_at: Option<FeatureLevel>,
     pub(crate) is_removed: bool,
     boot: Boot,
+    #[serde(deserialize_with = "hard_state")]
     pub(crate) state: HardState,
     pub(crate) snapshot: Option<(u64, SnapshotMeta)>,
     base: LogId,
@@ -242,6 +243,12 @@ impl Medium {
         }
         Harm { hits_all, ..harm }
     }
+}
+
+/// A row has the term, the vote and one byte of flags.
+fn hard_state<'de, D: Deserializer<'de>>(deserializer: D) -> Result<HardState, D::Error> {
+    let (term, vote, flags): (_, _, u8) = Deserialize::deserialize(deserializer)?;
+    Ok(HardState { term, vote, abstaining: flags & 1 != 0, copied: flags & 2 != 0 })
 }
 
 fn next<T: DeserializeOwned>(bytes: &mut &[u8]) -> T {

@@ -439,6 +439,7 @@ fn in_words(decision: VoteDecision) -> &'static str {
         VoteDecision::Refused => "refused",
         VoteDecision::Granted => "granted",
         VoteDecision::GrantedUnchecked => "granted unchecked",
+        VoteDecision::GrantedByCopy => "granted by a copy",
     }
 }
 

@@ -53,7 +53,7 @@ mod tests {
     #[test]
     fn no_snapshot_is_written_of_a_value_that_has_changed_in_memory() {
         let mut store = Store::default();
-        store.set(Index(1), "balance".into(), "1000".into());
+        store.set(Index(1), "balance".into(), "1000".into(), crate::store::Response::Set { version: 1 });
         assert_eq!(Store::try_write(&store.freeze(), &mut Nowhere), Ok(()));
         store.keys.get_mut("balance").unwrap().value = "9000".into();
         assert!(Store::try_write(&store.freeze(), &mut Nowhere).is_err());
