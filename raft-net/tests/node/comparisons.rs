@@ -335,7 +335,7 @@ async fn a_release_that_writes_its_state_in_another_way_is_not_outvoted() {
 
 #[tokio::test]
 async fn commands_go_on_while_a_state_is_hashed() {
-    let (is_held, is_writing) = (Arc::new(AtomicBool::new(true)), Arc::new(AtomicBool::new(false)));
+    let (is_held, is_writing) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
     let state = |id| match id {
         1 => ByHand::<1> {
             is_held: Arc::clone(&is_held),
@@ -346,6 +346,9 @@ async fn commands_go_on_while_a_state_is_hashed() {
     };
     let cluster = Cluster::initialised(3);
     let nodes = start_three(&cluster, state).await;
+    // Each start writes the empty state once.
+    is_writing.store(false, Ordering::Relaxed);
+    is_held.store(true, Ordering::Relaxed);
     write(&nodes[0], [1]).await;
     until("a digest is under way", async || is_writing.load(Ordering::Relaxed)).await;
     write(&nodes[0], [2, 3]).await;

@@ -48,7 +48,7 @@ impl<const IS_QUICK: bool> PlainMachine for Counter<IS_QUICK> {
 
 async fn start<const IS_QUICK: bool>(cluster: &Cluster) -> Node<Plain<Counter<IS_QUICK>>> {
     let mut config = cluster.config(NodeId(1));
-    config.replica.snapshot_after_bytes = 1;
+    (config.replica.snapshot_after_bytes, config.replica.snapshot_after_percent) = (1, 0);
     let node = Node::start(config, Plain(Counter::default())).await.unwrap();
     node.client().propose(Call::Count).await.unwrap();
     node

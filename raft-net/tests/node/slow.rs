@@ -62,6 +62,8 @@ impl StateMachine for Gated {
     type Query = ();
     type Answer = u64;
     type Image = Gated;
+    /// A trial would wait at the gate too.
+    const READ_BACK_BYTES_MAX: u64 = 0;
 
     fn apply(&mut self, _: Index, (): ()) -> u64 {
         GATES[self.gate].pass(Call::Apply);
@@ -108,7 +110,7 @@ impl Nodes {
     async fn start(&mut self) {
         for id in (1..=3).map(NodeId) {
             let mut config = self.cluster.config(id);
-            config.replica.snapshot_after_bytes = 1;
+            (config.replica.snapshot_after_bytes, config.replica.snapshot_after_percent) = (1, 0);
             // Nothing is refused or given up, however busy this machine is.
             config.replica.raft.proposal_timeout = Span::from_millis(600_000);
             self.all.push(Node::start(config, Gated { gate: self.gate, count: 0 }).await.unwrap());

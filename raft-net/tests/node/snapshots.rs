@@ -31,7 +31,7 @@ const STOP_AFTER: Duration = Duration::from_secs(3);
 fn frugal(cluster: &Cluster, id: NodeId) -> NodeConfig {
     let mut config = cluster.config(id);
     config.journal.segment_bytes = 16 << 10;
-    config.replica.snapshot_after_bytes = 16 << 10;
+    (config.replica.snapshot_after_bytes, config.replica.snapshot_after_percent) = (16 << 10, 0);
     config.replica.raft.trailing_entries = 8;
     config.replica.raft.cache_bytes_max = 8 << 10;
     config.replica.raft.chunk_bytes_max = 8 << 10;
@@ -334,6 +334,8 @@ impl StateMachine for Unwritable {
     type Query = ();
     type Answer = ();
     type Image = ();
+    /// Otherwise the trial at the start would meet the panic.
+    const READ_BACK_BYTES_MAX: u64 = 0;
 
     fn apply(&mut self, _: Index, _: String) {}
 

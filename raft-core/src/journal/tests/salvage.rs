@@ -324,6 +324,7 @@ impl Directory for BadSector {
     fn read(&self, file: &str, offset: u64, bytes: u64) -> Result<Vec<u8>, ReadFailed> {
         if self.0.keys().rfind(|name| name.starts_with("segment-")).is_some_and(|last| last == file)
             && offset.saturating_add(bytes) > 2 * SECTOR as u64
+            && offset < self.0[file].len() as u64
         {
             return Err(ReadFailed::Failed("input/output error".into()));
         }

@@ -30,6 +30,8 @@ const INTERVAL_MAX: Span = Span(2_000_000);
 const MESSAGES_PER_INTERVAL: u64 = 20;
 /// While no majority answers, the wait doubles up to this many times.
 const DOUBLINGS_MAX: u32 = 4;
+/// A joining member that leads waits this many rounds for the digest of another voter. None comes if all their states are copies.
+const WITNESS_ROUNDS: u32 = 3;
 /// A member rests for a microsecond for this many hashed bytes. At 4 MB/s, hashing takes a few percent of a core.
 const BYTES_PER_MICROSECOND: u64 = 4;
 /// It also rests for this multiple of the time that a digest took beyond [`QUICK`], which covers a slow disk and a slow `digest`.
@@ -59,6 +61,8 @@ pub(in crate::replica) struct Rounds {
     /// At a leader: the most urgent request of a follower since the last round.
     asked_by: Option<Asker>,
     is_joining: bool,
+    /// The rounds that it has announced as a leader while it was joining.
+    led_while_joining: u32,
     /// A joining member differs from the leader, and asks for its snapshot at the next tick.
     must_copy: bool,
     /// The host runs each [`HashJob`](super::HashJob) on a thread of its own.
@@ -234,6 +238,9 @@ impl<S: StateMachine> Replica<S> {
         {
             return;
         }
+        if self.is_joining() && self.raft.is_leader() {
+            self.wait_for_witness();
+        }
         let (rounds, last) = (&mut self.digests.rounds, self.raft.last_index());
         let is_repeat = rounds.tried.1 == last || rounds.is_joining;
         rounds.repeats = if is_repeat { rounds.repeats.saturating_add(1) } else { 0 };
@@ -245,6 +252,15 @@ impl<S: StateMachine> Replica<S> {
             self.send_request(leader, DigestRequest::Joining(self.last_digest()));
         } else {
             self.send_request(leader, DigestRequest::Wanted);
+        }
+    }
+
+    /// Counts a round of a joining leader. Nobody else can serve the clients, so it does not wait for good.
+    fn wait_for_witness(&mut self) {
+        let rounds = &mut self.digests.rounds;
+        (rounds.repeats, rounds.led_while_joining) = (rounds.led_while_joining, rounds.led_while_joining + 1);
+        if rounds.led_while_joining > WITNESS_ROUNDS {
+            self.end_joining();
         }
     }
 

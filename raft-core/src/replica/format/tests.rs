@@ -168,7 +168,7 @@ fn a_session_table_of_the_release_before_equals_one_whose_commands_were_applied_
         let mut sessions = Sessions::new(4, 1_000);
         let request = SessionRequest { session: sessions.open(Index(1)), sequence: 1, unanswered: 1 };
         assert_eq!(sessions.claim(Index(2), request), Claim::Fresh);
-        sessions.record(request, response.into());
+        sessions.record(request, bytes::Bytes::from(response));
         sessions.follow_changes(false);
         sessions
     };

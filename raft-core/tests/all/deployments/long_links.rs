@@ -172,8 +172,11 @@ fn appends_keep_up_when_the_disks_of_followers_become_slow() {
 /// Server 3 needs a snapshot. Its transfer takes longer than clients need to make the next one due.
 fn cluster_with_a_straggler(pinned_bytes_max: u64) -> Deployment {
     let raft = Config { trailing_entries: 16, pinned_bytes_max, ..Config::default() };
-    let mut cluster =
-        Deployment::led(3, 80, ReplicaConfig { snapshot_after_bytes: 256 << 10, ..settings(raft) });
+    let mut cluster = Deployment::led(
+        3,
+        80,
+        ReplicaConfig { snapshot_after_bytes: 256 << 10, snapshot_after_percent: 0, ..settings(raft) },
+    );
     cluster.snapshots_take = Span::from_millis(50);
     cluster.crash(3);
     cluster.pad_and_compact(4 << 10);

@@ -174,7 +174,10 @@ fn a_changed_command_type_is_refused_before_anything_is_applied() {
 
 #[test]
 fn commands_that_the_wrong_program_logs_before_it_stops_are_skipped() {
-    let mut wrong = Host::open(account().files, kept::<Inserted>()).unwrap();
+    // The log does not show that its last entry is committed, so the wrong program applies it only as the leader.
+    let mut first = Host::start(new_directory(), kept::<Order>());
+    assert_eq!(first.propose(Order::Withdraw(30)), Outcome::Done(()));
+    let mut wrong = Host::open(first.files, kept::<Inserted>()).unwrap();
     wrong.elect();
     let _ = wrong.replica.propose(wrong.now, None, Inserted::Bonus(1));
     assert_eq!(wrong.propose(Inserted::Bonus(2)), Outcome::Unknown);
@@ -183,7 +186,7 @@ fn commands_that_the_wrong_program_logs_before_it_stops_are_skipped() {
     let mut right = Host::start(wrong.files, kept::<Order>());
     assert_eq!(right.replica.applied(), logged.next(), "the log has both commands");
     assert_eq!(right.propose(Order::Deposit(5)), Outcome::Done(()));
-    assert_eq!(right.replica.state().0.0, [Order::Deposit(100), Order::Withdraw(30), Order::Deposit(5)]);
+    assert_eq!(right.replica.state().0.0, [Order::Withdraw(30), Order::Deposit(5)]);
 }
 
 #[test]

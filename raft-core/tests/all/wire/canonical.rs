@@ -109,9 +109,9 @@ fn a_kind_of_message_payload_or_datagram_that_is_unknown_is_refused() {
 }
 
 #[test]
-fn a_boolean_is_zero_or_one_and_a_vote_one_of_three() {
+fn a_boolean_is_zero_or_one_and_a_vote_one_of_four() {
     // RequestVote ends with a boolean, VoteAnswer with a decision.
-    for (sample, values) in [(2, 2), (3, 3)] {
+    for (sample, values) in [(2, 2), (3, 4)] {
         let mut bytes = to_bytes(&any::one_of_each()[sample]);
         for value in 0..=u8::MAX {
             *bytes.last_mut().unwrap() = value;
