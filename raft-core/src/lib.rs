@@ -95,6 +95,7 @@ mod encode;
 mod entry;
 #[cfg(doc)]
 mod error;
+mod hash;
 mod heard;
 mod invariant;
 pub mod journal;

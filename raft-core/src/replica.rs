@@ -22,7 +22,6 @@ mod fingerprint;
 mod format;
 mod forward;
 mod found_ahead;
-pub(crate) mod hash;
 mod invariants;
 mod lost;
 mod membership;
@@ -64,7 +63,7 @@ pub use self::bootstrap::{Bootstrap, BootstrapError, ForcedBootstrap, index_afte
 pub use self::config::ReplicaConfig;
 pub use self::detached::DetachError;
 #[doc(hidden)]
-pub use self::digests::{Comparison, HashJob, Measured, OutputHash};
+pub use self::digests::{Comparison, HashJob, Measured};
 pub use self::format::{Format, Versioned};
 pub use self::found_ahead::found_anew_ahead;
 pub use self::plain::{Plain, PlainMachine};

@@ -252,10 +252,12 @@ impl<'a> Place<'a> {
     /// The place of a part of the node that is at this place.
     fn enter(self, node: &'a Node, part: &'a Part) -> Place<'a> {
         let name = part.names.first().map(String::as_str);
-        match node.kind {
-            Kind::Enum => Place { owner: &node.name, variant: name, field: None },
-            _ if !node.name.is_empty() => Place { owner: &node.name, variant: None, field: name },
-            _ => Place { field: name.or(self.field), ..self },
+        if node.kind == Kind::Enum {
+            Place { owner: &node.name, variant: name, field: None }
+        } else if node.name.is_empty() {
+            Place { field: name.or(self.field), ..self }
+        } else {
+            Place { owner: &node.name, variant: None, field: name }
         }
     }
 

@@ -1,5 +1,6 @@
 //! Snapshots: their metadata, and how a state machine writes and reads their bytes.
 
+mod output_hash;
 mod stream;
 
 use alloc::string::{String, ToString};
@@ -12,6 +13,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
+#[doc(hidden)]
+pub use self::output_hash::OutputHash;
 pub(crate) use self::stream::Stream;
 use crate::membership::Configuration;
 use crate::shape::{Shape, check_written};
@@ -116,7 +119,7 @@ pub trait Sink {
 
     /// The hash, if the output is only hashed to compare states.
     #[doc(hidden)]
-    fn as_hash(&mut self) -> Option<&mut crate::replica::OutputHash> {
+    fn as_hash(&mut self) -> Option<&mut OutputHash> {
         None
     }
 }

@@ -108,6 +108,7 @@
 mod abandoned;
 mod alarm;
 mod backup;
+mod backup_file;
 #[doc(hidden)]
 pub mod build;
 mod client;
@@ -137,7 +138,7 @@ pub mod status;
 pub mod transport;
 pub mod udp;
 
-pub use backup::BackupError;
+pub use backup_file::BackupError;
 pub use client::{Client, ClientError, Freshness, Retry};
 pub use config::{DiskConfig, NodeConfig, RecordConfig};
 pub use contact::Contact;

@@ -6,7 +6,8 @@ use raft_core::Instant;
 use raft_node::Limits;
 
 pub use crate::abandoned::Abandoned;
-pub use crate::backup::{Place, ask_for_backup, save, save_stored};
+pub use crate::backup::{Place, ask_for_backup, save};
+pub use crate::backup_file::save_stored;
 pub use crate::client::{Backend, GRACE, connect};
 use crate::clock::Clock;
 use crate::config::DiskConfig;

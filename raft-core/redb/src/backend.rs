@@ -118,7 +118,8 @@ pub(crate) fn without_panic<R>(open: impl FnOnce() -> Result<R, StoreError>) -> 
 
 pub(crate) fn damaged(how: impl fmt::Display) -> StoreError {
     StoreError::new(format_args!(
-        "the file is damaged: {how}; move it away, so that the other members send a snapshot, or restore a backup"
+        "the file is damaged: {how}; move it away, so that the other members send a snapshot, or restore a backup; redb \
+         also writes wrong checksums if a command renames a table and `RedbMachine::REPLACES_TABLES` is not set"
     ))
 }
 

@@ -29,7 +29,7 @@ use serde::{Deserialize, Serialize};
 use self::rounds::Rounds;
 use self::stability::Stability;
 pub(super) use self::taking::Taking;
-pub use self::taking::{Comparison, HashJob, Measured, OutputHash};
+pub use self::taking::{Comparison, HashJob, Measured};
 use super::{Replica, StateMachine, StopReason};
 use crate::error::Violation;
 use crate::invariant::{Checked, check};

@@ -12,7 +12,7 @@ pub(super) struct Fingerprint {
     pub(super) known_version: u8,
     /// The version in which the command is stored, which is the oldest one that can hold it.
     pub(super) stored_version: u8,
-    /// The result of [`hash_value`](super::hash::hash_value) for the command in `stored_version`.
+    /// The result of [`hash_value`](crate::hash::hash_value) for the command in `stored_version`.
     #[serde(with = "postcard::fixint::le")]
     pub(super) hash: u64,
 }

@@ -17,8 +17,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::fingerprint::Fingerprint;
-use super::hash::{Hashed, Order, hash_value};
 use crate::encode::decode_all;
+use crate::hash::{Hashed, Order, hash_value};
 use crate::shape::{Shape, check_written};
 use crate::snapshot::{Sink, Source, SourceError, Stream, read_value, write_value};
 

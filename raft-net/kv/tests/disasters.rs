@@ -197,7 +197,7 @@ fn a_joiner_that_has_lost_all_is_sent_to_the_backup() {
     guarded.restart_empty(3);
     guarded.call(1, &["replace", &guarded.cluster.address(3).to_string()]).unwrap();
     guarded.call(3, &["put", "k", "later"]).unwrap();
-    guarded.cluster.stop(3);
+    (1..=3).for_each(|id| guarded.cluster.stop(id));
     damage_log(&guarded.cluster.data(3), "first");
     let (code, why) = refused(&["recover", &guarded.cluster.path("node-3")]);
     assert!(code == 4 && why.contains("damaged") && why.contains("restore a backup"), "{why}");

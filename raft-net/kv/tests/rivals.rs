@@ -143,8 +143,8 @@ fn recovered_survivors_find_each_other_without_a_list_of_nodes() {
     (1..=2).for_each(|id| cluster.kill(id));
     for id in 1..=2 {
         said(&["recover", &cluster.path(&format!("node-{id}")), "--yes"]);
-        launch(&mut cluster, id);
     }
+    (1..=2).for_each(|id| launch(&mut cluster, id));
     (1..=2).for_each(|id| wait_for_rival(&cluster, id));
 
     // An unrelated cluster may take the address of a former member.

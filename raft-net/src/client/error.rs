@@ -5,7 +5,7 @@ use std::{fmt, io};
 use raft_core::{Index, Refused};
 use raft_node::Unanswered;
 
-use crate::backup::BackupError;
+use crate::backup_file::BackupError;
 use crate::error::ProposeError;
 use crate::feed::FeedError;
 use crate::members::MemberError;

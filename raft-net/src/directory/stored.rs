@@ -8,7 +8,7 @@ use raft_core::journal::StopMarker;
 use raft_core::replica::{self, Applier, BootstrapError, ReplicaConfig, StateMachine};
 
 use super::{check, identify};
-use crate::backup::{BackupError, save_stored};
+use crate::backup_file::{BackupError, save_stored};
 use crate::config::NodeConfig;
 use crate::disk::lock;
 use crate::error::{DirectoryError, failed};

@@ -25,31 +25,14 @@ const PAGE_BYTES: usize = 4_096;
 pub fn open_redb<T: RedbMachine>(disk: &Disk, machine: T) -> Result<Redb<T>, StoreError> {
     let mut builder = Builder::new();
     builder.set_cache_size(CACHE_BYTES).create_with_file_format_v3(true);
-    let is_new = !disk.names()?.iter().any(|name| name == FILE);
-    if is_new {
+    if !disk.names()?.iter().any(|name| name == FILE) {
         disk.create(UNFINISHED)?;
         drop(builder.create_with_backend(File::new(disk, UNFINISHED))?);
         disk.sync(UNFINISHED)?;
         disk.rename(UNFINISHED, FILE)?;
     }
     disk.sync_directory()?;
-    let store = Redb::with_backend(&builder, File::new(disk, FILE), machine)?;
-    if !is_new {
-        check_integrity(disk)?;
-    }
-    Ok(store)
-}
-
-/// redb reads no checksum by itself. Its check writes, so it gets a copy of the file.
-fn check_integrity(disk: &Disk) -> Result<(), StoreError> {
-    let copy = Disk::default();
-    copy.create(FILE)?;
-    copy.write(FILE, 0, &disk.read(FILE, 0, u64::MAX)?)?;
-    Builder::new().create_with_backend(File::new(&copy, FILE))?.check_integrity().map(drop).map_err(|error| {
-        StoreError::new(format_args!(
-            "redb's file has wrong checksums ({error}); if a command renames a table, set `RedbMachine::REPLACES_TABLES`"
-        ))
-    })
+    Redb::with_backend(&builder, File::new(disk, FILE), machine)
 }
 
 /// redb writes its pages in the order of a `HashMap`, so a fault between two of them would leave other bytes in each run of a seed.

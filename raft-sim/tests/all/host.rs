@@ -5,7 +5,11 @@ use std::fs;
 use std::path::Path;
 
 /// What raft-net calls and the simulated host need not, with the reason.
-const EXCEPTIONS: [&str; 6] = [
+const EXCEPTIONS: [&str; 8] = [
+    // Only the service of raft-node gives up on a call. The simulations of the whole node and of multi-Raft run that service.
+    "abandon",
+    // Every simulated state machine has a digest, so no output is hashed on another thread. The tests of raft-net cover that.
+    "handle_hashed",
     // Ends the recording of a replica, and tells the replica nothing.
     "end",
     // The state machine has panicked, which fails a run; or its store fails in a stale query, which no client here sends.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use raft_core::journal::{Batch, Directory, DiskOp, Files, ReadFailed, perform};
 use raft_core::replica::store::StoreError;
 use raft_core::replica::{Outcome, OutcomeOf, StateMachine, Ticket};
-use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
+use raft_core::snapshot::{Sink, Source, SourceError, write_value};
 use raft_core::{Incarnation, Index, Instant, Member, NodeId};
 use raft_groups::{Action, Event, GroupError, GroupId, Groups, Host, Job, JobKind, Options, Recovery, Seat};
 
@@ -42,11 +42,17 @@ impl StateMachine for Sum {
     }
 
     fn write(image: &u64, out: &mut dyn Sink) {
-        write_value(&(image, "x".repeat(if *image == BULKY { BULKY as usize } else { 0 })), out);
+        write_value(image, out);
+        if *image == BULKY {
+            out.write(&vec![b'x'; BULKY as usize]);
+        }
     }
 
     fn restore(input: &mut dyn Source) -> Result<Sum, SourceError> {
-        read_value(input).map(|(sum, _): (u64, String)| Sum(sum))
+        let (mut start, mut rest) = ([0; 10], [0; 4_096]);
+        input.read(&mut start)?;
+        while input.read(&mut rest)? > 0 {}
+        postcard::from_bytes(&start).map(Sum).map_err(|error| SourceError { what: error.to_string() })
     }
 
     fn digest(&self) -> Option<u64> {

@@ -9,10 +9,10 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::taking::{Comparison, OutputHash};
+use super::taking::Comparison;
 use crate::message::StateDigest;
 use crate::replica::{Applier, Replica, StateMachine};
-use crate::snapshot::{Sink, Slice};
+use crate::snapshot::{OutputHash, Sink, Slice};
 
 /// The copies have about this many bytes in total, within the limits on their number.
 const COPIED_BYTES: usize = 64 << 20;

@@ -7,14 +7,13 @@ use alloc::boxed::Box;
 use core::fmt;
 
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::message::StateDigest;
-use crate::replica::hash::{Hashed, Order, hash_unordered_bytes};
 use crate::replica::store::StoreError;
 use crate::replica::work::Done;
 use crate::replica::{Applier, StateMachine, Worked};
-use crate::snapshot::Sink;
+use crate::snapshot::{OutputHash, Sink};
 
 /// How a state is compared. It is no part of the API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,46 +77,6 @@ impl<I> HashJob<I> {
 impl<I> fmt::Debug for HashJob<I> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "hash the state at {}", self.digest.last)
-    }
-}
-
-/// A hash of the output of `write` that does not depend on its order. It is no part of the API.
-#[derive(Debug, Default)]
-pub struct OutputHash {
-    /// The sum of the hashes of the records that have ended.
-    records: u64,
-    /// The sum of the hashes of all bytes and values since then.
-    record: u64,
-    bytes: u64,
-}
-
-impl OutputHash {
-    pub(crate) fn add_value<T: Serialize>(&mut self, value: &T) {
-        let Hashed { hash, bytes } = Hashed::of(value, Order::Ignored);
-        self.record = self.record.wrapping_add(hash);
-        self.bytes += bytes;
-    }
-
-    pub(super) fn finish(&mut self) -> u64 {
-        self.end_record();
-        self.records
-    }
-
-    /// Binds the output since the last call together, such as a key and its value. Otherwise two keys could swap their values unnoticed.
-    pub fn end_record(&mut self) {
-        let record = core::mem::take(&mut self.record);
-        self.records = self.records.wrapping_add(xxh3_64(&record.to_le_bytes()));
-    }
-}
-
-impl Sink for OutputHash {
-    fn write(&mut self, bytes: &[u8]) {
-        self.record = self.record.wrapping_add(hash_unordered_bytes(bytes));
-        self.bytes += bytes.len() as u64;
-    }
-
-    fn as_hash(&mut self) -> Option<&mut OutputHash> {
-        Some(self)
     }
 }
 

@@ -7,9 +7,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{RESPONSE_OVERHEAD_BYTES, SessionId, digest_of};
+use crate::hash::hash_unordered_bytes;
 use crate::replica::Format;
 use crate::replica::fingerprint::Fingerprint;
-use crate::replica::hash::hash_unordered_bytes;
 
 /// Takes the place of a response that can't be encoded. The reason follows it, as text.
 const UNENCODABLE: &[u8] = b"\xFF\x00\xFF\x00unencodable\x00";

@@ -31,6 +31,7 @@ pub(super) const RULES: &[Rule] = &[
     rule("asked-for", "Voters changed without a call", "The voters change only as a pending membership call requests, and each call of `enter` changes them at most once.", OWN, "groups/judge/moves.rs"),
     rule("calm", "Leaders keep moving", "When a node is slow, leader balancing does not cause repeated elections.", OWN, "groups/script/bad_days.rs"),
     rule("fair-share", "Busy group delays another", "A small write takes at most 4 election timeouts while another group saturates the link.", OWN, "groups/script/sharing.rs"),
+    rule("settled", "Command applied after a read missed it", "A command with an unknown outcome is not applied after a later linearizable read at its node has missed it.", OWN, "groups/judge.rs"),
     rule("recovery", "Lost group not recovered", "A restore or a forced bootstrap succeeds despite crashes, and gives each replica the state from before the group was lost. A group that serves refuses a forced bootstrap.", OWN, "groups/script/recovery.rs"),
     rule("spread", "Leaders not balanced", "In an idle cluster, no leadership transfer would spread the leaders more evenly.", OWN, "groups/progress.rs"),
     rule("drain", "Drained node still leads", "A drained node transfers the leadership of each group that has another voter.", OWN, "groups/progress.rs"),
