@@ -278,7 +278,7 @@ impl PlainMachine for Documents {
 fn a_command_that_cant_be_encoded_is_named_and_only_its_test_replays_it() {
     let message =
         failure(Check::plain(Documents, |_| serde_json::json!(1), |_| ()).nodes(1).events(1_000).seeds(0..1));
-    assert!(message.contains("unencodable-command") && message.contains("Number(1)"), "{message}");
+    assert!(message.contains("unreadable-type") && message.contains("serde_json::value::Value"), "{message}");
     #[cfg(feature = "cli")]
     {
         let again =
