@@ -87,8 +87,8 @@ pub trait PlainMachine: Clone + Serialize + DeserializeOwned + Send {
 /// Turns a [`PlainMachine`] into a [`StateMachine`]. See [`PlainMachine`] for an example.
 ///
 /// A snapshot is the entire value encoded with postcard, and the digest is a hash of the same value. Each snapshot
-/// starts by cloning the state, so for a state of many megabytes, implement [`StateMachine`] with a cheaper image and
-/// digest.
+/// starts by cloning the state, and is decoded once as a trial before it counts. So for a state of many megabytes,
+/// implement [`StateMachine`] with a cheaper image and digest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Plain<T>(pub T);
 

@@ -265,7 +265,7 @@ pub(crate) struct FileConfig {
     #[arg(long, value_name = "MS")]
     #[serde(alias = "heartbeat_interval_millis")]
     pub(crate) heartbeat_ms: Option<u64>,
-    /// Take a snapshot and compact the log when the log has grown by this size. Default: 16384.
+    /// Take a snapshot and compact the log when the log has grown by this size and by half the last snapshot. Default: 16384.
     #[arg(long, value_name = "KIB")]
     pub(crate) snapshot_after_kib: Option<u64>,
     /// Largest store that this node can hold: the keys and values, plus 200 bytes for each key. The lowest value of all members is the

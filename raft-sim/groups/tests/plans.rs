@@ -47,7 +47,6 @@ fn the_plans_of_fixed_defects_pass() {
 #[test]
 fn long_the_plans_of_known_defects_fail() {
     for (name, rule) in [
-        ("change-waits-for-a-lost-disk", "moves"),
         ("heartbeats-starve-snapshots", "moves"),
         ("light-group-loses-its-leader", "fair-share"),
         ("overload-outlasts-its-cause", "succession"),

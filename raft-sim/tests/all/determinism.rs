@@ -15,17 +15,18 @@ use crate::length::short_or_full;
 /// fingerprints change and why, since seeds in old reports then show other runs. A change that is not meant to (a
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
-    (0, 0xfc1f_3b9f_dc2a_e982, 0x83c7_9e4c_820c_d498),
-    (1, 0xa3db_65f2_bfe8_d9c5, 0x3c58_b8b7_2016_f698),
-    (2, 0x988c_b127_0aba_9b89, 0xbd07_0b84_cab7_1277),
-    (3, 0xe535_305a_0031_f717, 0xe581_7dfe_c894_a23d),
-    (4, 0x6abc_e4d8_f542_bb73, 0x3e6b_7ece_6b18_4271),
-    (5, 0x1937_bbb8_0d5f_7bc1, 0x495b_2d97_e845_6372),
-    (6, 0xa509_f10d_3f9c_30d9, 0xc8e5_7ae7_de9b_5cbc),
-    (7, 0x5e90_63c6_3d9b_6302, 0x3bd4_19b0_cc36_fc45),
-    (8, 0x4c0c_7bcd_c91e_7d9b, 0x98d9_7a47_ba5d_9cae),
-    (9, 0xe831_8139_68d5_e238, 0xc51a_a84e_2754_52bd),
-    (1000003, 0x60ae_b0d1_fba4_1ec1, 0x120f_ecb8_76d2_954a),
+    (0, 0xfc1f_3b9f_dc2a_e982, 0x17fc_e3f0_9391_0161),
+    (1, 0xa3db_65f2_bfe8_d9c5, 0x450e_01e8_e7ad_a74a),
+    (2, 0x988c_b127_0aba_9b89, 0x6096_0744_8ab9_fceb),
+    (3, 0xe535_305a_0031_f717, 0x86ad_8fec_9cf4_d1e1),
+    (4, 0x6abc_e4d8_f542_bb73, 0x376a_a350_7ae7_b8c2),
+    (5, 0x1937_bbb8_0d5f_7bc1, 0xaf03_c744_0fa1_7f31),
+    (6, 0xa509_f10d_3f9c_30d9, 0x0ae0_34c4_b110_e5e3),
+    (7, 0x5e90_63c6_3d9b_6302, 0x4859_ce19_4702_51c3),
+    (8, 0x4c0c_7bcd_c91e_7d9b, 0x0391_1cb1_d6e0_8957),
+    (9, 0xe831_8139_68d5_e238, 0xbea5_e3dc_2204_9f2a),
+    (1000003, 0x60ae_b0d1_fba4_1ec1, 0x83d9_c9bc_3a54_7865),
+    (18446744073709551615, 0xbf08_11c8_b4e3_6cac, 0x781f_168c_a184_dbe3),
     (u64::MAX, 0xbf08_11c8_b4e3_6cac, 0x71bc_cead_877c_3afd),
 ];
 

@@ -20,6 +20,9 @@ pub(super) struct Collection {
     is_reading: bool,
     /// The segments that the disk has refused to read, the latest one last. They are tried after all others.
     refused: Vec<u64>,
+    /// The segments in which scrubbing has found damage that a live run may have. Reading such a run would stop its replica, which
+    /// can replace the run by a snapshot instead.
+    suspects: Vec<u64>,
     /// What was read and is not written yet, the last one first.
     waiting: Vec<ReadRun>,
     /// The copies in the batch under way. Until it is durable, loads read the originals.
@@ -40,7 +43,7 @@ impl Log {
     /// A plan to read what is live in the emptiest segment, if the files are too long. Give it to [`Log::handle_read`], and then to
     /// [`Log::handle_collected`].
     pub fn poll_collection(&mut self) -> Option<Reading> {
-        let Collection { is_reading, refused, waiting, copies } = &self.collection;
+        let Collection { is_reading, refused, suspects, waiting, copies } = &self.collection;
         if *is_reading || !waiting.is_empty() || !copies.is_empty() {
             return None;
         }
@@ -51,12 +54,21 @@ impl Log {
         }
         // Unless two such copies fit one segment, copying might never end.
         let gains = |segment: &&Segment| segment.live / CONTENT as u64 + 3 <= u64::from(segment.sectors / 2);
-        let emptiest = closed.filter(gains).min_by_key(|segment| {
-            let refusal = refused.iter().position(|it| *it == segment.number);
-            (refusal, segment.live / u64::from(segment.sectors))
-        })?;
+        let emptiest = closed
+            .filter(gains)
+            .filter(|segment| !suspects.contains(&segment.number))
+            .min_by_key(|segment| {
+                let refusal = refused.iter().position(|it| *it == segment.number);
+                (refusal, segment.live / u64::from(segment.sectors))
+            })?;
         self.collection.is_reading = true;
         Some(self.plan_segment(emptiest.number))
+    }
+
+    /// Takes what scrubbing has found in a segment.
+    pub(super) fn note_suspect(&mut self, number: u64, is_suspect: bool) {
+        self.collection.suspects.retain(|it| *it != number && self.manifest.segment(*it).is_some());
+        self.collection.suspects.extend(is_suspect.then_some(number));
     }
 
     /// A plan to read the live runs of a segment.

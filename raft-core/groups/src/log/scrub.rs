@@ -183,6 +183,7 @@ impl Log {
                 // On a full disk, the entries that are already staged may need the rest of this segment.
                 if is_damaged && !(self.is_disk_full() && self.batch_bytes() > 0) {
                     (self.manifest.is_open, self.is_table_due) = (false, true);
+                    self.note_suspect(number, true);
                 }
             }
             Check::Segment(reading) if reading.refused.is_none() => {
@@ -200,6 +201,9 @@ impl Log {
                             what: format!("{} is damaged", segment_file(extent.place.segment)),
                         }),
                     }
+                }
+                if let Some(run) = reading.runs.first() {
+                    self.note_suspect(run.extent.place.segment, !found.is_empty());
                 }
             }
             Check::Snapshot { slot, start, damage: Some(what) } => {

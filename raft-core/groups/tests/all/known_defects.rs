@@ -1,5 +1,6 @@
 //! The known defects of `docs/reference/known-issues.md`. Each test asserts today's wrong behaviour, so it fails when the defect is fixed.
 
+use raft_core::Target;
 use raft_groups::{Event, Groups};
 
 use crate::calls::small;
@@ -66,4 +67,25 @@ fn known_defect_a_stopped_replica_keeps_its_group_awake() {
     cluster.commit(0, &[id], "b");
     cluster.pass(10_000 * MS);
     assert!(cluster.running().map(Groups::figures).all(|figures| figures.quiet == 0));
+}
+
+#[test]
+fn known_defect_a_change_that_waits_for_an_absent_node_blocks_enter() {
+    let mut cluster = Cluster::new(5, small());
+    let id = cluster.found(1)[0];
+    cluster.call(3, |groups, now| groups.join(now, id, 0)).unwrap();
+    cluster.pass(100 * MS);
+    let absent = cluster.call(3, |groups, _| groups.seats().next().unwrap().member);
+    cluster.machines[3].stuck = Some(id);
+    let leader = cluster.leader_of(id);
+    cluster.commit(leader, &[id], "wakes the group");
+    cluster.call(leader, |groups, now| {
+        let voters = groups.replica(id).unwrap().raft().configuration().voters.iter();
+        groups.change_membership(now, id, Target::of_voters(voters.chain([absent]))).unwrap();
+    });
+    cluster.pass(100 * MS);
+    cluster.machines[3].is_cut_off = true;
+    cluster.enter(4, id, None);
+    cluster.pass(20_000 * MS);
+    assert_eq!(cluster.voters(leader, id), [0, 1, 2]);
 }

@@ -73,8 +73,13 @@ impl Chain {
             let segment = &found.segments[&number];
             let may_be_copy = segment.is_void() || (segment.header().is_none() && named > 0);
             let is_unproven = may_be_copy && through == u64::MAX && number > named;
+            // A start needs no such copy, and must not remove it: its bad sectors may be readable when a bootstrap needs them.
+            let is_unreadable =
+                || found.directory.read_borrowed(&segment::file_name(number), 0, u64::MAX).is_err();
+            if is_unproven && purpose == Purpose::Start && is_unreadable() {
+                continue;
+            }
             let mut intact = match intact_batches(found, number) {
-                Err(RestoreError::Unreadable { .. }) if is_unproven && purpose == Purpose::Start => continue,
                 Err(RestoreError::Unreadable { .. }) if purpose == Purpose::Start => Vec::new(),
                 read => read?,
             };
