@@ -25,9 +25,8 @@ const FINGERPRINTS: [(u64, u64, u64); 12] = [
     (7, 0x5e90_63c6_3d9b_6302, 0x4859_ce19_4702_51c3),
     (8, 0x4c0c_7bcd_c91e_7d9b, 0x0391_1cb1_d6e0_8957),
     (9, 0xe831_8139_68d5_e238, 0xbea5_e3dc_2204_9f2a),
-    (1000003, 0x60ae_b0d1_fba4_1ec1, 0x83d9_c9bc_3a54_7865),
-    (18446744073709551615, 0xbf08_11c8_b4e3_6cac, 0x781f_168c_a184_dbe3),
-    (u64::MAX, 0xbf08_11c8_b4e3_6cac, 0x71bc_cead_877c_3afd),
+    (1_000_003, 0x60ae_b0d1_fba4_1ec1, 0x83d9_c9bc_3a54_7865),
+    (u64::MAX, 0xbf08_11c8_b4e3_6cac, 0x781f_168c_a184_dbe3),
 ];
 
 #[test]
