@@ -378,7 +378,7 @@ mod tests {
 
     /// A run that was lost at event 4,900 of 5,000, with time for so many shares.
     fn lost_late(shares: u64) -> Why {
-        let setup = raft_sim_world::swarm::draw(7, &mut raft_sim_world::choices::Choices::seeded(7));
+        let setup = raft_sim_world::swarm::draw(8, &mut raft_sim_world::choices::Choices::seeded(8));
         let plan = Plan::from(Setup { lives: 1, events: 6_000, horizon: 3 * setup.horizon, ..setup });
         let first = Moment::of_store(&plan, 0);
         let failure =
