@@ -240,7 +240,9 @@ impl<S: StateMachine> Replica<S> {
         }
         let due = self.take_due_snapshot();
         let blocked = self.blocked_from();
-        let (pause_at, may_answer) = (self.planned_digest(), !self.is_damaged && !self.is_joining());
+        // A digest at the applied index could not begin above, because a snapshot has replaced that entry.
+        let pause_at = self.planned_digest().filter(|at| *at > self.applied);
+        let may_answer = !self.is_damaged && !self.is_joining();
         let backlog = self.backlog.as_mut()?;
         // While a copy keeps checkpoints away, what a store has not synced would grow, and with it the next sync and a restart.
         let is_sync_due = self.raft.uses_checkpoints()
