@@ -15,7 +15,8 @@ use raft_core::snapshot::Sink;
 use crate::clock::since_1970;
 use crate::error::{DirectoryError, ProposeError};
 
-/// A file is synced after so many bytes. One late sync would make the journal on the same disk wait for all of them.
+/// The most bytes that are written between two syncs. A single sync at the end would delay the journal's syncs on the same
+/// disk until the whole file is flushed.
 const UNSYNCED_BYTES_MAX: usize = 4 << 20;
 
 /// Why a backup failed. A failed backup does not stop the node.

@@ -68,7 +68,8 @@ pub(crate) struct Disk {
 }
 
 impl Disk {
-    /// Starts the thread. It owns the files and the directory's lock. `mend` repairs the files that are not the journal's.
+    /// Starts the disk thread, which owns the files and the directory's lock. The callback `mend` repairs the files in the
+    /// data directory that do not belong to the journal.
     pub(crate) fn start(mut files: DataFiles, mend: fn(&Path)) -> io::Result<Disk> {
         let is_scrub_due = Arc::<AtomicBool>::default();
         let is_due = Arc::clone(&is_scrub_due);

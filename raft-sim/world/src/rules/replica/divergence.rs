@@ -27,7 +27,8 @@ struct Comparisons {
     others: Map<Member, (Boot, Map<Index, StateDigest>)>,
 }
 
-/// A node of the healed core must have noticed after so many digests, or after so many intervals without a new entry.
+/// Once the faults have ended, a node that can reach the majority must detect its divergence within this number of digests,
+/// or within this number of intervals without a new entry.
 const DIGESTS: u64 = 3;
 
 /// The same, if links lose or delay some of them.
