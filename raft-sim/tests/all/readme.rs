@@ -164,7 +164,7 @@ fn each_listing_of_the_manual_names_its_file() {
 fn the_manual_stays_within_its_budgets() {
     const ADVICE: &str = "move reference material to the rustdoc, or cut a topic";
     let all: usize = pages(root()).iter().map(|page| read(page).len()).sum();
-    assert!(all <= 350_000, "all Markdown has {all} bytes: {ADVICE}");
+    assert!(all <= 330_000, "all Markdown has {all} bytes: {ADVICE}");
 
     let learn =
         ["tutorial", "production-checklist", "guarantees"].map(|name| format!("docs/learn/{name}.md"));
