@@ -76,7 +76,7 @@ impl<S: StateMachine> Groups<S> {
     /// settled, at their turn.
     pub(super) fn review_presence(&mut self) {
         let node = &mut self.node;
-        let (has_changed, settles) = (node.peers.review(), &mut self.upkeep.presence_settles);
+        let (has_changed, settles) = (node.peers.review(), &mut node.presence_settles);
         if has_changed {
             node.presence_changed = node.now;
             settles.get_or_insert(

@@ -43,6 +43,8 @@ pub(super) struct Node<S: StateMachine> {
     pub(super) started: Instant,
     /// When another node has last come or gone.
     pub(super) presence_changed: Instant,
+    /// When quiet groups learn of that change.
+    pub(super) presence_settles: Option<Instant>,
     pub(super) dice: Dice,
     pub(super) log: Log,
     pub(super) writes: Writes,
@@ -91,6 +93,7 @@ impl<S: StateMachine> Node<S> {
             now,
             started: now,
             presence_changed: now,
+            presence_settles: None,
             dice: Dice { seed: xxh3_64_with_seed(&id.0.to_le_bytes(), seed), drawn: 0 },
             log,
             writes: Writes::default(),
@@ -233,7 +236,8 @@ impl<S: StateMachine> Node<S> {
         {
             return false;
         }
-        if raft.requested_snapshot().is_some() {
+        // The checkpoint that replaces a copy is urgent too, because it frees the turn that the next copy waits for.
+        if raft.requested_snapshot().is_some() || replica.has_copy() {
             take_or_overtake(&mut self.writing)
         } else {
             self.writing.take(now, group)

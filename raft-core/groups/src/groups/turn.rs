@@ -22,7 +22,14 @@ impl<S: StateMachine> Group<S> {
         (self.is_ready, self.writing.is_undisturbed) = (false, false);
         self.catch_up_on_writes();
         let Some(running) = self.phase.running() else { return self.go_on(node) };
-        self.moves.pass_presence(node, &mut running.replica);
+        // A returning node may see a majority before it sees the leader. Local work, such as scrubbing, must not wake a group then.
+        let stays_asleep = node.presence_settles.is_some()
+            && running.replica.raft().is_quiet()
+            && self.inbox.envelopes.is_empty()
+            && !node.waking.is_held_by(self.seat.group);
+        if !stays_asleep {
+            self.moves.pass_presence(node, &mut running.replica);
+        }
         node.pass_disk_state(&mut running.replica, &mut self.refuses_commands);
         self.take_events(node);
         self.answer_requests(node);

@@ -28,8 +28,6 @@ pub(super) struct Upkeep {
     /// The next round of the rarer work, and how many there were.
     round_due: Instant,
     rounds: u64,
-    /// When quiet groups learn that other nodes are present.
-    pub(super) presence_settles: Option<Instant>,
     /// The disk has refused a read. The next round tries again.
     pub(super) is_collection_put_off: bool,
     is_draining: bool,
