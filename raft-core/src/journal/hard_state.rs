@@ -29,10 +29,12 @@ use crate::types::{Boot, Incarnation, Member, NodeId, Span, Term};
 use crate::write::HardState;
 
 const MAGIC: &[u8; 8] = b"RAFThard";
+/// Version 2 added the flag of a copy. Each start writes a record, so this version also keeps earlier releases away from the log entries
+/// and the stop marker that they would misread or ignore.
+const VERSION: u32 = 2;
 /// Where [`encode`](HardStateRecord::encode) puts the sequence: after magic, version, flags and identity digest.
 const SEQUENCE_AT: usize = 24;
-/// Where it puts the lease grant. Below feature level 4 these bytes are zero. Earlier versions ignore them, so they can start again after
-/// the level was lowered, although old slots still have grants.
+/// Where it puts the lease grant. Below feature level 4 these bytes are zero.
 const GRANT_AT: usize = 80;
 const FLAG_VOTE: u32 = 1;
 const FLAG_ABSTAINING: u32 = 2;
@@ -77,7 +79,7 @@ impl HardStateRecord {
         let vote = if self.hard_state.vote.is_some() { FLAG_VOTE } else { 0 };
         let abstaining = if self.hard_state.abstaining { FLAG_ABSTAINING } else { 0 };
         let copied = if self.hard_state.copied { FLAG_COPIED } else { 0 };
-        let mut writer = Writer::new(MAGIC);
+        let mut writer = Writer::new(MAGIC, VERSION);
         writer.u32(vote | abstaining | copied);
         writer.u64(self.identity_digest);
         writer.u64(self.sequence);
@@ -136,7 +138,7 @@ pub(super) fn slot(file: &[u8], slot: u64) -> Slot {
 
 fn read_slot(bytes: &[u8], offset: usize, slot: u64) -> Slot {
     let Some(bytes) = sector::sector(bytes, offset) else { return Slot::Damaged };
-    let mut fields = match sector::open(bytes, MAGIC) {
+    let mut fields = match sector::open(bytes, MAGIC, VERSION) {
         Sealed::Zero => return Slot::Zero,
         Sealed::Damaged => return Slot::Damaged,
         Sealed::Unsupported(_) => return Slot::Unsupported,

@@ -33,7 +33,7 @@ pub(super) struct IdentityRecord {
 
 impl IdentityRecord {
     fn encode(&self) -> [u8; SECTOR] {
-        let mut writer = Writer::new(MAGIC);
+        let mut writer = Writer::new(MAGIC, sector::VERSION);
         writer.identity(self.identity);
         writer.u64(self.founding_bytes);
         writer.u64(self.founding_digest);
@@ -111,7 +111,7 @@ pub(super) fn read_identity(
     let mut bad = Vec::new();
     for copy in 0..COPIES {
         let Some(bytes) = sector::sector(file, copy * SECTOR) else { continue };
-        match sector::open(bytes, MAGIC) {
+        match sector::open(bytes, MAGIC, sector::VERSION) {
             Sealed::Zero | Sealed::Damaged => bad.push(copy),
             Sealed::Unsupported(version) => {
                 return Err(unknown_format(IDENTITY, &format!("format version {version}")));

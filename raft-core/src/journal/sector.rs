@@ -15,7 +15,7 @@ pub(super) const FILE_NUMBER_MAX: u64 = 1 << 62;
 /// [`SECTOR_BYTES`] as a length in memory.
 pub(super) const SECTOR: usize = SECTOR_BYTES as usize;
 
-/// The version of all file formats. A file of a later version stops the node.
+/// The version of all file formats but that of the hard state. A file of a later version stops the node.
 pub(super) const VERSION: u32 = 1;
 
 /// A sealed sector ends in the XXH3-64 of all that is before it.
@@ -60,10 +60,10 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    pub(super) fn new(magic: &[u8; 8]) -> Writer {
+    pub(super) fn new(magic: &[u8; 8], version: u32) -> Writer {
         let mut writer = Writer { bytes: [0; SECTOR], at: 0 };
         writer.put(magic);
-        writer.u32(VERSION);
+        writer.u32(version);
         writer
     }
 
@@ -105,15 +105,15 @@ pub(super) enum Sealed<'a> {
     Good(Reader<'a>),
 }
 
-/// Checks a sealed sector.
-pub(super) fn open<'a>(bytes: &'a [u8; SECTOR], magic: &[u8; 8]) -> Sealed<'a> {
+/// Checks a sealed sector, which may have any version up to `latest`.
+pub(super) fn open<'a>(bytes: &'a [u8; SECTOR], magic: &[u8; 8], latest: u32) -> Sealed<'a> {
     let checksum = u64_at(bytes, CHECKSUM_AT);
     if !bytes.starts_with(magic) || checksum != xxh3_64(&bytes[..CHECKSUM_AT]) {
         return if is_zero(bytes) { Sealed::Zero } else { Sealed::Damaged };
     }
     let mut reader = Reader { bytes, at: magic.len() };
     match reader.u32() {
-        VERSION => Sealed::Good(reader),
+        version if (1..=latest).contains(&version) => Sealed::Good(reader),
         version => Sealed::Unsupported(version),
     }
 }

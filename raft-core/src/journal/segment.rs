@@ -70,7 +70,7 @@ impl SegmentHeader {
 
     /// Both copies.
     pub(super) fn encode(&self) -> Vec<u8> {
-        let mut writer = Writer::new(MAGIC);
+        let mut writer = Writer::new(MAGIC, sector::VERSION);
         writer.u32(0);
         writer.identity(self.identity);
         writer.u32(0);
@@ -135,7 +135,7 @@ pub(super) fn read_header(file: &[u8]) -> HeaderState {
     let mut valid: [Option<SegmentHeader>; HEADER_COPIES] = [None; HEADER_COPIES];
     for (copy, valid) in valid.iter_mut().enumerate() {
         let Some(bytes) = sector::sector(file, copy * SECTOR) else { continue };
-        match sector::open(bytes, MAGIC) {
+        match sector::open(bytes, MAGIC, sector::VERSION) {
             Sealed::Zero | Sealed::Damaged => {}
             Sealed::Unsupported(version) => return HeaderState::Unsupported(version),
             Sealed::Good(mut fields) => *valid = Some(SegmentHeader::decode(&mut fields)),

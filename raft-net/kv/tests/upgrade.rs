@@ -10,6 +10,7 @@
 //! Without the variable, the short form does the same with this build on both sides.
 
 use std::path::Path;
+use std::process::Command;
 
 use raft_net_support::form::{is_full, short_or_full};
 
@@ -74,5 +75,11 @@ fn long_a_cluster_of_a_release_is_stopped_under_load_and_upgraded() {
     });
     for state in &states {
         assert!(state["stopped"].is_null() && state["digest"] == states[0]["digest"], "{states:?}");
+    }
+    if release() != PROGRAM {
+        cluster.stop(1);
+        let old = Command::new(release()).args(["journal", "verify"]).arg(cluster.data(1)).output().unwrap();
+        let said = String::from_utf8_lossy(&old.stderr);
+        assert!(!old.status.success() && said.contains("start the version that wrote it"), "{said}");
     }
 }

@@ -17,9 +17,8 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::possible::is_possible;
 
 pub(super) const MAGIC: &[u8; 8] = b"RAFTgrps";
-/// A table has this version until it needs a record of the kind [`kind::GRANT`], so that release 0.1.2 can open it until then.
-pub(super) const VERSION: u32 = 1;
-pub(super) const VERSION_WITH_GRANTS: u32 = 2;
+/// Version 2 added [`kind::GRANT`], and version 3 the flag of a copy. Each version reads as the next one.
+pub(super) const VERSION: u32 = 3;
 
 /// The kinds of records.
 pub(super) mod kind {
@@ -87,7 +86,7 @@ pub(super) struct Row {
     pub(super) head: Head,
 }
 
-/// A hard state as its term, its vote and one byte of flags. Releases before 0.2.0 wrote a boolean there, which is the first flag.
+/// A hard state as its term, its vote and one byte of flags. Versions 1 and 2 have a boolean there, which is the first flag.
 mod flagged {
     use raft_core::HardState;
     use serde::de::Error;

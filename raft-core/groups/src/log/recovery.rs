@@ -281,7 +281,7 @@ fn read_table(
     };
     let below = |end: u64| tables().map(|(number, _)| number).filter(|number| *number < end).max();
     let newest = below(u64::MAX);
-    let full = |generation, files| Table { generation, sectors: 0, used: 0, has_grants: false, files };
+    let full = |generation, files| Table { generation, sectors: 0, used: 0, files };
     let mut lost = None;
     for generation in core::iter::successors(newest, |later| below(*later)) {
         match table::read(directory, generation) {

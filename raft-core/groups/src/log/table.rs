@@ -11,7 +11,7 @@ use raft_core::Span;
 use raft_core::journal::{Directory, DiskOp};
 
 use super::frames::{Draft, Frames, Sector, bytes_of};
-use super::layout::{Head, MAGIC, Manifest, Row, Slot, VERSION, VERSION_WITH_GRANTS, kind, table_files};
+use super::layout::{Head, MAGIC, Manifest, Row, Slot, VERSION, kind, table_files};
 use super::stream::Unsaved;
 use super::{Log, read_file};
 use crate::error::OpenError;
@@ -28,7 +28,6 @@ pub(super) struct Table {
     pub(super) generation: u64,
     pub(super) sectors: u32,
     pub(super) used: u32,
-    pub(super) has_grants: bool,
     /// The files of all generations on the disk.
     pub(super) files: Vec<String>,
 }
@@ -38,24 +37,21 @@ impl Log {
     pub(super) fn write_table(&mut self, ops: &mut Vec<DiskOp>) {
         let mut draft = Draft::default();
         draft.push_value(kind::MANIFEST, &self.manifest);
-        let mut has_grants = false;
         for slot in self.unsaved.drain(..) {
             match self.streams.get_mut(&slot).map(|stream| (mem::take(&mut stream.unsaved), &stream.row)) {
                 Some((Unsaved::Head, row)) => _ = draft.push(kind::HEAD, |out| row.head.encode(slot, out)),
-                other => has_grants |= push_row(&mut draft, slot, other.map(|(_, row)| row)),
+                other => push_row(&mut draft, slot, other.map(|(_, row)| row)),
             }
         }
         (self.is_table_due, self.is_sealed) = (false, true);
-        let needs_later_version = has_grants && !self.table.has_grants;
-        if self.table.used + draft.sectors() <= self.table.sectors && !needs_later_version {
+        if self.table.used + draft.sectors() <= self.table.sectors {
             return self.table.write(draft, ops);
         }
         let sectors = (GROWTH * self.all_rows(0).sectors()).max(self.segment_sectors / 8);
         let generation = self.table.generation + 1;
-        let has_grants = self.streams.values().any(|stream| stream.row.grant > Span(0));
         let old = mem::replace(
             &mut self.table,
-            Table { generation, sectors, used: 0, has_grants, files: table_files(generation).into() },
+            Table { generation, sectors, used: 0, files: table_files(generation).into() },
         );
         self.reserve.release(2 * bytes_of(sectors), ops);
         ops.extend(table_files(generation).map(|file| DiskOp::Create { file, bytes: bytes_of(sectors) }));
@@ -69,8 +65,7 @@ impl Log {
 
     fn all_rows(&self, sectors: u32) -> Draft {
         let mut draft = Draft::default();
-        let version = if self.table.has_grants { VERSION_WITH_GRANTS } else { VERSION };
-        draft.push_value(kind::FORMAT, &(MAGIC, version.to_le_bytes(), sectors));
+        draft.push_value(kind::FORMAT, &(MAGIC, VERSION.to_le_bytes(), sectors));
         draft.push_value(kind::MANIFEST, &self.manifest);
         for (slot, stream) in &self.streams {
             push_row(&mut draft, *slot, Some(&stream.row));
@@ -79,11 +74,11 @@ impl Log {
     }
 }
 
-/// Returns whether the row has a lease grant.
-fn push_row(draft: &mut Draft, slot: Slot, row: Option<&Row>) -> bool {
+fn push_row(draft: &mut Draft, slot: Slot, row: Option<&Row>) {
     draft.push_value(kind::ROW, &(slot, row));
-    let grant = row.map(|row| row.grant).filter(|grant| *grant > Span(0));
-    grant.inspect(|grant| draft.push_value(kind::GRANT, &(slot, grant))).is_some()
+    if let Some(row) = row.filter(|row| row.grant > Span(0)) {
+        draft.push_value(kind::GRANT, &(slot, row.grant));
+    }
 }
 
 impl Table {
@@ -118,7 +113,7 @@ pub(super) fn read(
     let unknown = |what| OpenError::Unsupported { file: file.clone(), what };
     let format = frames.record_at(0).and_then(|first| first.body.strip_prefix(MAGIC)?.split_first_chunk());
     let version = format.map(|(version, _)| u32::from_le_bytes(*version));
-    if let Some(version) = version.filter(|it| ![VERSION, VERSION_WITH_GRANTS].contains(it)) {
+    if let Some(version) = version.filter(|it| !(1..=VERSION).contains(it)) {
         return Err(unknown(format!("format version {version}")));
     }
     let last = frames.last_batch().unwrap_or_default();

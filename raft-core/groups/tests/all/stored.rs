@@ -1,4 +1,4 @@
-//! Directories of format versions 1 and 2 open, and one that can't be used is refused as what it is.
+//! Directories of format versions 1 to 3 open, and one that can't be used is refused as what it is.
 
 use std::fs;
 use std::path::Path;
@@ -63,15 +63,31 @@ fn version_2_opens_with_its_lease_grant() {
     assert!((2_000 * MS..2_500 * MS).contains(&waited), "{waited} µs");
 }
 
+/// The directory of version 2, after a start that has found it to be a copy.
+#[test]
+fn version_3_opens_with_the_flag_of_a_copy() {
+    let mut cluster = Cluster::new(1, small());
+    cluster.machines[0].disk.files = stored("tests/version-3");
+    cluster.start(0);
+    let group = cluster.call(0, |groups, _| groups.seats().next().unwrap().group);
+    let is_copy = |cluster: &Cluster| {
+        let replica = cluster.running().next().unwrap().replica(group);
+        replica.is_ok_and(|replica| replica.raft().status().copied)
+    };
+    cluster.until(&is_copy);
+    assert_eq!(cluster.commit(0, &[group], "")[0].0, 5);
+    assert!(!is_copy(&cluster), "its election clears the flag");
+}
+
 #[test]
 fn a_later_version_is_refused_as_such() {
     let refused = refusal(|name, table| {
-        table[18 + 5 + 8] = 3;
+        table[18 + 5 + 8] = 4;
         let checksum = xxh3_64(&table[8..512]) ^ xxh3_64_with_seed(&[0; 4], name[6..26].parse().unwrap());
         table[..8].copy_from_slice(&checksum.to_le_bytes());
     });
     assert!(
-        matches!(&refused, Some(OpenError::Unsupported { what, .. }) if what == "format version 3"),
+        matches!(&refused, Some(OpenError::Unsupported { what, .. }) if what == "format version 4"),
         "{refused:?}"
     );
 }

@@ -1,8 +1,8 @@
 //! What a store keeps for its replica: the index of its state, and notes.
 //!
 //! ```text
-//! key "h"                      the head: version 1, cluster, member, the last entry (postcard)
-//! keys "s…", "r…" and "t"      the session table: see `sessions/notes.rs`
+//! key "h"                      the head: version, cluster, member, the last entry (postcard)
+//! all other keys               the session table: see `sessions/notes.rs`
 //! ```
 
 use alloc::collections::BTreeMap;
@@ -18,7 +18,8 @@ use crate::encode::decode_all;
 use crate::types::{ClusterId, Index, LogId, Member};
 
 const HEAD: &[u8] = b"h";
-const VERSION: u8 = 1;
+/// Version 2 added the notes for types, fingerprints and lost indexes.
+const VERSION: u8 = 2;
 
 /// A changed note: its key, and its value unless it is removed.
 pub(in crate::replica) type Change = (Vec<u8>, Option<Bytes>);
@@ -102,8 +103,8 @@ impl Stored {
         let (owner, last): (Owner, LogId) = match self.notes.get(HEAD).map(Vec::as_slice) {
             None if *self == Stored::default() => return Ok(None),
             None => return Err(format!("it has index {index}, and lacks a note")),
-            Some([VERSION, head @ ..]) => decode_all(head).map_err(|error| format!("{error}"))?,
-            Some(other) => return Err(format!("its notes have version {:?}, not {VERSION}", other.first())),
+            Some([1..=VERSION, head @ ..]) => decode_all(head).map_err(|error| format!("{error}"))?,
+            Some(other) => return Err(format!("its notes have the unknown version {:?}", other.first())),
         };
         if last.index != index {
             return Err(format!("it has index {index}, and notes of index {}", last.index));

@@ -16,7 +16,7 @@ pub(super) fn seal(sector: &mut [u8]) {
     sector[504..512].copy_from_slice(&checksum.to_le_bytes());
 }
 
-/// Makes a file one of version 2 that is intact.
+/// Makes a file one of the next version, and leaves it intact.
 fn raise_version(name: &str, bytes: &mut Vec<u8>) {
     if name.starts_with("snapshot-") {
         let number = |at: usize| u64::from_le_bytes(bytes[at..at + 8].try_into().unwrap());
@@ -30,7 +30,7 @@ fn raise_version(name: &str, bytes: &mut Vec<u8>) {
         *bytes = format!("{content}checksum {:016x}\n", xxh3_64(content.as_bytes())).into_bytes();
     } else {
         for sector in bytes.chunks_mut(512).take(2) {
-            sector[8] = 2;
+            sector[8] = if name.starts_with("hard-state-") { 3 } else { 2 };
             seal(sector);
         }
     }
