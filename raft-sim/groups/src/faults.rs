@@ -18,8 +18,16 @@ pub(crate) struct Faults {
     frail: usize,
     /// What waits for a moment without a batch at its node: the judge must have read all that it changes.
     waiting: Option<(Kind, usize)>,
-    /// A copy of the frail node's disk, with its number.
-    copy: Option<(VirtualDisk, u64, DiskRecord)>,
+    copy: Option<DiskCopy>,
+}
+
+/// The frail node's disk at an earlier time.
+struct DiskCopy {
+    files: VirtualDisk,
+    number: u64,
+    /// The files were copies already, and no recovery had recorded that.
+    is_copy: bool,
+    record: DiskRecord,
 }
 
 impl Faults {
@@ -30,8 +38,13 @@ impl Faults {
     pub(crate) fn round(&mut self, cluster: &mut Cluster<'_>) {
         match self.waiting.take_if(|(_, node)| cluster.machines[*node].is_between_batches()) {
             Some((Kind::Rollback, node)) => {
-                let disk = &cluster.machines[node].disk;
-                self.copy = Some((disk.files.clone(), disk.number, cluster.judge.disks[node].clone()));
+                let (disk, record) = (&cluster.machines[node].disk, cluster.judge.disks[node].clone());
+                self.copy = Some(DiskCopy {
+                    files: disk.files.clone(),
+                    number: disk.number,
+                    is_copy: disk.is_copy,
+                    record,
+                });
             }
             Some((kind, node)) => damage::strike(cluster, node, kind == Kind::BadSector),
             None => {}
@@ -69,20 +82,25 @@ impl Faults {
                 damage::strike(cluster, frail, true);
             }
             Kind::Damage => self.waiting = Some((Kind::Damage, frail)),
-            Kind::Rollback => self.roll_back(cluster),
+            kind @ (Kind::Rollback | Kind::FileCopy) => self.roll_back(cluster, kind == Kind::FileCopy),
         }
     }
 
-    fn roll_back(&mut self, cluster: &mut Cluster<'_>) {
+    fn roll_back(&mut self, cluster: &mut Cluster<'_>, is_file_copy: bool) {
         let node = self.frail;
-        let Some((files, number, record)) = self.copy.take() else {
+        let Some(DiskCopy { files, number, is_copy, record }) = self.copy.take() else {
             return self.waiting = Some((Kind::Rollback, node));
         };
         cluster.crash(node, Mishap::Kill);
-        cluster.env.note(None, node, "fault: a disk is rolled back");
+        let what = if is_file_copy {
+            "fault: the files are replaced by old copies"
+        } else {
+            "fault: a disk is rolled back"
+        };
+        cluster.env.note(None, node, what);
         let disk = &mut cluster.machines[node].disk;
-        (disk.files, disk.number) = (files, number);
-        cluster.judge.replaced(&mut cluster.env, node, Some(record));
+        (disk.files, disk.number, disk.is_copy) = (files, number, is_copy || is_file_copy);
+        cluster.judge.replaced(&mut cluster.env, node, Some(record), disk.is_copy);
     }
 }
 

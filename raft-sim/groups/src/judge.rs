@@ -74,6 +74,8 @@ pub(crate) struct SeatRecord {
     /// It has started once, so it must survive.
     is_durable: bool,
     pub(crate) abstains: bool,
+    /// Its row says that it has started from a copy of its files.
+    is_copy: bool,
     /// When damage has last hit it, unless a later recovery has dealt with that.
     hit: Option<u64>,
     /// The next recovery may take a loss of its head for a crash.
@@ -277,6 +279,7 @@ impl GroupRecord {
             began_otherwise: false,
             is_durable: false,
             abstains: false,
+            is_copy: false,
             hit: None,
             may_lose_head: false,
             is_suspect: false,
@@ -311,6 +314,7 @@ impl GroupRecord {
         let can_vote = |seat: &&SeatRecord| seat.phase != Phase::Stopped && is_fit(node_of(seat.member));
         let vote = |member| match self.seat_of(member).filter(can_vote) {
             Some(seat) if seat.abstains => VoteDecision::GrantedUnchecked,
+            Some(seat) if seat.is_copy => VoteDecision::GrantedByCopy,
             Some(_) => VoteDecision::Granted,
             None => VoteDecision::Refused,
         };

@@ -103,6 +103,9 @@ pub(crate) enum Kind {
     BadSector,
     /// A disk is replaced by an earlier copy of itself.
     Rollback,
+    /// The files are replaced by earlier copies of themselves. The host sees that they are copies, so no group is excused unless
+    /// that node is its only voter.
+    FileCopy,
 }
 
 /// Each kind is on in one run of this many.
@@ -259,6 +262,7 @@ impl Plan {
             (dice.one_in(4) || plan.stages.contains(&Stage::IdleDamage)).then_some(2 * TIMEOUT);
         (plan.has_services, plan.applies_in_place) = (dice.one_in(2), dice.one_in(2));
         plan.faults.extend(dice.one_in(4).then_some(Kind::BadSector));
+        plan.faults.extend(dice.one_in(4).then_some(Kind::FileCopy));
         plan
     }
 

@@ -14,6 +14,8 @@ pub(crate) struct Disk {
     pub(crate) files: VirtualDisk,
     /// How many directories the machine had before.
     pub(crate) number: u64,
+    /// The files are copies, and no recovery has ended since.
+    pub(crate) is_copy: bool,
     pub(crate) fuse: Option<Fuse>,
     /// The next job that reads gets an error.
     pub(crate) refuses_read: bool,
@@ -63,6 +65,10 @@ impl Directory for Disk {
             return Err(ReadFailed::Failed("I/O error".into()));
         }
         Ok(read)
+    }
+
+    fn is_copy(&self) -> bool {
+        self.is_copy
     }
 }
 

@@ -45,7 +45,7 @@ impl Cluster<'_> {
     pub(crate) fn replace_disk(&mut self, node: usize) {
         let disk = &mut self.machines[node].disk;
         (disk.files, disk.number) = (VirtualDisk::default(), disk.number + 1);
-        self.judge.replaced(&mut self.env, node, None);
+        self.judge.replaced(&mut self.env, node, None, false);
     }
 
     pub(super) fn sync_time(&self, node: usize) -> u64 {
@@ -94,6 +94,7 @@ impl Cluster<'_> {
             self.call(node, Groups::handle_batch_done);
             return (0..self.judge.groups.len()).for_each(|group| self.record_changes(node, group));
         };
+        machine.disk.is_copy = false;
         self.env.count("seen: a node has recovered");
         let what = || What::Note { about: "has recovered its shared log", detail: String::new() };
         self.env.record(None, node, what);

@@ -77,6 +77,7 @@ impl Judge {
         let Some(seat) = &mut self.groups[group].seats[node] else { return };
         let may =
             std::mem::replace(&mut seat.abstains, state.abstaining) || seat.hit.is_some() || seat.is_suspect;
+        seat.is_copy = state.copied;
         seat.must_abstain &= !state.abstaining;
         seat.unaware.take_if(|unaware| unaware.is_told && state.abstaining);
         self.groups[group].demand(env, may || !state.abstaining, "only-the-hit", node, || {
@@ -104,7 +105,12 @@ impl Judge {
         let (record, medium) = (&self.disks[node], Medium::read(disk));
         if record.hit_tables == [true; 2] && (record.has_blank_table || medium.rows.is_empty()) {
             env.note(None, node, "fault: both tables may have lost their end without a trace");
-            self.replaced(env, node, Some(DiskRecord { medium: medium.clone(), ..DiskRecord::default() }));
+            self.replaced(
+                env,
+                node,
+                Some(DiskRecord { medium: medium.clone(), ..DiskRecord::default() }),
+                false,
+            );
         }
         self.find_silent_losses(node, &medium);
         let record = &mut self.disks[node];
@@ -208,8 +214,14 @@ impl Judge {
         }
     }
 
-    /// A node that is down has an earlier disk again, or an empty one.
-    pub(crate) fn replaced(&mut self, env: &mut Env, node: usize, earlier: Option<DiskRecord>) {
+    /// A node that is down has an earlier disk again, or an empty one. `is_copy` says whether its host will see that.
+    pub(crate) fn replaced(
+        &mut self,
+        env: &mut Env,
+        node: usize,
+        earlier: Option<DiskRecord>,
+        is_copy: bool,
+    ) {
         let later = std::mem::replace(&mut self.disks[node], earlier.unwrap_or_default());
         for group in &mut self.groups {
             let was_unaware =
@@ -219,9 +231,9 @@ impl Judge {
             let promises = |row: &Row| (row.state, row.last, row.is_removed);
             let seat = group.seat(node, row.identity.member);
             (seat.hit, seat.is_suspect) = (Some(env.now), true);
-            if was_unaware
-                || later.medium.find(seat.member).is_none_or(|(_, newest)| promises(newest) != promises(row))
-            {
+            let lacks_promise = was_unaware
+                || later.medium.find(seat.member).is_none_or(|(_, newest)| promises(newest) != promises(row));
+            if lacks_promise && (!is_copy || group.is_only_voter(row)) {
                 group.lose_promise(node, row, UNNOTICED_ROLLBACK);
             }
             group.oracles.set_back(node);

@@ -43,11 +43,15 @@ impl GroupRecord {
     pub(super) fn lose_promise(&mut self, node: usize, row: &Row, exemption: &'static str) {
         let unaware = Unaware { exemption, nonce: None, is_told: false, has_gone_on: false };
         self.seats[node].iter_mut().for_each(|seat| seat.unaware = Some(unaware));
-        let is_alone =
-            self.oracles.live_configurations().any(|it| it.voters.iter().eq([row.identity.member]));
-        if is_alone || !row.knowledge.has_other_voters {
+        if self.is_only_voter(row) {
             (self.exemption, self.has_rested) = (Some(exemption), false);
         }
+    }
+
+    /// Whether the replica with this row is the only voter, or was so when the row was written.
+    pub(super) fn is_only_voter(&self, row: &Row) -> bool {
+        !row.knowledge.has_other_voters
+            || self.oracles.live_configurations().any(|it| it.voters.iter().eq([row.identity.member]))
     }
 
     /// A replica with this row takes a message.
