@@ -2,7 +2,7 @@
 //!
 //! All nodes can use the same file: `nodes` has the addresses of every node, and `--id` is the number of this one.
 //!
-//! `raft-kv serve --help` is the reference for users, so keep the defaults in `args.rs` up to date.
+//! `raft-kv serve --help` is the reference for users, so keep the defaults in `config/file.rs` up to date.
 //!
 //! Configurations, tokens, secrets and backups may have blank lines or a byte order mark, or be UTF-16. All but backups
 //! have at most 1 MiB. An address may be written as an `http://` URL.
@@ -21,6 +21,7 @@
 //! for 2 s or 2 timeouts, and then up to 0.5 s for its watchers. A leadership transfer takes at most 4 timeouts.
 
 pub(crate) mod addresses;
+mod file;
 mod links;
 mod source;
 mod tokens;
@@ -39,10 +40,10 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use addresses::NodeAddresses;
 use addresses::{port_of, preferred};
+pub(crate) use file::FileConfig;
 use links::Links;
 pub(crate) use tokens::Tokens;
 
-use crate::args::FileConfig;
 use crate::{files, memory, program};
 
 /// 16 MiB of log.

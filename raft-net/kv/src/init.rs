@@ -9,8 +9,8 @@ use raft_net::secure::ClusterSecret;
 use serde_json::json;
 use zeroize::Zeroizing;
 
-use crate::args::{FileConfig, InitAction};
-use crate::config::NodeAddresses;
+use crate::args::InitAction;
+use crate::config::{FileConfig, NodeAddresses};
 use crate::exit::{Exit, Fatal};
 use crate::files;
 use crate::print::{formatted, show, try_say};
