@@ -7,35 +7,34 @@
 //! {"keys":1,"digest":"90f1…"}                                     the digest that GET /state showed
 //! ```
 
-use std::fmt::Display;
+pub(crate) mod taking;
+
 use std::fs::File;
-use std::io::{self, IsTerminal, Read, Write};
-use std::os::unix::fs::FileTypeExt;
+use std::io::{self, BufRead, BufReader, Read as _};
 use std::path::Path;
 use std::time::UNIX_EPOCH;
 
-use raft_core::replica::{self, ReplicaConfig, StateMachine};
+use raft_core::replica::{self, StateMachine};
 use raft_core::{Index, LogId, NodeId, Term};
 use raft_net::directory;
 use raft_net::secure::ClusterSecret;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use tokio::signal::unix::{SignalKind, signal};
 
-use crate::args::{BackupArguments, ClientArguments, RestoreArguments};
-use crate::client::{Question, download, read_token};
-use crate::commands::good;
+use crate::args::RestoreArguments;
 use crate::config::addresses::{is_loopback_host, resolve, without_port};
 use crate::exit::{Exit, Fatal};
-use crate::files;
-use crate::print::{complain, escaped, formatted, say, show};
+use crate::print::show;
 use crate::program::{self, token_flag, word};
-use crate::store::{Held, Store};
+use crate::store::{self, Held, Store};
 
 /// The format that this version writes and reads.
 const FORMAT: u64 = 1;
 /// About so many bytes are sent at once.
 const PIECE_BYTES: usize = 64 << 10;
+/// The longest line: a command of 1 MiB, in which JSON may need six bytes for each character.
+const LINE_BYTES_MAX: usize = 8 << 20;
+const CUT_OFF: &str = "it is cut off: its last line is missing; take another copy, or an earlier backup";
 
 /// No cluster reaches such a term or version. With one from a damaged file, the new cluster could soon not count on.
 const NUMBER_MAX: u64 = 1 << 62;
@@ -61,10 +60,16 @@ struct Pair<'a> {
 }
 
 /// The last line.
-#[derive(Serialize, Deserialize)]
+#[derive(PartialEq, Serialize, Deserialize)]
 struct End {
     keys: u64,
     digest: String,
+}
+
+impl End {
+    fn new(keys: u64, digest: u64) -> End {
+        End { keys, digest: format!("{digest:016x}") }
+    }
 }
 
 impl Head {
@@ -97,17 +102,13 @@ pub(crate) fn pieces(head: &Head, store: Store) -> impl Iterator<Item = String> 
             return Some(piece);
         }
         is_done = true;
-        Some(piece + &line(&End { keys: store.len() as u64, digest: digest_of(&store) }))
+        Some(piece + &line(&End::new(store.len() as u64, store.digest().unwrap_or_default())))
     })
 }
 
 fn line(value: &impl Serialize) -> String {
     // Strings and numbers can always be written.
     serde_json::to_string(value).unwrap_or_default() + "\n"
-}
-
-fn digest_of(store: &Store) -> String {
-    format!("{:016x}", store.digest().unwrap_or_default())
 }
 
 /// The index at which a cluster goes on that has lost the entries after this one: see [`replica::index_after_loss`].
@@ -122,137 +123,104 @@ fn is_standard(file: &Path) -> bool {
 }
 
 fn read_file(file: &Path) -> Result<(Head, Store), String> {
-    if !is_standard(file) && file != Path::new("/dev/stdin") {
-        return read(&raft_check::text::read_up_to(file, u64::MAX).map_err(|error| error.to_string())?);
+    // Standard input can't be opened anew if it is a socket, or another user's.
+    if is_standard(file) || file == Path::new("/dev/stdin") {
+        return read(io::stdin().lock());
     }
-    // It can't be opened anew if it is a socket, or another user's.
-    let mut bytes = Vec::new();
-    io::stdin().read_to_end(&mut bytes).map_err(|error| error.to_string())?;
-    read(&raft_check::text::decode(bytes).map_err(|(line, what)| format!("line {line} {what}"))?)
+    read(BufReader::new(File::open(file).map_err(|error| error.to_string())?))
 }
 
-/// Reads a whole backup. The error names the line.
-fn read(text: &str) -> Result<(Head, Store), String> {
-    let mut lines = (1u64..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty());
-    let (number, first) = lines.next().ok_or("it is empty")?;
-    let head: Head =
-        serde_json::from_str(first).map_err(|_| format!("line {number}: this is no backup of raft-kv"))?;
-    if head.format != FORMAT {
-        return Err(format!("line 1: its format is {}, and this version reads {FORMAT}", head.format));
-    }
-    if head.term.max(head.index) > NUMBER_MAX {
-        return Err(format!("line 1: term {} and index {} can't be right", head.term, head.index));
-    }
-    let mut pairs = Vec::new();
-    while let Some((number, text)) = lines.next() {
-        if let Ok(Pair { key, value, version }) = serde_json::from_str(text) {
-            if version > NUMBER_MAX {
-                return Err(format!("line {number}: version {version} can't be right"));
-            }
-            pairs.push((key.into_owned(), Held { value: value.into_owned(), version }));
-            continue;
-        }
-        let end: End = match serde_json::from_str(text) {
-            Err(error) if error.is_eof() && lines.clone().next().is_none() => break,
-            end => end.map_err(|error| format!("line {number}: {error}"))?,
+/// Reads a whole backup, line by line. Only UTF-16, which an editor or a shell may have made of it, is decoded at once.
+fn read(mut input: impl BufRead) -> Result<(Head, Store), String> {
+    let start = input.fill_buf().map_err(|error| error.to_string())?;
+    let is_utf16 = matches!(start, [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [b'{', 0, ..] | [0, b'{', ..]);
+    let (mut checker, mut store) = (Checker::default(), Store::default());
+    loop {
+        let mut bytes = Vec::new();
+        let read = if is_utf16 {
+            input.read_to_end(&mut bytes)
+        } else {
+            (&mut input).take(LINE_BYTES_MAX as u64).read_until(b'\n', &mut bytes)
         };
-        let count = pairs.len() as u64;
-        let store = Store::of_pairs(pairs.into_iter());
-        if (count, store.len() as u64, digest_of(&store)) != (end.keys, end.keys, end.digest) {
-            return Err(String::from("its content has changed: the digest at its end is another one"));
+        if read.map_err(|error| error.to_string())? == 0 {
+            break;
         }
-        return match lines.next() {
-            Some((number, _)) => {
-                Err(format!("line {number}: it goes on after its end; give each backup a file of its own"))
-            }
-            None => Ok((head, store)),
-        };
+        let text = raft_check::text::decode(bytes)
+            .map_err(|(line, what)| format!("line {} {what}", checker.lines + line))?;
+        checker.check(&text, |key, held| store.put(key, held))?;
     }
-    Err(String::from("it is cut off: its last line is missing; take another copy, or an earlier backup"))
+    let (head, end) = checker.finish()?;
+    if store.len() as u64 != end.keys {
+        return Err(String::from("its content has changed: it has a key twice"));
+    }
+    Ok((head, store))
 }
 
-/// `backup`: gets a backup and checks it. Only then it is written, to a new file, a pipe or standard output.
-pub(crate) async fn take(arguments: BackupArguments) -> Result<(), Fatal> {
-    let BackupArguments { file, stale, data, client } = arguments;
-    let stale = stale || data.is_some();
-    let refused = |what: String| Fatal::new(Exit::Other, format!("{}: {what}", file.display()));
-    let io = |error: io::Error| refused(error.to_string());
-    let place = Place::of(&file).map_err(io)?;
-    let bytes = match data {
-        Some(data) => from_directory(&data)?,
-        None => from_node(&client, stale).await?,
-    };
-    let (head, store) =
-        str::from_utf8(&bytes).map_err(|error| error.to_string()).and_then(read).map_err(refused)?;
-    let (keys, digest) = (store.len(), digest_of(&store));
-    let json =
-        json!({"keys": keys, "index": head.index, "digest": digest, "cluster": head.cluster, "stale": stale});
-    let caution = if stale { "; it is stale, so later writes may be missing" } else { "" };
-    let text =
-        format!("{}: {keys} keys, through entry {}, digest {digest}{caution}\n", file.display(), head.index);
-    let summary = formatted(&json, text);
-    let (is_terminal, mut out): (bool, Box<dyn Write>) = match place {
-        Place::NewFile => {
-            // From here on, a signal lets the file be finished or removed.
-            let _signals = [SignalKind::interrupt(), SignalKind::terminate()].map(signal);
-            // It has all keys and values.
-            files::write_new(&file, 0o600, &bytes).map_err(io)?;
-            say(summary);
+/// Checks a backup as it comes, without keeping its keys.
+#[derive(Default)]
+struct Checker {
+    lines: u64,
+    keys: u64,
+    digest: u64,
+    head: Option<Head>,
+    end: Option<End>,
+}
+
+impl Checker {
+    /// Checks the next lines, and passes their keys on. The error names the line.
+    fn check(&mut self, lines: &str, mut keep: impl FnMut(String, Held)) -> Result<(), String> {
+        for line in lines.lines() {
+            self.lines += 1;
+            if !line.trim().is_empty() {
+                self.check_line(line, &mut keep).map_err(|what| format!("line {}: {what}", self.lines))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn check_line(&mut self, line: &str, keep: impl FnOnce(String, Held)) -> Result<(), String> {
+        if self.end.is_some() {
+            return Err(String::from("it goes on after its end; give each backup a file of its own"));
+        }
+        if self.head.is_none() {
+            let head: Head = serde_json::from_str(line).map_err(|_| "this is no backup of raft-kv")?;
+            if head.format != FORMAT {
+                return Err(format!("its format is {}, and this version reads {FORMAT}", head.format));
+            }
+            if head.term.max(head.index) > NUMBER_MAX {
+                return Err(format!("term {} and index {} can't be right", head.term, head.index));
+            }
+            self.head = Some(head);
             return Ok(());
         }
-        Place::StandardOutput => (io::stdout().is_terminal(), Box::new(io::stdout())),
-        Place::Pipe => {
-            let pipe = File::options().write(true).open(&file).map_err(io)?;
-            (pipe.is_terminal(), Box::new(pipe))
+        match serde_json::from_str(line) {
+            Ok(Pair { version, .. }) if version > NUMBER_MAX => {
+                return Err(format!("version {version} can't be right"));
+            }
+            Ok(Pair { key, value, version }) => {
+                let held = Held { value: value.into_owned(), version };
+                self.keys += 1;
+                self.digest = self.digest.wrapping_add(store::digest_of(&key, &held));
+                keep(key.into_owned(), held);
+            }
+            Err(as_pair) => {
+                let broken = |error: serde_json::Error| {
+                    if error.is_eof() { String::from(CUT_OFF) } else { as_pair.to_string() }
+                };
+                let end: End = serde_json::from_str(line).map_err(broken)?;
+                if end != End::new(self.keys, self.digest) {
+                    return Err(String::from(
+                        "its content has changed: the digest at its end is another one",
+                    ));
+                }
+                self.end = Some(end);
+            }
         }
-    };
-    let bytes =
-        if is_terminal { escaped(&String::from_utf8_lossy(&bytes)).as_bytes().to_vec() } else { bytes };
-    out.write_all(&bytes).and_then(|()| out.flush()).map_err(io)?;
-    complain(summary.trim_end());
-    Ok(())
-}
+        Ok(())
+    }
 
-async fn from_node(client: &ClientArguments, stale: bool) -> Result<Vec<u8>, Fatal> {
-    let token = read_token(client.token_file.as_deref())?;
-    let question =
-        Question::get(if stale { "/backup?consistency=stale" } else { "/backup" }).within(client.timeout);
-    let check = |bytes: &[u8]| {
-        let backup = str::from_utf8(bytes).map_err(|error| error.to_string()).and_then(read);
-        backup.map(drop).map_err(|why| format!("this node's backup can't be used: {why}"))
-    };
-    let downloaded = download(&client.nodes, token.as_deref(), &question, check).await?;
-    downloaded.or_else(|refusal| good(client, refusal).map(|_| Vec::new()))
-}
-
-fn from_directory(data: &Path) -> Result<Vec<u8>, Fatal> {
-    let refused = |error: &dyn Display| Fatal::new(Exit::Directory, error.to_string());
-    let cluster = directory::founding_record(data)?.cluster.0;
-    let mut applier = directory::read_state(data, Store::default(), &ReplicaConfig::default())
-        .map_err(|error| refused(&error))?;
-    let last = applier.backup().map_err(|error| refused(&error))?.last();
-    let head = Head::new(format!("{cluster:016x}"), last);
-    Ok(pieces(&head, applier.state().clone()).collect::<String>().into_bytes())
-}
-
-/// Where a backup goes.
-enum Place {
-    NewFile,
-    StandardOutput,
-    /// Or a terminal, or `/dev/null`.
-    Pipe,
-}
-
-impl Place {
-    fn of(file: &Path) -> io::Result<Place> {
-        if is_standard(file) || ["/dev/stdout", "/dev/fd/1"].map(Path::new).contains(&file) {
-            return Ok(Place::StandardOutput);
-        }
-        match file.metadata().map(|metadata| metadata.file_type()) {
-            Ok(kind) if kind.is_fifo() || kind.is_char_device() => Ok(Place::Pipe),
-            Ok(_) => Err(io::Error::other("it exists already; choose another name")),
-            Err(_) => Ok(Place::NewFile),
-        }
+    fn finish(self) -> Result<(Head, End), String> {
+        Ok((self.head.ok_or("it is empty")?, self.end.ok_or(CUT_OFF)?))
     }
 }
 
@@ -307,9 +275,14 @@ Then start this node with its file too, so that it uses the same secret_file as 
 mod tests {
     use super::*;
 
+    fn read(text: &str) -> Result<(Head, Store), String> {
+        super::read(text.as_bytes())
+    }
+
     fn backup(count: u64) -> (Store, String) {
         let held = |n| Held { value: "line\nbreak ü \"x\"".repeat(n as usize % 50), version: n };
-        let store = Store::of_pairs((1..=count).map(|n| (format!("key-{n}"), held(n))));
+        let mut store = Store::default();
+        (1..=count).for_each(|n| store.put(format!("key-{n}"), held(n)));
         let last = LogId { term: Term(3), index: Index(count) };
         let text = pieces(&Head::new(String::from("c"), last), store.clone()).collect();
         (store, text)
@@ -348,5 +321,7 @@ mod tests {
         );
         assert!(read("hello\n").unwrap_err().contains("no backup"));
         assert!(read("").is_err());
+        let without_value = text.replacen("\"value\"", "\"valve\"", 1);
+        assert!(read(&without_value).unwrap_err().contains("line 2: missing field `value`"));
     }
 }

@@ -258,42 +258,6 @@ fn request(node: &str, question: &Question) -> Result<Request<Full<Bytes>>, hype
     request.body(Full::new(Bytes::from(question.body.clone())))
 }
 
-/// The body of an answer, from the first node that sends all of it and passes `check`. If no node does, it returns the first refusal.
-pub(crate) async fn download(
-    nodes: &[String],
-    token: Option<&str>,
-    question: &Question,
-    mut check: impl FnMut(&[u8]) -> Result<(), String>,
-) -> Result<Result<Vec<u8>, Answer>, Fatal> {
-    let (mut refusal, mut failures) = (None, Vec::new());
-    for node in nodes {
-        match stream(node, token, question).await {
-            Ok(Ok(body)) => match receive(body, question.patience).await {
-                Ok(bytes) => match check(&bytes) {
-                    Ok(()) => return Ok(Ok(bytes)),
-                    Err(why) => {
-                        crate::print::complain(format!("raft-kv: {node}: {why}"));
-                        failures.push(format!("{node}: its answer is damaged"));
-                    }
-                },
-                Err(why) => failures.push(format!("{node}: the answer broke off: {why}")),
-            },
-            Ok(Err(answer)) => refusal = refusal.or(Some(answer)),
-            Err(NoAnswer::NotSent(why) | NoAnswer::Unknown(why)) => failures.push(why),
-        }
-    }
-    refusal.map(Err).ok_or_else(|| nobody_answers(&failures))
-}
-
-/// Reads a body of any length. `patience` limits the wait for each piece.
-async fn receive(mut body: Incoming, patience: Duration) -> Result<Vec<u8>, axum::BoxError> {
-    let mut bytes = Vec::new();
-    while let Some(frame) = tokio::time::timeout(patience, body.frame()).await? {
-        bytes.extend_from_slice(&frame?.into_data().unwrap_or_default());
-    }
-    Ok(bytes)
-}
-
 /// Tries the nodes in order until one can handle the request. Follows redirects to the leader.
 ///
 /// A request that was sent and not answered is not sent again: it may have had an effect.

@@ -67,22 +67,43 @@ pub(crate) fn is_same(one: &Path, other: &Path) -> bool {
     real(one).is_some_and(|one| Some(one) == real(other))
 }
 
-/// Writes a new file with these permissions. It gets its name only when it is complete and durable, and only if no other file has
-/// that name. A failure leaves no temporary file behind.
-pub(crate) fn write_new(path: &Path, mode: u32, bytes: &[u8]) -> io::Result<()> {
-    let folder = folder_of(path);
-    let part = folder.join(format!("raft-kv.{:08x}.part", getrandom::u32().unwrap_or(std::process::id())));
-    let mut file = File::options().write(true).create_new(true).mode(mode).open(&part)?;
-    let mut finish = || {
-        file.write_all(bytes)?;
-        file.sync_all()?;
-        if path.symlink_metadata().is_ok() {
+/// A file that gets its name only when it is complete and durable, and only if no other file has that name. If it is dropped before,
+/// nothing stays behind.
+pub(crate) struct NewFile {
+    pub(crate) file: File,
+    part: PathBuf,
+    path: PathBuf,
+}
+
+impl NewFile {
+    pub(crate) fn create(path: &Path, mode: u32) -> io::Result<NewFile> {
+        let part = folder_of(path)
+            .join(format!("raft-kv.{:08x}.part", getrandom::u32().unwrap_or(std::process::id())));
+        let file = File::options().write(true).create_new(true).mode(mode).open(&part)?;
+        Ok(NewFile { file, part, path: path.to_owned() })
+    }
+
+    pub(crate) fn finish(self) -> io::Result<()> {
+        self.file.sync_all()?;
+        if self.path.symlink_metadata().is_ok() {
             return Err(io::Error::new(ErrorKind::AlreadyExists, "it exists already; choose another name"));
         }
-        fs::rename(&part, path)?;
-        File::open(folder)?.sync_all()
-    };
-    finish().inspect_err(|_| _ = fs::remove_file(&part))
+        fs::rename(&self.part, &self.path)?;
+        File::open(folder_of(&self.path))?.sync_all()
+    }
+}
+
+impl Drop for NewFile {
+    fn drop(&mut self) {
+        let _ = fs::remove_file(&self.part);
+    }
+}
+
+/// Writes a [`NewFile`] with these permissions.
+pub(crate) fn write_new(path: &Path, mode: u32, bytes: &[u8]) -> io::Result<()> {
+    let mut new = NewFile::create(path, mode)?;
+    new.file.write_all(bytes)?;
+    new.finish()
 }
 
 /// Durably appends to a file, which it creates for this user alone.

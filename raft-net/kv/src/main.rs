@@ -92,7 +92,7 @@ async fn run(action: Action) -> Result<(), Fatal> {
         Action::Init(action) => init::run(action),
         Action::Status { links, client } => status::run(client, links).await,
         Action::Recover { directory, yes } => recover::run(&directory, yes),
-        Action::Backup(arguments) => backup::take(arguments).await,
+        Action::Backup(arguments) => backup::taking::run(arguments).await,
         Action::Restore(arguments) => backup::restore(arguments).await,
         Action::Snapshot(client) => snapshot::run(client).await,
         Action::List(arguments) => commands::list(arguments).await,

@@ -145,19 +145,18 @@ impl Store {
     }
 
     fn insert(&mut self, index: Index, key: String, value: String) {
-        let held = Held { value, version: index.0 };
+        self.changes.push(Change { index: index.0, key: key.clone(), value: Some(value.clone()) });
+        self.put(key, Held { value, version: index.0 });
+    }
+
+    /// Sets a key without telling watchers, as for a key of a backup.
+    pub(crate) fn put(&mut self, key: String, held: Held) {
         self.digest = self.digest.wrapping_add(digest_of(&key, &held));
         self.bytes += bytes_of(&key, &held);
-        self.changes.push(Change { index: index.0, key: key.clone(), value: Some(held.value.clone()) });
         let Some(before) = self.keys.get_mut(&key) else { return self.keys.insert_mut(key, held) };
         self.digest = self.digest.wrapping_sub(digest_of(&key, before));
         self.bytes -= bytes_of(&key, before);
         *before = held;
-    }
-
-    /// The store of a backup.
-    pub(crate) fn of_pairs(pairs: impl Iterator<Item = (String, Held)>) -> Store {
-        Store::of_keys(pairs.collect())
     }
 
     fn of_keys(keys: Keys) -> Store {
@@ -362,7 +361,7 @@ fn bytes_of(key: &str, held: &Held) -> u64 {
 }
 
 /// The digest of one key. The sum of these digests does not depend on the order of the commands.
-fn digest_of(key: &str, held: &Held) -> u64 {
+pub(crate) fn digest_of(key: &str, held: &Held) -> u64 {
     let mut digest = Xxh3Default::new();
     // The length comes first, so that no two different pairs have the same bytes.
     digest.update(&(key.len() as u64).to_le_bytes());

@@ -1,7 +1,7 @@
 //! The ways back of a lone node, and backups in pipes.
 
 use std::fs;
-use std::io::Write;
+use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
@@ -132,4 +132,54 @@ fn no_newcomer_starts_where_a_restore_has_only_begun() {
     let (code, why) =
         refused(&["serve", "--id", "1", "--data", data.to_str().unwrap(), "--http", &http, "--raft", &raft]);
     assert!(code == 4 && why.contains("repeat it (raft-kv restore"), "{code}: {why}");
+}
+
+/// Runs the program with at most this much memory for data.
+fn run_within(mib: u64, arguments: &[&str]) -> std::process::Output {
+    let script = format!("ulimit -d {} && exec \"$@\"", mib << 10);
+    let mut command = Command::new("sh");
+    command
+        .args(["-c", &script, "-", PROGRAM])
+        .args(arguments)
+        .env("TOKIO_WORKER_THREADS", "1")
+        .output()
+        .unwrap()
+}
+
+#[test]
+fn a_backup_needs_little_memory_and_a_restore_that_of_one_store() {
+    let cluster = Cluster::start(1);
+    for key in 0..80 {
+        assert_eq!(cluster.command(1, &format!("SET {key} {}", "x".repeat(500_000))).status, 200);
+    }
+    let (saved, node) = (cluster.path("saved"), cluster.address(1).to_string());
+    let piped = run_within(32, &["backup", "-", "--node", &node]);
+    assert!(run_within(32, &["backup", &saved, "--node", &node]).status.success());
+    assert!(piped.status.success() && piped.stdout == fs::read(&saved).unwrap());
+    assert!(run_within(64, &["restore", &saved, "--data", &cluster.path("new")]).status.success());
+    let endless = run_within(64, &["restore", "/dev/zero", "--data", &cluster.path("none")]);
+    assert!(String::from_utf8_lossy(&endless.stderr).contains("no backup"), "{endless:?}");
+}
+
+#[test]
+fn a_long_backup_that_breaks_off_begins_again_only_in_a_file() {
+    let (cluster, dying) = (Cluster::start(1), TcpListener::bind("127.0.0.1:0").unwrap());
+    let nodes = format!("{},{}", dying.local_addr().unwrap(), cluster.address(1));
+    let server = std::thread::spawn(move || {
+        let head = r#"{"raft-kv-backup":1,"cluster":"c","term":1,"index":9}"#;
+        let pair = format!("{{\"key\":\"k\",\"value\":\"{}\",\"version\":1}}\n", "x".repeat(1_000_000));
+        for mut stream in dying.incoming().take(2).map(Result::unwrap) {
+            assert!(stream.read(&mut [0; 1_024]).unwrap() > 0);
+            stream
+                .write_all(format!("HTTP/1.1 200 OK\r\n\r\n{head}\n{}", pair.repeat(6)).as_bytes())
+                .unwrap();
+        }
+    });
+    let folder = tempfile::tempdir().unwrap();
+    let saved = folder.path().join("saved");
+    assert!(said(&["backup", saved.to_str().unwrap(), "--node", &nodes]).contains(" 0 keys"));
+    assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
+    assert_eq!(fs::read_to_string(saved).unwrap().lines().count(), 2);
+    assert!(refused(&["backup", "/dev/null", "--node", &nodes]).1.contains("discard the output"));
+    server.join().unwrap();
 }
