@@ -26,7 +26,7 @@ use crate::config::addresses::{is_loopback_host, resolve, without_port};
 use crate::exit::{Exit, Fatal};
 use crate::print::show;
 use crate::program::{self, token_flag, word};
-use crate::store::{self, Held, Store};
+use crate::store::{self, Gap, Gaps, Held, Store};
 
 /// The format that this version writes and reads.
 const FORMAT: u64 = 1;
@@ -47,6 +47,9 @@ pub(crate) struct Head {
     cluster: String,
     term: u64,
     index: u64,
+    /// Where earlier restores and recoveries may have lost writes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    gaps: Vec<Gap>,
 }
 
 /// A line in between.
@@ -74,8 +77,9 @@ impl End {
 
 impl Head {
     /// Of a store that has applied the entries through this one.
-    pub(crate) fn new(cluster: String, last: LogId) -> Head {
-        Head { format: FORMAT, cluster, term: last.term.0, index: last.index.0 }
+    pub(crate) fn new(cluster: String, last: LogId, store: &Store) -> Head {
+        let (term, index) = (last.term.0, last.index.0);
+        Head { format: FORMAT, cluster, term, index, gaps: store.gaps.through(index) }
     }
 }
 
@@ -228,7 +232,7 @@ impl Checker {
 pub(crate) async fn restore(arguments: RestoreArguments) -> Result<(), Fatal> {
     let RestoreArguments { file, data, id, raft, http, token_file } = arguments;
     let refused = |what: String| Fatal::new(Exit::Other, format!("{}: {what}", file.display()));
-    let (head, store) = read_file(&file).map_err(refused)?;
+    let (head, mut store) = read_file(&file).map_err(refused)?;
     let address = resolve(&raft).await.ok_or_else(|| {
         Fatal::new(
             Exit::Usage,
@@ -237,6 +241,7 @@ pub(crate) async fn restore(arguments: RestoreArguments) -> Result<(), Fatal> {
     })?;
     let secret = ClusterSecret::generate().map_err(|error| Fatal::new(Exit::Other, error.to_string()))?;
     let kept = Index(store.newest().max(head.index));
+    store.gaps = Gaps::of_backup(head.gaps, kept.0);
     let last = LogId { term: Term(head.term), index: index_after_loss(kept.0) };
     let cluster =
         directory::found_after_loss(&data, (NodeId(id), Some(address)), &secret, (&store, kept), last)?
@@ -284,7 +289,7 @@ mod tests {
         let mut store = Store::default();
         (1..=count).for_each(|n| store.put(format!("key-{n}"), held(n)));
         let last = LogId { term: Term(3), index: Index(count) };
-        let text = pieces(&Head::new(String::from("c"), last), store.clone()).collect();
+        let text = pieces(&Head::new(String::from("c"), last, &store), store.clone()).collect();
         (store, text)
     }
 

@@ -328,7 +328,7 @@ impl Service {
         // Such a read may need no leader, so it gets a try even after an earlier one has waited in vain.
         let hurried = is_in_vain.then(|| self.reader.clone().with_timeout(Duration::ZERO));
         match hurried.as_ref().unwrap_or(&self.reader).read(query, freshness).await {
-            Ok(answer) => Ok(answer),
+            Ok(answer) => self.check_kept(freshness).await.map(|()| answer),
             Err(ClientError::Refused(refused)) => {
                 turn.inspect(|turn| turn.note_waited_in_vain());
                 Err(self.query_failure(QueryError::Refused(refused)).1)
@@ -341,19 +341,17 @@ impl Service {
                     "give the number in the ETag of one of its answers",
                 ))
             }
-            Err(ClientError::Lost { kept, .. }) => {
-                let error = format!(
-                    "a restore or a recovery has lost this version, and kept only those through {}",
-                    kept.0
-                );
-                Err(Failure::new(
-                    Kind::Gone,
-                    error,
-                    "read without min_version, and continue with the new ETag",
-                ))
-            }
+            Err(ClientError::Lost { kept, .. }) => Err(failures::lost(kept.0)),
             Err(_) => Err(failures::odd()),
         }
+    }
+
+    /// Refuses a version that was lost before the backup was taken from which this cluster was restored.
+    async fn check_kept(&self, freshness: Freshness) -> Result<(), Failure> {
+        let Freshness::After(Index(version)) = freshness else { return Ok(()) };
+        let (answer, _) =
+            self.reader.inspect(Query::Lost { version }).await.map_err(|_| failures::stopped())?;
+        if let Answer::Lost(Some(kept)) = answer { Err(failures::lost(kept)) } else { Ok(()) }
     }
 
     /// Begins the time in which a request may wait for a leader.

@@ -5,6 +5,7 @@
 
 mod changes;
 pub(crate) mod early;
+mod gaps;
 mod quota;
 pub(crate) mod scrub;
 
@@ -20,6 +21,7 @@ use xxhash_rust::xxh3::Xxh3Default;
 
 use self::changes::Changes;
 pub(crate) use self::changes::{Batch, Change};
+pub(crate) use self::gaps::{Gap, Gaps};
 pub(crate) use self::quota::{Quota, Usage};
 
 /// The condition on a key for a command to change it.
@@ -84,6 +86,8 @@ pub(crate) enum Query {
     Summary,
     /// How full the store is.
     Usage,
+    /// Whether a version was lost before this cluster was restored.
+    Lost { version: u64 },
     /// A copy of the whole store.
     Copy,
     /// The changes of keys with a prefix after a log index.
@@ -99,6 +103,8 @@ pub(crate) enum Answer {
     Summary { keys: u64, bytes: u64, digest: u64 },
     /// The answer to `Usage`.
     Usage(Usage),
+    /// The answer to `Lost`: the last version that was kept, if that one was not.
+    Lost(Option<u64>),
     /// The answer to `Copy`.
     Copy(Store),
     /// The answer to `Changes`. None if some of them are not kept any more.
@@ -131,6 +137,7 @@ pub(crate) struct Store {
     digest: u64,
     bytes: u64,
     quota: Option<Quota>,
+    pub(crate) gaps: Gaps,
     changes: Changes,
 }
 
@@ -146,6 +153,7 @@ impl Store {
 
     fn insert(&mut self, index: Index, key: String, value: String) {
         self.changes.push(Change { index: index.0, key: key.clone(), value: Some(value.clone()) });
+        self.gaps.note_change(index.0);
         self.put(key, Held { value, version: index.0 });
     }
 
@@ -162,7 +170,12 @@ impl Store {
     fn of_keys(keys: Keys) -> Store {
         let digest = keys.iter().map(|(key, held)| digest_of(key, held)).fold(0, u64::wrapping_add);
         let bytes = keys.iter().map(|(key, held)| bytes_of(key, held)).sum();
-        Store { keys, digest, bytes, quota: None, changes: Changes::default() }
+        Store { keys, digest, bytes, ..Store::default() }
+    }
+
+    /// A copy without the changes for watchers.
+    pub(crate) fn copy(&self) -> Store {
+        Store { keys: self.keys.clone(), gaps: self.gaps.clone(), changes: Changes::default(), ..*self }
     }
 
     /// The highest version of a key.
@@ -226,6 +239,7 @@ impl Store {
         self.digest = self.digest.wrapping_sub(digest_of(key, &before));
         self.bytes -= bytes_of(key, &before);
         self.changes.push(Change { index: index.0, key: String::from(key), value: None });
+        self.gaps.note_change(index.0);
         Response::Deleted { version: index.0 }
     }
 
@@ -273,8 +287,7 @@ impl StateMachine for Store {
     type Response = Response;
     type Query = Query;
     type Answer = Answer;
-    /// The keys, the quota, and the digest of the keys.
-    type Image = (Keys, Option<Quota>, u64);
+    type Image = Store;
     /// A trial restore of a large store would need memory for another copy, and the types of the keys are the same at any size.
     const READ_BACK_BYTES_MAX: u64 = 64 << 10;
     // Keys, values and pages are limited, an image shares the keys, and the digest is kept up to date.
@@ -310,35 +323,37 @@ impl StateMachine for Store {
                 Answer::Summary { keys, bytes: self.bytes - keys * OVERHEAD_BYTES, digest: self.digest }
             }
             Query::Usage => Answer::Usage(self.usage()),
-            Query::Copy => Answer::Copy(Store {
-                changes: Changes::default(),
-                keys: self.keys.clone(),
-                digest: self.digest,
-                bytes: self.bytes,
-                quota: self.quota,
-            }),
+            Query::Lost { version } => Answer::Lost(self.gaps.kept_before(version)),
+            Query::Copy => Answer::Copy(self.copy()),
             Query::Changes { prefix, after } => Answer::Changes(self.changes.since(after, &prefix)),
         }
     }
 
     fn freeze(&self) -> Self::Image {
-        (self.keys.clone(), self.quota, self.digest)
+        self.copy()
     }
 
-    fn write((keys, quota, _): &Self::Image, out: &mut dyn Sink) {
-        write_value(&quota::with_quota(keys, *quota), out);
+    fn write(image: &Self::Image, out: &mut dyn Sink) {
+        let mut keys = quota::with_quota(&image.keys, image.quota);
+        image.gaps.add_to(&mut keys);
+        write_value(&keys, out);
     }
 
     /// A snapshot would make damage in memory permanent, and pass it on to other nodes.
     fn try_write(image: &Self::Image, out: &mut dyn Sink) -> Result<(), StoreError> {
         Store::write(image, out);
-        scrub::verify(&image.0, image.2).map_err(StoreError::new)
+        scrub::verify(&image.keys, image.digest).map_err(StoreError::new)
     }
 
     fn restore(input: &mut dyn Source) -> Result<Store, SourceError> {
         let mut keys = read_value(input)?;
-        let quota = quota::take_quota(&mut keys);
-        Ok(Store { quota, ..Store::of_keys(keys) })
+        let (quota, gaps) = (quota::take_quota(&mut keys), Gaps::take_from(&mut keys));
+        let store = Store::of_keys(keys);
+        Ok(Store {
+            quota,
+            gaps: gaps.unwrap_or_else(|| Gaps::of_backup(Vec::new(), store.newest())),
+            ..store
+        })
     }
 
     fn digest(&self) -> Option<u64> {

@@ -183,3 +183,30 @@ fn a_long_backup_that_breaks_off_begins_again_only_in_a_file() {
     assert!(refused(&["backup", "/dev/null", "--node", &nodes]).1.contains("discard the output"));
     server.join().unwrap();
 }
+
+#[test]
+fn a_lost_version_stays_lost_through_further_restores() {
+    let mut cluster = Cluster::start(1);
+    let (node, raft) = (cluster.address(1).to_string(), format!("127.0.0.1:{}", cluster.raft[0]));
+    let kept = number(&cluster, "SET k kept", "version");
+    said(&["backup", &cluster.path("backup-0"), "--node", &node]);
+    let lost = number(&cluster, "SET k lost", "version");
+    stop(&mut cluster);
+    // No key changes between the restores, and the backups come from a directory and from a node in turn.
+    for round in 0..3 {
+        let [backup, data, next] = [("backup", round), ("data", round), ("backup", round + 1)]
+            .map(|(name, n)| cluster.path(&format!("{name}-{n}")));
+        said(&["restore", &backup, "--data", &data, "--raft", &raft]);
+        cluster.launch_with(1, &["--id=1", "--data", &data, "--raft", &raft, "--http", &node]);
+        cluster.wait_ready(1);
+        let read = |version| cluster.ask(1, "GET", &format!("/key/k?min_version={version}"), "").status;
+        assert_eq!([kept, lost].map(read), [200, 410], "round {round}");
+        if round == 1 {
+            said(&["backup", &next, "--node", &node]);
+        }
+        stop(&mut cluster);
+        if round == 0 {
+            said(&["backup", &next, "--data", &data]);
+        }
+    }
+}

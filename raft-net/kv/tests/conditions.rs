@@ -143,6 +143,7 @@ fn after_recover_or_a_second_restore_no_version_or_session_comes_again() {
         let before = std::mem::replace(&mut newest, version(&cluster, survivor));
         assert!(newest > before + 1_000, "{newest} after {before}");
         assert_eq!(read_after(&cluster, before), if before == backed_up { 200 } else { 410 });
+        assert_eq!([2, lost_version].map(|version| read_after(&cluster, version)), [200, 410]);
     }
 }
 

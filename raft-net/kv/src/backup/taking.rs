@@ -129,7 +129,7 @@ fn read_directory(data: &Path) -> Result<(Head, Store), Fatal> {
     let mut applier = directory::read_state(data, Store::default(), &ReplicaConfig::default())
         .map_err(|error| refused(&error))?;
     let last = applier.backup().map_err(|error| refused(&error))?.last();
-    Ok((Head::new(format!("{cluster:016x}"), last), applier.state().clone()))
+    Ok((Head::new(format!("{cluster:016x}"), last, applier.state()), applier.state().copy()))
 }
 
 /// Why a backup was not saved.

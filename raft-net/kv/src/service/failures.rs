@@ -149,6 +149,11 @@ pub(super) fn no_leader() -> Failure {
     Failure::new(Kind::Unavailable, "no leader is known", NO_MAJORITY)
 }
 
+pub(super) fn lost(kept: u64) -> Failure {
+    let error = format!("a restore or a recovery has lost this version, and kept only those through {kept}");
+    Failure::new(Kind::Gone, error, "read without min_version, and continue with the new ETag")
+}
+
 pub(super) fn stopped() -> Failure {
     Failure::new(Kind::Unavailable, "this node has stopped", "ask another node; its log says why it stopped")
 }

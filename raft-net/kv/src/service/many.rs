@@ -93,7 +93,7 @@ impl Service {
             self.state_now(consistency).await?
         };
         let last = LogId { term: self.node.status().raft.term, index: Index(index) };
-        Ok((Head::new(self.cluster(), last), store))
+        Ok((Head::new(self.cluster(), last, &store), store))
     }
 
     /// `POST /snapshot`: returns the last entry of the snapshot, once that is written.
