@@ -157,7 +157,16 @@ impl Newcomer {
     fn introduction(&self) -> Introduction {
         let member = self.record.to_string();
         let (addresses, had_cluster) = (self.settings.own.clone(), listed::had_cluster(&self.settings));
-        Introduction { member, cluster: None, epoch: None, addresses, standing: None, had_cluster }
+        let store_max_mib = Some(self.settings.store_max_mib);
+        Introduction {
+            member,
+            cluster: None,
+            epoch: None,
+            addresses,
+            standing: None,
+            store_max_mib,
+            had_cluster,
+        }
     }
 
     /// Keeps this node free for one plan.

@@ -154,6 +154,9 @@ pub(crate) struct Introduction {
     /// Present if it is a voter with a leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) standing: Option<Standing>,
+    /// The largest store that it can hold, in MiB.
+    #[serde(default)]
+    pub(crate) store_max_mib: Option<u64>,
     /// It belongs to no cluster, but its settings show that it did.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) had_cluster: bool,

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use serde_json::{Value, json};
 
 use crate::safety::metric;
-use crate::support::cluster::{Cluster, Lines, eventually, run, said};
+use crate::support::cluster::{Cluster, Lines, eventually, refused, run, said};
 
 const MIB: u64 = 1 << 20;
 
@@ -137,4 +137,20 @@ fn the_default_quota_fits_the_memory_of_the_process_and_the_largest_snapshot() {
     cluster.newer[0] = vec![String::from("--snapshot-max-mib=8")];
     cluster.launch_all();
     wait_for_quota(&cluster, 1, 7, 1);
+}
+
+#[test]
+fn a_node_that_cannot_hold_the_store_is_not_added() {
+    let (cluster, mut new) = (with_limits(&[2]), Cluster::unfounded(1));
+    fill(&cluster, 500_000);
+    let (data, http, raft) =
+        (new.path("data"), new.address(1).to_string(), format!("127.0.0.1:{}", new.raft[0]));
+    new.launch_with(1, &["--id=2", "--data", &data, "--raft", &raft, "--http", &http, "--store-max-mib=1"]);
+    eventually("it listens", || new.try_ask(1, "GET", "/livez"));
+    let add = ["add", &http, "--node", &cluster.address(1).to_string()];
+    let (code, why) = refused(&add);
+    assert!(code == 9 && why.contains("node 2 can hold 1 MiB, and the store takes 2"), "{why}");
+    (0..2).for_each(|key| assert_eq!(cluster.command(1, &format!("DEL big/{key}")).status, 200));
+    said(&add);
+    wait_for_quota(&cluster, 1, 1, 2);
 }

@@ -93,7 +93,8 @@ impl Service {
         let (cluster, status) = (Some(self.cluster()), self.node.status());
         let epoch = status.configuration.names(status.raft.member).then_some(status.epoch.0);
         let (addresses, standing) = (self.settings.own.clone(), self.standing());
-        Ok(Introduction { member: member.clone(), cluster, epoch, addresses, standing, had_cluster: false })
+        let (member, store_max_mib) = (member.clone(), Some(self.settings.store_max_mib));
+        Ok(Introduction { member, cluster, epoch, addresses, standing, store_max_mib, had_cluster: false })
     }
 
     /// The cluster of another node, if that is not the cluster of this node. Each recovery makes a cluster of its own.
@@ -188,6 +189,9 @@ impl Service {
         }
         if let Some(cluster) = foreign {
             return Err(of_another_cluster(url, &cluster));
+        }
+        if let Some(mib) = introduction.store_max_mib.filter(|_| !present.names(member)) {
+            self.check_fits(member.id.0, mib).await?;
         }
         // A node of this cluster was invited before, and the change did not end well; or it has moved.
         if introduction.cluster.is_none() {

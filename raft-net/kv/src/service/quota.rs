@@ -86,6 +86,19 @@ impl Service {
         })
     }
 
+    /// Refuses a new member that can't hold the store. One that is as large as the smallest member is accepted, so that a lost member
+    /// can be replaced even if the store is above its quota.
+    pub(super) async fn check_fits(&self, id: u64, mib: u64) -> Result<(), Failure> {
+        let Usage { used_bytes, quota } = self.usage().await;
+        if mib >= used_bytes.min(quota.map_or(u64::MAX, |quota| quota.bytes)).div_ceil(1 << 20) {
+            return Ok(());
+        }
+        let error =
+            format!("node {id} can hold {mib} MiB, and the store takes {}", used_bytes.div_ceil(1 << 20));
+        let hint = "nothing has changed; give that node more memory and see store_max_mib, or delete keys";
+        Err(Failure::new(Kind::Conflict, error, hint))
+    }
+
     /// How full the store of this node is.
     pub(super) async fn usage(&self) -> Usage {
         let Ok((Answer::Usage(usage), _)) = self.node.inspect(Query::Usage).await else {
