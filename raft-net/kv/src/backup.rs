@@ -83,8 +83,11 @@ impl Head {
     }
 }
 
-/// The text of a backup, in pieces.
-pub(crate) fn pieces(head: &Head, store: Store) -> impl Iterator<Item = String> + use<> {
+/// The text of a backup, in pieces. `state` provides the same store for each of them, or None if that is no longer kept.
+pub(crate) fn pieces<F: Fn() -> Option<Store>>(
+    head: &Head,
+    state: F,
+) -> impl Iterator<Item = Result<String, &'static str>> + use<F> {
     let mut next = Some(line(head));
     let mut last: Option<String> = None;
     let mut is_done = false;
@@ -93,6 +96,10 @@ pub(crate) fn pieces(head: &Head, store: Store) -> impl Iterator<Item = String> 
         if is_done {
             return None;
         }
+        let Some(store) = state() else {
+            is_done = true;
+            return Some(Err("the backup was read too slowly, and its memory was needed"));
+        };
         let mut full_at = None;
         for (key, held) in store.after(last.as_deref()) {
             piece += &line(&Pair { key: key.into(), value: (&held.value).into(), version: held.version });
@@ -103,10 +110,10 @@ pub(crate) fn pieces(head: &Head, store: Store) -> impl Iterator<Item = String> 
         }
         if full_at.is_some() {
             last = full_at;
-            return Some(piece);
+            return Some(Ok(piece));
         }
         is_done = true;
-        Some(piece + &line(&End::new(store.len() as u64, store.digest().unwrap_or_default())))
+        Some(Ok(piece + &line(&End::new(store.len() as u64, store.digest().unwrap_or_default()))))
     })
 }
 
@@ -289,7 +296,8 @@ mod tests {
         let mut store = Store::default();
         (1..=count).for_each(|n| store.put(format!("key-{n}"), held(n)));
         let last = LogId { term: Term(3), index: Index(count) };
-        let text = pieces(&Head::new(String::from("c"), last, &store), store.clone()).collect();
+        let text =
+            pieces(&Head::new(String::from("c"), last, &store), || Some(store.clone())).flatten().collect();
         (store, text)
     }
 

@@ -28,7 +28,7 @@ use tokio::sync::{RwLock, watch as flag};
 use tokio::time::{Instant, timeout_at};
 
 use self::elections::Elections;
-use self::many::PagedStates;
+use self::many::Kept;
 use self::rivals::Rivals;
 use self::turn::Turn;
 use crate::command::{Ask, RequestId, Wants};
@@ -124,7 +124,7 @@ pub(crate) struct Service {
     pub(crate) requests: RwLock<()>,
     /// Becomes true just before an orderly stop. Each watcher holds a receiver until it has caught up after that.
     is_stopping: flag::Sender<bool>,
-    paged_states: Mutex<PagedStates>,
+    kept_states: Mutex<Vec<Arc<Kept>>>,
     rivals: flag::Sender<Rivals>,
     /// The node's identity and public key, once it was read from the data directory.
     own_record: OnceLock<String>,
@@ -147,7 +147,7 @@ impl Service {
                 is_draining: AtomicBool::new(false),
                 requests: RwLock::default(),
                 is_stopping: flag::Sender::new(false),
-                paged_states: Mutex::default(),
+                kept_states: Mutex::default(),
                 rivals: flag::Sender::new(None),
                 own_record: OnceLock::new(),
                 node,

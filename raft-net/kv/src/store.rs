@@ -115,6 +115,8 @@ pub(crate) enum Answer {
 const LIST_BYTES_MAX: usize = 4 << 20;
 /// In a snapshot, the two lengths and the version of a key take up to so many bytes.
 const OVERHEAD_BYTES: u64 = 15;
+/// About so many bytes of the tree's nodes are no longer shared with a copy after a change.
+const PATH_BYTES: u64 = 512;
 
 /// A value and its version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -139,6 +141,8 @@ pub(crate) struct Store {
     quota: Option<Quota>,
     pub(crate) gaps: Gaps,
     changes: Changes,
+    /// Grows with each change by the memory that it leaves to older copies. It is no part of the replicated state.
+    churn: u64,
 }
 
 impl Store {
@@ -154,7 +158,9 @@ impl Store {
     fn insert(&mut self, index: Index, key: String, value: String) {
         self.changes.push(Change { index: index.0, key: key.clone(), value: Some(value.clone()) });
         self.gaps.note_change(index.0);
+        let (new_bytes, before) = ((key.len() + value.len()) as u64 + OVERHEAD_BYTES, self.bytes);
         self.put(key, Held { value, version: index.0 });
+        self.churn += PATH_BYTES + before + new_bytes - self.bytes;
     }
 
     /// Sets a key without telling watchers, as for a key of a backup.
@@ -176,6 +182,13 @@ impl Store {
     /// A copy without the changes for watchers.
     pub(crate) fn copy(&self) -> Store {
         Store { keys: self.keys.clone(), gaps: self.gaps.clone(), changes: Changes::default(), ..*self }
+    }
+
+    /// About how much memory these copies need in addition to the newest of them.
+    pub(crate) fn retained_by<'a>(copies: impl Iterator<Item = &'a Store>) -> u64 {
+        let mut copies: Vec<&Store> = copies.collect();
+        copies.sort_by_key(|copy| copy.churn);
+        copies.windows(2).map(|pair| pair[0].usage().used_bytes.min(pair[1].churn - pair[0].churn)).sum()
     }
 
     /// The highest version of a key.
@@ -238,6 +251,7 @@ impl Store {
         self.keys.remove_mut(key);
         self.digest = self.digest.wrapping_sub(digest_of(key, &before));
         self.bytes -= bytes_of(key, &before);
+        self.churn += PATH_BYTES + bytes_of(key, &before);
         self.changes.push(Change { index: index.0, key: String::from(key), value: None });
         self.gaps.note_change(index.0);
         Response::Deleted { version: index.0 }

@@ -1,5 +1,7 @@
 //! The store refuses to outgrow the memory of its smallest member, and still serves reads and deletions.
 
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use serde_json::{Value, json};
@@ -153,4 +155,31 @@ fn a_node_that_cannot_hold_the_store_is_not_added() {
     (0..2).for_each(|key| assert_eq!(cluster.command(1, &format!("DEL big/{key}")).status, 200));
     said(&add);
     wait_for_quota(&cluster, 1, 1, 2);
+}
+
+#[test]
+fn abandoned_lists_and_backups_do_not_retain_one_store_each() {
+    let cluster = with_limits(&[24]);
+    let overwrite = || {
+        for key in 0..40 {
+            assert_eq!(cluster.command(1, &format!("SET {key} {}", "x".repeat(500_000))).status, 200);
+        }
+    };
+    let list = || cluster.ask(1, "GET", "/keys?limit=1", "").json()["index"].take();
+    let page = |index: &Value| cluster.ask(1, "GET", &format!("/keys?limit=1&after=0&at={index}"), "").status;
+    overwrite();
+    let mut stalled = TcpStream::connect(cluster.address(1)).unwrap();
+    stalled.write_all(b"GET /backup HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").unwrap();
+    stalled.read_exact(&mut [0; 12]).unwrap();
+    let first = list();
+    assert_eq!(cluster.command(1, "SET 1 changed").status, 200);
+    let second = list();
+    overwrite();
+    assert_eq!([&first, &second].map(page), [200, 200], "similar states are kept");
+    let third = list();
+    overwrite();
+    assert_eq!([&first, &second, &third].map(page), [410, 410, 200]);
+    let mut rest = Vec::new();
+    let _ = stalled.read_to_end(&mut rest);
+    assert!(!String::from_utf8_lossy(&rest).contains("digest"), "the backup has kept its state");
 }

@@ -36,7 +36,8 @@ pub(crate) async fn run(arguments: BackupArguments) -> Result<(), Fatal> {
     let saved = async {
         let Some((head, store)) = stopped else { return from_nodes(&client, stale, (&file, place)).await };
         let mut saver = Saver::new(&file, place);
-        let saved = pieces(&head, store).try_for_each(|piece| saver.add(piece.as_bytes()));
+        let saved =
+            pieces(&head, || Some(store.clone())).flatten().try_for_each(|piece| saver.add(piece.as_bytes()));
         saved
             .and_then(|()| saver.finish())
             .map_err(|(Fault::Source(why) | Fault::Place(why))| refused(&file, &why))

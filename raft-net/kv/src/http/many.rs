@@ -1,6 +1,5 @@
 //! Routes for many keys at once: lists, backups, and changes as they happen.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use axum::body::Body;
@@ -63,7 +62,7 @@ pub(super) async fn list(State(service): State<Arc<Service>>, uri: Uri) -> Resul
     };
     let (pairs, more) = store.list(&prefix, after.as_deref(), limit);
     if more {
-        service.keep_for_pages((index, prefix), store);
+        service.keep(Some((index, prefix)), store);
     }
     let keys = pairs.into_iter().map(|(key, held)| Listed { key, value: held.value, version: held.version });
     Ok(json(&List { keys: keys.collect(), more, index }))
@@ -83,7 +82,8 @@ pub(super) async fn back_up(State(service): State<Arc<Service>>, uri: Uri) -> Re
     let (head, store) = service.copy(query.consistency.unwrap_or(Consistency::Linearizable)).await?;
     let kind = HeaderValue::from_static("application/jsonl");
     // Each piece is made when the client is ready for it.
-    let pieces = stream::iter(backup::pieces(&head, store).map(Ok::<_, Infallible>));
+    let kept = service.keep(None, store);
+    let pieces = stream::iter(backup::pieces(&head, move || Some(kept.upgrade()?.read())));
     Ok(([(header::CONTENT_TYPE, kind)], Body::from_stream(pieces)).into_response())
 }
 

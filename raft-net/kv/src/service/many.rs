@@ -4,8 +4,11 @@
 //! with `at` too, unless a key with that prefix has changed since; otherwise the answer is 410. Without `at`, each page
 //! shows a newer state, so a watch from the first page's index would repeat changes, and a watch from the last page's
 //! index would miss some.
+//!
+//! A copy retains the values that are overwritten after it was made. So if the copies differ from each other by more than half of
+//! `store_max_mib`, those that were unused for longest are dropped: such a list gets a 410, and such a backup breaks off.
 
-use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use raft_core::{Index, LogId};
@@ -19,14 +22,27 @@ use crate::failure::{Failure, Kind};
 use crate::lock::lock;
 use crate::store::{Answer, Query, Store};
 
-/// A copy keeps the values that were overwritten since it was made, so only a few are kept, and not for long.
+/// The most lists whose state is kept.
 const PAGED_STATES_MAX: usize = 32;
 const PAGE_PATIENCE: Duration = Duration::from_secs(30);
 /// How long a request waits for a snapshot.
 const SNAPSHOT_PATIENCE: Duration = Duration::from_secs(120);
 
-/// The states whose lists have further pages, each with the index and the prefix of its list, and its last use. The latest use comes last.
-pub(super) type PagedStates = VecDeque<((u64, String), Store, Instant)>;
+/// The state of a backup, or of a list with further pages.
+pub(crate) struct Kept {
+    /// The index and the prefix of the list. None for a backup.
+    list: Option<(u64, String)>,
+    store: Store,
+    used: Mutex<Instant>,
+}
+
+impl Kept {
+    /// The state, for the next page or piece.
+    pub(crate) fn read(&self) -> Store {
+        *lock(&self.used) = Instant::now();
+        self.store.clone()
+    }
+}
 
 impl Service {
     /// A copy of the store, and the index of exactly that state.
@@ -46,9 +62,9 @@ impl Service {
         if let Some(rival) = self.rival() {
             return Err(rival.into());
         }
-        let list = (index, prefix.to_owned());
-        if let Some((_, store, _)) = lock(&self.paged_states).iter().find(|(kept, ..)| *kept == list) {
-            return Ok(store.clone());
+        let list = Some((index, prefix.to_owned()));
+        if let Some(kept) = lock(&self.kept_states).iter().find(|kept| kept.list == list) {
+            return Ok(kept.read());
         }
         // Another node has served the first page, or that was long ago. The present state will do if none of these keys has changed.
         let (store, now) = self.state_now(Consistency::Bounded(Freshness::After(Index(index)))).await?;
@@ -69,18 +85,32 @@ impl Service {
         Ok(store)
     }
 
-    /// Keeps a state for the next page of its list.
-    pub(crate) fn keep_for_pages(&self, list: (u64, String), store: Store) {
-        let mut states = lock(&self.paged_states);
-        states.retain(|(kept, ..)| *kept != list);
-        states.push_back((list, store, Instant::now()));
-        if states.len() > PAGED_STATES_MAX {
-            states.pop_front();
+    /// Keeps a state for the next page of its list, or for as long as its backup holds the result. The states that were unused for longest
+    /// make room for it.
+    pub(crate) fn keep(&self, list: Option<(u64, String)>, store: Store) -> Weak<Kept> {
+        let new = Arc::new(Kept { list, store, used: Mutex::new(Instant::now()) });
+        let mut states = lock(&self.kept_states);
+        states.retain(|kept| new.list.is_none() || kept.list != new.list);
+        states.sort_by_cached_key(|kept| *lock(&kept.used));
+        states.push(Arc::clone(&new));
+        let newest_first = states.iter().enumerate().rev();
+        if let Some((surplus, _)) = newest_first.filter(|(_, kept)| kept.list.is_some()).nth(PAGED_STATES_MAX)
+        {
+            states.remove(surplus);
         }
+        while Store::retained_by(states.iter().map(|kept| &kept.store))
+            > (self.settings.store_max_mib << 20) / 2
+        {
+            states.remove(0);
+        }
+        Arc::downgrade(&new)
     }
 
     pub(super) fn drop_unused_states(&self) {
-        lock(&self.paged_states).retain(|(.., used)| used.elapsed() < PAGE_PATIENCE);
+        lock(&self.kept_states).retain(|kept| match kept.list {
+            Some(_) => lock(&kept.used).elapsed() < PAGE_PATIENCE,
+            None => Arc::weak_count(kept) > 0,
+        });
     }
 
     /// The whole store, and the head of its backup.
