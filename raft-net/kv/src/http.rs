@@ -20,7 +20,7 @@ mod server;
 use std::sync::Arc;
 
 use axum::Router;
-use axum::body::{Body, Bytes};
+use axum::body::{Body, Bytes, HttpBody as _};
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, Query, Request, State};
 use axum::http::{HeaderValue, Method, StatusCode, Uri, header};
@@ -33,7 +33,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::failure::{Failure, Kind};
-use crate::long;
+use crate::long::{self, Room};
 use crate::service::setup::SetupRequest;
 use crate::service::{Reply, Service};
 
@@ -158,6 +158,14 @@ fn with_etag(mut response: Response, version: Option<u64>) -> Response {
     response
 }
 
+/// An answer that holds this room until it is sent.
+fn with_room(mut response: Response, room: Room) -> Response {
+    if room.is_some() {
+        response.extensions_mut().insert(room);
+    }
+    response
+}
+
 /// Reads a request's body, with limits for bytes and time.
 pub(crate) async fn body(body: Body) -> Result<Bytes, Failure> {
     let late = |_| Failure::new(Kind::TooSlow, "the body did not arrive in 20 s", "send it faster");
@@ -165,7 +173,9 @@ pub(crate) async fn body(body: Body) -> Result<Bytes, Failure> {
 }
 
 async fn collect(body: Body) -> Result<Bytes, Failure> {
-    let (mut body, mut bytes, mut turn) = (Limited::new(body, BODY_BYTES_MAX), BytesMut::new(), None);
+    // The guard has made room for a body that declares its length.
+    let is_declared = body.size_hint().exact().is_some();
+    let (mut body, mut bytes, mut room) = (Limited::new(body, BODY_BYTES_MAX), BytesMut::new(), None);
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|error| {
             if error.is::<LengthLimitError>() {
@@ -176,14 +186,14 @@ async fn collect(body: Body) -> Result<Bytes, Failure> {
             }
         })?;
         let Some(piece) = frame.data_ref() else { continue };
-        if turn.is_none() && bytes.len() + piece.len() > long::SHORT_BYTES_MAX {
-            turn = Some(long::admit().await?);
+        if !is_declared && room.is_none() && bytes.len() + piece.len() > long::SHORT_BYTES_MAX {
+            room = long::admit(BODY_BYTES_MAX).await?;
         }
         bytes.extend_from_slice(piece);
     }
     // A file that an editor of Windows saved, sent by `curl --data-binary @FILE`.
     let mark = if bytes.starts_with("\u{feff}".as_bytes()) { 3 } else { 0 };
-    Ok(bytes.freeze().slice(mark..))
+    Ok(long::holding(bytes.freeze().slice(mark..), room))
 }
 
 /// Reads a request's body as JSON.

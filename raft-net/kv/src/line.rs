@@ -29,9 +29,10 @@ use tokio::sync::watch;
 use crate::accept::{Busy, Door, Guest, has_unread, told};
 use crate::command::{self, Wants, quoted};
 use crate::failure::{Failure, Kind};
+use crate::long::{self, Room};
 use crate::service::Service;
 use crate::service::turn::{Run, Turn};
-use crate::{long, monitoring, print};
+use crate::{monitoring, print};
 
 /// A connection that has not said anything, or not the token, is closed after this time, and any other after the second one. The clients of the line
 /// protocol are people and scripts, and each connection costs the node a descriptor.
@@ -94,10 +95,11 @@ async fn converse(
     let (mut is_known, mut has_unknown, mut turns) = (false, false, Turns::default());
     loop {
         let timeout = if is_known { IDLE_TIMEOUT } else { FIRST_TIMEOUT };
+        let mut room = None;
         let next = tokio::select! {
             () = told(&mut stop) => return Ok(()),
             () = tokio::time::sleep(timeout) => return Ok(()),
-            next = read_line(&mut read, &mut line, if is_trusted { LINE_BYTES_MAX } else { TOKEN_BYTES_MAX }) => next?,
+            next = read_line(&mut read, &mut line, &mut room, if is_trusted { LINE_BYTES_MAX } else { TOKEN_BYTES_MAX }) => next?,
         };
         let busy: Busy = guest.work();
         // A rotation may have withdrawn its token.
@@ -116,7 +118,9 @@ async fn converse(
                     if is_trusted { Ok(String::from("welcome")) } else { Err(unauthorized()) }
                 }
                 (_, true) if has_unknown => Err(Failure::after_unknown()),
-                (text, true) => run(service, text, turn).await.inspect(|_| monitoring::count_request(200)),
+                (text, true) => {
+                    run(service, text, turn, &mut room).await.inspect(|_| monitoring::count_request(200))
+                }
             },
             // What still comes of it must not become commands.
             Line::Refused(failure) => {
@@ -193,8 +197,11 @@ fn unauthorized() -> Failure {
     Failure::new(Kind::Unauthorized, "the token is missing or wrong", "say auth TOKEN first")
 }
 
-async fn run(service: &Service, text: &str, turn: Option<Turn>) -> Result<String, Failure> {
-    let (wants, reply) = service.answer(command::parse(text)?, turn.as_ref()).await?;
+/// Runs a command. `room` is that of the line, and afterwards that of the answer.
+async fn run(service: &Service, text: &str, turn: Option<Turn>, room: &mut Room) -> Result<String, Failure> {
+    let _of_line = if room.is_some() { room.take() } else { long::admit(text.len()).await? };
+    let (wants, mut reply) = service.answer(command::parse(text)?, turn.as_ref()).await?;
+    *room = reply.room.take();
     Ok(match wants {
         // The place of its entry in the log.
         Wants::Success => format!("Appended at {}", reply.version.unwrap_or_default()),
@@ -215,18 +222,19 @@ enum Line<'a> {
 async fn read_line<'a>(
     read: &mut (impl AsyncBufRead + Unpin),
     line: &'a mut Vec<u8>,
+    room: &mut Room,
     bytes_max: u64,
 ) -> std::io::Result<Line<'a>> {
     line.clear();
-    line.shrink_to(long::SHORT_BYTES_MAX);
+    line.shrink_to(long::FREE_BYTES_MAX);
     let short_max = bytes_max.min(long::SHORT_BYTES_MAX as u64);
     let mut bytes = (&mut *read).take(short_max).read_until(b'\n', line).await? as u64;
     if bytes == 0 {
         return Ok(Line::End);
     }
     if bytes == short_max && bytes < bytes_max && !line.ends_with(b"\n") {
-        let _turn = match long::admit().await {
-            Ok(turn) => turn,
+        *room = match long::admit(LINE_BYTES_MAX as usize).await {
+            Ok(room) => room,
             Err(failure) => return Ok(Line::Refused(failure)),
         };
         let mut rest = read.take(bytes_max - short_max);

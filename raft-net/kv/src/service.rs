@@ -35,6 +35,7 @@ use crate::command::{Ask, RequestId, Wants};
 use crate::config::Settings;
 use crate::failure::{Failure, Kind};
 use crate::lock::lock;
+use crate::long::{self, Room};
 use crate::monitoring::Metrics;
 use crate::report::TimingReport;
 use crate::store::{Answer, Command, Condition, Held, Query, Response, Store};
@@ -79,7 +80,7 @@ impl Consistency {
 }
 
 /// A successful answer.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub(crate) struct Reply {
     /// The key.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -96,6 +97,9 @@ pub(crate) struct Reply {
     /// The number of a new session.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) session: Option<u64>,
+    /// The room for a long value that was read, to be held until it is sent.
+    #[serde(skip)]
+    pub(crate) room: Room,
 }
 
 impl Reply {
@@ -270,12 +274,18 @@ impl Service {
         turn: Option<&Turn>,
     ) -> Result<Reply, Failure> {
         wait_for(turn).await;
-        let answer = match turn.filter(|_| consistency == Consistency::Linearizable) {
+        let mut answer = match turn.filter(|_| consistency == Consistency::Linearizable) {
             Some(turn) => Answer::Held(self.read_in_run(turn, &key).await?),
             None => self.query_in(turn, Query::Get { key: key.clone() }, consistency).await?,
         };
+        let mut room = None;
+        if let Answer::Long(bytes) = answer {
+            room = long::admit_answer(bytes).await?;
+            // The state only advances, so this value is at least as fresh.
+            answer = Answer::Held(self.local_state().await?.0.get(&key).cloned());
+        }
         let Answer::Held(Some(Held { value, version })) = answer else { return Err(Failure::absent()) };
-        Ok(Reply { key: Some(key), value: Some(value), version: Some(version), ..Reply::default() })
+        Ok(Reply { key: Some(key), value: Some(value), version: Some(version), room, ..Reply::default() })
     }
 
     async fn query(&self, query: Query, consistency: Consistency) -> Result<Answer, Failure> {

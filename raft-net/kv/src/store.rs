@@ -23,6 +23,7 @@ use self::changes::Changes;
 pub(crate) use self::changes::{Batch, Change};
 pub(crate) use self::gaps::{Gap, Gaps};
 pub(crate) use self::quota::{Quota, Usage};
+use crate::long::FREE_BYTES_MAX;
 
 /// The condition on a key for a command to change it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -99,6 +100,8 @@ pub(crate) enum Query {
 pub(crate) enum Answer {
     /// The answer to `Get`.
     Held(Option<Held>),
+    /// The answer to `Get` if the value has this many bytes, and so needs [room](crate::long) before it is copied.
+    Long(usize),
     /// The answer to `Summary`: the number of keys, the bytes of keys and values, and a digest. Equal stores have equal digests.
     Summary { keys: u64, bytes: u64, digest: u64 },
     /// The answer to `Usage`.
@@ -218,7 +221,7 @@ impl Store {
         prefix: &str,
         after: Option<&str>,
         limit: usize,
-    ) -> (Vec<(String, Held)>, bool) {
+    ) -> (Vec<(&String, &Held)>, bool) {
         // The prefix itself may be a key.
         let from = after.filter(|after| *after >= prefix).map_or(Bound::Included(prefix), Bound::Excluded);
         let mut pairs = Vec::new();
@@ -231,7 +234,7 @@ impl Store {
                 return (pairs, true);
             }
             bytes += key.len() + held.value.len();
-            pairs.push((key.clone(), held.clone()));
+            pairs.push((key, held));
         }
         (pairs, false)
     }
@@ -331,7 +334,10 @@ impl StateMachine for Store {
 
     fn query(&self, query: Query) -> Answer {
         match query {
-            Query::Get { key } => Answer::Held(self.keys.get(&key).cloned()),
+            Query::Get { key } => match self.keys.get(&key) {
+                Some(held) if held.value.len() > FREE_BYTES_MAX => Answer::Long(held.value.len()),
+                held => Answer::Held(held.cloned()),
+            },
             Query::Summary => {
                 let keys = self.keys.size() as u64;
                 Answer::Summary { keys, bytes: self.bytes - keys * OVERHEAD_BYTES, digest: self.digest }
@@ -470,7 +476,7 @@ mod tests {
         }
         let list = |prefix: &str, after: Option<&str>, limit| {
             let (pairs, has_more) = store.list(prefix, after, limit);
-            (pairs.into_iter().map(|(key, _)| key).collect::<Vec<_>>(), has_more)
+            (pairs.into_iter().map(|(key, _)| key.clone()).collect::<Vec<_>>(), has_more)
         };
         assert_eq!(list("a/", None, 2), (vec!["a/1".into(), "a/2".into()], true));
         assert_eq!(list("a/", Some("a/2"), 2), (vec!["a/3".into()], false));

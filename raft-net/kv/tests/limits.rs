@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use raft_net_support::form::short_or_full;
 
-use crate::support::cluster::{Cluster, Lines, PROGRAM, allow_many_files, eventually, memory};
+use crate::support::cluster::{Cluster, Lines, PROGRAM, allow_many_files, eventually, memory, try_http};
 use crate::support::gate;
 
 /// Processor time that a process has used, in hundredths of a second.
@@ -152,4 +152,50 @@ fn a_request_that_waits_for_a_leader_uses_no_processor() {
     });
     let used = processor_time(cluster.pid(1)) - before;
     assert!(used < 100, "8 requests waited 3 s, and used {used} hundredths of a second");
+}
+
+/// A node that plans with 128 MiB of memory.
+fn small_node(count: usize) -> Cluster {
+    let mut cluster = Cluster::init(count);
+    cluster.elsewhere[0] = ["sh", "-c", "ulimit -d 131072 && exec \"$@\"", "-"].map(String::from).to_vec();
+    cluster.launch(1);
+    eventually("it listens", || cluster.try_ask(1, "GET", "/livez"));
+    cluster
+}
+
+#[test]
+fn long_writes_that_wait_for_a_leader_do_not_exhaust_the_memory() {
+    allow_many_files();
+    let mut cluster = small_node(3);
+    let send = |(count, bytes): (usize, usize)| {
+        let (cluster, command) = (&cluster, format!("SET k {}", "x".repeat(bytes)));
+        std::thread::scope(|scope| {
+            for _ in 0..count {
+                scope.spawn(|| try_http(cluster.address(1), "POST", "/command", &[], &command));
+            }
+        });
+    };
+    [(80, 1_000_000), (600, 60_000)].into_iter().for_each(send);
+    assert!(!cluster.has_ended(1), "{}", cluster.log(1));
+}
+
+#[test]
+fn long_answers_that_nobody_takes_do_not_exhaust_the_memory() {
+    let cluster = small_node(1);
+    cluster.wait_ready(1);
+    for key in 0..5 {
+        assert_eq!(cluster.command(1, &format!("SET {key} {}", "x".repeat(1_000_000))).status, 200);
+    }
+    let ask = |path: &str| {
+        let mut stream = TcpStream::connect(cluster.address(1)).unwrap();
+        stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n").as_bytes()).unwrap();
+        stream
+    };
+    let streams: Vec<TcpStream> =
+        [&["/key/0"; 200][..], &["/keys"; 60]].concat().into_iter().map(ask).collect();
+    // Each gets the beginning of its answer, or a refusal.
+    streams.iter().for_each(|mut stream| stream.read_exact(&mut [0; 12]).unwrap());
+    assert_eq!(cluster.command(1, "DEL 4").status, 200);
+    drop(streams);
+    eventually("the room is free again", || (cluster.ask(1, "GET", "/keys", "").status == 200).then_some(()));
 }

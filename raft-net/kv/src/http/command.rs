@@ -9,7 +9,7 @@ use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::{IntoResponse, Response};
 
 use super::conditions::{OfRead, of_change, request_id};
-use super::{answer, body, with_etag};
+use super::{answer, body, with_etag, with_room};
 use crate::command::{self, Ask, ParseError, Wants};
 use crate::failure::{Failure, Kind};
 use crate::service::turn::Turn;
@@ -23,6 +23,7 @@ pub(super) async fn run(State(service): State<Arc<Service>>, request: Request) -
     match run_text(&service, &headers, content, extensions.get()).await {
         Ok((wants, reply)) => {
             let response = if wants_json { answer(&reply) } else { as_text(wants, &reply) };
+            let response = with_room(response, reply.room);
             if wants == Wants::Value { OfRead::new(&headers).apply(response, false) } else { response }
         }
         Err(failure) if wants_json => failure.into_response(),

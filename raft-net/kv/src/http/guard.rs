@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use axum::body::Body;
+use axum::body::{Body, HttpBody as _};
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use axum::middleware::Next;
@@ -17,6 +17,7 @@ use crate::auth::{self, CHALLENGE, PROOF_PATH, SIGNATURE};
 use crate::config::addresses::{is_loopback_host, without_port};
 use crate::config::{NodeAddresses, Tokens};
 use crate::failure::{Failure, Kind, LeaderAddress};
+use crate::long::{self, Room};
 
 /// Who may ask.
 pub(crate) struct Access {
@@ -40,7 +41,7 @@ pub(crate) async fn guard(State(access): State<Arc<Access>>, request: Request, n
     let mut response = match admit(&access, request).await {
         Err(failure) => return failure.into_response(),
         Ok(_) if is_preflight => StatusCode::NO_CONTENT.into_response(),
-        Ok(request) if request.method().is_safe() => {
+        Ok((request, _room)) if request.method().is_safe() => {
             let conditions = OfRead::new(request.headers());
             let mut response = match uri.path() {
                 PROOF_PATH => prove(&access.tokens, request.headers()),
@@ -56,7 +57,7 @@ pub(crate) async fn guard(State(access): State<Arc<Access>>, request: Request, n
                 .or_insert(HeaderValue::from_static("no-cache"));
             response
         }
-        Ok(request) => match check_heard(&request) {
+        Ok((request, _room)) => match check_heard(&request) {
             Ok(()) => next.run(request).await,
             Err(failure) => failure.into_response(),
         },
@@ -68,28 +69,30 @@ pub(crate) async fn guard(State(access): State<Arc<Access>>, request: Request, n
     response
 }
 
-/// Returns the request if it may go on.
-async fn admit(access: &Access, request: Request) -> Result<Request, Failure> {
+/// Returns the request if it may go on, and the room for its body.
+async fn admit(access: &Access, request: Request) -> Result<(Request, Room), Failure> {
     check_site(access, &request)?;
     let (tokens, headers, path) = (&access.tokens, request.headers(), request.uri().path());
     let is_open = OPEN.contains(&path) || path == PROOF_PATH || request.method() == Method::OPTIONS;
     let is_for_page = request.method() == Method::GET && OF_PAGE.contains(&path);
     let is_pass = |pass| tokens.any(|token| auth::is_same(pass, &auth::page_pass(token)));
-    if tokens.accept(shown(headers, "Bearer").unwrap_or_default())
-        || is_open
-        || (is_for_page && shown(headers, "Pass").is_some_and(is_pass))
-    {
-        return Ok(request);
+    if is_open || (is_for_page && shown(headers, "Pass").is_some_and(is_pass)) {
+        return Ok((request, None));
+    }
+    let length = request.body().size_hint().exact().map_or(long::SHORT_BYTES_MAX, |bytes| bytes as usize);
+    if tokens.accept(shown(headers, "Bearer").unwrap_or_default()) {
+        return Ok((request, long::admit(length).await?));
     }
     // The nonce comes first, so that no stranger's body is read.
     let signature = shown(headers, SIGNATURE).filter(|shown| tokens.nonces.redeem(shown));
     let signature = signature.ok_or_else(unauthorized)?.to_owned();
     let (head, content) = request.into_parts();
+    let room = long::admit(length).await?;
     let bytes = Box::pin(super::body(content)).await?;
     if !tokens.any(|token| auth::is_signed(token, &signature, &head, &bytes)) {
         return Err(unauthorized());
     }
-    Ok(Request::from_parts(head, Body::from(bytes)))
+    Ok((Request::from_parts(head, Body::from(bytes)), room))
 }
 
 /// `GET /proof`: the node's part of [the handshake](auth).

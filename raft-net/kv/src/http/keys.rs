@@ -13,7 +13,7 @@ use serde::{Deserialize, Deserializer as _};
 use serde_json::value::RawValue;
 
 use super::conditions::{of_change, request_id};
-use super::{body, in_path, in_query, json, with_etag};
+use super::{body, in_path, in_query, json, with_etag, with_room};
 use crate::command::checked;
 use crate::failure::{Failure, Kind};
 use crate::service::{Consistency, Service};
@@ -24,7 +24,8 @@ pub(super) async fn set(State(service): State<Arc<Service>>, request: Request) -
     let (parts, content) = request.into_parts();
     let condition = of_change(&parts.headers)?;
     let id = request_id(&parts.headers)?;
-    let (key, value) = pair(&body(content).await?)?;
+    let bytes = body(content).await?;
+    let (key, value) = pair(&bytes)?;
     let command = Command::Set { key: checked(key)?, value, condition };
     let reply = service.change(id, command, parts.extensions.get()).await?;
     Ok(pair_answer(reply.key, reply.value, reply.version))
@@ -52,7 +53,7 @@ pub(super) async fn get(
     let query: ReadQuery = in_query(&parts.uri, hint)?;
     let consistency = Consistency::of(query.consistency, query.max_age_ms, query.min_version)?;
     let reply = service.get(key, consistency, parts.extensions.get()).await?;
-    Ok(pair_answer(reply.key, reply.value, reply.version))
+    Ok(with_room(pair_answer(reply.key, reply.value, reply.version), reply.room))
 }
 
 /// `DELETE /key/{k}`.

@@ -9,14 +9,17 @@ use axum::response::{IntoResponse, Response};
 use futures_util::stream;
 use serde::{Deserialize, Serialize};
 
-use super::{in_query, json};
+use super::{in_query, json, with_room};
 use crate::backup;
 use crate::failure::{Failure, Kind};
+use crate::long;
 use crate::service::{Consistency, Service};
 
 /// The most keys in one answer.
 const LIMIT_MAX: usize = 10_000;
 const LIMIT: usize = 100;
+/// About so many bytes of JSON surround a key and its value.
+const LISTED_BYTES: usize = 40;
 
 /// The parameters of `GET /keys`.
 #[derive(Deserialize)]
@@ -34,9 +37,9 @@ pub(super) struct ListQuery {
 
 /// One key of a list.
 #[derive(Serialize)]
-struct Listed {
-    key: String,
-    value: String,
+struct Listed<'a> {
+    key: &'a str,
+    value: &'a str,
     version: u64,
 }
 
@@ -44,8 +47,8 @@ struct Listed {
 /// changes since `index`. With that index as `at`, a further page is of the same state.
 pub(super) async fn list(State(service): State<Arc<Service>>, uri: Uri) -> Result<Response, Failure> {
     #[derive(Serialize)]
-    struct List {
-        keys: Vec<Listed>,
+    struct List<'a> {
+        keys: Vec<Listed<'a>>,
         more: bool,
         index: u64,
     }
@@ -60,12 +63,15 @@ pub(super) async fn list(State(service): State<Arc<Service>>, uri: Uri) -> Resul
         Some(index) => (service.state_at(index, &prefix).await?, index),
         None => service.state_now(consistency).await?,
     };
-    let (pairs, more) = store.list(&prefix, after.as_deref(), limit);
+    let page = || store.list(&prefix, after.as_deref(), limit);
+    let bytes = page().0.iter().map(|(key, held)| key.len() + held.value.len() + LISTED_BYTES).sum();
+    let room = long::admit_answer(bytes).await?;
+    let (pairs, more) = page();
     if more {
-        service.keep(Some((index, prefix)), store);
+        service.keep(Some((index, prefix.clone())), store.clone());
     }
-    let keys = pairs.into_iter().map(|(key, held)| Listed { key, value: held.value, version: held.version });
-    Ok(json(&List { keys: keys.collect(), more, index }))
+    let keys = pairs.into_iter().map(|(key, held)| Listed { key, value: &held.value, version: held.version });
+    Ok(with_room(json(&List { keys: keys.collect(), more, index }), room))
 }
 
 /// The parameters of `GET /backup`.

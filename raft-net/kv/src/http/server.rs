@@ -22,6 +22,7 @@ use crate::accept::{Door, Guest, told};
 use crate::auth::PROOF_PATH;
 use crate::failure::{Failure, Kind};
 use crate::lock::lock;
+use crate::long::{self, Room};
 use crate::monitoring;
 
 /// A connection that is silent for this long is closed.
@@ -83,7 +84,10 @@ async fn converse(
             if let (Ok(answer), true) = (&answer, is_counted) {
                 monitoring::count_request(answer.status().as_u16());
             }
-            answer.map(|answer| pipeline().finish(answer).map(|body| Sending { body, guest }))
+            answer.map(|mut answer| {
+                let room = answer.extensions_mut().remove::<Room>().flatten();
+                pipeline().finish(answer).map(|body| Sending { body, guest, room })
+            })
         }
     });
     let mut connection = pin!(server.serve_connection(TokioIo::new(socket.clone()), service));
@@ -130,6 +134,7 @@ fn probes(router: &Router) -> Router {
 struct Sending {
     body: Body,
     guest: Arc<Guest>,
+    room: Room,
 }
 
 impl hyper::body::Body for Sending {
@@ -144,7 +149,7 @@ impl hyper::body::Body for Sending {
         if matches!(polled, Poll::Ready(Some(_))) {
             drop(self.guest.work());
         }
-        polled
+        polled.map_ok(|frame| frame.map_data(|bytes| long::holding(bytes, self.room.take())))
     }
 
     fn is_end_stream(&self) -> bool {

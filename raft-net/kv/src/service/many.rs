@@ -52,7 +52,7 @@ impl Service {
         self.local_state().await
     }
 
-    async fn local_state(&self) -> Result<(Store, u64), Failure> {
+    pub(super) async fn local_state(&self) -> Result<(Store, u64), Failure> {
         let (answer, index) = self.reader.inspect(Query::Copy).await.map_err(|_| stopped())?;
         if let Answer::Copy(store) = answer { Ok((store, index.0)) } else { Err(odd()) }
     }
