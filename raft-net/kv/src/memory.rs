@@ -3,6 +3,8 @@
 use std::fs;
 use std::path::Path;
 
+use raft_core::FeatureLevel;
+use raft_core::replica::ReplicaConfig;
 use rustix::process::{Resource, getrlimit};
 
 /// The memory that is assumed on a system that does not report any.
@@ -26,6 +28,17 @@ pub(crate) fn available_bytes() -> u64 {
 /// The largest store for a process with this much memory. A small process has smaller buffers, and reserves only a share.
 pub(crate) fn store_bytes_max(memory_bytes: u64) -> u64 {
     ((memory_bytes - RESERVE_BYTES.min(memory_bytes / 8 * 5)) / COPIES).max(1 << 20)
+}
+
+/// Lowers the limits of the log cache and the sessions for a small process. A session with one response takes about 1 KiB.
+///
+/// If the cluster was created at a level at which the log does not carry the leader's limits, they must be the same on all members.
+pub(crate) fn fit_into(memory_bytes: u64, founding_level: FeatureLevel, config: &mut ReplicaConfig) {
+    config.raft.cache_bytes_max = config.raft.cache_bytes_max.min(memory_bytes / 32);
+    if founding_level >= FeatureLevel::LOGGED_SESSION_LIMIT {
+        config.sessions_max = (config.sessions_max as u64).min(memory_bytes / (8 << 10)) as usize;
+        config.session_bytes_max = config.session_bytes_max.min(memory_bytes / 32);
+    }
 }
 
 fn physical_bytes(meminfo: &str) -> Option<u64> {

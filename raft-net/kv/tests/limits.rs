@@ -199,3 +199,18 @@ fn long_answers_that_nobody_takes_do_not_exhaust_the_memory() {
     drop(streams);
     eventually("the room is free again", || (cluster.ask(1, "GET", "/keys", "").status == 200).then_some(()));
 }
+
+#[test]
+fn the_responses_in_sessions_do_not_exhaust_the_memory() {
+    let cluster = small_node(1);
+    cluster.wait_ready(1);
+    assert_eq!(cluster.command(1, &format!("SET k {}", "x".repeat(1_000_000))).status, 200);
+    let fail_in_session = |_| {
+        let swap = format!("{}.1 CAS k a b", cluster.ask(1, "POST", "/session", "").json()["session"]);
+        assert!(cluster.command(1, &swap).body.contains("another value"));
+        swap
+    };
+    let swaps: Vec<String> = (0..10).map(fail_in_session).collect();
+    assert!(cluster.command(1, &swaps[9]).body.contains("another value"));
+    assert!(cluster.command(1, &swaps[0]).body.contains("expired"));
+}
