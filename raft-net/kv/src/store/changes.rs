@@ -6,8 +6,8 @@ use std::sync::{Arc, Weak};
 
 /// The most bytes of keys and values that are kept.
 const BYTES_MAX: usize = 16 << 20;
-/// What a change costs beside its key and value.
-const OVERHEAD: usize = 64;
+/// The memory of a change beside its key and value: its fields, and the overhead of three allocations.
+const OVERHEAD: usize = 160;
 /// About so many bytes are in one answer.
 const ANSWER_BYTES: usize = 256 << 10;
 
