@@ -18,6 +18,7 @@ use axum::Router;
 use axum::extract::{Request, State};
 use axum::response::Response;
 use axum::routing::{get, post};
+use futures_util::future::join_all;
 use hyper::service::Service as _;
 use hyper_util::service::TowerToHyperService;
 use raft_core::{ClusterId, NodeId};
@@ -25,7 +26,7 @@ use raft_net::DirectoryError;
 use raft_net::directory::{self, FoundingRecord, MemberRecord};
 use raft_net::secure::{ClusterSecret, ClusterSecrets};
 use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use crate::accept::Door;
 use crate::auth;
@@ -37,9 +38,9 @@ use crate::failure::{Failure, Kind};
 use crate::http::{self, Access, body, json};
 use crate::lock::lock;
 use crate::report::{Alone, Introduction, Invitation, MemberReport, Waiting};
-use crate::service::Service;
 use crate::service::members::{Introduced, check_cofounder};
 use crate::service::setup::SetupRequest;
+use crate::service::{Service, rivals};
 
 /// The longest wait for the node after its cluster was founded.
 const START_PATIENCE: Duration = Duration::from_secs(30);
@@ -185,6 +186,32 @@ impl Newcomer {
         }
     }
 
+    /// Refuses to create a cluster while a listed node has one. That node may be the last one with the data, and without a leader it
+    /// does not count as a rival.
+    async fn expect_no_cluster(&self) -> Result<(), Failure> {
+        let settings = &self.settings;
+        let urls = settings
+            .nodes
+            .iter()
+            .filter(|node| node.id != settings.id)
+            .filter_map(|node| node.http.as_deref());
+        let found =
+            join_all(urls.map(|url| timeout(rivals::PATIENCE, Service::ask_introduction(settings, url))))
+                .await;
+        let Some(other) = found.into_iter().flatten().flatten().find(|other| other.cluster.is_some()) else {
+            return Ok(());
+        };
+        let error = format!(
+            "node {} of the settings belongs to a cluster, so no new one is created",
+            other.addresses.id
+        );
+        let hint = format!(
+            "mount this node's volume; {}; to give that cluster up, stop its nodes first",
+            self.if_lost()
+        );
+        Err(Failure::new(Kind::Conflict, error, hint))
+    }
+
     /// Gives a plan up.
     fn release(&self) {
         let mut plans = lock(&self.plans);
@@ -276,7 +303,7 @@ impl Newcomer {
                 return Service::ask_to_add(&self.settings, url, &self.settings.own).await;
             }
             check_cofounder(&self.settings, url, &other)?;
-            let refused = match self.reserve() {
+            let refused = match self.expect_no_cluster().await.and_then(|()| self.reserve()) {
                 Err(refused) => refused,
                 Ok(()) => match Service::ask_to_reserve(&self.settings, url).await {
                     Ok(()) => break,
@@ -300,7 +327,7 @@ impl Newcomer {
     /// The service of the node that starts now.
     async fn service(&self) -> Result<Arc<Service>, Failure> {
         let mut service = self.service.clone();
-        let started = tokio::time::timeout(START_PATIENCE, service.wait_for(Option::is_some)).await;
+        let started = timeout(START_PATIENCE, service.wait_for(Option::is_some)).await;
         let service = started.ok().and_then(Result::ok).and_then(|service| service.clone());
         service.ok_or_else(|| internal(String::from("the node did not start; its log says why")))
     }
@@ -357,6 +384,7 @@ async fn setup(State(newcomer): State<Arc<Newcomer>>, request: Request) -> Resul
     let bytes = body(request.into_body()).await?;
     let wanted = SetupRequest::parse(&bytes)?;
     wanted.check(&newcomer.settings).await?;
+    newcomer.expect_no_cluster().await?;
     newcomer.reserve()?;
     newcomer.found().await?;
     let members = async { newcomer.service().await?.set_up(&wanted).await };

@@ -197,10 +197,23 @@ fn a_healthy_majority_serves_beside_a_node_that_yields_but_not_beside_one_that_s
 fn a_cluster_that_is_set_up_again_with_the_same_id_is_a_rival() {
     let mut cluster = stopped_cluster();
     cluster.wipe(3);
-    (1..=3).for_each(|id| cluster.launch_and_wait(id));
-    [1, 2].into_iter().for_each(|id| cluster.wait_ready(id));
-    cluster.ask(3, "POST", "/setup", "");
+    cluster.launch_and_wait(3);
+    assert_eq!(cluster.ask(3, "POST", "/setup", "").status, 200);
+    (1..=2).for_each(|id| cluster.launch(id));
+    wait_for_rival(&cluster, 3);
     assert_refuses(&cluster, 3);
+}
+
+#[test]
+fn no_empty_cluster_is_created_beside_the_last_member_that_has_the_keys() {
+    let mut cluster = stopped_cluster();
+    (2..=3).for_each(|id| cluster.wipe(id));
+    (1..=3).for_each(|id| cluster.launch_and_wait(id));
+    assert_eq!(cluster.ask(2, "POST", "/setup", "").status, 409);
+    let (code, why) =
+        refused(&["connect", &cluster.address(3).to_string(), "--node", &cluster.address(2).to_string()]);
+    assert!(code == 9 && why.contains("node 1 of the settings belongs to a cluster"), "{why}");
+    assert_eq!(cluster.command(2, "GET k").status, 503);
 }
 
 #[test]

@@ -127,7 +127,7 @@ impl Newcomer {
     }
 
     /// What to do if a cluster exists.
-    fn if_lost(&self) -> String {
+    pub(super) fn if_lost(&self) -> String {
         let command = self.settings.joining_command("replace", &self.settings.nodes);
         format!("if the disk of this node is lost: {command}")
     }

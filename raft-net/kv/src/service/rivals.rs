@@ -39,7 +39,7 @@ use crate::report::{Activity, Introduction, ONE_CLUSTER, Standing, TroubleKind, 
 const SURVEY_EVERY: Duration = Duration::from_secs(1);
 /// How long a survey waits for a node. It is longer than the wait for a connection, so that a machine that is gone can be told from a
 /// node that is only slow.
-const PATIENCE: Duration = CONNECT_TIMEOUT.saturating_add(Duration::from_millis(500));
+pub(crate) const PATIENCE: Duration = CONNECT_TIMEOUT.saturating_add(Duration::from_millis(500));
 
 /// A reason to refuse clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
