@@ -192,13 +192,16 @@ impl Node {
             let stays =
                 self.parts.get(before).is_some_and(|ours| part.names.iter().any(|name| ours.has_name(name)));
             let moved = part.names.iter().find_map(|name| Some((name, self.position(name)?)));
-            // `Put` may have become `PutV1`, and have left its name to an appended variant with other fields.
-            let is_successor = |now: usize| {
+            // `Put` may have become `PutV1`, and have left its name to an appended variant with other fields. Only the
+            // name tells that from a variant that was inserted before `Put`.
+            let is_successor = |name: &str, now: usize| {
+                let renamed = if now > before { self.parts.get(before) } else { stored.parts.get(now) };
                 self.kind == Kind::Enum
+                    && renamed.is_some_and(|part| part.names.iter().any(|longer| longer.contains(name)))
                     && now.max(before) >= self.parts.len().min(stored.parts.len())
                     && differ((self.parts[now].node, part.node))
             };
-            if let Some((name, now)) = moved.filter(|(_, now)| !stays && !is_successor(*now)) {
+            if let Some((name, now)) = moved.filter(|(name, now)| !stays && !is_successor(name, *now)) {
                 return changed(format!(
                     "has moved its {noun} `{name}` from position {} to {}",
                     before + 1,

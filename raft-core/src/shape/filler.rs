@@ -1,7 +1,7 @@
 //! Builds some value of a type, so that a trace can get past an element of a tuple.
 //!
 //! Each number, text, variant and collection of the value is a *choice* among a few candidates. If the type rejects the value, the trace
-//! tries again with the next candidate for the last choice that was made, which is most likely the cause.
+//! tries again with the next candidate for the last choice that was made, which is most likely the cause, and then for earlier choices.
 
 use alloc::vec::Vec;
 
@@ -36,12 +36,13 @@ pub(super) struct Filler {
 }
 
 impl Filler {
-    /// The filler for the attempt after a rejected one, unless the last choice has no other candidate.
+    /// The filler for the attempt after a rejected one, unless all candidates have been tried.
     pub(super) fn next(mut self) -> Option<Filler> {
         self.choices.truncate(self.made);
-        let (chosen, candidates) = self.choices.last_mut()?;
-        *chosen += 1;
-        (*chosen < *candidates).then_some(Filler { made: 0, nested_enums: 0, ..self })
+        let open = self.choices.iter().rposition(|(chosen, candidates)| chosen + 1 < *candidates)?;
+        self.choices.truncate(open + 1);
+        self.choices[open].0 += 1;
+        Some(Filler { made: 0, nested_enums: 0, ..self })
     }
 
     fn choose(&mut self, candidates: usize) -> usize {

@@ -76,6 +76,18 @@ fn an_appended_variant_with_other_fields_may_take_the_name_of_an_old_one() {
 }
 
 #[test]
+fn an_inserted_variant_is_found_although_the_one_that_it_displaces_has_changed() {
+    #[derive(Deserialize)]
+    enum Displaced {
+        Deposit(u32),
+        Bonus { account: String, amount: u32 },
+        Withdraw { account: String, amount: u32, note: String },
+    }
+    assert_says(change::<Order, Displaced>(), "has moved its variant `Withdraw` from position 2 to 3");
+    assert_says(change::<Displaced, Order>(), "has moved its variant `Withdraw` from position 3 to 2");
+}
+
+#[test]
 fn each_change_that_would_misread_is_named() {
     #[derive(Deserialize)]
     enum Inserted {
@@ -142,6 +154,17 @@ fn recursive_and_validating_types_are_traced_completely() {
         Number(i64),
     }
     assert!(is_complete::<(Tree<u8>, Sum, Nested, BTreeMap<SocketAddr, Result<Duration, [u8; 32]>>, u8)>());
+    #[derive(Deserialize)]
+    #[serde(try_from = "(u8, u8)")]
+    struct Ascending;
+    impl TryFrom<(u8, u8)> for Ascending {
+        type Error = &'static str;
+
+        fn try_from((low, high): (u8, u8)) -> Result<Ascending, &'static str> {
+            if low < high { Ok(Ascending) } else { Err("it is empty") }
+        }
+    }
+    assert!(is_complete::<(Ascending, u8)>());
     assert_eq!(change::<Tree<u32>, Tree<u64>>(), Ok(()));
     assert_says(change::<Tree<u32>, Tree<i32>>(), "`Tree::Leaf` was an unsigned");
 }

@@ -67,13 +67,21 @@ fn follow(deserialize: &dyn Fn(Probe<'_>), path: &[usize]) -> Run {
     let mut filler = Filler::default();
     for _ in 0..ATTEMPTS_MAX {
         let mut run = Run { filler, ..Run::default() };
-        deserialize(Probe { path, run: &mut run });
+        survive(|| deserialize(Probe { path, run: &mut run }));
         match run.is_rejected.then(|| core::mem::take(&mut run.filler).next()).flatten() {
             Some(next) => filler = next,
             None => return run,
         }
     }
     Run::default()
+}
+
+/// A `Deserialize` that has only ever read what its `Serialize` wrote may panic at a made-up value. That counts as a rejection.
+fn survive(deserialize: impl FnOnce()) {
+    #[cfg(feature = "std")]
+    drop(std::panic::catch_unwind(core::panic::AssertUnwindSafe(deserialize)));
+    #[cfg(not(feature = "std"))]
+    deserialize();
 }
 
 /// One call of `deserialize`.
@@ -299,9 +307,8 @@ impl<'de> SeqAccess<'de> for Inside<'_> {
             return self.part.read(seed).and(Err(done()));
         };
         self.position = position;
-        seed.deserialize(&mut self.part.run.filler)
-            .map(Some)
-            .inspect_err(|_| self.part.run.is_rejected = true)
+        self.part.run.is_rejected = true; // It stays set after an error and after a panic.
+        seed.deserialize(&mut self.part.run.filler).map(Some).inspect(|_| self.part.run.is_rejected = false)
     }
 }
 
