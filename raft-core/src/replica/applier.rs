@@ -295,7 +295,10 @@ impl<S: StateMachine> Applier<S> {
         is_skipped: &mut bool,
     ) -> Result<OutcomeOf<S>, StopReason> {
         let fingerprint = fingerprint(logged);
-        let claim = self.sessions.claim_command(at.index, request, fingerprint);
+        let mut claim = self.sessions.claim_command(at.index, request, fingerprint);
+        if claim == Claim::Reused && !has_stable_fingerprint::<S>(logged) {
+            claim = self.sessions.claim(at.index, request);
+        }
         *is_skipped = !matches!(claim, Claim::Fresh);
         match claim {
             Claim::Fresh => {
@@ -385,6 +388,13 @@ impl<S: StateMachine> Applier<S> {
         let sessions = self.sessions.bytes() + SESSION_BYTES * self.sessions.count() as u64;
         self.state.snapshot_bytes().map(|state| state.saturating_add(sessions))
     }
+}
+
+/// A command that writes a hash table as a list has another fingerprint at each try, so a difference does not show a reused number.
+#[cold]
+fn has_stable_fingerprint<S: StateMachine>(logged: &[u8]) -> bool {
+    let Ok(ReplicaCommand::Command { body, .. }) = ReplicaCommand::decode(logged) else { return true };
+    S::COMMANDS.has_stable_fingerprint(body)
 }
 
 impl From<StoreError> for StopReason {

@@ -105,6 +105,8 @@ pub struct Format<T> {
     /// The version of an encoded value, and its hash in that version.
     hash: fn(&[u8]) -> Option<(u8, u64)>,
     digest: fn(&T) -> (u8, Hashed),
+    /// A hash that ignores the order of all collections, but not that of fields.
+    content: fn(&T) -> u64,
 }
 
 impl<T: Serialize + DeserializeOwned> Format<T> {
@@ -121,6 +123,7 @@ impl<T: Serialize + DeserializeOwned> Format<T> {
         check: check_written,
         hash: |bytes| Some((1, hash_value(&decode_all::<T>(bytes).ok()?))),
         digest: |value| (1, Hashed::of(value, Order::OfLists)),
+        content: |value| Hashed::of(value, Order::Ignored).hash,
     };
 
     /// Writes a state. Use it to implement [`StateMachine::write`](super::StateMachine::write).
@@ -166,6 +169,7 @@ impl<T: Versioned> Format<T> {
             (T::PREVIOUS.hash)(bytes).or_else(newest)
         },
         digest: digest_versioned,
+        content: Format::<T>::FIRST.content,
     };
 }
 
@@ -188,12 +192,21 @@ impl<T> Format<T> {
         let bytes = (self.encode)(value, capacity).map_err(|error| self.explain(value, &error))?;
         let read = self.decode(&bytes).map_err(|error| self.explain(value, &error))?;
         let again = (self.encode)(&read, bytes.len()).map_err(|error| self.explain(value, &error))?;
-        // A hash table iterates in another order after it is read back, whichever way its `Serialize` writes it.
-        if again == bytes || byte_counts(&again) == byte_counts(&bytes) {
-            Ok(bytes)
-        } else {
-            Err(self.explain(value, &"it is read as another value"))
+        // A hash table iterates in another order after it is read back, so other bytes may be the same value.
+        if again == bytes { Ok(bytes) } else { self.check_content(value, &bytes).map(|()| bytes) }
+    }
+
+    /// Checks that a state is not read back as another one. Other failures are left to the trial of its snapshot.
+    pub(super) fn check_state(&self, value: &T) -> Result<(), String> {
+        self.encode_unchecked(value).map_or(Ok(()), |bytes| self.check_content(value, &bytes))
+    }
+
+    fn check_content(&self, value: &T, bytes: &[u8]) -> Result<(), String> {
+        let read = || self.decode(bytes).ok().map(|read| (self.content)(&read));
+        if read().is_some_and(|read| read != (self.content)(value)) && is_repeatable(read) {
+            return Err(self.explain(value, &"it is read as another value"));
         }
+        Ok(())
     }
 
     #[cold]
@@ -225,6 +238,11 @@ impl<T> Format<T> {
         Fingerprint { known_version: self.version, stored_version, hash }
     }
 
+    /// Whether equal commands like this one have equal fingerprints.
+    pub(super) fn has_stable_fingerprint(&self, bytes: &[u8]) -> bool {
+        is_repeatable(|| (self.hash)(bytes))
+    }
+
     pub(super) fn shapes(&self) -> Vec<Shape> {
         (self.shapes)()
     }
@@ -250,10 +268,11 @@ impl<T> fmt::Debug for Format<T> {
     }
 }
 
-fn byte_counts(bytes: &[u8]) -> [usize; 256] {
-    let mut counts = [0; 256];
-    bytes.iter().for_each(|byte| counts[usize::from(*byte)] += 1);
-    counts
+/// Whether the hash of a decoded value is always the same. It is not if the order of a hash table leaks into it, and then a difference
+/// proves nothing. A table of two keys has the same order in all attempts once in eight million calls.
+fn is_repeatable<H: PartialEq>(hash: impl Fn() -> H) -> bool {
+    let first = hash();
+    (1..24).all(|_| hash() == first)
 }
 
 fn encode_versioned<T: Versioned>(value: &T) -> Result<Vec<u8>, postcard::Error> {

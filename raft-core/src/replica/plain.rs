@@ -87,7 +87,7 @@ pub trait PlainMachine: Clone + Serialize + DeserializeOwned + Send {
 /// Turns a [`PlainMachine`] into a [`StateMachine`]. See [`PlainMachine`] for an example.
 ///
 /// A snapshot is the entire value encoded with postcard, and the digest is a hash of the same value. Each snapshot
-/// starts by cloning the state, and is decoded once as a trial before it counts. So for a state of many megabytes,
+/// starts by cloning the state, and is read back as a trial before it counts. So for a state of many megabytes,
 /// implement [`StateMachine`] with a cheaper image and digest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Plain<T>(pub T);
@@ -136,7 +136,9 @@ impl<T: PlainMachine> StateMachine for Plain<T> {
     }
 
     fn write(image: &T, out: &mut dyn Sink) {
-        T::STATE.write(image, out);
+        if out.accepts(&|_| T::STATE.check_state(image)) {
+            T::STATE.write(image, out);
+        }
     }
 
     fn restore(input: &mut dyn Source) -> Result<Plain<T>, SourceError> {

@@ -122,8 +122,31 @@ impl Fields<'_, '_> {
                 Place { field, ..self.place }.describe()
             )));
         }
+        if !is_read && self.number.is_none() {
+            self.compare_order(written)?;
+        }
         self.checker.fields.truncate(self.first);
         Ok(())
+    }
+
+    /// A struct with `#[serde(from)]` or `try_from` is read as a struct of another name, which is found by the names of its fields.
+    fn compare_order(&self, written: &[&'static str]) -> Result<(), Error> {
+        let has_these_fields = |node: &&Node| {
+            node.kind == Kind::Fields
+                && node.parts.len() == written.len()
+                && written.iter().all(|name| node.position(name).is_some())
+        };
+        let readers = self.checker.named.iter().map(|(_, node)| *node).filter(has_these_fields);
+        let moved =
+            |node: &Node| written.iter().zip(&node.parts).position(|(name, part)| !part.has_name(name));
+        // The minimum is a reader with the same order, if there is one.
+        let Some((Some(moved), reader)) = readers.map(|node| (moved(node), &node.name)).min() else {
+            return Ok(());
+        };
+        Err(Error::custom(format!(
+            "{} has another position in `{reader}`, as which it is read; give both structs the same order of fields",
+            Place { field: Some(written[moved]), ..self.place }.describe()
+        )))
     }
 }
 

@@ -80,6 +80,25 @@ type Tags = (HashMap<u64, u64>, HashSet<u64>, Vec<u64>);
 
 impl Command for Tags {}
 
+/// A set that is written as a vector, in the order of its hash table.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(from = "Vec<u64>", into = "Vec<u64>")]
+struct Listed(HashSet<u64>);
+
+impl From<Vec<u64>> for Listed {
+    fn from(list: Vec<u64>) -> Listed {
+        Listed(list.into_iter().collect())
+    }
+}
+
+impl From<Listed> for Vec<u64> {
+    fn from(listed: Listed) -> Vec<u64> {
+        listed.0.into_iter().collect()
+    }
+}
+
+impl Command for Listed {}
+
 async fn start<S>(cluster: &Cluster, id: u64, state: S) -> Node<S>
 where
     S: StateMachine<Command: Send, Response: Send, Query: Send, Answer: Send> + Send + 'static,
@@ -143,6 +162,17 @@ async fn the_order_of_a_list_counts_but_not_that_of_a_hash_table_also_after_a_sn
     assert_eq!(send(&node, request, tags([2, 1])).await, Err(ProposeError::Reused));
     assert_eq!(send(&node, request, tags([1, 2])).await, Ok(1));
     assert_eq!(node.client().query(()).await, Ok(1));
+    node.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_retry_is_recognised_if_a_hash_table_is_written_as_a_list() {
+    let cluster = Cluster::initialised(1);
+    let node = counter::<Listed>(&cluster, 1).await;
+    let request = first_request(&node).await;
+    for _ in 0..3 {
+        assert_eq!(send(&node, request, Listed((0..50).collect())).await, Ok(1));
+    }
     node.shutdown().await;
 }
 

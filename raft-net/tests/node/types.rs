@@ -256,6 +256,58 @@ impl From<u32> for Unvalidated {
     }
 }
 
+/// It is read through a type that lists its fields in another order, which only matters to a format without names.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(from = "RawTransfer")]
+struct Transfer {
+    payer: u32,
+    payee: u32,
+}
+
+#[derive(Deserialize)]
+struct RawTransfer {
+    payee: u32,
+    payer: u32,
+}
+
+impl From<RawTransfer> for Transfer {
+    fn from(RawTransfer { payee, payer }: RawTransfer) -> Transfer {
+        Transfer { payer, payee }
+    }
+}
+
+impl From<u32> for Transfer {
+    fn from(payer: u32) -> Transfer {
+        Transfer { payer, payee: payer + 1 }
+    }
+}
+
+/// The same mistake with variants.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(from = "RawSide")]
+enum Side {
+    Buy,
+    Sell,
+}
+
+#[derive(Deserialize)]
+enum RawSide {
+    Sell,
+    Buy,
+}
+
+impl From<RawSide> for Side {
+    fn from(raw: RawSide) -> Side {
+        if matches!(raw, RawSide::Buy) { Side::Buy } else { Side::Sell }
+    }
+}
+
+impl From<u32> for Side {
+    fn from(_: u32) -> Side {
+        Side::Buy
+    }
+}
+
 trait Machine: StateMachine<Command: Send, Response: Send, Query = (), Answer: Send> + Send + 'static {}
 impl<S: StateMachine<Command: Send, Response: Send, Query = (), Answer: Send> + Send + 'static> Machine
     for S
@@ -328,6 +380,7 @@ async fn a_command_that_would_be_read_as_another_is_refused() {
         assert_refused(Shifted::Touch(7), "`Shifted::Touch` is not read under the number"),
         assert_refused(Shifted::Delete(7), "`Shifted::Delete` is not read under the number"),
         assert_refused(Positive(0), "Positive"),
+        assert_refused(Transfer::from(1), "the field `payer` of `Transfer`"),
     );
 }
 
@@ -367,6 +420,9 @@ async fn a_state_that_cannot_be_read_back_replaces_neither_the_log_nor_a_backup(
         assert_refused(kept::<u32, Unvalidated>(), "must accept all that"),
         assert_refused(ByHand::<Sparse, 1>(Vec::new()), "the field `owner` of `Sparse`"),
         assert_refused(ByHand::<Shifted, 1>(Vec::new()), "`Shifted::Touch`"),
+        assert_refused(kept::<u32, Transfer>(), "the field `payer` of `Transfer`"),
+        assert_refused(ByHand::<Transfer, 1>(Vec::new()), "the field `payer` of `Transfer`"),
+        assert_refused(kept::<u32, Side>(), "it is read as another value"),
     );
 }
 
@@ -390,4 +446,24 @@ async fn a_type_that_needs_a_self_describing_format_is_refused_at_the_start() {
     assert_says(run(&cluster, kept::<Document, Document>(), 1.into()).await, &words("command"));
     assert_says(run(&cluster, kept::<u32, Document>(), 1).await, &words("state"));
     assert_says(run(&cluster, ByHand::<Document, 1>(Vec::new()), 1).await, &words("state"));
+}
+
+#[tokio::test]
+async fn a_deserialize_that_panics_at_invalid_input_is_traced() {
+    #[derive(Clone, Serialize, Deserialize)]
+    #[serde(from = "String", into = "String")]
+    struct Id(u32);
+    impl From<String> for Id {
+        fn from(text: String) -> Id {
+            Id(text.parse().unwrap())
+        }
+    }
+    impl From<Id> for String {
+        fn from(id: Id) -> String {
+            id.0.to_string()
+        }
+    }
+    let cluster = Cluster::initialised(1);
+    run(&cluster, kept::<(Id, u32), (Id, u32)>(), (Id(7), 70)).await.unwrap();
+    assert_says(run(&cluster, kept::<(Id, i32), (Id, i32)>(), (Id(7), 1)).await, "was an unsigned");
 }
