@@ -130,7 +130,15 @@ impl Hasher {
             "&alloc::collections::vec_deque::VecDeque<",
             "&alloc::collections::linked_list::LinkedList<",
         ];
-        let element = LISTS.iter().find_map(|list| collection.strip_prefix(list));
+        const WRAPPERS: [&str; 3] = ["::Option", "::Box", "::Arc"];
+        // Other crates have lists such as `SmallVec` and `Vector`, which can replace a `Vec` without changing the encoding.
+        let of_other_crate = || {
+            let mut names =
+                collection.split(['<', '>']).skip_while(|name| WRAPPERS.iter().any(|it| name.ends_with(it)));
+            let is_list = names.next().is_some_and(|name| name.ends_with("Vec") || name.ends_with("Vector"));
+            is_list.then(|| names.next().unwrap_or_default())
+        };
+        let element = LISTS.iter().find_map(|list| collection.strip_prefix(list)).or_else(of_other_crate);
         self.order == Order::OfLists
             && element.is_some_and(|element| !element.trim_start_matches('(').starts_with('&'))
             && !self.field.contains("__SerializeWith")
@@ -146,6 +154,8 @@ struct Unordered<'a> {
     sum: u64,
     /// Each element is hashed with its position.
     is_ordered: bool,
+    /// The elements simply follow each other, as those of a `Vec` do.
+    is_list: bool,
 }
 
 impl Unordered<'_> {
@@ -154,12 +164,15 @@ impl Unordered<'_> {
         let is_hash_table = || collection.split('<').next().is_some_and(|name| name.contains("::Hash"));
         let is_ordered = hasher.order == Order::OfAllButHashTables && !is_hash_table();
         let outer_start = core::mem::replace(&mut hasher.start, hasher.stream.len());
-        Unordered { hasher, outer_start, count: 0, sum: 0, is_ordered }
+        Unordered { hasher, outer_start, count: 0, sum: 0, is_ordered, is_list: false }
     }
 
     /// Adds the last part of an element.
     fn add<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
         self.hasher.put_field(value)?;
+        if self.is_list {
+            return Ok(());
+        }
         if self.is_ordered {
             self.hasher.put_number(self.count)?;
         }
@@ -169,6 +182,9 @@ impl Unordered<'_> {
     }
 
     fn finish(self) -> Result<()> {
+        if self.is_list {
+            return Ok(());
+        }
         self.hasher.start = self.outer_start;
         self.hasher.put_number(self.count)?;
         if self.count == 0 { Ok(()) } else { self.hasher.put(&self.sum.to_le_bytes()) }
@@ -199,7 +215,6 @@ impl<'a> Serializer for &'a mut Hasher {
         serialize_bool(bool) => serialize_u8,
         serialize_u16(u16) => serialize_u64,
         serialize_u32(u32) => serialize_u64,
-        serialize_char(char) => serialize_u64,
         serialize_i8(i8) => serialize_i128,
         serialize_i16(i16) => serialize_i128,
         serialize_i32(i32) => serialize_i128,
@@ -236,6 +251,10 @@ impl<'a> Serializer for &'a mut Hasher {
     /// Processors differ in the sign and the payload of the NaN that an operation returns.
     fn serialize_f64(self, value: f64) -> Result<()> {
         self.put(&if value.is_nan() { u64::MAX } else { value.to_bits() }.to_le_bytes())
+    }
+
+    fn serialize_char(self, value: char) -> Result<()> {
+        self.serialize_str(value.encode_utf8(&mut [0; 4]))
     }
 
     fn serialize_str(self, value: &str) -> Result<()> {
@@ -312,8 +331,12 @@ impl<'a> Serializer for &'a mut Hasher {
         unordered.finish()
     }
 
-    fn serialize_seq(self, _: Option<usize>) -> Result<Unordered<'a>> {
-        Ok(Unordered::begin(self, ""))
+    fn serialize_seq(self, length: Option<usize>) -> Result<Unordered<'a>> {
+        let Some(length) = length.filter(|_| self.is_list(self.field)) else {
+            return Ok(Unordered::begin(self, ""));
+        };
+        self.put_number(length as u64)?;
+        Ok(Unordered { hasher: self, outer_start: 0, count: 0, sum: 0, is_ordered: false, is_list: true })
     }
 
     fn serialize_map(self, _: Option<usize>) -> Result<Unordered<'a>> {

@@ -36,6 +36,35 @@ fn the_order_of_lists_counts() {
     assert_eq!(list, hash_value(&LinkedList::from([1, 2])));
 }
 
+/// A program may change between these types in a rolling upgrade, because they have the same encoding.
+#[test]
+fn lists_of_other_crates_and_characters_have_the_hashes_of_vectors_and_strings() {
+    struct SmallVec([u32; 2]);
+    impl Serialize for SmallVec {
+        fn serialize<S: Serializer>(&self, serializer: S) -> core::result::Result<S::Ok, S::Error> {
+            let mut list = serializer.serialize_seq(Some(2))?;
+            self.0.iter().try_for_each(|element| ser::SerializeSeq::serialize_element(&mut list, element))?;
+            ser::SerializeSeq::end(list)
+        }
+    }
+    struct Vector([u32; 2]);
+    impl<'a> IntoIterator for &'a Vector {
+        type Item = &'a u32;
+        type IntoIter = core::slice::Iter<'a, u32>;
+
+        fn into_iter(self) -> Self::IntoIter {
+            self.0.iter()
+        }
+    }
+    impl Serialize for Vector {
+        fn serialize<S: Serializer>(&self, serializer: S) -> core::result::Result<S::Ok, S::Error> {
+            serializer.collect_seq(self)
+        }
+    }
+    let expected = hash_value(&(Some(vec![1_u32, 2]), vec![3_u32, 4], "a"));
+    assert_eq!(hash_value(&(Some(SmallVec([1, 2])), Vector([3, 4]), 'a')), expected);
+}
+
 #[test]
 fn the_order_of_a_vector_that_is_built_for_writing_does_not_count() {
     #[derive(Serialize)]
