@@ -170,6 +170,11 @@ pub(super) fn fingerprint(command: &[u8]) -> Option<Fingerprint> {
     postcard::from_bytes(rest).ok()
 }
 
+/// Whether an entry has a command in a session that a release before 0.2.0 has logged.
+pub(super) fn lacks_fingerprint(entry: &[u8]) -> bool {
+    split_stamp(entry).is_ok_and(|(_, command)| matches!(command, [COMMAND | WITH_LOGGED_EXPIRY, 1, ..]))
+}
+
 /// Adds the leader's `sessions_max` to a command that opens a session, if the level allows it. Each member then evicts the same sessions,
 /// whatever its own setting is.
 pub(super) fn with_session_limit(

@@ -23,14 +23,16 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 pub(super) use self::state::{ReadBack, checked_source};
+use super::command::lacks_fingerprint;
 use super::sessions::Sessions;
 use super::time::NO_TIME;
 use super::{Replica, ReplicaConfig, StateMachine};
 use crate::encode::{decode_all, to_vec};
+use crate::entry::Payload;
 use crate::error::{Limit, Refused};
 use crate::shape::Shape;
 use crate::snapshot::Source;
-use crate::types::{Instant, LogId, Term};
+use crate::types::{Index, Instant, LogId, Term};
 
 /// The first byte of the shapes before a command. Neither a stamp nor a command begins with it.
 const SHAPES: u8 = 126;
@@ -226,11 +228,7 @@ impl<S: StateMachine> Replica<S> {
         let fits = |bytes: &Bytes| bytes.len() as u64 <= self.config.raft.command_bytes_max;
         let shapes = &self.checks.program.commands;
         let (both, alone) = (with_shapes(shapes, &entry), with_shapes(shapes, &NO_TIME));
-        // Commands without shapes are the only proof that this program is the right one, so it must first get through them.
-        if self.glance.logged_shapes == LoggedShapes::Missing
-            && fits(&alone)
-            && !self.has_applied_all_commands()
-        {
+        if fits(&alone) && !self.has_applied_all_commands() && self.must_apply_first() {
             return Err(Refused::Busy(Limit::Proposals));
         }
         if fits(&both) {
@@ -242,6 +240,27 @@ impl<S: StateMachine> Replica<S> {
             self.shapes_logged_in = Some(self.raft.term());
         }
         self.raft.propose(now, entry)
+    }
+
+    /// Whether only applying the log can show that this program is the right one. The replicas compare new shapes only with the previous
+    /// ones, which is not enough if there are none, or if earlier ones differ from them.
+    fn must_apply_first(&self) -> bool {
+        let unapplied = || self.raft.entries(self.applied.next());
+        let commands = || {
+            unapplied().filter_map(|entry| {
+                if let Payload::Command(bytes) = &entry.payload { Some(bytes) } else { None }
+            })
+        };
+        let mut logged = commands().filter_map(|bytes| split_shapes(bytes).ok()?.0);
+        match (self.glance.logged_shapes, logged.next()) {
+            (LoggedShapes::Missing, _) => true,
+            (_, Some(first)) => logged.any(|shapes| shapes != first),
+            (LoggedShapes::None, None) => {
+                let is_whole_log = unapplied().next().is_some_and(|first| first.index == Index(1));
+                commands().any(|bytes| is_whole_log || lacks_fingerprint(bytes))
+            }
+            (LoggedShapes::Compatible | LoggedShapes::Own, None) => false,
+        }
     }
 
     /// Logs the shapes in a cluster whose commands have none. Returns whether it has proposed an entry.

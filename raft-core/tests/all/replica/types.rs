@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use raft_core::journal::{Directory, Files, JournalConfig, OnDamage, Recovery, initialise, perform};
+use raft_core::journal::{Directory, Files, Journal, JournalConfig, OnDamage, Recovery, initialise, perform};
 use raft_core::replica::{
     Format, Outcome, OutcomeOf, Plain, PlainMachine, Replica, ReplicaAction, ReplicaConfig, StateMachine,
     Versioned,
 };
 use raft_core::snapshot::{Sink, Source, SourceError};
-use raft_core::{Configuration, Instant, RestoreError};
+use raft_core::{Configuration, Instant, RestoreError, Restored};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -27,13 +27,21 @@ fn new_directory() -> Files {
     files
 }
 
+fn recover(files: &mut Files) -> (Journal, Restored) {
+    let journal = JournalConfig { segment_bytes: 64 << 10, ..JournalConfig::default() };
+    let recovery = Recovery::start(journal, files, OnDamage::Refuse).unwrap();
+    perform(files, recovery.ops());
+    recovery.finish()
+}
+
 impl<S: StateMachine> Host<S> {
-    fn open(mut files: Files, state: S) -> Result<Host<S>, RestoreError> {
-        let journal = JournalConfig { segment_bytes: 64 << 10, ..JournalConfig::default() };
-        let recovery = Recovery::start(journal, &files, OnDamage::Refuse)?;
-        perform(&mut files, recovery.ops());
-        let (journal, disk) = recovery.finish();
-        let config = ReplicaConfig { snapshot_after_bytes: 4 << 10, ..ReplicaConfig::default() };
+    fn open(files: Files, state: S) -> Result<Host<S>, RestoreError> {
+        Host::open_with(files, state, ReplicaConfig::default())
+    }
+
+    fn open_with(mut files: Files, state: S, config: ReplicaConfig) -> Result<Host<S>, RestoreError> {
+        let (journal, disk) = recover(&mut files);
+        let config = ReplicaConfig { snapshot_after_bytes: 4 << 10, ..config };
         let replica = Replica::new(config, journal, disk, state, Instant(0), 7)?;
         Ok(Host { replica, files, now: Instant(0), snapshot_bytes: 0 })
     }
@@ -187,6 +195,55 @@ fn commands_that_the_wrong_program_logs_before_it_stops_are_skipped() {
     assert_eq!(right.replica.applied(), logged.next(), "the log has both commands");
     assert_eq!(right.propose(Order::Deposit(5)), Outcome::Done(()));
     assert_eq!(right.replica.state().0.0, [Order::Withdraw(30), Order::Deposit(5)]);
+}
+
+#[test]
+fn a_wrong_first_start_on_a_log_without_shapes_does_not_lock_the_right_program_out() {
+    // The shapes do not fit into an entry, so the log is like that of a release without them.
+    let mut config = ReplicaConfig::default();
+    config.raft.command_bytes_max = 32;
+    let mut old = Host::open_with(new_directory(), kept::<Order>(), config).unwrap();
+    old.elect();
+    assert_eq!(old.propose(Order::Withdraw(30)), Outcome::Done(()));
+
+    let mut wrong = Host::open(old.files, kept::<[u32; 3]>()).unwrap();
+    wrong.elect();
+    assert!(matches!(wrong.propose([1, 2, 3]), Outcome::Refused(_)));
+    assert!(wrong.replica.stopped().is_some());
+    let right = Host::start(wrong.files, kept::<Order>());
+    assert_eq!(right.replica.stopped(), None);
+    assert_eq!(right.replica.state().0.0, [Order::Withdraw(30)]);
+}
+
+#[test]
+fn a_program_that_conflicts_only_with_earlier_shapes_does_not_lock_the_right_program_out() {
+    #[derive(Clone, Serialize, Deserialize)]
+    enum Older {
+        Deposit(u32),
+    }
+    #[derive(Clone, Serialize, Deserialize)]
+    enum Other {
+        Deposit(u32),
+        Fee(i32),
+    }
+    let mut first = Host::start(new_directory(), kept::<Order>());
+    let _ = first.replica.open_session(first.now);
+    first.settle();
+    let mut rolled_back = Host::start(first.files, kept::<Older>());
+    let _ = rolled_back.replica.open_session(rolled_back.now);
+    rolled_back.settle();
+
+    // Its applier is slow, so it leads before it has applied anything.
+    let mut files = rolled_back.files;
+    let (journal, disk) = recover(&mut files);
+    let (replica, _applier) =
+        Replica::detached(ReplicaConfig::default(), journal, disk, kept::<Other>(), Instant(0), 7).unwrap();
+    let mut wrong = Host { replica, files, now: Instant(0), snapshot_bytes: 0 };
+    wrong.elect();
+    let _ = wrong.replica.propose(wrong.now, None, Other::Fee(5));
+    wrong.settle();
+    let mut right = Host::start(wrong.files, kept::<Order>());
+    assert_eq!(right.propose(Order::Withdraw(30)), Outcome::Done(()));
 }
 
 #[test]
