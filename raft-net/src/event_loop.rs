@@ -294,7 +294,7 @@ impl EventLoop {
             if let Some(reason) = self.engine.reason() {
                 return reason;
             }
-            if !self.held.is_empty() && !self.engine.node.replica().is_damaged() {
+            if self.held.iter().any(|stale| !self.must_wait(stale)) {
                 std::mem::take(&mut self.held).into_iter().for_each(|stale| self.ask(stale));
                 continue;
             }
@@ -387,8 +387,17 @@ impl EventLoop {
         shutting_down
     }
 
+    fn must_wait(&self, stale: &Stale) -> bool {
+        let replica = self.engine.node.replica();
+        let is_for_user = matches!(
+            stale.asker,
+            StaleAsker::Query(..) | StaleAsker::Call(Inspection::Read(..) | Inspection::Backup, _)
+        );
+        replica.is_damaged() || (is_for_user && replica.withholds_state())
+    }
+
     fn ask(&mut self, stale: Stale) {
-        if self.engine.node.replica().is_damaged() {
+        if self.must_wait(&stale) {
             match stale.asker {
                 StaleAsker::Call(Inspection::Backup, reply) => _ = reply.send(Err(Unanswered::NoState)),
                 StaleAsker::Query(..)

@@ -32,7 +32,8 @@ pub enum Consistency {
     ///
     /// The state may be outdated. It may even be empty if the node has just started or joined, or if its damaged log
     /// has not been repaired yet. To bound the staleness, use [`Freshness`](crate::Freshness) instead. While an on-disk
-    /// store [does not match its log](crate::store::Misfit), the query waits until the store is repaired.
+    /// store [does not match its log](crate::store::Misfit), the query waits until the store is repaired. It
+    /// also waits while a new member catches up and compares its state with the leader's.
     Stale,
 }
 

@@ -10,7 +10,9 @@ use raft_net::raft_redb::redb::{ReadTransaction, TableDefinition, WriteTransacti
 use raft_net::raft_redb::{OnDisk, Redb, RedbMachine, StateTable, StoreError};
 use raft_net::snapshot::{Sink, Source, SourceError, read_value, write_value};
 use raft_net::store::{DiskMachine, Mark, Stored};
-use raft_net::{Index, Node, NodeId, Now, Plain, PlainMachine, StateMachine, StopReason, directory};
+use raft_net::{
+    Consistency, Index, Node, NodeId, Now, Plain, PlainMachine, StateMachine, StopReason, directory,
+};
 use raft_net_support::nodes::{Cluster, free_addresses};
 use raft_net_support::waiting::until;
 use serde::{Deserialize, Serialize};
@@ -88,6 +90,25 @@ impl PlainMachine for Listed {
 
     fn query(&self, (): ()) -> u64 {
         self.0.iter().sum()
+    }
+}
+
+/// Such a set that is empty most of the time, and the sum of all commands.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Pending(Listed, u64);
+
+impl PlainMachine for Pending {
+    type Command = u64;
+    type Response = ();
+    type Query = ();
+    type Answer = u64;
+
+    fn apply(&mut self, number: u64) {
+        *self = Pending(Listed::from(if number % 3 == 1 { vec![1, 2] } else { Vec::new() }), self.1 + number);
+    }
+
+    fn query(&self, (): ()) -> u64 {
+        self.1
     }
 }
 
@@ -297,6 +318,28 @@ async fn a_digest_into_which_the_order_of_a_hash_set_leaks_causes_no_alarm() {
 }
 
 #[tokio::test]
+async fn such_a_digest_causes_no_alarm_if_the_set_is_empty_again_when_the_difference_is_seen() {
+    let cluster = Cluster::initialised(3);
+    let mut nodes = Vec::new();
+    for id in [1, 2, 3].map(NodeId) {
+        let mut config = cluster.config(id);
+        config.replica.digest_every = 1;
+        nodes.push(Node::start(config, Plain(Pending::default())).await.unwrap());
+    }
+    let client = nodes[0].client().with_timeout(PATIENCE);
+    for _ in 0..10 {
+        let (filled, emptied) = tokio::join!(client.propose(1), client.propose(2));
+        filled.and(emptied).unwrap();
+    }
+    for node in &nodes {
+        assert_eq!(read(node).await, 30);
+    }
+    for node in &nodes {
+        assert_well_and_stop(node).await;
+    }
+}
+
+#[tokio::test]
 async fn a_member_with_such_a_digest_can_join() {
     data_of_the_first_member_is_replicated(|numbers| Plain(Listed(numbers.set))).await;
 }
@@ -359,6 +402,19 @@ async fn commands_go_on_while_a_state_is_hashed() {
     }
 }
 
+/// The first answer to a stale query that is not that of the empty state.
+async fn first_stale_answer<S: Machine>(node: &Node<S>) -> u64 {
+    let first = async {
+        loop {
+            match node.query((), Consistency::Stale).await.unwrap() {
+                0 => sleep(Duration::from_millis(1)).await,
+                sum => return sum,
+            }
+        }
+    };
+    timeout(PATIENCE, first).await.unwrap()
+}
+
 /// The first member starts with the number 500, and two empty members join.
 async fn data_of_the_first_member_is_replicated<S: Machine>(state: impl Fn(Numbers) -> S) {
     let mut cluster = Cluster::initialised(1);
@@ -374,8 +430,10 @@ async fn data_of_the_first_member_is_replicated<S: Machine>(state: impl Fn(Numbe
                 .unwrap();
         let new = start(&cluster, id.0, state(Numbers::default())).await;
         // The read is there before the member is.
-        let (first_answer, added) = tokio::join!(read(&new), nodes[0].add_member(&record));
+        let (first_answer, stale, added) =
+            tokio::join!(read(&new), first_stale_answer(&new), nodes[0].add_member(&record));
         assert_eq!((first_answer, added.is_ok()), (501, true));
+        assert!(stale >= 500, "the cluster never had the sum {stale}");
         nodes.push(new);
     }
     write(&nodes[1], [2]).await;

@@ -49,6 +49,8 @@ pub(in crate::replica) struct Rounds {
     under_way: Option<UnderWay>,
     /// A majority has agreed with the state at this index.
     agreed: Index,
+    /// The last index at which copies of the state had equal digests.
+    pub(super) checked: Index,
     /// When this member last announced a round or asked for one, and its last index then.
     tried: (Instant, Index),
     /// How often in a row it has done so for that index.
@@ -95,13 +97,17 @@ impl Rounds {
         is_newest
     }
 
+    pub(super) fn checked_since_agreement(&self) -> Option<Index> {
+        Some(self.checked).filter(|checked| *checked > self.agreed)
+    }
+
     #[cfg(feature = "groups")]
     pub(super) fn agreed(&self) -> Index {
         self.agreed
     }
 
     pub(super) fn note_replaced(&mut self) {
-        (self.agreed, self.repeats, self.must_copy) = (Index(0), 0, false);
+        (self.agreed, self.checked, self.repeats, self.must_copy) = (Index(0), Index(0), 0, false);
         self.under_way.iter_mut().for_each(|under_way| under_way.is_outdated = true);
     }
 
@@ -117,6 +123,13 @@ impl<S: StateMachine> Replica<S> {
     #[must_use]
     pub fn is_joining(&self) -> bool {
         self.digests.rounds.is_joining
+    }
+
+    /// Whether even a stale read must wait, because this member builds on a state that the leader is about to confirm or replace.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn withholds_state(&self) -> bool {
+        self.is_joining() && self.raft.applicable() > Index(0) && self.raft.leader().is_some()
     }
 
     /// Whether this member must not become a voter yet, because its state may lack data that the first member has brought along.
@@ -169,7 +182,10 @@ impl<S: StateMachine> Replica<S> {
         let by_time = self.now.since(since).0.saturating_sub(QUICK.0).saturating_mul(REST_FACTOR);
         (rounds.bytes, rounds.uncharged) = (measured.bytes, Span(measured.bytes / BYTES_PER_MICROSECOND));
         rounds.rests_until = self.now.plus(rounds.uncharged.max(Span(by_time)));
-        if is_outdated { Ok(()) } else { self.take_digest(measured.digest) }
+        if is_outdated {
+            return Ok(());
+        }
+        self.take_digest(measured.digest).map(|()| self.repeat_check(measured.digest))
     }
 
     /// When this member next announces a round, or asks for one.

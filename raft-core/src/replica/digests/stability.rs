@@ -3,6 +3,9 @@
 //! The library's digests ignore the order of a hash map, but that order can still leak: into a checksum, into compressed bytes, or into a
 //! list that a hand-written `Serialize` builds. So the replica restores its own snapshot several times. If these copies have different
 //! digests, the digest proves nothing, and until its next start the replica compares only its sessions.
+//!
+//! The check covers only the state that it has copied: a hash map that has caused a difference may be empty a moment later. So the digest of
+//! a `Plain` state counts only if the check was made at its index. If the state has moved on, the check is repeated with the next digest.
 
 use alloc::vec::Vec;
 
@@ -23,7 +26,7 @@ const COPIES_MAX: usize = 24;
 /// Whether equal states have equal digests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Stability {
-    /// No difference has been seen since the last agreement.
+    /// No difference has been confirmed since the last agreement.
     #[default]
     Unchecked,
     /// A difference waits for the check.
@@ -37,9 +40,24 @@ impl<S: StateMachine> Replica<S> {
     pub(super) fn is_trusted(&mut self, ours: StateDigest) -> bool {
         let is_own_digest = ours.method == 0;
         if self.digests.stability == Stability::Unchecked && !is_own_digest {
-            self.digests.stability = Stability::Due;
+            self.digests.stability = match self.digests.rounds.checked_since_agreement() {
+                _ if self.digests.rounds.checked == ours.last.index => Stability::Stable,
+                Some(_) if !is_of_plain(ours) => Stability::Stable,
+                // A later agreement has settled the difference.
+                None if self.digests.rounds.checked > ours.last.index => return false,
+                Some(_) if ours.last.index != self.applied => return false,
+                Some(_) | None => Stability::Due,
+            };
         }
         self.digests.stability != Stability::Due
+    }
+
+    /// Repeats the check for the state of a new digest, if an earlier difference is still open.
+    pub(super) fn repeat_check(&mut self, ours: StateDigest) {
+        let is_open = self.digests.rounds.checked_since_agreement().is_some();
+        if is_open && is_of_plain(ours) && self.digests.stability == Stability::Unchecked {
+            self.digests.stability = Stability::Due;
+        }
     }
 
     #[inline]
@@ -60,7 +78,7 @@ impl<S: StateMachine> Replica<S> {
 
     pub(in crate::replica) fn take_stability(&mut self, is_stable: bool) {
         if is_stable {
-            self.digests.stability = Stability::Stable;
+            (self.digests.stability, self.digests.rounds.checked) = (Stability::Unchecked, self.applied);
             self.stop_if_outvoted();
         } else {
             self.digests.stability = Stability::Unstable;
@@ -91,6 +109,11 @@ impl<S: StateMachine> Applier<S> {
         let first = hash_of_copy();
         (1..copies).all(|_| hash_of_copy() == first)
     }
+}
+
+/// The method of a `Plain` state is the version of its type. Other states are hashed in the background, while they move on.
+fn is_of_plain(digest: StateDigest) -> bool {
+    u8::try_from(digest.method).is_ok()
 }
 
 fn hash_of<S: StateMachine>(state: &S) -> Option<u64> {

@@ -116,8 +116,17 @@ fn inspect<S: Machine>(
         _ = reply.send(Err(error));
         return;
     }
+    // A joining replica shows only its empty state. It may apply its first entries before the inspection runs.
+    let must_be_empty = !matches!(inspection, Inspection::Applied)
+        && !groups.has_left(group)
+        && groups
+            .replica(group)
+            .is_ok_and(|it| it.withholds_state() || (it.is_joining() && it.applied().0 == 0));
     let mut pending = PendingInspection { group, reply: Some(reply) };
     let _ = groups.inspect(now, group, move |applier: &mut Applier<S>| {
+        if must_be_empty && applier.applied().0 > 0 {
+            return;
+        }
         let stopped = |error: raft_core::replica::store::StoreError| {
             GroupError::Stopped(group, Box::new(Stop::Replica(error.into())))
         };
@@ -125,7 +134,7 @@ fn inspect<S: Machine>(
     });
 }
 
-/// An inspection is dropped if its replica ends first. Its caller then tries again, and finds out why.
+/// An inspection is dropped if its replica ends first, or is still joining. Its caller then tries again, and finds out why.
 struct PendingInspection {
     group: GroupId,
     reply: Option<Reply<Served>>,

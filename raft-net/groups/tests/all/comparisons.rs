@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use raft_net::snapshot::{Sink, Source, SourceError, read_value, write_value};
-use raft_net::{Index, StateMachine};
+use raft_net::{Consistency, Index, StateMachine};
 use raft_net_groups::{GroupNode, GroupsConfig, Seat};
 use raft_net_support::nodes::Cluster;
 use raft_net_support::waiting::until;
@@ -54,8 +54,14 @@ async fn data_that_the_first_replica_opens_with_reaches_the_second() {
     let cluster = Cluster::initialised(2);
     let (one, two) = (start(&cluster, 1, 500, 0).await, start(&cluster, 2, 0, 0).await);
     let id = one.found(7).await.unwrap().id();
-    two.enter(id, 7, None).await.unwrap();
-    assert_eq!(at(&two, id).client().query(()).await, Ok(500));
+    at(&one, id).client().propose(1).await.unwrap();
+    let stale = until("the second replica has a sum", async || {
+        let sum = at(&two, id).query((), Consistency::Stale).await;
+        assert_ne!(sum, Ok(1), "the group never had that sum");
+        sum == Ok(501)
+    });
+    tokio::join!(stale, two.enter(id, 7, None)).1.unwrap();
+    assert_eq!(at(&two, id).client().query(()).await, Ok(501));
     tokio::join!(one.shutdown(), two.shutdown());
 }
 
