@@ -71,6 +71,12 @@ impl Configuration {
         all.into_iter()
     }
 
+    /// The number of [members](Configuration::members). Each event asks for it, so the usual case does not list them.
+    #[inline]
+    pub(crate) fn member_count(&self) -> usize {
+        if self.is_joint() { self.members().count() } else { self.voters.len() + self.learners.len() }
+    }
+
     /// The current incarnation of a server, if the configuration names it.
     #[must_use]
     pub fn member(&self, id: NodeId) -> Option<Member> {

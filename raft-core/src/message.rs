@@ -192,6 +192,8 @@ pub struct AppendAcknowledgement {
     pub matched: Index,
     /// As [`HeartbeatAnswer::feature_level`].
     pub feature_level: FeatureLevel,
+    /// As [`HeartbeatAnswer::is_unverified`].
+    pub is_unverified: bool,
 }
 
 /// See [`Message::AppendRejection`].
@@ -235,6 +237,9 @@ pub struct HeartbeatAnswer {
     /// and the cluster is at [`FeatureLevel::LEASE_GRANTS`], the other bits say for how long the follower will not vote
     /// for another node. Otherwise they are zero.
     pub feature_level: FeatureLevel,
+    /// Whether the follower is a new member whose state may lack data that is not in the log. It is not made a voter
+    /// until an answer denies this.
+    pub is_unverified: bool,
 }
 
 /// See [`Message::StaleTerm`].

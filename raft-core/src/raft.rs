@@ -224,6 +224,7 @@ impl Raft {
             is_disk_low: false,
             are_voters_low: false,
             lag: fitness::Lag::None,
+            is_unverified: false,
             copy_bytes: 0,
             uses_checkpoints: false,
             decay: decay::Decay::default(),

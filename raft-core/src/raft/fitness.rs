@@ -60,6 +60,11 @@ impl Raft {
         };
     }
 
+    /// Says whether the state may lack data that is not in the log. A report can be lost, so each answer to the leader repeats this.
+    pub(crate) fn set_unverified(&mut self, is_unverified: bool) {
+        self.node.is_unverified = is_unverified;
+    }
+
     /// Whether this node leads, and a voter has not answered it for an election timeout.
     #[doc(hidden)]
     #[must_use]

@@ -290,7 +290,13 @@ impl Follower {
             }
             Answer::Heartbeat => {
                 let feature_level = node.level_and_grant();
-                let answer = HeartbeatAnswer { term, round, is_quiet: node.is_quiet, feature_level };
+                let answer = HeartbeatAnswer {
+                    term,
+                    round,
+                    is_quiet: node.is_quiet,
+                    feature_level,
+                    is_unverified: node.is_unverified,
+                };
                 node.send(to.member, to.boot, Message::HeartbeatAnswer(answer))
             }
         }
@@ -299,7 +305,8 @@ impl Follower {
     #[inline(always)]
     pub(super) fn acknowledgement(&self, node: &Node, to: Sender, matched: Index) -> Envelope {
         let (term, round, feature_level) = (node.hard_state.term, self.round, node.level_and_grant());
-        let acknowledgement = AppendAcknowledgement { term, round, matched, feature_level };
+        let acknowledgement =
+            AppendAcknowledgement { term, round, matched, feature_level, is_unverified: node.is_unverified };
         node.envelope(to.member, to.boot, Message::AppendAcknowledgement(acknowledgement))
     }
 

@@ -213,6 +213,7 @@ impl Leader {
         if let Some(peer) = self.peer_answered(node, from, m.round) {
             peer.note_level_and_grant(m.round, m.feature_level);
             peer.handle_started(m.round);
+            peer.is_verified |= !m.is_unverified;
             if m.is_quiet && m.round <= asked {
                 peer.quiet = peer.quiet.max(m.round);
             } else if m.round > peer.quiet {
@@ -232,6 +233,7 @@ impl Leader {
         if m.matched > node.log.last().index {
             return Err(Violation::AcknowledgedBeyondLog(from.member));
         }
+        peer.is_verified |= !m.is_unverified;
         peer.note_level_and_grant(m.round, m.feature_level);
         let is_news = peer.acknowledge(m.matched, node.now);
         if let Mode::Snapshot(transfer) = &peer.mode

@@ -18,6 +18,7 @@
 //!
 //! - The newcomers and a majority of the target must keep up with the log and be fit (`fitness.rs`), unless no majority
 //!   is fit at present. A fit voter, or the leader, is removed only if a fit voter stays.
+//! - Each newcomer must have said that its state is the cluster's, because newcomers could outvote the only complete state.
 //! - A voter with a slow disk must not become necessary. If a majority acknowledges within an election timeout at
 //!   present, a majority of the target must too. The leader uses empty entries to time a voter that was slow or has
 //!   been idle for long.
@@ -435,8 +436,12 @@ impl Change {
         let keeps_up = |member| self.voters.iter().all(|voter| voter.member != member || voter.is_ready);
         let is_fit = |member| leader.is_fit(node, member) && leader.has_answered(node, member);
         let serves = |member| keeps_up(member) && (self.target.is_forced || is_fit(member));
-        let have_newcomers_come =
-            target.voters.iter().all(|member| present.voters.contains(member) || serves(member));
+        let is_verified =
+            |member| self.target.is_forced || leader.peer(member).is_none_or(|peer| peer.is_verified);
+        let have_newcomers_come = target
+            .voters
+            .iter()
+            .all(|member| present.voters.contains(member) || (serves(member) && is_verified(member)));
         // Without a fit majority, a cluster serves through its last fit voter, or through its leader.
         let is_spare =
             |voter| target.voters.contains(voter) || (voter != node.identity.member && !is_fit(voter));

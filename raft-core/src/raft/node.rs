@@ -114,6 +114,8 @@ pub(super) struct Node {
     /// `is_disk_low` is set only because of the disks of other voters, so another leader would be no better.
     pub(super) are_voters_low: bool,
     pub(super) lag: super::fitness::Lag,
+    /// See [`HeartbeatAnswer::is_unverified`](crate::message::HeartbeatAnswer::is_unverified).
+    pub(super) is_unverified: bool,
     /// The length of a copy of the state on disk: as the store estimates it, or that of the last one.
     pub(super) copy_bytes: u64,
     /// The cluster is idle, and this node waits for nothing: see `quiescence.rs`.

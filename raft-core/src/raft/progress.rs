@@ -99,6 +99,8 @@ pub(crate) struct Progress {
     /// When the peer last answered; before its first answer, when the term started.
     pub(crate) heard: Instant,
     pub(crate) report: Report,
+    /// An answer has said that the peer's state is the cluster's. That stays true, so a late answer does not undo it.
+    pub(crate) is_verified: bool,
     /// When the match index last grew.
     pub(crate) advanced: Option<Instant>,
     /// The peer abstains until it has acknowledged this index: see `abstention.rs`.
@@ -132,6 +134,7 @@ impl Progress {
             commit_lag: CommitLag::default(),
             heard: now,
             report: Report::default(),
+            is_verified: false,
             advanced: None,
             repaired_at: Index(0),
             is_starting: false,
@@ -146,6 +149,7 @@ impl Progress {
         self.probe();
         self.commit_told = Index(0);
         self.feature_level = FeatureLevel::default();
+        self.is_verified = false;
     }
 
     /// Takes the field `feature_level` of an answer. A grant counts only for the round of its own message, and never for a round that was

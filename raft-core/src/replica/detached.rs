@@ -417,6 +417,7 @@ impl<S: StateMachine> Replica<S> {
     /// Tells the core how far behind the state machine is.
     pub(super) fn note_lag(&mut self) {
         let may_lack_data = self.may_lack_data();
+        self.raft.set_unverified(may_lack_data);
         let (Some(backlog), raft) = (&mut self.backlog, &self.raft) else {
             return self.raft.note_lag(Span(0), Span(0), may_lack_data);
         };

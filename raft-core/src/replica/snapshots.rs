@@ -133,7 +133,8 @@ impl<S: StateMachine> Replica<S> {
         {
             return None;
         }
-        let last = self.raft.id_at(self.applied)?;
+        // After a restart, a member with a snapshot would no longer know that it is joining.
+        let last = self.raft.id_at(self.applied).filter(|_| !self.may_lack_data())?;
         let configuration =
             self.raft.configuration_at(self.applied).filter(|then| then.fits_snapshot())?.clone();
         Some((form, last, configuration))

@@ -62,6 +62,7 @@ fn outcome(files: Files) -> Result<&'static str, RestoreError> {
             round,
             matched,
             feature_level,
+            is_unverified: false,
         }));
     }
     host.replica.take_snapshot();

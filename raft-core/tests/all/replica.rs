@@ -8,6 +8,7 @@ mod detached;
 mod detached_recording;
 mod digests;
 mod expiry;
+mod joining;
 mod recording;
 mod rounds;
 mod scrub;

@@ -187,10 +187,22 @@ impl Follower {
 /// An acknowledgement of a peer that knows the latest feature level.
 pub(super) fn acknowledgement(term: Term, round: Round, matched: Index) -> Message {
     let feature_level = FeatureLevel::LATEST;
-    Message::AppendAcknowledgement(AppendAcknowledgement { term, round, matched, feature_level })
+    Message::AppendAcknowledgement(AppendAcknowledgement {
+        term,
+        round,
+        matched,
+        feature_level,
+        is_unverified: false,
+    })
 }
 
 /// Such a peer's answer to a heartbeat.
 pub(super) fn heartbeat_answer(term: Term, round: Round, is_quiet: bool) -> Message {
-    Message::HeartbeatAnswer(HeartbeatAnswer { term, round, is_quiet, feature_level: FeatureLevel::LATEST })
+    Message::HeartbeatAnswer(HeartbeatAnswer {
+        term,
+        round,
+        is_quiet,
+        feature_level: FeatureLevel::LATEST,
+        is_unverified: false,
+    })
 }

@@ -28,7 +28,13 @@ fn answer(node: &mut Solo, from: u64, round: u64) {
     let feature_level = FeatureLevel((TIMEOUT as u32) << 8 | FeatureLevel::LATEST.0);
     node.hear(
         from,
-        Message::AppendAcknowledgement(AppendAcknowledgement { term, round, matched, feature_level }),
+        Message::AppendAcknowledgement(AppendAcknowledgement {
+            term,
+            round,
+            matched,
+            feature_level,
+            is_unverified: false,
+        }),
     );
 }
 

@@ -169,8 +169,13 @@ fn a_restart_ends_the_request() {
     ask(&mut cluster, Index(3));
     assert_eq!(cluster.raft(1).requested_snapshot(), Some(Index(3)));
     let (term, boot) = (cluster.raft(1).term(), Boot(cluster.raft(3).boot().0 + 1));
-    let answer =
-        HeartbeatAnswer { term, round: Round(1), is_quiet: false, feature_level: FeatureLevel::LATEST };
+    let answer = HeartbeatAnswer {
+        term,
+        round: Round(1),
+        is_quiet: false,
+        feature_level: FeatureLevel::LATEST,
+        is_unverified: false,
+    };
     say(&mut cluster, boot, Message::HeartbeatAnswer(answer));
     assert_eq!(cluster.raft(1).requested_snapshot(), None);
 }

@@ -363,6 +363,7 @@ pub(super) fn heartbeat_answer(term: u64, round: u64) -> Message {
         round: Round(round),
         is_quiet: false,
         feature_level: FeatureLevel::LATEST,
+        is_unverified: false,
     })
 }
 
@@ -379,6 +380,7 @@ pub(super) fn acknowledgement(term: u64, round: u64, matched: u64) -> Message {
         round: Round(round),
         matched: Index(matched),
         feature_level: FeatureLevel::LATEST,
+        is_unverified: false,
     })
 }
 

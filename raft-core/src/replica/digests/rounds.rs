@@ -232,14 +232,14 @@ impl<S: StateMachine> Replica<S> {
     fn round_interval(&self) -> Span {
         let shortest =
             self.config.raft.election_timeout.0.saturating_mul(INTERVAL_TIMEOUTS).min(INTERVAL_MAX.0);
-        let members = self.raft.configuration().members().count() as u64;
+        let members = self.raft.configuration().member_count() as u64;
         Span(shortest * (members * members.saturating_sub(1)).div_ceil(MESSAGES_PER_INTERVAL).max(1))
     }
 
     fn can_begin_round(&self) -> bool {
         let is_busy = self.planned_digest().is_some() || self.digests.rounds.under_way.is_some();
         let has_state = self.applied > Index(0) && !self.is_damaged && self.restoring.is_none();
-        let has_company = || self.is_joining() || self.raft.configuration().members().nth(1).is_some();
+        let has_company = || self.is_joining() || self.raft.configuration().member_count() > 1;
         let is_led = || self.raft.leader().is_some() && !self.raft.is_silent() && !self.raft.is_outside();
         self.config.digest_every > 0 && !is_busy && has_state && is_led() && has_company()
     }

@@ -31,7 +31,14 @@ pub fn append_envelope(envelope: &Envelope, out: &mut Vec<u8>) {
     match message {
         Message::AppendAcknowledgement(m) => {
             append_numbers(
-                [ACKNOWLEDGEMENT, m.term.0, m.round.0, m.matched.0, m.feature_level.0.into()],
+                [
+                    ACKNOWLEDGEMENT,
+                    m.term.0,
+                    m.round.0,
+                    m.matched.0,
+                    m.feature_level.0.into(),
+                    m.is_unverified.into(),
+                ],
                 out,
             );
         }
@@ -87,13 +94,17 @@ fn read_frequent(mut bytes: &[u8]) -> Option<Message> {
     let [kind, term, round] = read_numbers(&mut bytes)?;
     let (term, round) = (Term(term), Round(round));
     if kind == ACKNOWLEDGEMENT {
-        let [matched, level] = read_numbers(&mut bytes).filter(|_| bytes.is_empty())?;
+        let [matched, level, unverified @ 0..=1] = read_numbers(&mut bytes).filter(|_| bytes.is_empty())?
+        else {
+            return None;
+        };
         let (matched, feature_level) = (Index(matched), FeatureLevel(level.try_into().ok()?));
         return Some(Message::AppendAcknowledgement(AppendAcknowledgement {
             term,
             round,
             matched,
             feature_level,
+            is_unverified: unverified == 1,
         }));
     }
     let [previous_term, previous, 1, entry_term, index, COMMAND, length] =
@@ -176,6 +187,7 @@ mod tests {
                     round,
                     matched: index,
                     feature_level,
+                    is_unverified: n[12] % 2 == 1,
                 })
             };
             let [from, to] =

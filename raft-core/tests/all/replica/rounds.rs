@@ -1,17 +1,13 @@
 //! The members compare their states soon after a write, whatever is lost, and are silent about them otherwise.
 
-use raft_core::message::{Envelope, Message};
+use raft_core::message::Envelope;
 use raft_core::replica::{Outcome, ReplicaConfig, StopReason};
 use raft_core::{Configuration, Span, Target};
 
-use super::world::{World, member};
+use super::world::{World, is_comparison, member};
 
 /// Four election timeouts.
 const INTERVAL: Span = Span::from_millis(1_200);
-
-fn is_comparison(envelope: &Envelope) -> bool {
-    matches!(envelope.message, Message::StateDigest(_) | Message::DigestRequest(_))
-}
 
 fn differing(world: &World) -> Vec<u64> {
     let differs = |id: &u64| matches!(world.nodes[id].replica.stopped(), Some(StopReason::Differs { .. }));

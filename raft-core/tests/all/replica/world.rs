@@ -198,6 +198,8 @@ pub(crate) struct World {
     pub(crate) files: BTreeMap<u64, recording::Files>,
     /// The test has changed a state, so the recordings lack something.
     pub(crate) is_tampered: bool,
+    /// The sum that node 1 has before any command, at each of its starts from now on.
+    pub(crate) initial_sum: u64,
     rounds: u64,
 }
 
@@ -263,6 +265,7 @@ impl World {
             reports: Vec::new(),
             files: BTreeMap::new(),
             is_tampered: false,
+            initial_sum: 0,
             rounds: 0,
         };
         for id in 1..=servers {
@@ -278,7 +281,8 @@ impl World {
             Recovery::start(self.journal.clone(), &files, self.on_damage).expect("the disk is whole");
         perform(&mut files, recovery.ops());
         let (journal, disk) = recovery.finish();
-        let (config, state) = (self.config.clone(), Counter::default());
+        let sum = if id == 1 { self.initial_sum } else { 0 };
+        let (config, state) = (self.config.clone(), Counter { sum, ..Counter::default() });
         let (replica, applier) = if self.is_detached {
             let (replica, applier) = Replica::detached(config, journal, disk, state, self.now, 42).unwrap();
             (replica, Some(applier))
@@ -541,4 +545,8 @@ pub(crate) fn is_forward(envelope: &Envelope) -> bool {
 
 pub(crate) fn is_forward_answer(envelope: &Envelope) -> bool {
     matches!(envelope.message, Message::ForwardAnswer(_))
+}
+
+pub(crate) fn is_comparison(envelope: &Envelope) -> bool {
+    matches!(envelope.message, Message::StateDigest(_) | Message::DigestRequest(_))
 }

@@ -84,6 +84,7 @@ fn message() -> impl Strategy<Value = Message> {
                     round,
                     matched: index,
                     feature_level: FeatureLevel::LATEST,
+                    is_unverified: b % 2 == 1,
                 }),
                 6 => Message::AppendRejection(AppendRejection {
                     term,
@@ -98,6 +99,7 @@ fn message() -> impl Strategy<Value = Message> {
                     round,
                     is_quiet: yes,
                     feature_level: FeatureLevel::LATEST,
+                    is_unverified: b % 2 == 1,
                 }),
                 9 => Message::StaleTerm(StaleTerm { term, round }),
                 10 => Message::ReadIndex(ReadIndex { term, round }),
@@ -230,6 +232,7 @@ pub(crate) fn one_of_each() -> Vec<Envelope> {
             round,
             matched: index,
             feature_level: FeatureLevel(1),
+            is_unverified: false,
         }),
         Message::AppendRejection(AppendRejection {
             term,
@@ -244,6 +247,7 @@ pub(crate) fn one_of_each() -> Vec<Envelope> {
             round,
             is_quiet: false,
             feature_level: FeatureLevel(1),
+            is_unverified: false,
         }),
         Message::StaleTerm(StaleTerm { term, round }),
         Message::ReadIndex(ReadIndex { term, round }),

@@ -76,6 +76,7 @@ fn acknowledgement(term: u64, matched: u64) -> Message {
         round: Round(1),
         matched,
         feature_level: FeatureLevel::LATEST,
+        is_unverified: false,
     })
 }
 

@@ -152,6 +152,7 @@ fn terms_do_not_go_back() {
             round: Round(1),
             is_quiet: false,
             feature_level: FeatureLevel::LATEST,
+            is_unverified: false,
         })
     };
     silent(cluster.say(0, 1, answer(3)));

@@ -13,6 +13,7 @@ pub(super) fn round_answer(term: u64, round: u64) -> Message {
         round: Round(round),
         is_quiet: false,
         feature_level: FeatureLevel::LATEST,
+        is_unverified: false,
     })
 }
 

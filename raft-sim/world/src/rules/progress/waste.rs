@@ -352,6 +352,7 @@ mod tests {
             round: Round(1),
             matched: Index(7),
             feature_level: FeatureLevel::LATEST,
+            is_unverified: false,
         };
         let holds = envelope(Message::AppendAcknowledgement(holds));
         waste.sent(0, 1, &envelope(piece(7))).expect("nothing is known of the follower");
@@ -367,6 +368,7 @@ mod tests {
                 round: Round(1),
                 is_quiet: false,
                 feature_level: FeatureLevel::LATEST,
+                is_unverified: false,
             }))
         };
         waste.took(1, 0, &young);
@@ -381,6 +383,7 @@ mod tests {
             round: Round(1),
             matched: Index(9),
             feature_level: FeatureLevel::LATEST,
+            is_unverified: false,
         };
         let asks = |least| Message::SnapshotRequest(SnapshotRequest { term: Term(3), least: Index(least) });
         waste.sent(0, 1, &envelope(append(0))).expect("a probe");
