@@ -566,11 +566,11 @@ fn write_twice(directory: &Path, name: &str, bytes: &[u8]) -> Result<(), Directo
 
 /// The same as [`mend_copies`], for a node that runs.
 pub(crate) fn mend_while_running(directory: &Path) {
-    let mend = || {
+    let repair = || {
         let (member, key) = read_private_key(directory)?;
         mend_copies(directory, (member, &key), &read::members(directory)?)
     };
-    if let Err(error) = mend() {
+    if let Err(error) = repair() {
         tracing::error!(%error, "scrubbing can't check or repair a small file, so this node may not start again");
     }
 }

@@ -68,14 +68,14 @@ pub(crate) struct Disk {
 }
 
 impl Disk {
-    /// Starts the disk thread, which owns the files and the directory's lock. The callback `mend` repairs the files in the
+    /// Starts the disk thread, which owns the files and the directory's lock. The callback `repair` repairs the files in the
     /// data directory that do not belong to the journal.
-    pub(crate) fn start(mut files: DataFiles, mend: fn(&Path)) -> io::Result<Disk> {
+    pub(crate) fn start(mut files: DataFiles, repair: fn(&Path)) -> io::Result<Disk> {
         let is_scrub_due = Arc::<AtomicBool>::default();
         let is_due = Arc::clone(&is_scrub_due);
         let scrub = move |files: &mut DataFiles| {
             if is_due.swap(false, Ordering::Relaxed) {
-                scrubbing::repair_small_files(files, mend)
+                scrubbing::repair_small_files(files, repair)
             } else {
                 Ok(())
             }

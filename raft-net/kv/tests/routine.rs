@@ -1,7 +1,10 @@
 //! Routine work needs no outage: a new token, a restart behind a load balancer, and a snapshot.
 
 use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
 use std::sync::atomic::Ordering::SeqCst;
+use std::time::Duration;
 
 use crate::support::cluster::{Cluster, Lines, TOKEN, eventually, http, json_of, refused, said};
 use crate::support::writers::Writers;
@@ -43,7 +46,18 @@ fn a_token_is_rotated_while_clients_write() {
         assert_eq!([TOKEN, NEW_TOKEN, ""].map(statuses), [[200; 3], [200; 3], [401; 3]]);
     }
 
+    let mut watch = TcpStream::connect(cluster.address(1)).unwrap();
+    watch.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
+    write!(
+        watch,
+        "GET /watch?prefix=secret HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {TOKEN}\r\n\r\n"
+    )
+    .unwrap();
+    let mut events = BufReader::new(watch).lines().map_while(Result::ok).take(40);
+    assert!(events.any(|line| line.starts_with("id: ")));
+
     reload(NEW_TOKEN, "token file was read again");
+    assert!(events.any(|line| line.contains("a token was revoked")), "an open watch ends");
     assert_eq!(statuses(TOKEN), [401; 3]);
     assert!(lines.say("get k").contains("token"), "an open connection loses its right too");
     assert_eq!(lines.say(&format!("auth {NEW_TOKEN}")), "Ok: welcome");

@@ -29,12 +29,12 @@ pub(super) fn run(reader: &DataReader, job: &ScrubJob) -> ScrubReport {
 }
 
 /// Replaces each damaged copy of a small file, as a start would. Otherwise the other copy could be lost before the next start.
-pub(super) fn repair_small_files(files: &mut DataFiles, mend: fn(&Path)) -> Result<(), String> {
+pub(super) fn repair_small_files(files: &mut DataFiles, repair: fn(&Path)) -> Result<(), String> {
     if files.is_closed() {
         return Ok(());
     }
     let (directory, activity) = (files.directory().to_path_buf(), files.activity());
-    activity.during(|| mend(&directory));
+    activity.during(|| repair(&directory));
     let mut read = |file: &str, offset, count| {
         activity.during(|| uncached::read(&directory.join(file), offset, count)).map_err(read_failed)
     };

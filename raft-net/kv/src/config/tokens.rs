@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
 
+use tokio::sync::watch;
+
 use crate::auth::{Nonces, is_same};
 use crate::files;
 
@@ -15,6 +17,8 @@ pub(crate) struct Tokens {
     /// None if clients need no token.
     file: Option<PathBuf>,
     accepted: Arc<RwLock<Vec<String>>>,
+    /// Signals each reload that has removed a token.
+    pub(crate) revocations: watch::Sender<()>,
     /// The handshakes that are under way.
     pub(crate) nonces: Arc<Nonces>,
 }
@@ -22,15 +26,17 @@ pub(crate) struct Tokens {
 impl Tokens {
     pub(super) fn read(file: &Path) -> Result<Tokens, Fault> {
         let accepted = Arc::new(RwLock::new(read(file)?));
-        Ok(Tokens { file: Some(file.to_owned()), accepted, nonces: Arc::default() })
+        Ok(Tokens { file: Some(file.to_owned()), accepted, ..Tokens::default() })
     }
 
     /// Reads the file again. If it is wrong now, the tokens stay as they were.
     pub(crate) fn reload(&self) {
         match self.file().map(read) {
             Some(Ok(tokens)) => {
-                tracing::info!(tokens = tokens.len(), "the token file was read again");
+                let (count, revokes) = (tokens.len(), self.any(|old| tokens.iter().all(|new| new != old)));
                 *self.accepted.write().unwrap_or_else(PoisonError::into_inner) = tokens;
+                self.revocations.send_if_modified(|()| revokes);
+                tracing::info!(tokens = count, "the token file was read again");
             }
             Some(Err((what, cure))) => tracing::error!("the tokens stay as they were: {what}; {cure}"),
             None => {}

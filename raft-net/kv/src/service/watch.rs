@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use futures_util::future::OptionFuture;
 use serde_json::Value;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::failures::{odd, stopped};
@@ -45,6 +45,7 @@ impl Service {
         prefix: String,
         from: Option<u64>,
     ) -> Result<mpsc::Receiver<Piece>, Failure> {
+        let revocations = self.settings.tokens.revocations.subscribe();
         let now = self.confirmed_index().await?;
         let last = from.unwrap_or(now);
         if last > now {
@@ -58,7 +59,7 @@ impl Service {
         let (sender, receiver) = mpsc::channel(1);
         // A browser that reconnects sends this number, also if there was no change yet.
         let watcher = Watcher { sender, prefix, last, text: format!("id: {last}\n\n"), is_in_event: false };
-        tokio::spawn(Arc::clone(self).serve_watcher(watcher));
+        tokio::spawn(Arc::clone(self).serve_watcher(watcher, revocations));
         Ok(receiver)
     }
 
@@ -68,10 +69,15 @@ impl Service {
         let _ = timeout(FLUSH_TIMEOUT, self.is_stopping.closed()).await;
     }
 
-    async fn serve_watcher(self: Arc<Service>, mut watcher: Watcher) {
+    async fn serve_watcher(self: Arc<Service>, mut watcher: Watcher, mut revocations: watch::Receiver<()>) {
         let sender = watcher.sender.clone();
         self.metrics.watchers.increment(1);
         let failure = tokio::select! {
+            biased;
+            // The stream may have been opened with that token. A client with a valid one resumes without a gap.
+            Ok(()) = revocations.changed() => {
+                Some(Failure::new(Kind::Unavailable, "a token was revoked", "watch again from the last id"))
+            }
             Err(failure) = self.follow(&mut watcher) => Some(failure),
             () = sender.closed() => None,
         };
