@@ -12,7 +12,7 @@ use raft_core::{Configuration, Instant, RestoreError, Restored};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::world::{identity, member};
+use super::world::{Dice, identity, member};
 
 struct Host<S: StateMachine> {
     replica: Replica<S>,
@@ -244,6 +244,68 @@ fn a_program_that_conflicts_only_with_earlier_shapes_does_not_lock_the_right_pro
     wrong.settle();
     let mut right = Host::start(wrong.files, kept::<Order>());
     assert_eq!(right.propose(Order::Withdraw(30)), Outcome::Done(()));
+}
+
+/// Runs a program for a random number of steps, and then kills it. Returns the directory, and the commands that were acknowledged.
+fn run_briefly<C: Clone + Serialize + DeserializeOwned + Send>(
+    files: Files,
+    dice: &mut Dice,
+    command: impl Fn(u32) -> C,
+) -> (Files, Vec<u32>) {
+    let mut host = Host::open(files, kept::<C>()).unwrap();
+    let (mut open, mut acknowledged) = (BTreeMap::new(), Vec::new());
+    host.elect();
+    for _ in 0..dice.roll(40) {
+        match dice.roll(8) {
+            0 => host.replica.take_snapshot(),
+            1 | 2 => {
+                let amount = dice.roll(1 << 30) as u32;
+                open.insert(host.replica.propose(host.now, None, command(amount)), amount);
+            }
+            _ => match host.replica.poll_action() {
+                Some(ReplicaAction::Reply(ticket, Outcome::Done(()))) => acknowledged.push(open[&ticket]),
+                Some(action) => drop(host.perform(action)),
+                None => {}
+            },
+        }
+    }
+    (host.files, acknowledged)
+}
+
+#[test]
+fn programs_that_take_turns_under_crashes_neither_misread_nor_block_the_data() {
+    #[derive(Clone, Serialize, Deserialize)]
+    enum Renamed {
+        Credit(u32),
+        Withdraw(u64),
+    }
+    #[derive(Clone, Serialize, Deserialize)]
+    enum Signed {
+        Deposit(u32),
+        Withdraw(i32),
+    }
+    for seed in 0..300 {
+        let (mut dice, mut files, mut expected) = (Dice(seed), account().files, vec![30]);
+        for _ in 0..8 {
+            let (program, acknowledged) = (dice.roll(4), &mut Vec::new());
+            (files, *acknowledged) = match program {
+                0 => run_briefly(files, &mut dice, Order::Withdraw),
+                1 => run_briefly(files, &mut dice, |amount| Renamed::Withdraw(amount.into())),
+                2 => run_briefly(files, &mut dice, Inserted::Withdraw),
+                _ => run_briefly(files, &mut dice, |amount| Signed::Withdraw(amount as i32)),
+            };
+            assert!(program < 2 || acknowledged.is_empty(), "seed {seed}: a wrong program has served");
+            expected.append(acknowledged);
+        }
+        let mut right = Host::start(files, kept::<Order>());
+        assert_eq!(right.propose(Order::Deposit(5)), Outcome::Done(()), "seed {seed}");
+        let kept = &right.replica.state().0.0;
+        assert!(expected.iter().all(|amount| kept.contains(&Order::Withdraw(*amount))), "seed {seed}");
+        assert!(
+            kept[1..kept.len() - 1].iter().all(|order| matches!(order, Order::Withdraw(..0x4000_0000))),
+            "seed {seed}"
+        );
+    }
 }
 
 #[test]

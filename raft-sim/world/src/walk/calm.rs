@@ -211,6 +211,7 @@ impl Cluster<'_> {
                 (standing.abstaining, "abstains"),
                 (replica.is_damaged() || ledger.is_damaged, "has a damaged state"),
                 (replica.applied() != led.last.index, "has not applied all"),
+                (replica.is_joining(), "has not compared its state since it joined"),
                 (raft.configuration() != members || members.is_joint(), "has not the final members"),
                 (ledger.alarm.is_some(), "has not woken its state machine"),
                 (memory.early + memory.incoming + memory.read_back > 0, "buffers unneeded entries or chunks"),

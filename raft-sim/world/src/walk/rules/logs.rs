@@ -36,7 +36,9 @@ impl Cluster<'_> {
             return Ok(());
         }
         let has_members = raft.configuration_at(replica.applied()).is_some_and(|it| !it.voters.is_empty());
-        if !has_members || process.has_put_off || replica.is_damaged() || self.inputs.has_job(node) {
+        // A new member stores no state that it has not compared. At the end of a walk, each member must have done so.
+        let is_in_doubt = replica.is_damaged() || replica.is_joining();
+        if !has_members || process.has_put_off || is_in_doubt || self.inputs.has_job(node) {
             return Ok(());
         }
         let what = format!("takes no snapshot, with {bytes} bytes applied since the last one");
