@@ -5,7 +5,7 @@ mod client;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use clap::builder::{PathBufValueParser, StringValueParser, TypedValueParser};
+use clap::builder::{StringValueParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
 pub(crate) use self::client::{
@@ -13,9 +13,10 @@ pub(crate) use self::client::{
     WatchArguments,
 };
 use crate::config::addresses::host_of;
-use crate::config::{FileConfig, NodeAddresses};
+use crate::config::{NodeAddresses, ServeArguments};
+use crate::files::path_parser;
 use crate::level::Level;
-use crate::{files, program};
+use crate::program;
 
 /// A replicated key-value store: HTTP and a line protocol in front of a Raft cluster over UDP.
 #[derive(Debug, Parser)]
@@ -46,10 +47,6 @@ Exit codes:
 
 fn after_help() -> String {
     format!("{EXIT_CODES}\n\nTry it: {} demo", program::name())
-}
-
-pub(crate) fn path() -> impl TypedValueParser<Value = PathBuf> {
-    PathBufValueParser::new().map(files::of_argument)
 }
 
 fn address() -> impl TypedValueParser<Value = String> {
@@ -100,7 +97,7 @@ pub(crate) enum Action {
     /// Rebuild the cluster from one survivor after a majority is lost, or from a copy of one directory. Shows first what may be lost, and refuses while the cluster is alive.
     Recover {
         /// The data directory of a stopped node. Choose an intact survivor whose last entry has the highest term, and then the highest index.
-        #[arg(value_parser = path())]
+        #[arg(value_parser = path_parser())]
         directory: PathBuf,
         /// Perform the recovery, instead of only showing what may be lost.
         #[arg(long)]
@@ -193,7 +190,7 @@ pub(crate) struct DemoArguments {
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=9))]
     pub(crate) nodes: Option<u64>,
     /// Keep the data in this directory for the next time. Without it, the data is deleted at the end.
-    #[arg(long, value_name = "DIR", value_parser = path())]
+    #[arg(long, value_name = "DIR", value_parser = path_parser())]
     pub(crate) data: Option<PathBuf>,
     /// HTTP port of node 1; the other nodes use the next ports.
     #[arg(long, default_value_t = 8001, value_name = "PORT")]
@@ -206,29 +203,6 @@ pub(crate) struct DemoArguments {
     pub(crate) line_port: u16,
 }
 
-/// `serve`.
-#[derive(Debug, Args)]
-pub(crate) struct ServeArguments {
-    /// Configuration file: TOML, or JSON if its name ends in .json. Flags override it.
-    ///
-    /// Each flag from --id to --no-forwarding is also a field of the file, written with underscores: --heartbeat-ms 50 is
-    /// `heartbeat_ms = 50`. There are two exceptions. --no-forwarding is `forwarding = false`, and each --node is a `[[nodes]]` table with
-    /// the fields id, raft, http and line. Paths are relative to the file, and ~ is the home directory.
-    #[arg(long, value_name = "FILE", value_parser = path())]
-    pub(crate) config: Option<PathBuf>,
-    /// The same as --data.
-    #[arg(value_name = "DIR", conflicts_with = "data", value_parser = path())]
-    pub(crate) directory: Option<PathBuf>,
-    #[command(flatten)]
-    pub(crate) settings: FileConfig,
-    /// Don't forward commands to the leader: redirect clients to it.
-    #[arg(long)]
-    pub(crate) no_forwarding: bool,
-    /// Stop when standard input ends, so that the nodes of a demo stop with it.
-    #[arg(long, hide = true)]
-    pub(crate) until_stdin_ends: bool,
-}
-
 /// `replay`.
 #[derive(Debug, Args)]
 #[command(
@@ -236,7 +210,7 @@ pub(crate) struct ServeArguments {
 )]
 pub(crate) struct ReplayArguments {
     /// The file of `serve --record`. The older ones beside it (FILE.1, FILE.2 and so on) come first.
-    #[arg(value_parser = path())]
+    #[arg(value_parser = path_parser())]
     pub(crate) file: PathBuf,
     /// Print each event on a line.
     #[arg(long)]
@@ -247,13 +221,13 @@ pub(crate) struct ReplayArguments {
 #[derive(Debug, Args)]
 pub(crate) struct BackupArguments {
     /// The new file, a pipe, or - for standard output.
-    #[arg(value_parser = path())]
+    #[arg(value_parser = path_parser())]
     pub(crate) file: PathBuf,
     /// Back up one node's state without asking the others, for a cluster without a majority. The latest writes may be missing.
     #[arg(long)]
     pub(crate) stale: bool,
     /// Read the data directory of a stopped node, without changing it or asking any node. The latest writes may be missing.
-    #[arg(long, value_name = "DIR", value_parser = path())]
+    #[arg(long, value_name = "DIR", value_parser = path_parser())]
     pub(crate) data: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) client: ClientArguments,
@@ -263,10 +237,10 @@ pub(crate) struct BackupArguments {
 #[derive(Debug, Args)]
 pub(crate) struct RestoreArguments {
     /// The file that `backup` wrote, or - for standard input.
-    #[arg(value_parser = path())]
+    #[arg(value_parser = path_parser())]
     pub(crate) file: PathBuf,
     /// The data directory to create.
-    #[arg(long, value_name = "DIR", value_parser = path())]
+    #[arg(long, value_name = "DIR", value_parser = path_parser())]
     pub(crate) data: PathBuf,
     /// The id of the new node.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
@@ -278,7 +252,7 @@ pub(crate) struct RestoreArguments {
     #[arg(long, value_name = "HOST:PORT", value_parser = address())]
     pub(crate) http: Option<String>,
     /// File with the client token, used in the suggested next commands.
-    #[arg(long, env = "RAFT_KV_TOKEN_FILE", value_name = "FILE", value_parser = path())]
+    #[arg(long, env = "RAFT_KV_TOKEN_FILE", value_name = "FILE", value_parser = path_parser())]
     pub(crate) token_file: Option<PathBuf>,
 }
 
@@ -288,7 +262,7 @@ pub(crate) enum InitAction {
     /// Create all nodes at once: DIR/node-N with the data, DIR/node-N.toml to serve it with, and DIR/cluster-secret for all.
     Cluster {
         /// The directory for all nodes.
-        #[arg(long, value_name = "DIR", value_parser = path())]
+        #[arg(long, value_name = "DIR", value_parser = path_parser())]
         data: PathBuf,
         /// A node. Repeat it for every node.
         #[arg(long = "node", value_name = "ID=RAFT[,HTTP[,LINE]]", required = true)]
@@ -300,7 +274,7 @@ pub(crate) enum InitAction {
     /// To create nodes one by one, step 1: write the secret that all nodes share to a new file.
     Secret {
         /// The new file; copy it to every node.
-        #[arg(value_parser = path())]
+        #[arg(value_parser = path_parser())]
         file: PathBuf,
     },
     /// Step 2, on each machine: create a data directory with a new key. Prints a line with the public key, for step 3.
@@ -309,22 +283,22 @@ pub(crate) enum InitAction {
         #[arg(long)]
         id: u64,
         /// The data directory. It must be absent or empty.
-        #[arg(long, value_name = "DIR", value_parser = path())]
+        #[arg(long, value_name = "DIR", value_parser = path_parser())]
         data: PathBuf,
     },
     /// Step 3, once: print the record that lists the initial members.
     Record {
         /// File with the lines that `init node` printed for all nodes.
-        #[arg(long, value_name = "FILE", value_parser = path())]
+        #[arg(long, value_name = "FILE", value_parser = path_parser())]
         members: PathBuf,
     },
     /// Step 4, on each machine: write that record to the data directory. Then the node can start.
     Found {
         /// The data directory that `init node` created.
-        #[arg(long, value_name = "DIR", value_parser = path())]
+        #[arg(long, value_name = "DIR", value_parser = path_parser())]
         data: PathBuf,
         /// The output of `init record`, the same on all machines.
-        #[arg(long, value_name = "FILE", value_parser = path())]
+        #[arg(long, value_name = "FILE", value_parser = path_parser())]
         record: PathBuf,
     },
 }
@@ -335,7 +309,7 @@ pub(crate) enum JournalAction {
     /// Read the whole directory and check every checksum. Changes nothing.
     Verify {
         /// The data directory of a stopped node.
-        #[arg(value_parser = path())]
+        #[arg(value_parser = path_parser())]
         directory: PathBuf,
     },
 }
@@ -371,10 +345,10 @@ pub(crate) struct BenchArguments {
     #[arg(long)]
     pub(crate) spread: bool,
     /// Directory for the data, on the disk to measure.
-    #[arg(long, value_name = "DIR", value_parser = path())]
+    #[arg(long, value_name = "DIR", value_parser = path_parser())]
     pub(crate) data: Option<PathBuf>,
     /// Write a flight recording of each node to this directory, to measure the cost of recording.
-    #[arg(long, value_name = "DIR", value_parser = path())]
+    #[arg(long, value_name = "DIR", value_parser = path_parser())]
     pub(crate) record: Option<PathBuf>,
 }
 

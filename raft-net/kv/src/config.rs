@@ -42,6 +42,7 @@ pub(crate) use addresses::NodeAddresses;
 use addresses::{port_of, preferred};
 pub(crate) use file::FileConfig;
 use links::Links;
+pub(crate) use source::ServeArguments;
 pub(crate) use tokens::Tokens;
 
 use crate::{files, memory, program};

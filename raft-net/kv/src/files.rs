@@ -5,6 +5,8 @@ use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
+use clap::builder::{PathBufValueParser, TypedValueParser};
+
 /// The most bytes of a configuration, a token, a secret or a record.
 const TEXT_BYTES_MAX: u64 = 1 << 20;
 /// The permissions of users who are neither the owner nor in the group.
@@ -13,6 +15,11 @@ const OTHERS: u32 = 0o007;
 /// The cure for an error of [`check_private`].
 pub(crate) const MAKE_PRIVATE: &str =
     "run chmod 600 on it, and replace its content if others may have read it";
+
+/// The parser of each path on the command line.
+pub(crate) fn path_parser() -> impl TypedValueParser<Value = PathBuf> {
+    PathBufValueParser::new().map(of_argument)
+}
 
 /// A short text in UTF-8 or UTF-16, with or without a byte order mark.
 pub(crate) fn read_text(file: &Path) -> io::Result<String> {

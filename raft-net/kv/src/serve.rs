@@ -17,8 +17,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 
 use crate::accept::{Door, GRACE, bind, connections_max, told};
-use crate::args::ServeArguments;
-use crate::config::{Settings, Source, Tokens, addresses};
+use crate::config::{ServeArguments, Settings, Source, Tokens, addresses};
 use crate::exit::{Exit, Fatal};
 use crate::log::{self, LogFile};
 use crate::monitoring::Metrics;

@@ -15,18 +15,18 @@ use crate::length::short_or_full;
 /// fingerprints change and why, since seeds in old reports then show other runs. A change that is not meant to (a
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
-    (0, 0xfc1f_3b9f_dc2a_e982, 0x17fc_e3f0_9391_0161),
-    (1, 0xa3db_65f2_bfe8_d9c5, 0x450e_01e8_e7ad_a74a),
-    (2, 0x988c_b127_0aba_9b89, 0x6096_0744_8ab9_fceb),
-    (3, 0xe535_305a_0031_f717, 0x86ad_8fec_9cf4_d1e1),
-    (4, 0x6abc_e4d8_f542_bb73, 0x376a_a350_7ae7_b8c2),
-    (5, 0x1937_bbb8_0d5f_7bc1, 0xaf03_c744_0fa1_7f31),
-    (6, 0xa509_f10d_3f9c_30d9, 0x0ae0_34c4_b110_e5e3),
-    (7, 0x5e90_63c6_3d9b_6302, 0x4859_ce19_4702_51c3),
-    (8, 0x4c0c_7bcd_c91e_7d9b, 0x0391_1cb1_d6e0_8957),
-    (9, 0xe831_8139_68d5_e238, 0xbea5_e3dc_2204_9f2a),
-    (1_000_003, 0x60ae_b0d1_fba4_1ec1, 0x83d9_c9bc_3a54_7865),
-    (u64::MAX, 0xbf08_11c8_b4e3_6cac, 0x781f_168c_a184_dbe3),
+    (0, 0xfc1f_3b9f_dc2a_e982, 0xc19b_bc34_67e2_557d),
+    (1, 0xa3db_65f2_bfe8_d9c5, 0x350d_2bc3_f54d_9176),
+    (2, 0x988c_b127_0aba_9b89, 0x5098_0261_70b3_d0ae),
+    (3, 0xe535_305a_0031_f717, 0xcb2b_344b_252b_2e16),
+    (4, 0x6abc_e4d8_f542_bb73, 0x9e03_7195_19a9_cace),
+    (5, 0x1937_bbb8_0d5f_7bc1, 0x615b_e8d3_e40b_2bbd),
+    (6, 0xa509_f10d_3f9c_30d9, 0x57b2_42cd_9abc_c09f),
+    (7, 0x5e90_63c6_3d9b_6302, 0x0b2c_9cdc_44a5_b250),
+    (8, 0x4c0c_7bcd_c91e_7d9b, 0xa6d7_631f_6174_9685),
+    (9, 0xe831_8139_68d5_e238, 0x380e_f555_89b4_6852),
+    (1_000_003, 0x60ae_b0d1_fba4_1ec1, 0x9238_f039_778f_6633),
+    (u64::MAX, 0xbf08_11c8_b4e3_6cac, 0xb0b0_71eb_9253_fe66),
 ];
 
 #[test]

@@ -6,7 +6,8 @@ use std::time::Duration;
 use clap::Args;
 use clap::builder::TypedValueParser as _;
 
-use super::{address, path};
+use super::address;
+use crate::files::path_parser;
 use crate::program;
 
 /// The arguments of every client command.
@@ -23,7 +24,7 @@ pub(crate) struct ClientArguments {
     )]
     pub(crate) nodes: Vec<String>,
     /// File with the token, if the nodes require one.
-    #[arg(long, env = "RAFT_KV_TOKEN_FILE", value_name = "FILE", value_parser = path())]
+    #[arg(long, env = "RAFT_KV_TOKEN_FILE", value_name = "FILE", value_parser = path_parser())]
     pub(crate) token_file: Option<PathBuf>,
     /// Give up after this time. Without it: 20 s for each node, and 620 s while a new node catches up. For `watch`: how long it
     /// looks for another node, by default 10 s.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::addresses::node_id;
 use super::{LogFormat, NodeAddresses};
-use crate::args::path;
+use crate::files::path_parser;
 
 /// The settings of a node, which are both flags of `serve` and fields of a configuration file. All are optional here.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args, Serialize, Deserialize)]
@@ -18,7 +18,7 @@ pub(crate) struct FileConfig {
     #[serde(alias = "node_id")]
     pub(crate) id: Option<u64>,
     /// The data directory.
-    #[arg(long, value_name = "DIR", value_parser = path())]
+    #[arg(long, value_name = "DIR", value_parser = path_parser())]
     #[serde(alias = "state_dir")]
     pub(crate) data: Option<PathBuf>,
     /// Address for HTTP clients. Default: this node's HTTP address in --node.
@@ -36,7 +36,7 @@ pub(crate) struct FileConfig {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) nodes: Vec<NodeAddresses>,
     /// Log file, or - for standard output. SIGHUP reopens it. Default: standard error.
-    #[arg(long, value_name = "FILE", value_parser = path())]
+    #[arg(long, value_name = "FILE", value_parser = path_parser())]
     pub(crate) log_file: Option<PathBuf>,
     /// Log level: error, warn, info, debug or trace. Default: info.
     #[arg(long, value_name = "LEVEL")]
@@ -96,16 +96,16 @@ pub(crate) struct FileConfig {
     pub(crate) log_format: Option<LogFormat>,
     /// File with the token that clients must send, or with two during a rotation. SIGHUP reads it again. Required for any
     /// client address but loopback, and for clients of other users. A file that all users can read is refused.
-    #[arg(long, value_name = "FILE", value_parser = path())]
+    #[arg(long, value_name = "FILE", value_parser = path_parser())]
     pub(crate) token_file: Option<PathBuf>,
     /// File with the secret that all nodes share, or with two during a rotation.
-    #[arg(long, value_name = "FILE", value_parser = path())]
+    #[arg(long, value_name = "FILE", value_parser = path_parser())]
     pub(crate) secret_file: Option<PathBuf>,
     /// Id of the cluster, 16 hex digits. If it is set, the node refuses a data directory of another cluster.
     #[arg(long, value_name = "HEX")]
     pub(crate) cluster: Option<String>,
     /// Record all inputs of the node to this file, and to older ones beside it, for `replay`.
-    #[arg(long, value_name = "FILE", value_parser = path())]
+    #[arg(long, value_name = "FILE", value_parser = path_parser())]
     pub(crate) record: Option<PathBuf>,
     /// Total size of the recording's files. The oldest file is removed first. Default: 256.
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(8..=1 << 30))]

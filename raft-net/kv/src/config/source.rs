@@ -3,11 +3,12 @@
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
+use clap::Args;
 use raft_net::directory;
 
 use super::addresses::{host_of, without_port};
-use super::{ConfigError, LogFormat, Source};
-use crate::args::ServeArguments;
+use super::{ConfigError, FileConfig, LogFormat, Source};
+use crate::files::path_parser;
 use crate::{files, print};
 
 /// The most bytes of a configuration file.
@@ -15,6 +16,29 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 /// ORaft's example serves HTTP on this port plus the node's number.
 const ORAFT_PORT: u64 = 8_180;
 const SEE_FIELDS: &str = "raft-kv serve --help lists all fields";
+
+/// `serve`.
+#[derive(Debug, Args)]
+pub(crate) struct ServeArguments {
+    /// Configuration file: TOML, or JSON if its name ends in .json. Flags override it.
+    ///
+    /// Each flag from --id to --no-forwarding is also a field of the file, written with underscores: --heartbeat-ms 50 is
+    /// `heartbeat_ms = 50`. There are two exceptions. --no-forwarding is `forwarding = false`, and each --node is a `[[nodes]]` table with
+    /// the fields id, raft, http and line. Paths are relative to the file, and ~ is the home directory.
+    #[arg(long, value_name = "FILE", value_parser = path_parser())]
+    pub(crate) config: Option<PathBuf>,
+    /// The same as --data.
+    #[arg(value_name = "DIR", conflicts_with = "data", value_parser = path_parser())]
+    pub(crate) directory: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) settings: FileConfig,
+    /// Don't forward commands to the leader: redirect clients to it.
+    #[arg(long)]
+    pub(crate) no_forwarding: bool,
+    /// Stop when standard input ends, so that the nodes of a demo stop with it.
+    #[arg(long, hide = true)]
+    pub(crate) until_stdin_ends: bool,
+}
 
 impl Source {
     /// The file of `--config`, with the flags in place of its fields.
