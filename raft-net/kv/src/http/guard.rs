@@ -34,33 +34,32 @@ const PASS_PATH: &str = "/pass";
 const OF_PAGE: [&str; 2] = ["/state", "/members"];
 
 /// Checks a request, and adds headers to its answer.
-pub(crate) async fn guard(State(access): State<Arc<Access>>, request: Request, next: Next) -> Response {
+pub(crate) async fn guard(State(access): State<Arc<Access>>, mut request: Request, next: Next) -> Response {
     let origin = request.headers().get(header::ORIGIN).cloned();
     let uri = request.uri().clone();
     let is_preflight = request.method() == Method::OPTIONS && origin.is_some();
-    let mut response = match admit(&access, request).await {
+    let _room = match admit(&access, &mut request).await {
+        Ok(room) => room,
         Err(failure) => return failure.into_response(),
-        Ok(_) if is_preflight => StatusCode::NO_CONTENT.into_response(),
-        Ok((request, _room)) if request.method().is_safe() => {
-            let conditions = OfRead::new(request.headers());
-            let mut response = match uri.path() {
-                PROOF_PATH => prove(&access.tokens, request.headers()),
-                PASS_PATH => {
-                    super::json(&auth::page_pass(shown(request.headers(), "Bearer").unwrap_or_default()))
-                }
-                _ => conditions.apply(next.run(request).await, true),
-            };
-            // Without this a cache may answer by itself (RFC 9111 §4.2.2), and a read would not be linearizable.
-            response
-                .headers_mut()
-                .entry(header::CACHE_CONTROL)
-                .or_insert(HeaderValue::from_static("no-cache"));
-            response
-        }
-        Ok((request, _room)) => match check_heard(&request) {
-            Ok(()) => next.run(request).await,
-            Err(failure) => failure.into_response(),
-        },
+    };
+    let mut response = if is_preflight {
+        StatusCode::NO_CONTENT.into_response()
+    } else if request.method().is_safe() {
+        let conditions = OfRead::new(request.headers());
+        let mut response = match uri.path() {
+            PROOF_PATH => prove(&access.tokens, request.headers()),
+            PASS_PATH => {
+                super::json(&auth::page_pass(shown(request.headers(), "Bearer").unwrap_or_default()))
+            }
+            _ => conditions.apply(next.run(request).await, true),
+        };
+        // Without this a cache may answer by itself (RFC 9111 §4.2.2), and a read would not be linearizable.
+        response.headers_mut().entry(header::CACHE_CONTROL).or_insert(HeaderValue::from_static("no-cache"));
+        response
+    } else if let Err(failure) = check_heard(&request) {
+        failure.into_response()
+    } else {
+        next.run(request).await
     };
     if let Some(origin) = origin {
         allow(response.headers_mut(), origin);
@@ -69,30 +68,31 @@ pub(crate) async fn guard(State(access): State<Arc<Access>>, request: Request, n
     response
 }
 
-/// Returns the request if it may go on, and the room for its body.
-async fn admit(access: &Access, request: Request) -> Result<(Request, Room), Failure> {
-    check_site(access, &request)?;
+/// Checks that a request may go on, and returns the room for its body.
+async fn admit(access: &Access, request: &mut Request) -> Result<Room, Failure> {
+    check_site(access, request)?;
     let (tokens, headers, path) = (&access.tokens, request.headers(), request.uri().path());
     let is_open = OPEN.contains(&path) || path == PROOF_PATH || request.method() == Method::OPTIONS;
     let is_for_page = request.method() == Method::GET && OF_PAGE.contains(&path);
     let is_pass = |pass| tokens.any(|token| auth::is_same(pass, &auth::page_pass(token)));
     if is_open || (is_for_page && shown(headers, "Pass").is_some_and(is_pass)) {
-        return Ok((request, None));
+        return Ok(None);
     }
     let length = request.body().size_hint().exact().map_or(long::SHORT_BYTES_MAX, |bytes| bytes as usize);
     if tokens.accept(shown(headers, "Bearer").unwrap_or_default()) {
-        return Ok((request, long::admit(length).await?));
+        return long::admit(length).await;
     }
     // The nonce comes first, so that no stranger's body is read.
     let signature = shown(headers, SIGNATURE).filter(|shown| tokens.nonces.redeem(shown));
     let signature = signature.ok_or_else(unauthorized)?.to_owned();
-    let (head, content) = request.into_parts();
     let room = long::admit(length).await?;
-    let bytes = Box::pin(super::body(content)).await?;
+    let bytes = Box::pin(super::body(std::mem::take(request.body_mut()))).await?;
+    let (head, _) = std::mem::take(request).into_parts();
     if !tokens.any(|token| auth::is_signed(token, &signature, &head, &bytes)) {
         return Err(unauthorized());
     }
-    Ok((Request::from_parts(head, Body::from(bytes)), room))
+    *request = Request::from_parts(head, Body::from(bytes));
+    Ok(room)
 }
 
 /// `GET /proof`: the node's part of [the handshake](auth).
