@@ -21,13 +21,37 @@ pub(crate) struct Faults {
     copy: Option<DiskCopy>,
 }
 
-/// The frail node's disk at an earlier time.
-struct DiskCopy {
+/// The disk of a node at an earlier time.
+pub(crate) struct DiskCopy {
+    node: usize,
     files: VirtualDisk,
     number: u64,
     /// The files were copies already, and no recovery had recorded that.
     is_copy: bool,
     record: DiskRecord,
+}
+
+impl DiskCopy {
+    /// The node must be between two batches.
+    pub(crate) fn take(cluster: &Cluster<'_>, node: usize) -> DiskCopy {
+        let (disk, record) = (&cluster.machines[node].disk, cluster.judge.disks[node].clone());
+        DiskCopy { node, files: disk.files.clone(), number: disk.number, is_copy: disk.is_copy, record }
+    }
+
+    /// Kills the node, and puts the whole disk back, or each of its files.
+    pub(crate) fn put_back(self, cluster: &mut Cluster<'_>, is_file_copy: bool) {
+        let DiskCopy { node, files, number, is_copy, record } = self;
+        cluster.crash(node, Mishap::Kill);
+        let what = if is_file_copy {
+            "fault: the files are replaced by old copies"
+        } else {
+            "fault: a disk is rolled back"
+        };
+        cluster.env.note(None, node, what);
+        let disk = &mut cluster.machines[node].disk;
+        (disk.files, disk.number, disk.is_copy) = (files, number, is_copy || is_file_copy);
+        cluster.judge.replaced(&mut cluster.env, node, Some(record), disk.is_copy);
+    }
 }
 
 impl Faults {
@@ -37,15 +61,7 @@ impl Faults {
 
     pub(crate) fn round(&mut self, cluster: &mut Cluster<'_>) {
         match self.waiting.take_if(|(_, node)| cluster.machines[*node].is_between_batches()) {
-            Some((Kind::Rollback, node)) => {
-                let (disk, record) = (&cluster.machines[node].disk, cluster.judge.disks[node].clone());
-                self.copy = Some(DiskCopy {
-                    files: disk.files.clone(),
-                    number: disk.number,
-                    is_copy: disk.is_copy,
-                    record,
-                });
-            }
+            Some((Kind::Rollback, node)) => self.copy = Some(DiskCopy::take(cluster, node)),
             Some((kind, node)) => damage::strike(cluster, node, kind == Kind::BadSector),
             None => {}
         }
@@ -87,20 +103,10 @@ impl Faults {
     }
 
     fn roll_back(&mut self, cluster: &mut Cluster<'_>, is_file_copy: bool) {
-        let node = self.frail;
-        let Some(DiskCopy { files, number, is_copy, record }) = self.copy.take() else {
-            return self.waiting = Some((Kind::Rollback, node));
-        };
-        cluster.crash(node, Mishap::Kill);
-        let what = if is_file_copy {
-            "fault: the files are replaced by old copies"
-        } else {
-            "fault: a disk is rolled back"
-        };
-        cluster.env.note(None, node, what);
-        let disk = &mut cluster.machines[node].disk;
-        (disk.files, disk.number, disk.is_copy) = (files, number, is_copy || is_file_copy);
-        cluster.judge.replaced(&mut cluster.env, node, Some(record), disk.is_copy);
+        match self.copy.take() {
+            Some(copy) => copy.put_back(cluster, is_file_copy),
+            None => self.waiting = Some((Kind::Rollback, self.frail)),
+        }
     }
 }
 

@@ -176,10 +176,12 @@ pub(crate) enum Stage {
     NeedlessBootstrap,
     /// The sectors around the end of an idle node's log are damaged, and scrubbing must repair that.
     IdleDamage,
+    /// A follower starts from a file copy that lacks a write, while the only other member that has the write is down.
+    OldCopy,
 }
 
 /// The stages that come after the histories were checked. A seed has at most one of them.
-pub(crate) const BAD_DAYS: [Stage; 13] = [
+pub(crate) const BAD_DAYS: [Stage; 14] = [
     Stage::StartOnFullDisk,
     Stage::SnapshotOnFullDisk,
     Stage::WritesOnFullDisk,
@@ -193,6 +195,7 @@ pub(crate) const BAD_DAYS: [Stage; 13] = [
     Stage::OtherState,
     Stage::NeedlessBootstrap,
     Stage::IdleDamage,
+    Stage::OldCopy,
 ];
 
 impl Plan {

@@ -104,7 +104,9 @@ impl Run<'_> {
         self.drain(None)?;
         match stage {
             // Shrinking takes nodes away, and these stages cannot happen without them.
-            Stage::Growth | Stage::NeedlessBootstrap if self.cluster.plan.nodes() < 3 => Some(()),
+            Stage::Growth | Stage::NeedlessBootstrap | Stage::OldCopy if self.cluster.plan.nodes() < 3 => {
+                Some(())
+            }
             Stage::BusyFollower | Stage::OtherState if self.cluster.plan.nodes() < 2 => Some(()),
             Stage::StartOnFullDisk | Stage::SnapshotOnFullDisk | Stage::WritesOnFullDisk => {
                 self.fill_disk(stage)
@@ -119,6 +121,7 @@ impl Run<'_> {
             Stage::OtherState => self.enter_with_other_state(),
             Stage::NeedlessBootstrap => self.bootstrap_needlessly(),
             Stage::IdleDamage => self.damage_idle_log(),
+            Stage::OldCopy => self.start_from_old_copy(),
             Stage::Lasting | Stage::Rest | Stage::Outage | Stage::PowerLoss | Stage::Overload => Some(()),
         }?;
         self.verdicts()

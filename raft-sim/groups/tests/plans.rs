@@ -60,7 +60,9 @@ fn long_the_plans_of_known_defects_fail() {
 /// Otherwise the shrinker would take the lack of a node for a smaller form of the failure.
 #[test]
 fn a_stage_does_not_fail_for_lack_of_nodes() {
-    for stage in ["growth", "busy-follower", "other-state", "empty-disk", "recovery", "needless-bootstrap"] {
+    for stage in
+        ["growth", "busy-follower", "other-state", "empty-disk", "recovery", "needless-bootstrap", "old-copy"]
+    {
         for nodes in 1..=2 {
             let changes = [
                 ("/stages", json!([stage])),

@@ -1,4 +1,4 @@
-//! Stages that test what protects a healthy cluster: the refusal of a needless forced bootstrap, and scrubbing.
+//! Stages that test what protects a healthy cluster: the refusal of a needless forced bootstrap, the distrust of a file copy, and scrubbing.
 
 use std::time::Duration;
 
@@ -8,11 +8,12 @@ use raft_groups::{Groups, Recovery};
 use super::Run;
 use super::recovery::TIME_OF_DAY;
 use crate::cluster::Trouble;
-use crate::faults;
+use crate::faults::{self, DiskCopy, NODE_FAULT_ENDS};
 use crate::judge::id_of;
 use crate::operator::created;
 use crate::plan::TIMEOUT;
 use crate::progress;
+use crate::service::Wish;
 
 /// The operator repeats the call for this many election timeouts, which is longer than a replica doubts that its leader is gone.
 const INSIST_TIMEOUTS: u64 = 24;
@@ -85,6 +86,28 @@ impl Run<'_> {
         self.until("does not move", node, &mut |run| is_alone(run, node))?;
         self.cluster.command(leader, group, &Groups::force_remove);
         Some(())
+    }
+
+    /// The copy and the follower that has missed the write are a majority. The safety rules fail if they elect a leader.
+    pub(super) fn start_from_old_copy(&mut self) -> Option<()> {
+        self.stage("a follower starts from an old copy of its files");
+        let group = self.found_groups(1, 3)?[0];
+        let Some(leader) = self.cluster.leader(group) else { return Some(()) };
+        let [copied, lagging] = [1, 2].map(|step| (leader + step) % 3);
+        self.until("does not end its batch", copied, &mut |run| {
+            run.cluster.machines[copied].is_between_batches()
+        })?;
+        let copy = DiskCopy::take(&self.cluster, copied);
+        self.cluster.afflict(lagging, Trouble::Down, NODE_FAULT_ENDS);
+        self.load.ask(&mut self.cluster, group, leader, Wish::Write, 0);
+        self.pass(2 * TIMEOUT)?;
+        self.cluster.afflict(leader, Trouble::Down, u64::MAX);
+        copy.put_back(&mut self.cluster, true);
+        self.heal(NODE_FAULT_ENDS)?;
+        self.cluster.env.count("judged: an old copy without a witness");
+        self.pass(INSIST_TIMEOUTS * TIMEOUT)?;
+        self.heal(u64::MAX)?;
+        self.drain(None)
     }
 
     /// The sectors around the end of an idle node's log go bad. Scrubbing must repair all that the next start would find.
