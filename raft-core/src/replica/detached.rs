@@ -82,7 +82,7 @@ pub(super) struct Backlog {
 
 /// A time in which the applier has had no rest.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-struct Busy {
+pub(super) struct Busy {
     since: Instant,
     /// How many entries it has applied since then.
     entries: u64,
@@ -91,6 +91,11 @@ struct Busy {
 }
 
 impl Backlog {
+    /// The applier has something to catch up on from now on, unless it had before.
+    pub(super) fn note_busy(&mut self, now: Instant) -> &mut Busy {
+        self.busy.get_or_insert(Busy { since: now, entries: 0, work_began: now })
+    }
+
     pub(super) fn push(&mut self, entries: &[Entry]) {
         self.bytes += entries.iter().map(Entry::size).sum::<u64>();
         self.entries.extend(entries.iter().cloned());
@@ -226,7 +231,7 @@ impl<S: StateMachine> Replica<S> {
         let task = self.next_task()?;
         let (backlog, now) = (self.backlog.as_mut()?, self.now);
         backlog.is_out = true;
-        backlog.busy.get_or_insert(Busy { since: now, entries: 0, work_began: now }).work_began = now;
+        backlog.note_busy(now).work_began = now;
         backlog.asked = if let Task::Apply { queries, .. } = &task { queries.len() } else { 0 };
         Some(Work { task, rules: self.rules(), look: None })
     }

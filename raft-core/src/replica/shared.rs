@@ -183,6 +183,15 @@ impl<S: StateMachine> Replica<S> {
             || self.raft.uses_checkpoints()
     }
 
+    /// Call this instead of `poll_work` while the applier is away. If it has a job of the host, such as an inspection, the entries that
+    /// wait for it make this member unfit, as they do behind a slow work.
+    pub fn note_applier_away(&mut self) {
+        if let Some(backlog) = self.backlog.as_mut().filter(|backlog| !backlog.is_out && backlog.bytes > 0) {
+            backlog.note_busy(self.now);
+            self.note_lag();
+        }
+    }
+
     pub fn poll_work_without_snapshot(&mut self) -> Option<Work<S>> {
         let before = self.put_off.replace(Form::Any);
         let work = self.poll_work();

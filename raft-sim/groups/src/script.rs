@@ -221,6 +221,8 @@ impl Run<'_> {
         let groups = progress::viable(&self.cluster);
         let failed = self.cluster.env.now;
         let mut before: Vec<_> = groups.iter().map(|group| (*group, self.standing(*group))).collect();
+        // After a slow digest, the next comparison of a quiet group comes late, whatever happens meanwhile.
+        before.retain(|(group, _)| !self.has_comparison_due(*group));
         let led: Vec<usize> =
             groups.iter().copied().filter(|group| self.cluster.leader(*group) == Some(victim)).collect();
         self.cluster.afflict(victim, trouble, u64::MAX);
@@ -278,6 +280,13 @@ impl Run<'_> {
             }
         }
         Some(())
+    }
+
+    /// Whether a replica of this quiet group has set a timer, which it needs only to compare the states.
+    fn has_comparison_due(&self, group: usize) -> bool {
+        let mut replicas =
+            (0..self.cluster.plan.nodes()).filter_map(|node| self.cluster.replica(node, group));
+        replicas.any(|replica| replica.next_tick().is_some() && replica.raft().next_tick().is_none())
     }
 
     fn standing(&self, group: usize) -> Standing {

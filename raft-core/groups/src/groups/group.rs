@@ -114,7 +114,10 @@ impl<S: StateMachine> Running<S> {
         of: (Seat, Slot),
         take_turn: impl FnOnce(&Replica<S>) -> bool,
     ) -> Option<Job<S>> {
-        self.applier.as_ref()?;
+        if self.applier.is_none() {
+            self.replica.note_applier_away();
+            return None;
+        }
         if let Some(offset) = self.scrubs_at.take() {
             return Some(Job::new(Some(of), Task::ScrubStore(self.applier.take()?, offset)));
         }
