@@ -1,7 +1,7 @@
 //! Once a majority has compared its digests with those of a node whose state is wrong, the node must stop at once. A node whose state
 //! is right never does. A copy of a leader's state is no second opinion, so it tells no digest before it has compared some.
 
-use raft_core::message::{Envelope, Message, StateDigest};
+use raft_core::message::{DigestRequest, Envelope, Message, StateDigest};
 use raft_core::replica::StopReason;
 use raft_core::{Boot, Index, Member, MemberSet, Violation};
 use raft_sim_oracles::failure::{Breach, FailureKind};
@@ -49,6 +49,8 @@ pub(crate) struct Divergence {
     healed_at: Option<u64>,
     /// How often a node has stopped since then.
     stops: u64,
+    /// A leader has asked the others to compare their states.
+    has_announced: bool,
 }
 
 impl Divergence {
@@ -62,6 +64,12 @@ impl Divergence {
             Fact::Sent { node, envelope: Envelope { message: Message::StateDigest(digest), .. } } => {
                 check_witness(scene, node, digest.last.index)?;
                 self.note_own_digest(scene, node, *digest)
+            }
+            Fact::Sent {
+                envelope: Envelope { message: Message::DigestRequest(DigestRequest::At(_)), .. },
+                ..
+            } => {
+                self.has_announced = true;
             }
             // A digest that leaves no majority possible is reported, and counts all the same.
             Fact::Took { node, envelope, result: Ok(()) | Err(Violation::StatesDiffer { .. }), .. } => {
@@ -88,7 +96,7 @@ impl Divergence {
                 }
             }
             Fact::Healed => self.note_digests(scene),
-            Fact::Finished => self.check_divergence(scene)?,
+            Fact::Finished => self.check_compared(scene).and(self.check_divergence(scene))?,
             _ => {}
         }
         Ok(())
@@ -176,6 +184,22 @@ impl Divergence {
     fn note_digests(&mut self, scene: Scene<'_>) {
         self.digests_before = (0..scene.cluster.nodes.len()).map(|node| digests_taken(scene, node)).collect();
         self.healed_at = Some(scene.env.now);
+    }
+
+    /// A cluster without faults compares its states by time too, and not only at the multiples of `digest_every`.
+    fn check_compared(&self, scene: Scene<'_>) -> Result<(), Breach> {
+        let (settings, nodes) = (&scene.env.setup.settings, scene.cluster.nodes.len() as u64);
+        let has_other_writes =
+            scene.cluster.oracles.committed().0.checked_rem(settings.digest_every) > Some(0);
+        let has_company = scene.cluster.members_of(scene.reachable()).count_ones() > 1;
+        let has_had_time = scene.env.now > DIGESTS * settings.comparison_interval(nodes);
+        if !self.has_announced && scene.is_faultless() && has_other_writes && has_company && has_had_time {
+            return Err(diverged(
+                0,
+                "and its cluster have not compared their states since their last writes",
+            ));
+        }
+        Ok(())
     }
 
     /// At the end, no node of the healed core has a wrong state, if its peers could tell it.
