@@ -180,8 +180,9 @@ impl DataFiles {
             return Ok(());
         }
         let checked = self.activity.during(|| {
-            let files = self.shared.inventory.check().and_then(|()| {
-                self.open.iter().try_for_each(|(name, open)| check_same(&self.path.join(name), &open.file))
+            let inventory = &self.shared.inventory;
+            let files = inventory.check().and_then(|()| {
+                self.open.iter().try_for_each(|(name, open)| inventory.check_open(name, &open.file))
             });
             // Last, since a directory that is moved amid the check is why its files are missing.
             check_same(&self.path, &self.directory).and(files)
@@ -580,5 +581,14 @@ mod tests {
         for errno in [Errno::NOSPC, Errno::IO, Errno::FBIG] {
             assert!(!is_unsupported(&io::Error::from_raw_os_error(errno.raw_os_error())), "{errno}");
         }
+    }
+
+    /// A recovery syncs a partly received snapshot, which another thread removes if its transfer does not resume.
+    #[test]
+    fn an_open_file_that_another_thread_has_removed_is_not_missed() {
+        let (_directory, mut files) = files();
+        perform(&mut files, [create(1), sync(1)]);
+        perform(&mut files.for_another_thread("other").unwrap(), [DiskOp::Remove { file: name(1) }]);
+        files.check_present().unwrap();
     }
 }

@@ -48,6 +48,13 @@ impl Inventory {
         lost.map_or(Ok(()), |name| Err(taken(&self.directory.join(name), REMOVED)))
     }
 
+    /// Fails if a name no longer leads to its open file, unless a thread of this node has removed it.
+    pub(super) fn check_open(&self, name: &str, open: &File) -> io::Result<()> {
+        // A removal is noted before it begins, so the inventory is asked after the file system.
+        check_same(&self.directory.join(name), open)
+            .or_else(|error| if self.needed().contains(name) { Err(error) } else { Ok(()) })
+    }
+
     fn needed(&self) -> MutexGuard<'_, BTreeSet<String>> {
         self.needed.lock().unwrap_or_else(PoisonError::into_inner)
     }
