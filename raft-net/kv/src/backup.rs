@@ -134,7 +134,7 @@ fn is_standard(file: &Path) -> bool {
 }
 
 fn read_file(file: &Path) -> Result<(Head, Store), String> {
-    // Standard input can't be opened anew if it is a socket, or another user's.
+    // Opening `/dev/stdin` fails if standard input is a socket or belongs to another user, so the inherited descriptor is read instead.
     if is_standard(file) || file == Path::new("/dev/stdin") {
         return read(io::stdin().lock());
     }

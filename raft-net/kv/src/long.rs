@@ -1,5 +1,5 @@
-//! A request costs memory until it is answered, and an answer until its client has taken it. So only so many long ones may be in
-//! progress at a time. The others wait for room, and are refused without effect if none becomes free.
+//! Limits the memory of large requests and responses. A request holds memory until it is answered, and a response until the client has
+//! read it, so each large one needs a semaphore permit, called *room*. A request that gets no permit in time is refused without effect.
 
 use std::sync::Arc;
 use std::time::Duration;

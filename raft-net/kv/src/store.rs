@@ -118,7 +118,7 @@ pub(crate) enum Answer {
 const LIST_BYTES_MAX: usize = 4 << 20;
 /// In a snapshot, the two lengths and the version of a key take up to so many bytes.
 const OVERHEAD_BYTES: u64 = 15;
-/// About so many bytes of the tree's nodes are no longer shared with a copy after a change.
+/// The approximate bytes of tree nodes that one write copies. The tree is persistent, so older copies of the store keep the originals.
 const PATH_BYTES: u64 = 512;
 
 /// A value and its version.

@@ -117,7 +117,7 @@ fn command(file: &Path, check: u32) -> String {
         env::current_exe().is_ok_and(|test| test.parent().is_some_and(|it| it.ends_with("release/deps")));
     let release = if is_release { " --release" } else { "" };
     let check = if check > 1 { format!(" {CHECK}={check}") } else { String::new() };
-    // Without the flag, cargo would skip a test with `#[ignore]`, and report success.
+    // The printed replay command needs `--include-ignored` for a test with `#[ignore]`. Otherwise it would run nothing and pass.
     let runs_ignored = env::args_os().any(|word| word == "--ignored" || word == "--include-ignored");
     let ignored = if runs_ignored { " --include-ignored" } else { "" };
     let test = test_name().map(|test| format!(" --{ignored} --exact {test}")).unwrap_or_default();

@@ -18,7 +18,7 @@ use crate::service::{Consistency, Service};
 /// The most keys in one answer.
 const LIMIT_MAX: usize = 10_000;
 const LIMIT: usize = 100;
-/// About so many bytes of JSON surround a key and its value.
+/// The approximate JSON overhead of one entry in a list, in bytes, in addition to its key and value.
 const LISTED_BYTES: usize = 40;
 
 /// The parameters of `GET /keys`.
