@@ -54,7 +54,7 @@ impl<S: StateMachine> Group<S> {
     pub(super) fn take_events(&mut self, node: &mut Node<S>) {
         let (inbox, Some(running)) = (&mut self.inbox, self.phase.running()) else { return };
         let replica = &mut running.replica;
-        if self.reads.review(node.now, node.timeout(), replica.raft()) {
+        if self.reads.review(node.now, node.timeout(), replica.raft(), replica.applied()) {
             inbox.envelopes.clear();
         }
         // A campaign whose time is over must not win with late votes.

@@ -1,5 +1,5 @@
-//! A leader whose read hangs may be unable to send what a majority lacks, while its heartbeats keep the others from electing one that can.
-//! It then takes no message until a read ends. So it loses its office, and wins no election.
+//! A leader whose read hangs may be unable to send what a majority lacks, or to apply its own log, while its heartbeats keep the others from
+//! electing one that can. It then takes no message until a read ends. So it loses its office, and wins no election.
 //!
 //! This happens when commands and a disk read have both waited for four election timeouts. The wait doubles each time,
 //! up to 1,024 election timeouts, until the node restarts.
@@ -8,7 +8,7 @@ use core::mem;
 
 use raft_core::{Index, Instant, Raft, Span};
 
-/// A leader waits so many election timeouts without a commit. That doubles whenever the read was only slow.
+/// A leader waits so many election timeouts without applying an entry. That doubles whenever the read was only slow.
 const PATIENCE_TIMEOUTS: u64 = 4;
 const DOUBLINGS_MAX: u8 = 8;
 
@@ -20,7 +20,8 @@ pub(super) struct Reads {
     is_hung: bool,
     /// A forwarded command has come since the last review. The reads may be why it never enters the log.
     has_command: bool,
-    /// Since when no read has ended, and commands have waited at this leader after this commit index.
+    /// Since when no read has ended, and commands have waited at this leader after this applied index. The commit index would not do: a
+    /// leader that cannot apply refuses commands, but still commits the entries that open and close sessions.
     waiting: Option<(Instant, Index)>,
 }
 
@@ -40,12 +41,12 @@ impl Reads {
 
     /// Returns whether the replica must take no message.
     #[inline]
-    pub(super) fn review(&mut self, now: Instant, timeout: Span, raft: &Raft) -> bool {
+    pub(super) fn review(&mut self, now: Instant, timeout: Span, raft: &Raft, applied: Index) -> bool {
         if self.under_way > 0 {
             let standing = raft.standing();
             let waits = mem::take(&mut self.has_command) || standing.commit < standing.last.index;
-            let known = self.waiting.filter(|(_, commit)| *commit == standing.commit);
-            self.waiting = known.or(waits.then_some((now, standing.commit))).filter(|_| raft.is_leader());
+            let known = self.waiting.filter(|(_, index)| *index == applied);
+            self.waiting = known.or(waits.then_some((now, applied))).filter(|_| raft.is_leader());
             let since = self.waiting.map_or(now, |(since, _)| since);
             self.is_hung |=
                 now.since(since).0 >= timeout.0.saturating_mul(PATIENCE_TIMEOUTS << self.doublings);
