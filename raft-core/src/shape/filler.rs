@@ -2,7 +2,11 @@
 //!
 //! Each number, text, variant and collection of the value is a *choice* among a few candidates. If the type rejects the value, the trace
 //! tries again with the next candidate for the last choice that was made, which is most likely the cause, and then for earlier choices.
+//!
+//! The first search has few candidates, so that it can try their combinations. If it fails, a [wider](Filler::wide) one follows.
 
+use alloc::format;
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use serde::de::value::{Error, U32Deserializer};
@@ -21,6 +25,13 @@ const TEXTS: [&str; 8] = [
     "a@example.org",
     "http://example.org/",
 ];
+/// These suit versions, times of day, addresses, paths, host names and telephone numbers.
+const RARE_TEXTS: [&str; 8] =
+    ["1.0.0", "00:00:00", "127.0.0.1", "127.0.0.1:1", "127.0.0.1/32", "/a", "example.org", "+15555550100"];
+/// The usual lengths of codes and identifiers.
+const LENGTHS: [usize; 15] = [1, 2, 3, 4, 5, 6, 8, 10, 12, 13, 16, 24, 32, 40, 64];
+/// The first search uses only the first two.
+const NUMBERS: [i64; 8] = [1, 0, 2, 10, 100, 2_000, 1_000_000, -1];
 /// These suit UUIDs, object ids, digests, keys and signatures.
 const BYTE_COUNTS: [usize; 5] = [16, 12, 20, 32, 64];
 /// A recursive enum must choose another variant at this depth.
@@ -33,9 +44,24 @@ pub(super) struct Filler {
     choices: Vec<(usize, usize)>,
     made: usize,
     nested_enums: usize,
+    /// The candidates after [`TEXTS`]. Only a wide search has any.
+    more_texts: Vec<String>,
 }
 
 impl Filler {
+    /// Starts a search with many candidates. The message with which a type has rejected a value often has an example or a prefix, as
+    /// in "a SKU begins with `SKU-`", so each of its words is tried as a text and as the start of one.
+    pub(super) fn wide(rejection: &str) -> Filler {
+        let mut more_texts = Vec::from(RARE_TEXTS.map(String::from));
+        more_texts
+            .extend(LENGTHS.iter().flat_map(|length| ["a", "A", "1"].map(|letter| letter.repeat(*length))));
+        for word in rejection.split([' ', '`', '"', '\'', ',', ';']).filter(|word| !word.is_empty()) {
+            more_texts.push(word.into());
+            more_texts.extend(LENGTHS.iter().map(|length| format!("{word}{}", "1".repeat(*length))));
+        }
+        Filler { more_texts, ..Filler::default() }
+    }
+
     /// The filler for the attempt after a rejected one, unless all candidates have been tried.
     pub(super) fn next(mut self) -> Option<Filler> {
         self.choices.truncate(self.made);
@@ -52,6 +78,10 @@ impl Filler {
         self.made += 1;
         self.choices[self.made - 1].0 % candidates.max(1)
     }
+
+    fn number(&mut self) -> i64 {
+        NUMBERS[self.choose(if self.more_texts.is_empty() { 2 } else { NUMBERS.len() })]
+    }
 }
 
 /// A collection or a struct with this many elements left.
@@ -60,7 +90,7 @@ struct Elements<'a>(&'a mut Filler, usize);
 macro_rules! numbers {
     ($($method:ident $visit:ident;)*) => {$(
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-            visitor.$visit([1 as _, 0 as _][self.choose(2)])
+            visitor.$visit(self.number() as _)
         }
     )*};
 }
@@ -89,7 +119,11 @@ impl<'de> Deserializer<'de> for &mut Filler {
     }
 
     fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        visitor.visit_borrowed_str(TEXTS[self.choose(TEXTS.len())])
+        let chosen = self.choose(TEXTS.len() + self.more_texts.len());
+        match TEXTS.get(chosen) {
+            Some(text) => visitor.visit_borrowed_str(text),
+            None => visitor.visit_str(&self.more_texts[chosen - TEXTS.len()]),
+        }
     }
 
     fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {

@@ -170,6 +170,39 @@ fn recursive_and_validating_types_are_traced_completely() {
 }
 
 #[test]
+fn a_change_behind_a_strictly_validated_element_is_found() {
+    macro_rules! check {
+        ($($inner:literal as $type:ty: $accepts:expr, $message:literal;)*) => {$({
+            #[derive(Deserialize)]
+            #[serde(try_from = $inner)]
+            struct Strict;
+            impl TryFrom<$type> for Strict {
+                type Error = &'static str;
+
+                fn try_from(value: $type) -> Result<Strict, &'static str> {
+                    let accepts: fn($type) -> bool = $accepts;
+                    if accepts(value) { Ok(Strict) } else { Err($message) }
+                }
+            }
+            #[derive(Deserialize)]
+            enum Stock<T> {
+                Add(Strict, Strict, T),
+            }
+            assert_eq!(change::<Stock<u32>, Stock<u64>>(), Ok(()));
+            assert_says(change::<Stock<u32>, Stock<i32>>(), "`Stock::Add` was an unsigned");
+        })*};
+    }
+    check! {
+        "String" as String: |sku| sku.starts_with("SKU-") && sku.len() == 10, "a SKU begins with `SKU-`";
+        "String" as String: |code| code == "EUR" || code == "USD", "expected EUR or USD";
+        "String" as String: |code| code.len() == 3 && code.bytes().all(|it| it.is_ascii_uppercase()), "invalid";
+        "String" as String: |hash| hash.len() == 40 && hash.bytes().all(|it| it.is_ascii_hexdigit()), "invalid";
+        "String" as String: |version| version.split('.').count() == 3, "invalid";
+        "u16" as u16: |port| port >= 1_024, "invalid";
+    }
+}
+
+#[test]
 fn variants_with_equal_field_names_keep_their_own_types() {
     #[derive(Deserialize)]
     enum Twins<T> {

@@ -5,7 +5,7 @@
 //! other. The exception is a tuple, whose earlier elements must be built before the type asks for a later one: see [`Filler`].
 
 use alloc::collections::{BTreeMap, VecDeque};
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::any::type_name;
 use core::hash::{Hash, Hasher};
@@ -20,8 +20,8 @@ use xxhash_rust::xxh3::Xxh3Default;
 use super::filler::Filler;
 use super::{Kind, Node, Part, Shape};
 
-/// A place stays unknown if this many attempts have not built the earlier elements of its tuples.
-const ATTEMPTS_MAX: usize = 256;
+/// A search for the earlier elements of a tuple ends after this many attempts.
+const ATTEMPTS_MAX: usize = 512;
 
 impl Shape {
     pub(crate) fn of<T: DeserializeOwned>() -> Shape {
@@ -62,18 +62,23 @@ impl Shape {
     }
 }
 
-/// Follows a path, with other fillers until each earlier element on the way has accepted its value.
+/// Follows a path. The place at its end stays unknown if no search builds the earlier elements on the way.
 fn follow(deserialize: &dyn Fn(Probe<'_>), path: &[usize]) -> Run {
-    let mut filler = Filler::default();
-    for _ in 0..ATTEMPTS_MAX {
+    search(deserialize, path, Filler::default())
+        .or_else(|rejection| search(deserialize, path, Filler::wide(&rejection)))
+        .unwrap_or_default()
+}
+
+/// Tries other fillers until each earlier element has accepted its value. Otherwise returns the last rejection.
+fn search(deserialize: &dyn Fn(Probe<'_>), path: &[usize], mut filler: Filler) -> Result<Run, String> {
+    let mut attempts = 0;
+    loop {
         let mut run = Run { filler, ..Run::default() };
         survive(|| deserialize(Probe { path, run: &mut run }));
-        match run.is_rejected.then(|| core::mem::take(&mut run.filler).next()).flatten() {
-            Some(next) => filler = next,
-            None => return run,
-        }
+        let Some(rejection) = run.rejection.take() else { return Ok(run) };
+        attempts += 1;
+        filler = run.filler.next().filter(|_| attempts < ATTEMPTS_MAX).ok_or(rejection)?;
     }
-    Run::default()
 }
 
 /// A `Deserialize` that has only ever read what its `Serialize` wrote may panic at a made-up value. That counts as a rejection.
@@ -94,8 +99,8 @@ struct Run {
     /// Identifies the last named field or variant on the path. serde lists aliases as further names, and they have equal values here.
     member: Option<u64>,
     filler: Filler,
-    /// An earlier element of a tuple has rejected its value.
-    is_rejected: bool,
+    /// The message with which an earlier element of a tuple has rejected its value.
+    rejection: Option<String>,
 }
 
 #[derive(Clone, Copy)]
@@ -307,8 +312,10 @@ impl<'de> SeqAccess<'de> for Inside<'_> {
             return self.part.read(seed).and(Err(done()));
         };
         self.position = position;
-        self.part.run.is_rejected = true; // It stays set after an error and after a panic.
-        seed.deserialize(&mut self.part.run.filler).map(Some).inspect(|_| self.part.run.is_rejected = false)
+        self.part.run.rejection = Some(String::new()); // It stays set after a panic.
+        let element = seed.deserialize(&mut self.part.run.filler);
+        self.part.run.rejection = element.as_ref().err().map(Error::to_string);
+        element.map(Some)
     }
 }
 
