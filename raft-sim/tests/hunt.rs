@@ -1,6 +1,6 @@
 //! A short hunt with `cargo sim run`: all oracles, and, if it is long enough, the gates.
 //!
-//! `cargo mutants` (the slow form of `cargo sim mutants`) runs it on a core with one change after the other, as `.cargo/mutants.toml` says. The environment variable
+//! `cargo mutants` (the slow form of `cargo xtask mutants`) runs it on a core with one change after the other, as `.cargo/mutants.toml` says. The environment variable
 //! `RAFT_SIM_SEEDS` sets the number of seeds.
 
 use std::process::Command;

@@ -23,23 +23,6 @@ pub(super) fn is_started_by_cargo() -> bool {
     env::var_os("CARGO_MANIFEST_DIR").is_some_and(|started| started == package())
 }
 
-/// The source that `bugs` and `mutants` copy and change.
-pub(super) fn source_root() -> Result<PathBuf, String> {
-    own().or_else(around_current_directory).or_else(built_from).ok_or_else(|| {
-        "this command builds the simulator from its source, and there is none here; \
-         clone the repository, and run the command in the clone"
-            .to_owned()
-    })
-}
-
-/// Where `bugs` and `mutants` build. An installed program writes neither beside itself, nor into the source
-/// that cargo keeps of it.
-pub(super) fn target_directory() -> Result<PathBuf, String> {
-    let target = build_directory().or_else(|| env::var_os("CARGO_TARGET_DIR").map(PathBuf::from));
-    let target = target.unwrap_or_else(|| around_current_directory().unwrap_or_default().join("target"));
-    std::path::absolute(&target).map_err(|error| format!("can't use {}: {error}", target.display()))
-}
-
 /// The directory `target` above this program. Cargo keeps a lock file beside the programs that it builds.
 fn build_directory() -> Option<PathBuf> {
     let program = env::current_exe().ok().filter(|program| program.with_file_name(".cargo-lock").exists())?;

@@ -1,7 +1,7 @@
 //! The coverage minimums: how many seeds of a hunt must reach each effect and each situation.
 //!
 //! `shares.txt` says how many of 1,000 seeds reached each one in a long hunt, and a later hunt must reach half of that. A change
-//! that silently disables a fault therefore fails the hunt. `merge --shares` writes the file; see `docs/how-to/simulator.md`.
+//! that silently disables a fault therefore fails the hunt. `cargo xtask shares` writes the file; see CONTRIBUTING.md.
 
 use serde::{Deserialize, Serialize};
 
@@ -84,10 +84,7 @@ mod tests {
         let names: Vec<&str> = COUNTS.iter().map(|it| it.1).chain(MARKS.iter().map(|it| it.2)).collect();
         let written: String =
             names.iter().map(|name| line(name, Share { possible: 1_000, reached: measured(name) })).collect();
-        assert!(
-            written.lines().eq(SHARES.lines()),
-            "write shares.txt again, as docs/how-to/simulator.md describes"
-        );
+        assert!(written.lines().eq(SHARES.lines()), "write shares.txt again, as CONTRIBUTING.md describes");
         let of_thousand = Share { possible: 1_000, reached: 0 };
         let gated = names.iter().filter(|name| of_thousand.floor(measured(name)) > 0);
         assert!(gated.count() * 10 > names.len() * 7);

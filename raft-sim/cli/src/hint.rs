@@ -35,7 +35,7 @@ pub(crate) fn program_for(full_speed: bool) -> String {
 }
 
 /// A file as an argument.
-pub(crate) fn path(file: &Path) -> String {
+pub fn path(file: &Path) -> String {
     quoted(&file.to_string_lossy())
 }
 

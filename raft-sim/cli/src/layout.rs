@@ -16,7 +16,7 @@ pub(crate) fn item(title: &str, text: &str) -> String {
 
 /// `text` after `prefix`, in at most `lines_max` lines. Further lines begin below the first word. Dots stand
 /// for what is left out.
-pub(crate) fn wrap(prefix: &str, text: &str, lines_max: usize) -> String {
+pub fn wrap(prefix: &str, text: &str, lines_max: usize) -> String {
     const DOTS: &str = " ...";
     let indent = prefix.chars().count();
     let room = COLUMNS.saturating_sub(indent).max(2 * DOTS.len());
@@ -36,7 +36,7 @@ pub(crate) fn wrap(prefix: &str, text: &str, lines_max: usize) -> String {
 }
 
 /// Shows a spinner while `work` runs, which may change the message.
-pub(crate) fn with_spinner<T>(message: &str, work: impl FnOnce(&ProgressBar) -> T) -> T {
+pub fn with_spinner<T>(message: &str, work: impl FnOnce(&ProgressBar) -> T) -> T {
     let bar = ProgressBar::new_spinner().with_message(message.to_owned());
     bar.enable_steady_tick(Duration::from_millis(200));
     let result = work(&bar);
@@ -45,12 +45,12 @@ pub(crate) fn with_spinner<T>(message: &str, work: impl FnOnce(&ProgressBar) -> 
 }
 
 /// A range of numbers with both ends: `3-5`, or `3` if they are equal.
-pub(crate) fn range(&(first, last): &(u32, u32)) -> String {
+pub fn range(&(first, last): &(u32, u32)) -> String {
     if first == last { first.to_string() } else { format!("{first}-{last}") }
 }
 
 /// 1234567 as 1,234,567.
-pub(crate) fn group(number: u64) -> String {
+pub fn group(number: u64) -> String {
     HumanCount(number).to_string()
 }
 

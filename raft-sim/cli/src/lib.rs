@@ -1,15 +1,12 @@
-//! `raft-sim`: runs seeds, replays a seed or an edited setup, checks a history, plants bugs.
+//! `raft-sim`: runs seeds, replays a seed or an edited setup, and checks a history.
 //!
 //! `cargo outside` and `cargo groups` are this command line too, with their own [`World`]. This crate names neither, so `cargo sim` does not build
 //! them. It is not optimised.
 
-mod bugs;
 mod bundle;
 mod check;
 mod checkout;
-mod coverage;
 mod diff;
-mod explore;
 mod failures;
 mod families;
 mod floors;
@@ -18,7 +15,6 @@ mod junit;
 mod labels;
 mod layout;
 mod merge;
-mod mutants;
 mod output;
 mod replay;
 mod results;
@@ -26,12 +22,9 @@ mod run;
 mod setup;
 mod shard;
 mod shrink;
-mod speed;
 mod spread;
 mod summary;
-mod watchdog;
 mod why;
-mod workspace;
 
 use std::io::Write as _;
 use std::ops::Range;
@@ -42,21 +35,34 @@ use std::time::Duration;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use raft_sim_inspect::worlds::{self, World};
 use raft_sim_world::Plan;
-use raft_sim_world::run::{WorldKind, run_plan};
+use raft_sim_world::run::run_plan;
+
+/// What `cargo xtask` shares with this command line.
+#[doc(hidden)]
+pub mod shared {
+    pub use crate::hint::path as quoted;
+    pub use crate::layout::{group, range, with_spinner, wrap};
+    pub use crate::merge::shares;
+    pub use crate::output::Output;
+    pub use crate::setup::read as read_plan;
+    pub use crate::shard::Shard;
+    pub use crate::why::lost_at;
+    pub use crate::{EXIT_OK, exit, out, parse_duration, parse_seeds, read};
+}
 
 const ABOUT: &str =
     "A deterministic simulator for raft-core and your state machine, with a linearizability checker.";
 
 /// No failure. The exit codes of failures are in `FailureKind`.
-pub(crate) const EXIT_OK: u8 = 0;
+#[doc(hidden)]
+pub const EXIT_OK: u8 = 0;
 /// Wrong flags, or a file that can't be read.
 pub(crate) const EXIT_USAGE: u8 = 2;
 
 /// Tests a Raft cluster by deterministic simulation. Without a command: `run --seeds 0..1000`.
 ///
 /// Exit codes: 0 ok, 1 two runs differ, 2 wrong usage or input, 3 invariant, 4 linearizability, 5 liveness,
-/// 6 a run or a recording is not reproducible, 7 panic, 8 coverage below its minimum or a planted bug or
-/// mutant that was not caught, 9 undecided.
+/// 6 a run or a recording is not reproducible, 7 panic, 8 coverage below its minimum, 9 undecided.
 #[derive(Parser, Debug)]
 #[command(name = "raft-sim", version, about = ABOUT, args_conflicts_with_subcommands = true)]
 struct Arguments {
@@ -73,18 +79,8 @@ enum Command {
     Shared(Shared),
     /// Estimates which event made a failure almost certain.
     Why(why::WhyArguments),
-    /// Model checking: tries every order of events in a small cluster of the production core.
-    Explore(explore::ExploreArguments),
     /// Checks a recorded client history for linearizability.
     Check(check::CheckArguments),
-    /// Runs fixed plans, and compares their speed in virtual time with recorded results.
-    Speed(speed::SpeedArguments),
-    /// Applies planted bugs (deliberate mistakes) one by one, and measures how soon each is caught.
-    Bugs(bugs::BugsArguments),
-    /// Mutation testing: measures how many of the changes that cargo-mutants makes to the core are caught.
-    Mutants(mutants::MutantsArguments),
-    /// Lists the code of the core that no seed executes, and the code that few seeds execute.
-    Coverage(coverage::CoverageArguments),
 }
 
 /// The commands that each world has.
@@ -111,17 +107,11 @@ enum Shared {
     name = "raft-sim",
     version,
     after_help = "Exit codes: 0 ok, or only known issues; 1 two runs differ; 2 wrong usage or input; 3 invariant; \
-    4 linearizability; 5 availability or progress; 6 a run is not reproducible; 7 panic; 8 a planted bug was missed; 9 undecided."
+    4 linearizability; 5 availability or progress; 6 a run is not reproducible; 7 panic; 9 undecided."
 )]
-#[allow(clippy::large_enum_variant, reason = "a program has one command")]
 enum OtherCommand {
     #[command(flatten)]
     Shared(Shared),
-    /// Applies this simulation's planted bugs to a copy of the source, and checks that each is caught. Needs a checkout.
-    Bugs {
-        /// Bugs by name [default: all]
-        names: Vec<String>,
-    },
 }
 
 /// Makes the world of a program. Its story has every detail of these microseconds, unless its trace has them.
@@ -142,14 +132,9 @@ pub fn main() -> ExitCode {
 pub fn main_of(worlds: Worlds<'_>, about: &'static str) -> ExitCode {
     let kind = *hint::WORLD.get_or_init(|| worlds(0..0).kind());
     let matches = OtherCommand::command().bin_name(kind.command()).about(about).get_matches();
-    exit(match OtherCommand::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()) {
-        OtherCommand::Shared(command) => Command::Shared(command).run(worlds),
-        OtherCommand::Bugs { names } => {
-            let flag = if kind == WorldKind::Groups { "--groups" } else { "--outside" };
-            let words = [kind.command(), "bugs", flag].map(str::to_owned).into_iter().chain(names);
-            Arguments::parse_from(words).command.expect("`bugs` is a command").run(worlds)
-        }
-    })
+    let OtherCommand::Shared(command) =
+        OtherCommand::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    exit(Command::Shared(command).run(worlds))
 }
 
 /// Our replicas with the built-in key-value store.
@@ -166,23 +151,21 @@ impl Command {
         let world = &*worlds(0..0);
         match self {
             Command::Shared(Shared::Run(arguments)) => run::main(world, &arguments),
-            Command::Shared(Shared::Merge(arguments)) => merge::main(world.kind(), &arguments),
+            Command::Shared(Shared::Merge(arguments)) => merge::main(&arguments),
             Command::Shared(Shared::Replay(arguments)) => replay::main(worlds, &arguments),
             Command::Shared(Shared::Shrink(arguments)) => shrink::main(world, &arguments),
             Command::Shared(Shared::Diff(arguments)) => diff::main(world, &arguments),
             Command::Shared(Shared::Setup(arguments)) => setup::main(world, &arguments),
             Command::Why(arguments) => why::main(world, &arguments),
-            Command::Explore(arguments) => explore::main(&arguments),
             Command::Check(arguments) => check::main(&arguments),
-            Command::Speed(arguments) => speed::main(&arguments),
-            Command::Bugs(arguments) => bugs::main(&arguments),
-            Command::Mutants(arguments) => mutants::main(&arguments),
-            Command::Coverage(arguments) => coverage::main(&arguments),
         }
     }
 }
 
-fn exit(result: Result<u8, String>) -> ExitCode {
+/// Ends a command with its exit code, or reports its error.
+#[must_use]
+#[doc(hidden)]
+pub fn exit(result: Result<u8, String>) -> ExitCode {
     ExitCode::from(result.unwrap_or_else(|error| {
         complain(&format!("raft-sim: {error}"));
         EXIT_USAGE
@@ -195,7 +178,8 @@ pub(crate) fn complain(line: &str) {
 }
 
 /// A half-open range of seeds, `A..B`.
-pub(crate) fn parse_seeds(text: &str) -> Result<Range<u64>, String> {
+#[doc(hidden)]
+pub fn parse_seeds(text: &str) -> Result<Range<u64>, String> {
     let number = |part: &str| {
         part.parse::<u64>().map_err(|_| format!("`{part}` is not a number; seeds are a range like 0..1000"))
     };
@@ -208,7 +192,8 @@ pub(crate) fn parse_seeds(text: &str) -> Result<Range<u64>, String> {
 }
 
 /// A span of time with its unit.
-pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
+#[doc(hidden)]
+pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let split = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
     let (number, unit) = text.split_at(split);
     let number: u64 =
@@ -224,12 +209,14 @@ pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
 }
 
 /// Prints a line. If the reader has closed the output, as `head` does, this is no error.
+#[doc(hidden)]
+#[macro_export]
 macro_rules! out {
     ($($text:tt)*) => { $crate::print_line(format_args!($($text)*)) };
 }
-pub(crate) use out;
 
-pub(crate) fn print_line(line: std::fmt::Arguments<'_>) {
+#[doc(hidden)]
+pub fn print_line(line: std::fmt::Arguments<'_>) {
     if let Err(error) = writeln!(std::io::stdout().lock(), "{line}")
         && error.kind() != std::io::ErrorKind::BrokenPipe
     {
@@ -239,7 +226,8 @@ pub(crate) fn print_line(line: std::fmt::Arguments<'_>) {
 }
 
 /// Reads a text file, or returns a message with the reason.
-pub(crate) fn read(path: &Path) -> Result<String, String> {
+#[doc(hidden)]
+pub fn read(path: &Path) -> Result<String, String> {
     std::fs::read_to_string(path).map_err(|error| format!("can't read {}: {error}", path.display()))
 }
 

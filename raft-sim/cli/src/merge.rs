@@ -3,11 +3,9 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use raft_sim_world::run::WorldKind;
 
 use super::hint;
 use super::layout::range;
-use super::output::Output;
 use super::results::{self, Found, Header};
 use super::summary::{Occasion, Totals};
 
@@ -20,28 +18,10 @@ pub(crate) struct MergeArguments {
     /// Print the full tables of fault effects, rare situations reached, and costs
     #[arg(long)]
     details: bool,
-    /// Write the share of seeds that reached each fault effect and rare situation; the coverage minimums are derived from these shares
-    #[arg(long, value_name = "FILE")]
-    shares: Option<PathBuf>,
 }
 
-pub(crate) fn main(world: WorldKind, arguments: &MergeArguments) -> Result<u8, String> {
-    if arguments.shares.is_some() && world != WorldKind::Replica {
-        return Err(format!("`{}` has no coverage minimums; leave out --shares", hint::program()));
-    }
-    let mut shards = Vec::new();
-    let mut totals = Totals::default();
-    for path in &arguments.files {
-        let (shard, more) = results::read(path)?;
-        shards.push(shard);
-        totals.add_all(more);
-    }
-    shards.sort_by_key(|shard| shard.header.shard.index);
-    shards.windows(2).try_for_each(|pair| check_pair(&pair[0], &pair[1]))?;
-    if let Some(path) = &arguments.shares {
-        Output::at(path)?.write(&totals.shares())?;
-    }
-
+pub(crate) fn main(arguments: &MergeArguments) -> Result<u8, String> {
+    let (shards, totals) = read_all(&arguments.files)?;
     let Header { build, seeds, shard, .. } =
         &shards.first().expect("the command line asks for a file").header;
     let missing = missing(&shards, shard.count);
@@ -65,6 +45,25 @@ pub(crate) fn main(world: WorldKind, arguments: &MergeArguments) -> Result<u8, S
         seeds.end,
         shard.count
     ))
+}
+
+/// The text of `shares.txt` for the seed sweep whose results are in these files.
+pub fn shares(files: &[PathBuf]) -> Result<String, String> {
+    Ok(read_all(files)?.1.shares())
+}
+
+/// The shards in order, and their sum.
+fn read_all(files: &[PathBuf]) -> Result<(Vec<Found>, Totals), String> {
+    let mut shards = Vec::new();
+    let mut totals = Totals::default();
+    for path in files {
+        let (shard, more) = results::read(path)?;
+        shards.push(shard);
+        totals.add_all(more);
+    }
+    shards.sort_by_key(|shard| shard.header.shard.index);
+    shards.windows(2).try_for_each(|pair| check_pair(&pair[0], &pair[1]))?;
+    Ok((shards, totals))
 }
 
 /// Two files can be added up if they are different shards of one hunt.

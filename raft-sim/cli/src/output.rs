@@ -1,11 +1,11 @@
 //! Files that are written as a whole, at the end of a command.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{ErrorKind, Write as _};
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 /// A file to write later. Until then, an older file with this name stays as it is.
-pub(crate) struct Output {
+pub struct Output {
     path: PathBuf,
     /// A device or a pipe. It stays open: the reader of a pipe would take its closing for the end.
     stream: Option<File>,
@@ -13,7 +13,7 @@ pub(crate) struct Output {
 
 impl Output {
     /// Checks that the file can be written. So a wrong path is reported before a long run, and not after it.
-    pub(crate) fn at(path: &Path) -> Result<Output, String> {
+    pub fn at(path: &Path) -> Result<Output, String> {
         // A link stays a link.
         let mut output =
             Output { path: path.canonicalize().unwrap_or_else(|_| path.to_owned()), stream: None };
@@ -26,33 +26,13 @@ impl Output {
         Ok(output)
     }
 
-    /// The same for a file that `bugs` reads, and rewrites after each bug.
-    pub(crate) fn for_updates(path: &Path) -> Result<Output, String> {
-        let output = Output::at(path)?;
-        if output.is_stream() {
-            return Err(format!(
-                "{} must be a regular file, because it is rewritten after each bug",
-                path.display()
-            ));
-        }
-        output.read().map(|_| output)
-    }
-
-    /// The present text of the file, which is empty if the file does not exist.
-    pub(crate) fn read(&self) -> Result<String, String> {
-        match fs::read_to_string(&self.path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(String::new()),
-            text => text.map_err(|error| format!("can't read {}: {error}", self.path.display())),
-        }
-    }
-
     /// Whether a second write would follow the first one, and not replace it.
     pub(crate) fn is_stream(&self) -> bool {
         self.stream.is_some()
     }
 
     /// Writes the whole file. If that fails, an older file is still there.
-    pub(crate) fn write(&self, text: &str) -> Result<(), String> {
+    pub fn write(&self, text: &str) -> Result<(), String> {
         let written = if let Some(mut stream) = self.stream.as_ref() {
             stream.write_all(text.as_bytes())
         } else {

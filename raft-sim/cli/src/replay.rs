@@ -17,7 +17,6 @@ use raft_sim_world::run::{RunOptions, RunReport, WorldKind};
 use raft_sim_world::trace::{Kind, Record, header};
 
 use super::output::{Output, check_distinct};
-use super::workspace::cargo;
 use super::{EXIT_OK, EXIT_USAGE, Worlds, bundle, checkout, complain, hint, out, parse_seeds, setup};
 
 pub(super) use report::{counters, headline};
@@ -239,7 +238,7 @@ fn kv_program() -> Command {
         let beside = std::env::current_exe().map(|own| own.with_file_name(name));
         return Command::new(beside.ok().filter(|program| program.exists()).unwrap_or_else(|| KV.into()));
     };
-    let mut command = cargo();
+    let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     command.args(["run", "--release", "--quiet", "-p", "raft-net", "--bin", KV, "--manifest-path"]);
     command.arg(root.join("Cargo.toml")).arg("--");
     command

@@ -37,7 +37,8 @@
 //!
 //! # The lines of `run --json`
 //!
-//! Each line describes one seed, with its `world`, its counts, its `exemptions` and its `known_defect`. A `failure` names its rule (`oracle`), and the
+//! Each line describes one seed, with its `world`, its `schedule` (`walk` if the reported run is a random walk, otherwise `timed`),
+//! its counts, its `exemptions` and its `known_defect`. A `failure` names its rule (`oracle`), and the
 //! `node` and `group` that violated it. `act` is what that node did, with the `other` node, the `term` and the `index` where they apply. `act` is
 //! `null` if no single action violated the rule, and `node` is `null` if the rule is about the whole cluster.
 

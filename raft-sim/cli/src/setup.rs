@@ -67,6 +67,6 @@ pub(crate) fn with<T>(path: &Path, run: impl FnOnce(Source<'_>) -> Result<T, Str
 }
 
 /// The plan of a seed or a file in the world of replicas.
-pub(crate) fn read(what: &Path) -> Result<Plan, String> {
+pub fn read(what: &Path) -> Result<Plan, String> {
     with(what, |source| load(source, &Plan::of_seed))
 }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 /// Invariant: `index < count`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub(crate) struct Shard {
+pub struct Shard {
     pub(crate) index: u32,
     pub(crate) count: u32,
 }

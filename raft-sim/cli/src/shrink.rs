@@ -132,10 +132,7 @@ fn shrink_steps(
 /// The length of the path in a file of `explore`, 1 at least, and the rule that it breaks. The search has rules of its own, so the names may differ.
 fn shortest_steps(file: &Path) -> Result<(u64, String), String> {
     let refused = |why| {
-        let is_replica = hint::world() == WorldKind::Replica;
-        let (file, program) =
-            (file.display(), if is_replica { hint::program() } else { "raft-sim".to_owned() });
-        format!("{file} {why}; `{program} explore --out FILE` writes the file for --shortest")
+        format!("{} {why}; `cargo xtask explore --out FILE` writes the file for --shortest", file.display())
     };
     let report =
         setup::read_path(file).ok_or_else(|| refused("can't be read as steps of a search"))??.replay()?;

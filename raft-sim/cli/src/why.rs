@@ -35,7 +35,7 @@ pub(crate) struct WhyArguments {
     /// Stop after this time: 90s, 10m, 8h
     #[arg(long = "for", value_parser = parse_duration, value_name = "TIME", default_value = "3m")]
     time: Duration,
-    /// For `bugs`: only print a hash over the memory of the nodes, after events of this range
+    /// For `cargo xtask bugs`: only print a hash over the memory of the nodes, after events of this range
     #[arg(long, value_name = "A..B", value_parser = parse_seeds, hide = true)]
     memories: Option<Range<u64>>,
 }
@@ -49,7 +49,7 @@ const LINES: (usize, usize) = (6, 10);
 const LOST: &str = "The run was lost at event ";
 
 /// The event that a line of the output names as the one at which the run was lost.
-pub(crate) fn lost_at(line: &str) -> Option<u64> {
+pub fn lost_at(line: &str) -> Option<u64> {
     line.strip_prefix(LOST)?.split('.').next()?.parse().ok()
 }
 

@@ -368,7 +368,7 @@ fn check_says_that_a_file_is_missing() {
 #[test]
 fn wrong_words_are_refused_with_what_to_do() {
     let good = history("kv/c01-ok.txt");
-    let wrong: [(&[&str], &[&str]); 24] = [
+    let wrong: [(&[&str], &[&str]); 21] = [
         (&["run", "--seeds", "5..5"], &["holds no seed", "above the start"]),
         (&["run", "--seeds", "x"], &["a range like 0..1000"]),
         (&["run", "--seeds", "0..y"], &["`y` is not a number", "0..1000"]),
@@ -392,10 +392,7 @@ fn wrong_words_are_refused_with_what_to_do() {
             &["shrink", "7", "--out", "/dev/null", "--shortest", &good],
             &["can't be read as steps", "explore --out"],
         ),
-        (&["bugs", "G04", "--explore"], &["none of these bugs names a model"]),
-        (&["mutants", "--shard", "25/25"], &["shards count from 0"]),
         (&["atack"], &["atack", "--help"]),
-        (&["bugs", "NOPE"], &["no bug is called NOPE", "B01"]),
     ];
     for (arguments, words) in wrong {
         raft_sim(arguments).assert_refused(words);
@@ -425,7 +422,6 @@ fn help_names_the_commands_and_the_exit_codes() {
         "diff",
         "setup",
         "check",
-        "bugs",
         "Exit codes",
         "0 ok",
         "4 linearizability",
@@ -438,27 +434,6 @@ fn help_names_the_commands_and_the_exit_codes() {
 }
 
 #[test]
-fn bugs_lists_the_catalogue_and_plants_nothing() {
-    let ended = raft_sim(&["bugs", "--list"]);
-    assert_eq!(ended.code, Some(0), "{}", ended.err);
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("bugs");
-    let files = fs::read_dir(folder).expect("the catalogue is part of the source");
-    let paths = files.map(|file| file.expect("the folder can be read").path());
-    let patches: Vec<PathBuf> =
-        paths.filter(|path| path.extension().is_some_and(|extension| extension == "patch")).collect();
-    let listed = ended.out + &raft_sim(&["bugs", "--list", "--groups"]).out;
-    assert_eq!(listed.lines().count(), patches.len());
-    for path in patches {
-        let name = path.file_stem().expect("a patch has a name").to_string_lossy().into_owned();
-        let text = fs::read_to_string(&path).expect("the patch can be read");
-        let title = text.lines().find_map(|line| line.strip_prefix("title: ")).expect("a patch has a title");
-        assert!(listed.contains(&format!("{name}  {title}  [")), "{name} is not in: {listed}");
-    }
-    let one = raft_sim(&["bugs", "--list", "B01"]);
-    assert_eq!((one.code, one.out.lines().count()), (Some(0), 1));
-}
-
-#[test]
 fn a_decision_that_the_run_does_not_take_is_named() {
     let mut setup: Value = serde_json::from_str(&raft_sim(&["setup", "0"]).out).expect("a setup is JSON");
     setup["events"] = 200.into();
@@ -468,12 +443,4 @@ fn a_decision_that_the_run_does_not_take_is_named() {
     assert_eq!((ended.code, ended.err.lines().count()), (Some(0), 2), "{}", ended.err);
     assert!(ended.err.contains("decision 3 of \"crash 0\""), "{}", ended.err);
     fs::remove_file(&file).expect("the file can be removed");
-}
-
-#[test]
-fn a_command_that_has_nothing_to_check_does_not_succeed() {
-    let speed = raft_sim(&["speed", words(&scratch("no-plans.json", "{}"))]);
-    assert_eq!(speed.code, Some(2), "{}", speed.out);
-    let explored = raft_sim(&["explore", "--voters", "3", "--timeouts", "0"]);
-    assert!(explored.code == Some(8) && explored.out.contains("nothing can happen"), "{}", explored.out);
 }

@@ -47,7 +47,7 @@ fn assert_like(line: &str, pattern: &str) {
 /// Runs a command line in a folder.
 fn run_in(folder: &Folder, line: &str) -> Ended {
     let mut command = Command::new(SIMULATOR);
-    Ended::of(command.args(line.split(' ')).current_dir(&folder.0).env("CARGO", "no-such-cargo"))
+    Ended::of(command.args(line.split(' ')).current_dir(&folder.0))
 }
 
 #[test]
@@ -222,10 +222,6 @@ fn the_other_commands_take_their_flags() {
     let folder = Folder::new("contract-flags");
     short_run(&folder);
     failing_run(&folder);
-    let bounds =
-        "--terms 1 --timeouts 1 --proposals 0 --reads 0 --rounds 1 --restarts 0 --damages 0 --changes 0";
-    let explore = format!("explore --voters 1 {bounds} --slow-disks --for 10m --memory 1 --out steps.json");
-    let mutants = "mutants raft.rs --shard 0/25 --seeds 0..9 --no-tests --timeout 60s";
     // Where the real work takes long, the command gets as far as a refusal that follows its flags.
     for (line, code, words) in [
         ("diff failing.json failing.json", 0, "the runs are the same"),
@@ -234,13 +230,6 @@ fn the_other_commands_take_their_flags() {
         ("shrink failing.json --shortest short.json", 2, "can't be read as steps"),
         ("why short.json --html why.html --futures 4 --for 10m", 2, "the run does not fail"),
         ("why failing.json --memories 1..3", 0, ""),
-        (&explore, 0, "every state keeps the rules"),
-        ("explore --list", 0, "election "),
-        ("explore election nothing", 2, "no world is called nothing"),
-        ("bugs --list B01", 0, "B01  "),
-        ("bugs B01 nothing --explore --shrink 1s --why 1s", 2, "no bug is called nothing"),
-        ("bugs nothing --table table.md", 2, "no bug is called nothing"),
-        (mutants, 2, "can't run cargo"),
     ] {
         let ended = run_in(&folder, line).exits(code);
         assert!(ended.out.contains(words) || ended.err.contains(words), "{line}: {}{}", ended.out, ended.err);

@@ -3,7 +3,6 @@
 //!
 //! The program is named `simulations`. It takes minutes, so `cargo test` leaves it out and `cargo test-slow` runs it.
 
-mod bugs;
 mod check_edn;
 #[cfg(feature = "cli")]
 mod cli;
@@ -38,7 +37,6 @@ mod released;
 mod reports;
 mod runs;
 mod shrink;
-mod speed;
 mod stores;
 mod subjects;
 mod sum;

@@ -114,14 +114,3 @@ fn hints_name_the_program_as_it_was_called() {
         call(["merge", &hunt]).assert_says(&[&again, &shrink]);
     }
 }
-
-#[test]
-fn an_installed_program_plants_bugs_outside_its_root() {
-    let (root, folder) = (install("root"), Folder::new("reports-bugs"));
-    let mut bugs = Command::new(root.0.join("bin/raft-sim"));
-    bugs.args(["bugs", "B01"]).current_dir(&folder.0).env_remove("CARGO_TARGET_DIR");
-    // It gets as far as the build.
-    Ended::of(bugs.env("CARGO", "no-such-cargo")).assert_refused(&["can't run cargo"]);
-    assert!(folder.0.join("target/bugs/tree/raft-core").exists());
-    assert_eq!(fs::read_dir(&root.0).expect("it is there").count(), 1, "only bin is in the root");
-}

@@ -449,6 +449,7 @@ impl RunReport {
             "configuration": format!("{:016x}", self.configuration_hash),
             "fingerprint": format!("{:016x}", self.fingerprint),
             "mode": (self.trace.world.kind == WorldKind::Replica).then_some(self.setup.mode),
+            "schedule": if self.trace.walk.is_some() { "walk" } else { "timed" },
             "voters": self.setup.voters,
             "lives": self.setup.lives,
             "deployment": self.trace.deployment.parts(),

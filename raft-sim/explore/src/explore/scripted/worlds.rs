@@ -1,7 +1,7 @@
 //! The scripts. In each of them n1 leads at the beginning, and all have applied its first entry.
 //!
 //! `docs/explanation/design.md` states the promise of each mechanism. A *control* removes one assumption of that
-//! promise, and must then break a rule. Run any of them with `cargo sim-release explore NAME`. The last two rows are
+//! promise, and must then break a rule. Run any of them with `cargo xtask explore NAME`. The last two rows are
 //! from the thesis: a lease gives no stale read, and a restored state is that of the entries which its snapshot covers.
 //!
 //! | mechanism | worlds | controls |

@@ -2,7 +2,7 @@
 //! steady writes.
 //!
 //! The stage only measures how long that takes, and how many of the writes are committed meanwhile. The fixed plans of
-//! `raft-sim speed` compare both with their recorded results. If the follower takes too long, the writes end, and the usual rule of
+//! `cargo xtask speed` compare both with their recorded results. If the follower takes too long, the writes end, and the usual rule of
 //! liveness applies to it.
 
 use raft_core::Index;

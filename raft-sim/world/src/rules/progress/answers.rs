@@ -1,6 +1,6 @@
 //! Measures how long a request waits in the healed cluster while all nodes follow one leader and the links lose nothing.
 //!
-//! No run fails by this figure. The fixed plans of `raft-sim speed` compare it with their recorded results.
+//! No run fails by this figure. The fixed plans of `cargo xtask speed` compare it with their recorded results.
 
 use raft_core::replica::Ticket;
 use raft_sim_oracles::sorted::Map;

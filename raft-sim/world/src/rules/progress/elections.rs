@@ -7,7 +7,7 @@
 //! A node that was told that it is no member does not campaign, and in the healed core each such node learns that.
 //!
 //! Chance decides in a single run how long an election takes, how many have no winner, and how often a follower campaigns beside a
-//! leader. These figures are only measured here. A hunt bounds them over many runs, and so do the fixed plans of `raft-sim speed`.
+//! leader. These figures are only measured here. A hunt bounds them over many runs, and so do the fixed plans of `cargo xtask speed`.
 
 use raft_core::message::{Envelope, Message, MessageClass};
 use raft_core::{Instant, Raft, RoleChange, RoleName, Round, Term};

@@ -1,7 +1,7 @@
 //! Measures whether the throughput recovers from losses, in runs in which links lose datagrams for a while and no other fault strikes.
 //!
 //! It compares the answers in two periods of equal length: just before the losses, and at the end of the faults. A window that the
-//! losses made small, and that never grows again, shows here. No run fails by this figure. The fixed plans of `raft-sim speed`
+//! losses made small, and that never grows again, shows here. No run fails by this figure. The fixed plans of `cargo xtask speed`
 //! compare it with their recorded results.
 
 use raft_core::replica::Outcome;

@@ -1,7 +1,7 @@
 //! Checks for work that is certainly needless, and measures the rest.
 //!
 //! The messages, the entries that are sent again and the bytes that full links drop are only measured, because no formula bounds them
-//! in every deployment. The fixed plans of `raft-sim speed` guard them.
+//! in every deployment. The fixed plans of `cargo xtask speed` guard them.
 //!
 //! | what | where | the bound |
 //! |---|---|---|

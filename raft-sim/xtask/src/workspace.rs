@@ -1,5 +1,5 @@
-//! A copy of the source in which the core is changed on purpose, and the programs that are built from it. `bugs`, `mutants` and
-//! `coverage` use it.
+//! A copy of the source in which the core is changed on purpose, and the programs that are built from it. `matrix`, `bugs`,
+//! `mutants` and `coverage` use it.
 
 mod lock;
 mod switches;
@@ -9,11 +9,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use raft_sim_cli::shared::with_spinner;
+use raft_sim_world::seeds::sweep;
 use serde_json::Value;
 
 use super::checkout::{source_root, target_directory};
-use super::hint;
-use super::layout::with_spinner;
 use lock::{Lock, try_lock};
 use switches::Switched;
 
@@ -37,15 +37,26 @@ const CRATE_ROOTS: [&str; 3] =
 /// A change of the source: the new texts of files, by their paths from the root.
 pub(super) type Change = BTreeMap<String, String>;
 
-/// Why a change does not compile, in the words of the compiler.
+/// Why a change does not apply or does not compile.
+#[derive(Clone)]
 pub(super) struct Rejected(pub(super) String);
+
+/// A program that can be built from the copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Program {
+    Sim,
+    Outside,
+    Groups,
+    Xtask,
+}
+
+/// Receives the position of a change in the list of wanted ones, and its programs.
+type Visit<'a> = &'a (dyn Fn(usize, Result<&Planted<'_>, &Rejected>) -> Result<(), String> + Sync);
 
 /// The copy of the source, and its builds.
 pub(super) struct Workspace {
     root: PathBuf,
     folder: PathBuf,
-    /// The package whose program is the simulator.
-    pub(super) package: &'static str,
     /// For the compiler.
     flags: &'static str,
     _lock: Lock,
@@ -54,7 +65,8 @@ pub(super) struct Workspace {
 /// The one build that has all changes which can be behind a switch.
 pub(super) struct Build<'a> {
     workspace: &'a Workspace,
-    changes: &'a [Change],
+    /// By their numbers. A change that does not apply is empty.
+    changes: Vec<Change>,
     /// By number of the change. The changes that are not here need a build of their own.
     switches: BTreeMap<usize, Result<(), Rejected>>,
 }
@@ -62,7 +74,8 @@ pub(super) struct Build<'a> {
 /// The programs with one change, or with none.
 pub(super) struct Planted<'a> {
     workspace: &'a Workspace,
-    simulator: PathBuf,
+    /// The folder of the programs.
+    programs: PathBuf,
     switch: Option<usize>,
 }
 
@@ -71,22 +84,39 @@ pub(super) fn cargo() -> Command {
     Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
 }
 
+impl Program {
+    const ALL: [Program; 4] = [Program::Sim, Program::Outside, Program::Groups, Program::Xtask];
+
+    /// The name of the binary, and of its package.
+    fn name(self) -> &'static str {
+        match self {
+            Program::Sim => "raft-sim",
+            Program::Outside => "raft-sim-outside",
+            Program::Groups => "raft-sim-groups",
+            Program::Xtask => "xtask",
+        }
+    }
+
+    fn path(self, folder: &Path) -> PathBuf {
+        folder.join(self.name()).with_extension(std::env::consts::EXE_EXTENSION)
+    }
+}
+
 impl Workspace {
     /// Copies the checkout to a folder with this name below `target`. Later edits of the checkout have no effect on the copy.
     pub(super) fn new(name: &str) -> Result<Workspace, String> {
-        let (source, folder) = (source_root()?, target_directory()?.join(name));
+        let (source, folder) = (source_root(), target_directory()?.join(name));
         let failed = |error| format!("can't use {}: {error}", folder.display());
         fs::create_dir_all(&folder).map_err(failed)?;
         let Some(lock) = try_lock(&folder.join("lock")).map_err(failed)? else {
             return Err(format!(
-                "another `{} {name}` works in {}; wait for it, or use another checkout",
-                hint::program(),
+                "another `cargo xtask` works in {}; wait for it, or set CARGO_TARGET_DIR to another folder",
                 folder.display()
             ));
         };
         let (root, flags) = (folder.join("clean"), "--cap-lints allow");
-        let workspace = Workspace { root, folder, package: "raft-sim", flags, _lock: lock };
-        copy_sources(&source, &workspace.root, &Change::new())?;
+        let workspace = Workspace { root, folder, flags, _lock: lock };
+        copy_sources(source, &workspace.root, &Change::new())?;
         Ok(workspace)
     }
 
@@ -100,28 +130,37 @@ impl Workspace {
         })
     }
 
-    /// Builds the simulator with as many of the changes as possible.
-    pub(super) fn build<'a>(&'a self, changes: &'a [Change]) -> Result<Build<'a>, String> {
-        let mut build = Build { workspace: self, changes, switches: BTreeMap::new() };
-        for (number, change) in changes.iter().enumerate() {
-            let fits = |(file, text): (&String, &String)| {
-                CRATE_ROOTS.iter().any(|root| file.starts_with(root.trim_end_matches("lib.rs")))
-                    && self.read(file).is_ok_and(|original| switches::is_switchable(&original, text))
+    /// Builds the programs with as many of the changes as possible.
+    pub(super) fn build(
+        &self,
+        changes: Vec<Result<Change, Rejected>>,
+        programs: &[Program],
+    ) -> Result<Build<'_>, String> {
+        let fits = |(file, text): (&String, &String)| {
+            CRATE_ROOTS.iter().any(|root| file.starts_with(root.trim_end_matches("lib.rs")))
+                && self.read(file).is_ok_and(|original| switches::is_switchable(&original, text))
+        };
+        let mut build = Build { workspace: self, changes: Vec::new(), switches: BTreeMap::new() };
+        for (number, change) in changes.into_iter().enumerate() {
+            let switch = match &change {
+                Ok(change) => change.iter().all(fits).then_some(Ok(())),
+                Err(rejected) => Some(Err(rejected.clone())),
             };
-            if change.iter().all(fits) {
-                build.switches.insert(number, Ok(()));
-            }
+            build.switches.extend(switch.map(|switch| (number, switch)));
+            build.changes.push(change.unwrap_or_default());
         }
         // Each further round has fewer changes.
-        while !build.try_it()? {}
+        while !build.try_it(programs)? {}
         Ok(build)
     }
 
     /// Builds the unchanged simulator with a counter for each region of its source.
     pub(super) fn build_counting(&mut self) -> Result<PathBuf, String> {
         self.flags = "--cap-lints allow -C instrument-coverage";
-        let built = self.build_simulator(&Change::new())?;
-        built.map_err(|errors| format!("the source does not compile:\n{}", Rejected::by(&errors[0]).0))
+        let built = self.build_programs(&Change::new(), &[Program::Sim])?;
+        built
+            .map(|folder| Program::Sim.path(&folder))
+            .map_err(|errors| format!("the source does not compile:\n{}", Rejected::by(&errors[0]).0))
     }
 
     fn read(&self, file: &str) -> Result<String, String> {
@@ -133,11 +172,25 @@ impl Workspace {
         self.folder.join("tree")
     }
 
-    /// Builds the simulator with a change. Returns the program, or the errors of the compiler.
-    fn build_simulator(&self, change: &Change) -> Result<Result<PathBuf, Vec<Value>>, String> {
+    /// Builds programs with a change. Returns their folder, or the errors of the compiler.
+    fn build_programs(
+        &self,
+        change: &Change,
+        programs: &[Program],
+    ) -> Result<Result<PathBuf, Vec<Value>>, String> {
         copy_sources(&self.root, &self.tree(), change)?;
-        Ok(match self.compile(&["build", "-p", self.package])? {
-            Ok(mut programs) => Ok(programs.pop().ok_or("cargo built no simulator")?),
+        let mut arguments = vec!["build"];
+        for program in Program::ALL {
+            // All packages are named, so that the libraries have the same features for any set of programs and are built only once.
+            arguments.extend(["--package", program.name()]);
+            if programs.contains(&program) {
+                arguments.extend(["--bin", program.name()]);
+            }
+        }
+        Ok(match self.compile(&arguments)? {
+            Ok(built) => {
+                Ok(built.first().and_then(|it| it.parent()).ok_or("cargo built no program")?.to_owned())
+            }
             Err(errors) => Err(errors),
         })
     }
@@ -174,30 +227,41 @@ impl Workspace {
 impl<'a> Build<'a> {
     /// The programs without a change.
     pub(super) fn control(&self) -> Planted<'a> {
-        let simulator = self.workspace.folder.join(format!("switched{}", std::env::consts::EXE_SUFFIX));
-        Planted { workspace: self.workspace, simulator, switch: None }
+        Planted { workspace: self.workspace, programs: self.workspace.folder.clone(), switch: None }
     }
 
-    /// Calls `visit` with the number of each change and its programs: first for those behind a switch, then for the others.
+    /// Visits the `wanted` changes, each given by its number and the programs that it needs. Those behind a switch come first, `jobs`
+    /// at a time. Each of the others is then built and visited alone.
     pub(super) fn for_each(
-        self,
-        mut visit: impl FnMut(usize, Result<&Planted<'_>, &Rejected>) -> Result<(), String>,
+        &self,
+        wanted: &[(usize, Vec<Program>)],
+        jobs: usize,
+        visit: Visit<'_>,
     ) -> Result<(), String> {
-        for (number, built) in &self.switches {
-            let planted = Planted { switch: Some(*number), ..self.control() };
-            visit(*number, built.as_ref().map(|()| &planted))?;
-        }
-        for number in (0..self.changes.len()).filter(|number| !self.switches.contains_key(number)) {
-            match self.workspace.build_simulator(&self.changes[number])? {
-                Ok(simulator) => visit(number, Ok(&Planted { simulator, ..self.control() }))?,
-                Err(errors) => visit(number, Err(&Rejected::by(&errors[0])))?,
+        let visit_switched = |place: u64| {
+            let number = wanted[place as usize].0;
+            let planted = Planted { switch: Some(number), ..self.control() };
+            self.switches
+                .get(&number)
+                .map_or(Ok(()), |built| visit(place as usize, built.as_ref().map(|()| &planted)))
+        };
+        let mut visited = Ok(());
+        sweep(jobs, 0..wanted.len() as u64, &visit_switched, &Result::is_err, &mut |result| visited = result);
+        visited?;
+        for (place, (number, programs)) in wanted.iter().enumerate() {
+            if self.switches.contains_key(number) {
+                continue;
+            }
+            match self.workspace.build_programs(&self.changes[*number], programs)? {
+                Ok(programs) => visit(place, Ok(&Planted { programs, ..self.control() }))?,
+                Err(errors) => visit(place, Err(&Rejected::by(&errors[0])))?,
             }
         }
         Ok(())
     }
 
     /// Builds with all switches that are left. Returns false if the compiler rejected some more of them.
-    fn try_it(&mut self) -> Result<bool, String> {
+    fn try_it(&mut self, programs: &[Program]) -> Result<bool, String> {
         let mut versions = BTreeMap::from(CRATE_ROOTS.map(|root| (root, BTreeMap::new())));
         for (number, _) in self.switches.iter().filter(|(_, built)| built.is_ok()) {
             for (file, text) in &self.changes[*number] {
@@ -211,11 +275,15 @@ impl<'a> Build<'a> {
             all.insert(file.to_owned(), switched.text.clone() + &end);
             files.insert(Path::new(file), switched);
         }
-        let errors = match self.workspace.build_simulator(&all)? {
-            // The control must outlive later builds.
-            Ok(simulator) => {
-                let failed = |error| format!("can't copy {}: {error}", simulator.display());
-                return fs::copy(&simulator, self.control().simulator).map(|_| true).map_err(failed);
+        let errors = match self.workspace.build_programs(&all, programs)? {
+            Ok(folder) => {
+                // The control must outlive later builds.
+                for program in Program::ALL.iter().filter(|program| programs.contains(program)) {
+                    let built = program.path(&folder);
+                    fs::copy(&built, program.path(&self.control().programs))
+                        .map_err(|error| format!("can't copy {}: {error}", built.display()))?;
+                }
+                return Ok(true);
             }
             Err(errors) => errors,
         };
@@ -244,9 +312,14 @@ impl Rejected {
 }
 
 impl Planted<'_> {
-    /// The simulator.
-    pub(super) fn simulator(&self) -> Command {
-        self.command(&self.simulator)
+    /// One of the programs that were built.
+    pub(super) fn program(&self, program: Program) -> Command {
+        self.command(&program.path(&self.programs))
+    }
+
+    /// The source from which the programs were built.
+    pub(super) fn source_root(&self) -> PathBuf {
+        self.workspace.tree()
     }
 
     /// Whether it is the same program as the control.

@@ -7,19 +7,19 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use clap::Args;
+use raft_sim_cli::shared::{EXIT_OK, Shard, out, parse_duration, parse_seeds};
 use raft_sim_oracles::failure::FailureKind;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::bugs::read_catalogue;
-use super::checkout::source_root;
-use super::shard::Shard;
-use super::watchdog::{End, watch};
-use super::workspace::{Change, Planted, Workspace, cargo};
-use super::{EXIT_OK, out, parse_duration, parse_seeds};
+use crate::catalogue::{Bug, Catalogue};
+use crate::checkout::source_root;
+use crate::watchdog::{End, watch};
+use crate::workspace::{Change, Planted, Program, Workspace, cargo};
 
 /// Tests of the core that are left out: together they take twenty times as long as all others.
 const SLOW_TESTS: [&str; 3] = ["::explore::", "::slow_disks::", "however_many_disks_are_damaged"];
@@ -89,13 +89,15 @@ pub(crate) fn main(arguments: &MutantsArguments) -> Result<u8, String> {
     }
     .into_iter()
     .unzip();
-    let build = workspace.build(&changes)?;
+    let build = workspace.build(changes.into_iter().map(Ok).collect(), &[Program::Sim])?;
     let mut clean = Vec::new();
     if let Some((_, how)) = arguments.judge(&build.control(), &mut clean)? {
         return Err(format!("the core fails without a mutant ({how}); fix that first, or raise --timeout"));
     }
-    let mut fates = BTreeMap::new();
-    build.for_each(|number, planted| {
+    let fates = Mutex::new(BTreeMap::new());
+    let wanted: Vec<_> = (0..names.len()).map(|number| (number, vec![Program::Sim])).collect();
+    // One mutant at a time, because its seeds and tests use all cores.
+    build.for_each(&wanted, 1, &|number, planted| {
         let Ok(planted) = planted else { return Ok(()) };
         let mut runs = Vec::new();
         let (fate, how) = arguments.judge(planted, &mut runs)?.unwrap_or_else(|| {
@@ -103,9 +105,10 @@ pub(crate) fn main(arguments: &MutantsArguments) -> Result<u8, String> {
             (Fate::Missed, format!("changes {changed} of {} runs", clean.len()))
         });
         out!("{:<7} {}  [{how}]", fate.words().0, names[number]);
-        *fates.entry(fate).or_insert(0) += 1;
+        *fates.lock().expect("no hunt panics").entry(fate).or_insert(0) += 1;
         Ok(())
     })?;
+    let fates = fates.into_inner().expect("no hunt panics");
     let judged: usize = fates.values().sum();
     if judged == 0 {
         return Err("none of these mutants compiles; take more of them".to_owned());
@@ -119,11 +122,11 @@ pub(crate) fn main(arguments: &MutantsArguments) -> Result<u8, String> {
 
 impl MutantsArguments {
     fn read_patches(&self, folder: &Path, workspace: &Workspace) -> Result<Vec<(String, Change)>, String> {
-        let bugs = read_catalogue(folder, &self.patterns)?;
-        if bugs.is_empty() {
-            return Err(format!("{} has no file that ends in .patch", folder.display()));
-        }
-        bugs.iter().map(|bug| Ok((format!("{}: {}", bug.name, bug.title), bug.change(workspace)?))).collect()
+        let change = |bug: &Bug| match bug.change(workspace) {
+            Ok(change) => Ok((format!("{}: {}", bug.name, bug.title), change)),
+            Err(error) => Err(format!("{}: {error}", bug.name)),
+        };
+        Catalogue::read(folder)?.plantable(&self.patterns)?.into_iter().map(change).collect()
     }
 
     fn make_mutants(&self, workspace: &Workspace) -> Result<Vec<(String, Change)>, String> {
@@ -136,7 +139,7 @@ impl MutantsArguments {
 
     fn list(&self) -> Result<Vec<Mutant>, String> {
         let output = cargo()
-            .current_dir(source_root()?)
+            .current_dir(source_root())
             .args(["mutants", "--workspace", "--list", "--json", "--sharding", "round-robin"])
             .arg(format!("--shard={}", self.shard))
             .output()
@@ -165,7 +168,7 @@ impl MutantsArguments {
     }
 
     fn hunt(&self, planted: &Planted<'_>, fingerprints: &mut Vec<Value>) -> Result<Option<Catch>, String> {
-        let mut hunt = planted.simulator();
+        let mut hunt = planted.program(Program::Sim);
         hunt.args(["run", "--json", "/dev/stdout", "--seeds", &format!("{:?}", self.seeds)]);
         let end = watch(&hunt, self.timeout, |line| {
             let report: Value = serde_json::from_str(line).ok()?;

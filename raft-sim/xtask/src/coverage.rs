@@ -10,11 +10,10 @@ use std::sync::Mutex;
 
 use clap::Args;
 use indicatif::ProgressBar;
+use raft_sim_cli::shared::{EXIT_OK, group, out, parse_seeds, range, read, wrap};
 use raft_sim_oracles::failure::FailureKind;
 
-use super::layout::{group, range, wrap};
-use super::workspace::Workspace;
-use super::{EXIT_OK, out, parse_seeds, read};
+use crate::workspace::Workspace;
 use llvm::{Place, Tools};
 
 /// The sources of the core.

@@ -1,5 +1,5 @@
 //! The catalogue of planted bugs, without building one: each patch still fits the source, says what it breaks, and
-//! expects oracles that exist. (`raft-sim bugs` builds and hunts them.)
+//! expects oracles that exist. (`cargo xtask matrix` builds and hunts them.)
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -147,7 +147,7 @@ const ORACLES: [&str; 121] = [
 const KEYS: [&str; 3] = ["title", "breaks", "source"];
 
 fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
 /// Files of a folder and the folders in it, in order.
@@ -165,14 +165,14 @@ fn files(folder: &Path, extension: &str) -> Vec<PathBuf> {
     found
 }
 
-struct Patch {
-    name: String,
+pub(crate) struct Patch {
+    pub(crate) name: String,
     header: String,
     /// Beginning with `diff --git`.
     diff: String,
 }
 
-fn catalogue() -> Vec<Patch> {
+pub(crate) fn catalogue() -> Vec<Patch> {
     let paths = files(&root().join("raft-sim/bugs"), "patch");
     assert!(paths.len() >= 20, "the catalogue has lost patches: {}", paths.len());
     let read = |path: &PathBuf| {
@@ -190,7 +190,7 @@ impl Patch {
         self.field("impossible").is_some_and(|reason| !reason.trim().is_empty())
     }
 
-    fn field(&self, key: &str) -> Option<&str> {
+    pub(crate) fn field(&self, key: &str) -> Option<&str> {
         self.header.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix(": "))
     }
 }
@@ -271,6 +271,7 @@ fn the_list_of_oracles_is_that_of_the_source() {
         "oracles/src",
         "outside/src",
         "world/src",
+        "xtask/src",
     ];
     let sources = sources.iter().flat_map(|source| files(&root().join("raft-sim").join(source), "rs"));
     let mut text = String::new();

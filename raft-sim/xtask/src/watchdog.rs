@@ -1,7 +1,7 @@
 //! Runs a program that may never end, and may take all memory.
 
 use std::io::{BufRead as _, BufReader};
-use std::process::{Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Output, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
@@ -26,7 +26,11 @@ pub(super) fn watch<T>(
     mut find: impl FnMut(&str) -> Option<T>,
 ) -> Result<End<T>, String> {
     let failed = |error| format!("can't run {} with `sh`: {error}", command.get_program().display());
-    let mut child = limited(command).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().map_err(failed)?;
+    let mut child = limited(command, r#"exec "$0" "$@""#)
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn()
+        .map_err(failed)?;
     let output = child.stdout.take().expect("the output is piped");
     let (sender, lines) = mpsc::sync_channel(1);
     #[allow(clippy::disallowed_methods, reason = "a pipe can't be read with a time limit")]
@@ -45,11 +49,34 @@ pub(super) fn watch<T>(
     Ok(end)
 }
 
-/// The same command with a limit on its memory.
-fn limited(command: &Command) -> Command {
+/// How a program with a limit on its processor time ended.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Limited {
+    Ended(Output),
+    OutOfTime,
+    /// It ran out of memory or overflowed its stack.
+    Aborted,
+}
+
+/// Runs a command to its end, or until it has used `time_max` of processor time.
+pub(super) fn run_limited(command: &Command, time_max: Duration) -> Result<Limited, String> {
+    // The shell reports a signal as 128 plus its number.
+    const SIGABRT: i32 = 128 + 6;
+    const SIGXCPU: i32 = 128 + 24;
+    let script = format!(r#"ulimit -S -t {}; "$0" "$@"; exit $?"#, time_max.as_secs());
+    let output = crate::process::run(&mut limited(command, &script))?;
+    Ok(match output.status.code() {
+        Some(SIGABRT) => Limited::Aborted,
+        Some(SIGXCPU) => Limited::OutOfTime,
+        Some(_) | None => Limited::Ended(output),
+    })
+}
+
+/// A shell with a limit on its memory, whose script gets the command as its arguments.
+fn limited(command: &Command, script: &str) -> Command {
     let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     let mut shell = Command::new("sh");
-    shell.arg("-c").arg(format!("ulimit -c 0; ulimit -v {}; exec \"$0\" \"$@\"", MEMORY_KIB_MAX * cores));
+    shell.arg("-c").arg(format!("ulimit -c 0; ulimit -v {}; {script}", MEMORY_KIB_MAX * cores));
     shell.arg(command.get_program()).args(command.get_args());
     shell.envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))));
     if let Some(folder) = command.get_current_dir() {
@@ -65,6 +92,15 @@ mod tests {
     fn end(script: &str, silence_max: Duration) -> End<u8> {
         watch(Command::new("sh").args(["-c", script]).env("N", "7"), silence_max, |line| line.parse().ok())
             .expect("there is a shell")
+    }
+
+    #[test]
+    fn only_processor_time_counts_against_the_limit() {
+        let run =
+            |script| run_limited(Command::new("sh").args(["-c", script]), Duration::from_secs(1)).unwrap();
+        assert_eq!(run("while :; do :; done"), Limited::OutOfTime);
+        assert_eq!(run("kill -ABRT $$"), Limited::Aborted);
+        assert!(matches!(run("sleep 2; exit 3"), Limited::Ended(output) if output.status.code() == Some(3)));
     }
 
     #[test]

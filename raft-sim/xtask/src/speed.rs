@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use raft_sim_cli::shared::{EXIT_OK, Output, out, read_plan};
 use raft_sim_oracles::failure::FailureKind;
 use raft_sim_world::counts::Tally;
 use raft_sim_world::measures::Measure;
@@ -17,9 +18,9 @@ use raft_sim_world::run::{RunOptions, RunReport, run_plan};
 use raft_sim_world::text_file;
 
 use crate::checkout::source_root;
-use crate::output::Output;
-use crate::{EXIT_OK, out, setup};
 
+/// The recorded results, from the root of the source.
+const RESULTS: &str = "raft-sim/bugs/speed/results.json";
 /// Each plan runs with the seeds below this number, and the median of each figure counts.
 const SEEDS: u64 = 7;
 
@@ -55,23 +56,25 @@ pub(crate) struct SpeedArguments {
     /// The file of recorded results, which names the plans in its folder [default: raft-sim/bugs/speed/results.json]
     #[arg(value_name = "FILE")]
     results: Option<PathBuf>,
+    /// Run only the plan with this file name
+    #[arg(long, value_name = "NAME")]
+    plan: Option<String>,
     /// Record the current results in that file
     #[arg(long)]
     write: bool,
 }
 
 pub(crate) fn main(arguments: &SpeedArguments) -> Result<u8, String> {
-    let usual = || source_root().map(|root| root.join("raft-sim/bugs/speed/results.json"));
-    let path = arguments.results.clone().map_or_else(usual, Ok)?;
-    let text = text_file::read(&path).map_err(|error| error.to_string())?;
-    let mut results: Results = serde_json::from_str(&text).map_err(|error| {
-        format!("{}: {error}; it must name plans, as in {{\"plan.json\": {{}}}}", path.display())
-    })?;
-    if results.is_empty() {
-        return Err(format!("{} names no plan; name one, as in {{\"plan.json\": {{}}}}", path.display()));
+    let path = arguments.results.clone().unwrap_or_else(|| source_root().join(RESULTS));
+    let mut results = read_results(&path)?;
+    if let Some(plan) = arguments.plan.as_ref().filter(|plan| !results.contains_key(*plan)) {
+        return Err(format!("{} does not name the plan {plan}; give one of its keys", path.display()));
     }
+    let plans = if arguments.plan.is_some() { 1 } else { results.len() };
     let mut exit = EXIT_OK;
-    for (name, recorded) in &mut results {
+    for (name, recorded) in
+        results.iter_mut().filter(|(name, _)| arguments.plan.as_ref().is_none_or(|plan| plan == *name))
+    {
         let runs = run_all(&path.with_file_name(name))?;
         if let Some((seed, failure)) = runs.iter().find_map(|run| Some((run.seed, run.failure.as_ref()?))) {
             out!("FAILED {name} with the seed {seed}: {}: {}", failure.oracle, failure.what);
@@ -91,17 +94,33 @@ pub(crate) fn main(arguments: &SpeedArguments) -> Result<u8, String> {
     if arguments.write {
         let text = serde_json::to_string_pretty(&results).map_err(|error| error.to_string())?;
         Output::at(&path)?.write(&(text + "\n"))?;
-        out!("recorded {} plans in {}", results.len(), path.display());
+        out!("recorded {plans} plans in {}", path.display());
     } else if exit == EXIT_OK {
-        out!("{} plans are as fast as recorded", results.len());
+        out!("{plans} plans are as fast as recorded");
     } else {
         out!("if these changes are intended, record them with --write");
     }
     Ok(exit)
 }
 
+/// The file names of the plans in a copy of the source.
+pub(crate) fn plan_names(root: &Path) -> Result<Vec<String>, String> {
+    Ok(read_results(&root.join(RESULTS))?.into_keys().collect())
+}
+
+fn read_results(path: &Path) -> Result<Results, String> {
+    let text = text_file::read(path).map_err(|error| error.to_string())?;
+    let results: Results = serde_json::from_str(&text).map_err(|error| {
+        format!("{}: {error}; it must name plans, as in {{\"plan.json\": {{}}}}", path.display())
+    })?;
+    if results.is_empty() {
+        return Err(format!("{} names no plan; name one, as in {{\"plan.json\": {{}}}}", path.display()));
+    }
+    Ok(results)
+}
+
 fn run_all(file: &Path) -> Result<Vec<RunReport>, String> {
-    let mut plan = setup::read(file)?;
+    let mut plan = read_plan(file)?;
     let run = |seed| {
         plan.setup.seed = seed;
         run_plan(&plan, &RunOptions::default())

@@ -8,14 +8,12 @@ use std::time::{Duration, Instant as WallClock};
 
 use clap::Args;
 use indicatif::ProgressBar;
+use raft_sim_cli::shared::{EXIT_OK, group, out, parse_duration, quoted, with_spinner};
 use raft_sim_explore::explore::{
     Bounds, Broken, Counterexample, Finding, MODELS, Model, Path, Progress, Scripted, Verdict, explore,
 };
 use raft_sim_inspect::story::Story;
 use raft_sim_oracles::failure::FailureKind;
-
-use super::layout::{group, with_spinner};
-use super::{EXIT_OK, hint, out, parse_duration};
 
 /// The worlds to search, and when to stop.
 #[derive(Args, Clone, Debug)]
@@ -160,9 +158,7 @@ impl ExploreArguments {
         }
         let find = |name: &String| {
             let world = Model::named(name).map(bounded).or_else(|| Scripted::named(name).map(scripted));
-            world.ok_or_else(|| {
-                format!("no world is called {name}; `{} explore --list` shows them", hint::program())
-            })
+            world.ok_or_else(|| format!("no world is called {name}; `cargo xtask explore --list` shows them"))
         };
         self.worlds.iter().map(find).collect()
     }
@@ -206,7 +202,7 @@ impl ExploreArguments {
             Finding::Broken(example) => {
                 row(&format!("BROKEN: {}", example.broken.oracle));
                 print_steps(&example);
-                out!("  search again: {} explore {}", hint::program(), world.name());
+                out!("  search again: cargo xtask explore {}", world.name());
                 return Ok(FailureKind::Invariant.exit_code());
             }
             Finding::Vacuous(why) => {
@@ -258,8 +254,8 @@ impl ExploreArguments {
             format!("can't write the steps to {file}: {error}; name another file with --out")
         })?;
         out!("\nNo path has fewer steps. The steps are in {file}.");
-        let replay = format!("{} replay {}", hint::program(), hint::path(&self.out));
-        out!("  see it:      {replay} --html {}", hint::path(&self.out.with_extension("html")));
+        let replay = format!("cargo sim replay {}", quoted(&self.out));
+        out!("  see it:      {replay} --html {}", quoted(&self.out.with_extension("html")));
         out!("  read it all: {replay} --text");
         Ok(report.failure.map_or(FailureKind::Invariant, |failure| failure.kind).exit_code())
     }

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use serde::Deserialize;
 
-use crate::bugs::{printed, verdict};
+use crate::process::{printed, verdict};
 
 /// The line and the column at which a region begins.
 pub(super) type Place = (u32, u32);

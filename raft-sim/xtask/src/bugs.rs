@@ -1,0 +1,137 @@
+//! `bugs`: plants known bugs one by one into a copy of the source, and hunts for each. Unlike `matrix`, it records nothing and fails
+//! for every bug that is missed. It can also measure the model checker, `shrink` and `why` on these bugs.
+
+mod shrinking;
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use clap::Args;
+use raft_sim_cli::shared::{EXIT_OK, out, parse_duration};
+use raft_sim_oracles::failure::FailureKind;
+
+use crate::catalogue::{Bug, Catalogue, Simulator};
+use crate::hunt::{Catch, ENDLESS, Hunter, SEEDS_MAX};
+use crate::process::run;
+use crate::workspace::{Planted, Program, Workspace};
+use shrinking::{Shrunk, print_accuracy};
+
+/// Which bugs to plant.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct BugsArguments {
+    /// Bugs by name, as in B01, or by simulator: sim, speed, outside, groups [default: all]
+    #[arg(value_name = "BUG|SIMULATOR")]
+    names: Vec<String>,
+    /// List the planted bugs without applying them
+    #[arg(long)]
+    list: bool,
+    /// Hunt with this simulator instead of the one that is meant to catch each bug
+    #[arg(long, value_name = "SIMULATOR", conflicts_with = "explore")]
+    with: Option<Simulator>,
+    /// Use `explore` instead of seeds, for each bug that names a small model. With --shrink, use both
+    #[arg(long)]
+    explore: bool,
+    /// Shrink the failing run of each bug that `cargo sim` catches, for at most this long: 90s, 10m
+    #[arg(long, value_parser = parse_duration, value_name = "TIME")]
+    shrink: Option<Duration>,
+    /// Run `why` on the shrunk run for at most this long, and compare its answer with the bug's first wrong result
+    #[arg(long, value_parser = parse_duration, value_name = "TIME", requires = "shrink")]
+    why: Option<Duration>,
+}
+
+/// What became of one bug.
+#[derive(Default)]
+struct Finding {
+    is_caught: bool,
+    shrunk: Option<Shrunk>,
+}
+
+pub(crate) fn main(arguments: &BugsArguments) -> Result<u8, String> {
+    let catalogue = Catalogue::of_checkout()?;
+    if arguments.list {
+        for bug in catalogue.select(&arguments.names)? {
+            out!("{}  {}  [{}]", bug.name, bug.title, bug.expected.join(", "));
+        }
+        return Ok(EXIT_OK);
+    }
+    let mut bugs = catalogue.plantable(&arguments.names)?;
+    bugs.retain(|bug| !arguments.explore || bug.model.is_some());
+    if bugs.is_empty() {
+        return Err(
+            "none of these bugs names a model to check; run `bugs --explore` without names to take all bugs that do".to_owned()
+        );
+    }
+    let wanted: Vec<_> = bugs.iter().map(|bug| (bug.number, arguments.programs(bug))).collect();
+    let programs: Vec<_> = wanted.iter().flat_map(|(_, programs)| programs.clone()).collect();
+    let workspace = Workspace::new("bugs")?;
+    let build = catalogue.build(&workspace, &programs)?;
+    let (hunter, findings) = (Hunter::new(build.control()), Mutex::new(Vec::new()));
+    // One bug at a time, because each prints several lines, and `shrink` and `why` have time limits.
+    build.for_each(&wanted, 1, &|place, planted| {
+        let bug = bugs[place];
+        let planted =
+            planted.map_err(|rejected| format!("{} cannot be planted: {}", bug.name, rejected.0))?;
+        out!("{:<6} {}", bug.name, bug.title);
+        let finding = arguments.examine(bug, planted, &build.control(), &hunter)?;
+        findings.lock().expect("no hunt panics").push(finding);
+        Ok(())
+    })?;
+    let findings = findings.into_inner().expect("no hunt panics");
+    let shrunk: Vec<&Shrunk> = findings.iter().filter_map(|finding| finding.shrunk.as_ref()).collect();
+    if arguments.why.is_some() {
+        print_accuracy(&shrunk);
+    }
+    let is_good = findings.iter().all(|finding| finding.is_caught) && shrunk.iter().all(|it| it.needs_bug);
+    Ok(if is_good { EXIT_OK } else { FailureKind::Gate.exit_code() })
+}
+
+impl BugsArguments {
+    /// The simulator that hunts for a bug, unless only the model checker looks for it.
+    fn simulator(&self, bug: &Bug) -> Option<Simulator> {
+        (!self.explore || self.shrink.is_some()).then_some(self.with.unwrap_or(bug.simulator))
+    }
+
+    fn programs(&self, bug: &Bug) -> Vec<Program> {
+        let hunting = self.simulator(bug).map(Simulator::program);
+        hunting.into_iter().chain(self.explore.then_some(Program::Xtask)).collect()
+    }
+
+    fn examine(
+        &self,
+        bug: &Bug,
+        planted: &Planted<'_>,
+        control: &Planted<'_>,
+        hunter: &Hunter<'_>,
+    ) -> Result<Finding, String> {
+        let is_caught = !self.explore || explore(bug, planted)?;
+        let Some(simulator) = self.simulator(bug) else { return Ok(Finding { is_caught, shrunk: None }) };
+        let Some(Catch { run, schedule, rule }) = hunter.first_catch(planted, simulator, None)? else {
+            out!("       NOT CAUGHT by `{simulator}`, which tries at most {SEEDS_MAX} runs");
+            return Ok(Finding::default());
+        };
+        let expected = bug.expected.join(" or ");
+        let remark = if bug.expected.contains(&rule) {
+            String::new()
+        } else {
+            format!(", but {expected} was expected")
+        };
+        out!("       caught by {rule} in run {run} of `{simulator}` ({schedule}){remark}");
+        // A single run cannot differ from itself.
+        let can_shrink = simulator == Simulator::Sim && !["repeatable-run", ENDLESS].contains(&&*rule);
+        let file = planted.file(&format!("{}.json", bug.name));
+        let shrink = |time| Shrunk::of([planted, control], &run, &file, time, self.why);
+        Ok(Finding { is_caught, shrunk: self.shrink.filter(|_| can_shrink).map(shrink).transpose()? })
+    }
+}
+
+/// Checks the model of a bug, and prints the result. Returns whether a rule was violated.
+fn explore(bug: &Bug, planted: &Planted<'_>) -> Result<bool, String> {
+    let model = bug.model.iter().flat_map(|model| model.split(' '));
+    let file = planted.file(&format!("{}-explored.json", bug.name));
+    let output = run(planted.program(Program::Xtask).arg("explore").args(model).arg("--out").arg(file))?;
+    for line in String::from_utf8_lossy(&output.stdout).lines().take_while(|line| !line.is_empty()) {
+        out!("       {line}");
+    }
+    let found = [FailureKind::Invariant, FailureKind::Panic].map(|kind| Some(i32::from(kind.exit_code())));
+    Ok(found.contains(&output.status.code()))
+}

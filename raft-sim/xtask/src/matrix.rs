@@ -1,0 +1,184 @@
+//! `matrix`: records the first run and the rule that catch each planted bug, and checks that a change loses none of these bugs.
+//!
+//! Each row is written as soon as it is known. An interrupted recording therefore resumes with the bugs that have no row, and a
+//! repeated check needs only one run for each bug that the first check has reached.
+
+mod table;
+
+use std::num::NonZeroUsize;
+use std::path::PathBuf;
+use std::sync::Mutex;
+
+use clap::Args;
+use raft_sim_cli::shared::{EXIT_OK, out};
+use raft_sim_oracles::failure::FailureKind;
+use raft_sim_world::seeds::cores;
+
+use crate::catalogue::{Bug, Catalogue, Simulator};
+use crate::checkout::source_root;
+use crate::hunt::{Catch, Hunter};
+use crate::workspace::Workspace;
+use table::{Row, Table};
+
+/// Which rows to record or check.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct MatrixArguments {
+    /// Bugs by name, as in B01, or by simulator: sim, speed, outside, groups [default: all]
+    #[arg(value_name = "BUG|SIMULATOR")]
+    names: Vec<String>,
+    /// Fail if a bug that was caught no longer is. Tries the recorded run first, and updates the row if another run or rule catches the bug
+    #[arg(long)]
+    check: bool,
+    /// Delete the rows of these bugs first. Without this flag, only bugs without a row are recorded
+    #[arg(long, conflicts_with = "check")]
+    fresh: bool,
+    /// The table [default: raft-sim/bugs/matrix.tsv]
+    #[arg(long, value_name = "FILE")]
+    table: Option<PathBuf>,
+    /// Number of bugs to hunt in parallel [default: the number of cores]
+    #[arg(long, value_name = "N")]
+    jobs: Option<NonZeroUsize>,
+}
+
+pub(crate) fn main(arguments: &MatrixArguments) -> Result<u8, String> {
+    let catalogue = Catalogue::of_checkout()?;
+    let selected = catalogue.plantable(&arguments.names)?;
+    let path = arguments.table.clone().unwrap_or_else(|| source_root().join("raft-sim/bugs/matrix.tsv"));
+    let mut table = Table::open(&path)?;
+    let mut problems = Vec::new();
+    for name in arguments.orphans(&table, &catalogue)? {
+        if arguments.check {
+            problems.push(format!("{name} has a row but no patch; delete the row if the bug's code is gone"));
+        } else {
+            out!("{name} has no patch any more, so its row is deleted");
+            table.remove(&name)?;
+        }
+    }
+    if arguments.fresh {
+        selected.iter().try_for_each(|bug| table.remove(&bug.name))?;
+    }
+    let is_due = |bug: &&Bug| match table.row(&bug.name) {
+        Some(row) => arguments.check && row.catch.is_some(),
+        None => !arguments.check,
+    };
+    let due: Vec<&Bug> = selected.iter().copied().filter(is_due).collect();
+    if !due.is_empty() {
+        problems.extend(arguments.hunt_all(&catalogue, &due, &mut table)?);
+    } else if arguments.check && problems.is_empty() {
+        return Err(format!(
+            "{} records no catch of these bugs, so nothing would be checked; record them without --check",
+            path.display()
+        ));
+    }
+    problems.sort();
+    problems.iter().for_each(|problem| out!("FAILED {problem}"));
+    if !problems.is_empty() {
+        return Ok(FailureKind::Gate.exit_code());
+    }
+    print_summary(&selected, &table);
+    Ok(EXIT_OK)
+}
+
+impl MatrixArguments {
+    /// The rows whose patch is gone, unless the names restrict the command to other rows.
+    fn orphans(&self, table: &Table, catalogue: &Catalogue) -> Result<Vec<String>, String> {
+        let bugs = catalogue.plantable(&[])?;
+        let is_selected =
+            |row: &Row| self.names.is_empty() || self.names.contains(&row.simulator.to_string());
+        let rows =
+            table.rows().filter(|(name, row)| is_selected(row) && bugs.iter().all(|bug| bug.name != *name));
+        Ok(rows.map(|(name, _)| name.to_owned()).collect())
+    }
+
+    /// Returns a sentence for each bug that is lost or cannot be planted.
+    fn hunt_all(
+        &self,
+        catalogue: &Catalogue,
+        bugs: &[&Bug],
+        table: &mut Table,
+    ) -> Result<Vec<String>, String> {
+        let workspace = Workspace::new("bugs")?;
+        let programs: Vec<_> = bugs.iter().map(|bug| bug.simulator.program()).collect();
+        let build = catalogue.build(&workspace, &programs)?;
+        let hunter = Hunter::new(build.control());
+        let shared = Mutex::new((table, Vec::new()));
+        let lock = || shared.lock().expect("no hunt panics");
+        let jobs = self.jobs.map_or_else(cores, NonZeroUsize::get);
+        let wanted: Vec<_> = bugs.iter().map(|bug| (bug.number, vec![bug.simulator.program()])).collect();
+        build.for_each(&wanted, jobs, &|place, planted| {
+            let Bug { name, simulator, .. } = bugs[place];
+            let planted = match planted {
+                Ok(planted) => planted,
+                Err(rejected) => {
+                    lock().1.push(format!("{name} cannot be planted: {}", rejected.0.trim_end()));
+                    return Ok(());
+                }
+            };
+            let recorded = lock().0.row(name).and_then(|row| row.catch.clone());
+            let catch = hunter.first_catch(planted, *simulator, recorded.as_ref().map(|it| &*it.run))?;
+            let row = Row { simulator: *simulator, catch };
+            out!("{}", row.line(name));
+            let (table, problems) = &mut *lock();
+            problems.extend(record(table, name, row)?);
+            Ok(())
+        })?;
+        Ok(shared.into_inner().expect("no hunt panics").1)
+    }
+}
+
+/// Writes the result of a hunt. A miss never replaces a catch, so that the next check fails too; it is returned as a sentence.
+fn record(table: &mut Table, name: &str, row: Row) -> Result<Option<String>, String> {
+    match (table.row(name).and_then(|old| old.catch.as_ref()), &row.catch) {
+        (Some(Catch { run, rule, .. }), None) => {
+            Ok(Some(format!("{name} is no longer caught; the rule {rule} caught it in run {run}")))
+        }
+        (Some(_), Some(_)) | (None, _) => table.put(name, row).map(|()| None),
+    }
+}
+
+fn print_summary(bugs: &[&Bug], table: &Table) {
+    for simulator in Simulator::ALL {
+        let (mut caught, mut missed, mut unrecorded) = (0, Vec::new(), Vec::new());
+        for bug in bugs.iter().filter(|bug| bug.simulator == simulator) {
+            match table.row(&bug.name) {
+                Some(Row { catch: Some(_), .. }) => caught += 1,
+                Some(Row { catch: None, .. }) => missed.push(&*bug.name),
+                None => unrecorded.push(&*bug.name),
+            }
+        }
+        let list = |title: &str, names: &[&str]| {
+            if names.is_empty() { String::new() } else { format!("; {title}: {}", names.join(" ")) }
+        };
+        let all = caught + missed.len() + unrecorded.len();
+        if all > 0 {
+            out!(
+                "{simulator}: {caught} of {all} caught{}{}",
+                list("missed", &missed),
+                list("no row", &unrecorded)
+            );
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn another_catch_replaces_a_catch_but_a_miss_does_not() {
+        let path = std::env::temp_dir().join(format!("xtask-matrix-{}.tsv", std::process::id()));
+        let mut table = Table::open(&path).unwrap();
+        let row = |run: Option<&str>| Row {
+            simulator: Simulator::Sim,
+            catch: run.map(|run| Catch { run: run.into(), schedule: "walk".into(), rule: "seal".into() }),
+        };
+        for run in [None, Some("3"), Some("7")] {
+            assert_eq!(record(&mut table, "B01", row(run)), Ok(None));
+            assert_eq!(Table::open(&path).unwrap().row("B01"), Some(&row(run)));
+        }
+        let lost = record(&mut table, "B01", row(None)).unwrap();
+        assert_eq!(lost.unwrap(), "B01 is no longer caught; the rule seal caught it in run 7");
+        assert_eq!(Table::open(&path).unwrap().row("B01"), Some(&row(Some("7"))));
+        std::fs::remove_file(path).unwrap();
+    }
+}

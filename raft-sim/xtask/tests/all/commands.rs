@@ -1,0 +1,61 @@
+//! The flags and refusals of `bugs`, `mutants`, `shares` and `explore`.
+
+use std::fs;
+use std::path::Path;
+
+use crate::patches::catalogue;
+use crate::program::{folder, xtask};
+
+#[test]
+fn wrong_usage_is_refused() {
+    let folder = folder("usage");
+    for (line, words) in [
+        ("bugs NOPE", "no bug is called NOPE; there are A01"),
+        ("bugs B01 nothing --explore --shrink 1s --why 1s", "no bug is called nothing"),
+        ("bugs G04 --explore", "none of these bugs names a model"),
+        ("bugs B35", "B35 cannot be planted"),
+        ("mutants --shard 25/25", "shards count from 0"),
+        ("mutants raft.rs --shard 0/25 --seeds 0..9 --no-tests --timeout 60s", "can't run cargo"),
+        ("explore election nothing", "no world is called nothing"),
+        ("shares nothing.jsonl", "can't read nothing.jsonl"),
+    ] {
+        xtask(&folder, line, 2, words);
+    }
+}
+
+#[test]
+fn bugs_lists_the_catalogue() {
+    let folder = folder("list");
+    let listed = xtask(&folder, "bugs --list", 0, "");
+    let planted: Vec<_> = catalogue().into_iter().filter(|patch| patch.field("harm").is_none()).collect();
+    assert_eq!(listed.lines().count(), planted.len());
+    for patch in planted {
+        let line = format!("{}  {}  [", patch.name, patch.field("title").unwrap());
+        assert!(listed.contains(&line), "{line}");
+    }
+    assert_eq!(xtask(&folder, "bugs --list B01", 0, "B01  ").lines().count(), 1);
+    assert!(xtask(&folder, "bugs --list speed", 0, "[speed]").lines().all(|line| line.ends_with("[speed]")));
+    assert!(xtask(&folder, "bugs --list groups", 0, "M01  ").lines().all(|line| line.starts_with('M')));
+}
+
+#[test]
+fn shares_are_seeds_in_a_thousand() {
+    let folder = folder("shares");
+    let results = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/released/b0c71e6/shard-0.jsonl");
+    fs::copy(results, folder.join("shard.jsonl")).unwrap();
+    xtask(&folder, "shares shard.jsonl --out shares.txt", 0, "recorded the shares in shares.txt");
+    let text = fs::read_to_string(folder.join("shares.txt")).unwrap();
+    let shares = text.lines().map(|line| line.split_once(' ').unwrap().0.parse::<u64>().unwrap());
+    assert_eq!((shares.clone().min(), shares.max()), (Some(0), Some(1_000)));
+}
+
+#[test]
+fn explore_checks_a_model_unless_nothing_can_happen_in_it() {
+    let folder = folder("explore");
+    let bounds =
+        "--terms 1 --timeouts 1 --proposals 0 --reads 0 --rounds 1 --restarts 0 --damages 0 --changes 0";
+    let line = format!("explore --voters 1 {bounds} --slow-disks --for 10m --memory 1 --out steps.json");
+    xtask(&folder, &line, 0, "every state keeps the rules");
+    xtask(&folder, "explore --list", 0, "election ");
+    xtask(&folder, "explore --voters 3 --timeouts 0", 8, "nothing can happen");
+}

@@ -1,0 +1,7 @@
+//! The tests of `cargo xtask` that build no simulator. `.ci/full` also plants three bugs.
+
+mod commands;
+mod matrix;
+mod patches;
+mod program;
+mod speed;
