@@ -11,7 +11,7 @@ mod common;
 use std::process::Command;
 use std::time::Instant;
 
-use raft_sim::counts::Effect;
+use raft_sim::counts::Tally;
 use raft_sim::swarm::Setup;
 
 const PAIRS: usize = 5;
@@ -91,5 +91,10 @@ fn run((_, _, set): &Row, size: u64) {
     assert!(report.failure_line().is_none(), "a run that fails measures nothing");
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap_or("0");
-    println!("{} {} {} {peak}", began.elapsed().as_micros(), report.events, report.counts.get(Effect::OpsOk));
+    println!(
+        "{} {} {} {peak}",
+        began.elapsed().as_micros(),
+        report.events,
+        report.counts.tallied(Tally::OpsOk)
+    );
 }

@@ -1,13 +1,13 @@
 //! What the benchmarks of the simulated cluster share.
 
 use raft_sim::choices::Choices;
-use raft_sim::counts::Effect;
+use raft_sim::counts::Tally;
 use raft_sim::run::{RunOptions, RunReport, run_seed};
 use raft_sim::swarm::{self, CrashSetup, DiskSetup, LoadSetup, Mode, NetworkSetup, Setup};
 
 /// Answered operations in a virtual second.
 pub(crate) fn rate(report: &RunReport) -> u64 {
-    report.counts.get(Effect::OpsOk) * 1_000_000 / report.virtual_time.max(1)
+    report.counts.tallied(Tally::OpsOk) * 1_000_000 / report.virtual_time.max(1)
 }
 
 /// A run of this setup. A failure is printed.

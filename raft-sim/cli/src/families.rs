@@ -1,14 +1,14 @@
 //! The faults of a run or a hunt in a few lines, one for each family.
 
-use raft_sim_world::counts::Effect::{self, *};
+use raft_sim_world::counts::Tally::{self, *};
 
 use super::layout::{amount, item};
 
 /// A figure: the effects that add up to it, and its words. The plural ending is in brackets.
-type Figure = (&'static [Effect], &'static str);
+type Figure = (&'static [Tally], &'static str);
 
-const LOST: &[Effect] = &[DroppedLoss, DroppedHandover, DroppedNoise, DroppedQueue];
-const PARTITIONED: &[Effect] = &[
+const LOST: &[Tally] = &[DroppedLoss, DroppedHandover, DroppedNoise, DroppedQueue];
+const PARTITIONED: &[Tally] = &[
     DroppedIsolate,
     DroppedHalves,
     DroppedOneWay,
@@ -65,7 +65,7 @@ const FAMILIES: [(&str, &[Figure]); 5] = [
 ];
 
 /// The lines for an overview. `times` says how often an effect happened.
-pub(crate) fn lines(times: impl Fn(Effect) -> u64) -> Vec<String> {
+pub(crate) fn lines(times: impl Fn(Tally) -> u64) -> Vec<String> {
     let words = |(effects, words): &Figure| {
         let sum = effects.iter().fold(0_u64, |sum, effect| sum.saturating_add(times(*effect)));
         let words = if sum == 1 {

@@ -1,70 +1,62 @@
 //! What tables call effects and measures. Their names in the library are keys of JSON files, so those can't
 //! change; a label stands in where a name needs explaining.
 
-use raft_sim_world::counts::{EFFECTS, Effect, TALLIES, Tally};
+use raft_sim_world::counts::{COUNTS, Tally};
 use raft_sim_world::measures::Measure;
 
-const LABELS: &[(Effect, &str)] = &[
-    (Effect::Messages, "messages reassembled and handled"),
-    (Effect::Reordered, "datagrams reordered"),
-    (Effect::BurstAfterClog, "datagrams delayed by a clogged link"),
-    (Effect::BurstAfterHold, "datagrams delayed by message kind"),
-    (Effect::LateToLeader, "datagrams delivered to a leader with growing delay"),
-    (Effect::AnsweredAgain, "responses of an earlier term delivered to a leader or candidate"),
-    (Effect::SnapshotAgain, "snapshot chunks delivered to a node with a newer snapshot"),
-    (Effect::DroppedNoise, "datagrams lost during the liveness phase"),
-    (Effect::DroppedBadLink, "datagrams dropped: a bad link in the healed quorum"),
-    (Effect::DroppedForEver, "datagrams dropped: outside the healed quorum"),
-    (Effect::CrashInTransfer, "crashes during a long snapshot transfer"),
-    (Effect::Seals, "idle journal seals"),
-    (Effect::ClocksSetBack, "backward clock jumps"),
-    (Effect::ClocksSetBackFar, "backward clock jumps of 100 election timeouts or more"),
-    (Effect::DiskTimeByBytes, "microseconds of disk time due to limited bandwidth"),
-    (Effect::Rot, "sectors corrupted"),
-    (Effect::RotZeros, "sectors zeroed"),
-    (Effect::RotUnnoticed, "sectors corrupted under a running node"),
-    (Effect::RotSkipped, "corruptions skipped because the quorum needs the disk"),
-    (Effect::RotNoticed, "corruptions that recovery detected"),
-    (Effect::RotRead, "corruptions that stopped a running node"),
-    (Effect::SetBacks, "disk rollbacks"),
-    (Effect::SetBacksSkipped, "rollbacks skipped because of damaged disks or a replaced member"),
-    (Effect::SetBacksNoticed, "rollbacks that the node detected"),
-    (Effect::SetBacksWithoutLoss, "rollbacks that lost nothing that another member had seen"),
-    (Effect::SetBacksUnnoticed, "rollbacks that the replying members could not detect"),
-    (Effect::ChunksLoaded, "snapshot chunks read back"),
-    (Effect::TransfersOfTen, "snapshot transfers of ten or more chunks begun"),
-    (Effect::TransfersInterrupted, "snapshot transfers of ten or more chunks interrupted by a crash"),
-    (Effect::TransfersFinished, "snapshot transfers of ten or more chunks installed"),
-    (Effect::OpsTimedOut, "attempts that timed out"),
-    (Effect::OpsRetried, "retries"),
-    (Effect::StaleReads, "stale reads under a lease, with clock drift beyond its bound"),
-    (Effect::ChangesSkipped, "membership changes skipped because of damaged disks"),
-    (Effect::HandoversAsked, "leadership transfers requested"),
-    (Effect::StepDownsAsked, "step-downs requested"),
-    (Effect::HandoversRefused, "leadership transfers refused"),
-    (Effect::HandoversDone, "leadership transfers done"),
-    (Effect::HandoversStalled, "leadership transfers begun by a leader with a stalled disk"),
-    (Effect::Successions, "leadership transfers done in the healed quorum"),
-    (Effect::WipesSkipped, "wipes skipped because the quorum needs the disk"),
-    (Effect::FellQuiet, "leaders of an idle cluster that became quiescent"),
-    (Effect::WokenByClients, "quiescent nodes that a request woke"),
-    (Effect::WokenByPeers, "quiescent nodes that a message woke"),
-    (Effect::WokenByOperator, "quiescent nodes that the operator woke"),
-    (Effect::QuietLeadersLost, "quiescent leaders lost, and replaced at the next request"),
-    (Effect::FoundedAnew, "clusters rebuilt from one survivor"),
-    (Effect::GrownAgain, "rebuilt clusters that added members"),
-    (Effect::EpochsOver, "lost members that restarted, and learned that their epoch is over"),
-    (Effect::CalmLooks, "progress checks in calm periods of the fault phase"),
-    (Effect::LateVoters, "new voters unaware of their promotion when the faults ended"),
-    (Effect::Outages, "long outages before the liveness phase"),
-    (Effect::CoreSmallerThanCluster, "liveness phases in which only a quorum was healed"),
-];
-
-pub(crate) fn of_effect(effect: Effect) -> &'static str {
-    LABELS.iter().chain(EFFECTS).find(|(other, _)| *other == effect).map_or("", |(_, label)| label)
-}
-
-const TALLY_LABELS: &[(Tally, &str)] = &[
+const LABELS: &[(Tally, &str)] = &[
+    (Tally::Messages, "messages reassembled and handled"),
+    (Tally::Reordered, "datagrams reordered"),
+    (Tally::BurstAfterClog, "datagrams delayed by a clogged link"),
+    (Tally::BurstAfterHold, "datagrams delayed by message kind"),
+    (Tally::LateToLeader, "datagrams delivered to a leader with growing delay"),
+    (Tally::AnsweredAgain, "responses of an earlier term delivered to a leader or candidate"),
+    (Tally::SnapshotAgain, "snapshot chunks delivered to a node with a newer snapshot"),
+    (Tally::DroppedNoise, "datagrams lost during the liveness phase"),
+    (Tally::DroppedBadLink, "datagrams dropped: a bad link in the healed quorum"),
+    (Tally::DroppedForEver, "datagrams dropped: outside the healed quorum"),
+    (Tally::CrashInTransfer, "crashes during a long snapshot transfer"),
+    (Tally::Seals, "idle journal seals"),
+    (Tally::ClocksSetBack, "backward clock jumps"),
+    (Tally::ClocksSetBackFar, "backward clock jumps of 100 election timeouts or more"),
+    (Tally::DiskTimeByBytes, "microseconds of disk time due to limited bandwidth"),
+    (Tally::Rot, "sectors corrupted"),
+    (Tally::RotZeros, "sectors zeroed"),
+    (Tally::RotUnnoticed, "sectors corrupted under a running node"),
+    (Tally::RotSkipped, "corruptions skipped because the quorum needs the disk"),
+    (Tally::RotNoticed, "corruptions that recovery detected"),
+    (Tally::RotRead, "corruptions that stopped a running node"),
+    (Tally::SetBacks, "disk rollbacks"),
+    (Tally::SetBacksSkipped, "rollbacks skipped because of damaged disks or a replaced member"),
+    (Tally::SetBacksNoticed, "rollbacks that the node detected"),
+    (Tally::SetBacksWithoutLoss, "rollbacks that lost nothing that another member had seen"),
+    (Tally::SetBacksUnnoticed, "rollbacks that the replying members could not detect"),
+    (Tally::ChunksLoaded, "snapshot chunks read back"),
+    (Tally::TransfersOfTen, "snapshot transfers of ten or more chunks begun"),
+    (Tally::TransfersInterrupted, "snapshot transfers of ten or more chunks interrupted by a crash"),
+    (Tally::TransfersFinished, "snapshot transfers of ten or more chunks installed"),
+    (Tally::OpsTimedOut, "attempts that timed out"),
+    (Tally::OpsRetried, "retries"),
+    (Tally::StaleReads, "stale reads under a lease, with clock drift beyond its bound"),
+    (Tally::HandoversAsked, "leadership transfers requested"),
+    (Tally::StepDownsAsked, "step-downs requested"),
+    (Tally::HandoversRefused, "leadership transfers refused"),
+    (Tally::HandoversDone, "leadership transfers done"),
+    (Tally::HandoversStalled, "leadership transfers begun by a leader with a stalled disk"),
+    (Tally::Successions, "leadership transfers done in the healed quorum"),
+    (Tally::WipesSkipped, "wipes skipped because the quorum needs the disk"),
+    (Tally::FellQuiet, "leaders of an idle cluster that became quiescent"),
+    (Tally::WokenByClients, "quiescent nodes that a request woke"),
+    (Tally::WokenByPeers, "quiescent nodes that a message woke"),
+    (Tally::WokenByOperator, "quiescent nodes that the operator woke"),
+    (Tally::QuietLeadersLost, "quiescent leaders lost, and replaced at the next request"),
+    (Tally::FoundedAnew, "clusters rebuilt from one survivor"),
+    (Tally::GrownAgain, "rebuilt clusters that added members"),
+    (Tally::EpochsOver, "lost members that restarted, and learned that their epoch is over"),
+    (Tally::CalmLooks, "progress checks in calm periods of the fault phase"),
+    (Tally::LateVoters, "new voters unaware of their promotion when the faults ended"),
+    (Tally::Outages, "long outages before the liveness phase"),
+    (Tally::CoreSmallerThanCluster, "liveness phases in which only a quorum was healed"),
     (Tally::FoundedInChaos, "forced bootstraps during the faults"),
     (Tally::FoundedWithLoss, "forced bootstraps that lost committed entries"),
     (Tally::GrownAtLast, "voters added to the healed quorum"),
@@ -81,7 +73,7 @@ const TALLY_LABELS: &[(Tally, &str)] = &[
 ];
 
 pub(crate) fn of_tally(tally: Tally) -> &'static str {
-    TALLY_LABELS.iter().chain(TALLIES).find(|(other, _)| *other == tally).map_or("", |(_, label)| label)
+    LABELS.iter().chain(COUNTS).find(|(other, _)| *other == tally).map_or("", |(_, label)| label)
 }
 
 /// The label of a measure, with the meaning of 100 %.

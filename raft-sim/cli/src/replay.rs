@@ -13,8 +13,9 @@ use raft_core::replica::recording::Head;
 use raft_sim_inspect::page;
 use raft_sim_inspect::worlds::World;
 use raft_sim_oracles::recording;
+use raft_sim_world::header::header;
 use raft_sim_world::run::{RunOptions, RunReport, WorldKind};
-use raft_sim_world::trace::{Kind, Record, header};
+use raft_sim_world::trace::{Kind, Record};
 
 use super::output::{Output, check_distinct};
 use super::{EXIT_OK, EXIT_USAGE, Worlds, bundle, checkout, complain, hint, out, parse_seeds, setup};
@@ -165,7 +166,7 @@ fn tell_unused(file: &str, report: &RunReport, details: bool) {
     }
     if !named.is_empty() {
         complain(
-            "  no such decision came, or its answer is impossible or the default; see `raft_sim::choices::Decisions`",
+            "  no such decision came, or its answer is impossible or the default; see `raft_sim::Decisions`",
         );
     }
 }

@@ -29,7 +29,6 @@
 //! | `seeds`, `milliseconds`, `virtual_seconds` | how many runs, how long they took, and how much time passed in them |
 //! | `effects` | for each fault and each outcome of an operation: `times`, and `seeds` in which it was `possible` and that `reached` it |
 //! | `marks` | the same for each situation, with `hits` and how often its question was `evaluated` |
-//! | `tallies` | the same as `effects`, for further counts |
 //! | `exemptions` | for each exemption: `seeds`, of which `reached` of `possible` needed it, and its `ceiling` per 1,000 |
 //! | `events`, `operations` | a histogram: for each value, the number of runs that had it |
 //! | `measures` | the same for each cost, in % of what is allowed |

@@ -7,7 +7,7 @@ mod tables;
 use std::collections::BTreeMap;
 
 use raft_sim_oracles::failure::FailureKind;
-use raft_sim_world::counts::{EFFECTS, Effect, TALLIES};
+use raft_sim_world::counts::{COUNTS, Tally};
 use raft_sim_world::exemptions::EXEMPTIONS;
 use raft_sim_world::marks::{MARKS, Mark};
 use raft_sim_world::measures::{MEASURES, Measure};
@@ -62,10 +62,11 @@ pub(crate) struct Totals {
     /// Answered operations.
     operations: Spread,
     measures: BTreeMap<Measure, Spread>,
-    effects: BTreeMap<Effect, EffectTotal>,
+    /// By the name of their counter.
+    effects: BTreeMap<String, EffectTotal>,
     marks: BTreeMap<Mark, MarkTotal>,
-    /// By name, as are the exemptions. Shards of release 0.1.0 have neither.
-    #[serde(default)]
+    /// Saved shards of 0.1 have some of the effects under this key. [`Totals::add_all`] joins them with the others.
+    #[serde(default, skip_serializing)]
     tallies: BTreeMap<String, EffectTotal>,
     #[serde(default)]
     exemptions: BTreeMap<String, ExemptionTotal>,
@@ -76,7 +77,7 @@ pub(crate) struct Totals {
     pub(crate) failures: Vec<FailedSeed>,
 }
 
-/// An effect or a tally in all seeds.
+/// An effect in all seeds.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
 struct EffectTotal {
     times: u64,
@@ -105,7 +106,7 @@ impl Totals {
     pub(crate) fn add(&mut self, report: &RunReport) {
         self.seeds += 1;
         self.events.add(report.events);
-        self.operations.add(report.counts.get(Effect::OpsOk));
+        self.operations.add(report.counts.tallied(Tally::OpsOk));
         self.virtual_seconds += report.virtual_time / 1_000_000;
         self.longest_still = self.longest_still.max(report.longest_still);
         for (measure, ..) in MEASURES {
@@ -113,20 +114,15 @@ impl Totals {
                 self.measures.entry(measure).or_default().add(figure);
             }
         }
-        for (effect, _) in EFFECTS {
-            let (total, times) = (self.effects.entry(*effect).or_default(), report.counts.get(*effect));
-            total.times += times;
-            total.seeds.add(times > 0);
-        }
         for (mark, ..) in MARKS {
             let (total, hits) = (self.marks.entry(*mark).or_default(), report.marks.hits(*mark));
             total.hits += hits;
             total.evaluated += report.marks.evaluated(*mark);
             total.seeds.add(hits > 0);
         }
-        for (tally, name) in TALLIES {
+        for (tally, name) in COUNTS {
             let (total, times) =
-                (self.tallies.entry((*name).to_owned()).or_default(), report.counts.tallied(*tally));
+                (self.effects.entry((*name).to_owned()).or_default(), report.counts.tallied(*tally));
             total.times += times;
             total.seeds.add(times > 0);
         }
@@ -160,8 +156,8 @@ impl Totals {
         for (measure, spread) in other.measures {
             self.measures.entry(measure).or_default().add_all(&spread);
         }
-        for (effect, more) in other.effects {
-            let total = self.effects.entry(effect).or_default();
+        for (name, more) in other.effects.into_iter().chain(other.tallies) {
+            let total = self.effects.entry(name).or_default();
             add(&mut total.times, more.times);
             total.seeds.add_all(more.seeds);
         }
@@ -169,11 +165,6 @@ impl Totals {
             let total = self.marks.entry(mark).or_default();
             add(&mut total.hits, more.hits);
             add(&mut total.evaluated, more.evaluated);
-            total.seeds.add_all(more.seeds);
-        }
-        for (name, more) in other.tallies {
-            let total = self.tallies.entry(name).or_default();
-            add(&mut total.times, more.times);
             total.seeds.add_all(more.seeds);
         }
         for (name, more) in other.exemptions {
@@ -190,12 +181,8 @@ impl Totals {
         self.failures.iter().map(|failure| failure.kind).min_by_key(|kind| kind.exit_code())
     }
 
-    fn effect(&self, effect: Effect) -> EffectTotal {
-        self.effects.get(&effect).copied().unwrap_or_default()
-    }
-
-    fn tally(&self, name: &str) -> EffectTotal {
-        self.tallies.get(name).copied().unwrap_or_default()
+    fn effect(&self, tally: Tally) -> EffectTotal {
+        self.effects.get(COUNTS[tally as usize].1).copied().unwrap_or_default()
     }
 
     /// The runs that needed an exemption.
@@ -214,10 +201,9 @@ impl Totals {
     /// What a hunt should reach: each effect and situation with its name, the seeds that reached it, and the
     /// measured share.
     fn targets(&self) -> impl Iterator<Item = (&'static str, Share, u64)> {
-        let effects = EFFECTS.iter().map(|(it, name)| (*name, self.effect(*it).seeds));
+        let effects = COUNTS.iter().map(|(it, name)| (*name, self.effect(*it).seeds));
         let marks = MARKS.iter().map(|(it, _, name)| (*name, self.mark(*it).seeds));
-        let tallies = TALLIES.iter().map(|(_, name)| (*name, self.tally(name).seeds));
-        effects.chain(tallies).chain(marks).map(|(name, share)| (name, share, floors::measured(name)))
+        effects.chain(marks).map(|(name, share)| (name, share, floors::measured(name)))
     }
 
     /// The text of `shares.txt` that makes this hunt the standard for later ones.
@@ -314,8 +300,9 @@ mod tests {
 
     fn gates_of(reached: u64) -> Vec<String> {
         let seeds = Share { possible: GATED_SEEDS_MIN, reached };
-        let effects =
-            EFFECTS.iter().map(|(effect, _)| (*effect, EffectTotal { seeds, ..EffectTotal::default() }));
+        let effects = COUNTS
+            .iter()
+            .map(|(_, name)| ((*name).to_owned(), EffectTotal { seeds, ..EffectTotal::default() }));
         let marks = MARKS.iter().map(|(mark, ..)| (*mark, MarkTotal { seeds, ..MarkTotal::default() }));
         Totals { effects: effects.collect(), marks: marks.collect(), ..short_hunt() }.gates()
     }

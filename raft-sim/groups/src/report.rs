@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use raft_sim_oracles::failure::Breach;
-use raft_sim_world::counts::Effect;
+use raft_sim_world::counts::Tally;
 use raft_sim_world::run::{FailureReport, RunReport};
 use raft_sim_world::trace::{Kind, Record, Trace, What};
 
 use crate::plan::Plan;
 
 /// The counts that every kind of run has, with their names here.
-const EFFECTS: [(Effect, &str); 5] = [
-    (Effect::OpsOk, "requests: done"),
-    (Effect::OpsFailed, "requests: refused"),
-    (Effect::OpsUnknown, "requests: unknown"),
-    (Effect::Kill, "fault: a process is killed"),
-    (Effect::PowerLoss, "fault: the power fails"),
+const EFFECTS: [(Tally, &str); 5] = [
+    (Tally::OpsOk, "requests: done"),
+    (Tally::OpsFailed, "requests: refused"),
+    (Tally::OpsUnknown, "requests: unknown"),
+    (Tally::Kill, "fault: a process is killed"),
+    (Tally::PowerLoss, "fault: the power fails"),
 ];
 
 /// What a run has shown.
@@ -88,7 +88,7 @@ impl Report {
         report.failure =
             self.failure.clone().map(|it| FailureReport::of(it.into_failure(), self.events, self.ended));
         for (effect, name) in EFFECTS {
-            report.counts.add_many(effect, self.counts.get(name).copied().unwrap_or(0));
+            report.counts.tally_many(effect, self.counts.get(name).copied().unwrap_or(0));
         }
         report
     }

@@ -2,7 +2,6 @@
 //!
 //! This crate may use `raft-core` alone: it knows no simulated world, so `raft-kv` builds none.
 
-mod compat;
 pub mod failure;
 pub mod oracle;
 pub mod recording;

@@ -65,8 +65,6 @@ use self::set_back::Heard;
 
 pub use self::alone::Alone;
 pub use self::medium::Medium;
-#[doc(hidden)]
-pub use crate::compat::oracle::*;
 
 /// A failure that an oracle found.
 #[derive(Clone, Debug, PartialEq, Eq)]

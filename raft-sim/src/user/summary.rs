@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use raft_sim_world::counts::Effect;
+use raft_sim_world::counts::Tally;
 use raft_sim_world::run::RunReport;
 
 /// The totals of all runs of a test. `Display` prints them on one line.
@@ -23,12 +23,12 @@ pub struct Summary {
 impl Summary {
     /// Adds a run.
     pub(super) fn add(&mut self, report: &RunReport) {
-        let count = |effect| report.counts.get(effect);
+        let count = |effect| report.counts.tallied(effect);
         self.seeds += 1;
-        self.operations += count(Effect::OpsOk);
-        self.crashes += count(Effect::Kill) + count(Effect::PowerLoss);
-        self.snapshots += count(Effect::SnapshotsTaken);
-        self.restored += count(Effect::RestoredAtStart) + count(Effect::RestoredRunning);
+        self.operations += count(Tally::OpsOk);
+        self.crashes += count(Tally::Kill) + count(Tally::PowerLoss);
+        self.snapshots += count(Tally::SnapshotsTaken);
+        self.restored += count(Tally::RestoredAtStart) + count(Tally::RestoredRunning);
     }
 }
 

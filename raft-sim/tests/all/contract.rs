@@ -15,6 +15,9 @@ use crate::program::{
     released_text, short_run,
 };
 
+/// A counter of that release which is gone, because it had become 0 in every run.
+const NEVER_COUNTED: &str = "membership changes left out because of damaged disks";
+
 /// Each field of `old` is in `new`, with the same type. Keys that are numbers are data, not fields.
 #[track_caller]
 fn assert_has_fields(new: &Value, old: &Value, place: &str) {
@@ -60,6 +63,7 @@ fn a_hunt_takes_its_flags_and_writes_its_fields() {
     let mut old = json(released_text("contract/run.jsonl").lines().next().expect("a seed that passes"));
     // A run has only the measures that it met.
     old["measures"] = serde_json::json!({});
+    old["counts"].as_object_mut().expect("counts by name").remove(NEVER_COUNTED);
     let new = json(&folder.read("run.jsonl"));
     assert_has_fields(&new, &old, "--json");
     assert_eq!((&new["v"], &new["seed"]), (&1.into(), &1.into()));
@@ -82,6 +86,7 @@ fn a_hunt_takes_its_flags_and_writes_its_fields() {
     }
     let mut totals = old[1].clone();
     totals["totals"]["measures"] = serde_json::json!({ "memory": {} });
+    totals["totals"]["effects"].as_object_mut().expect("effects by name").remove(NEVER_COUNTED);
     assert_has_fields(new.last().expect("a header, and totals"), &totals, "--results");
 
     run_in(&folder, "merge shard.jsonl").assert_refused(&["missing or were cut off: 1"]);

@@ -2,84 +2,84 @@
 //! none of the others. A fault that quietly does nothing would make every run pass.
 
 use raft_sim::choices::Choices;
-use raft_sim::counts::Effect;
+use raft_sim::counts::Tally;
 use raft_sim::marks::Mark;
 use raft_sim::run::{RunOptions, RunReport, run_seed};
 use raft_sim::schedule::{Deception, Fault, FaultKind, MESSAGE_KINDS, Shape, Target};
 use raft_sim::swarm::{self, Mode, Setup};
 
 /// Faults that are injected, by what they count as.
-const INJECTED: [Effect; 59] = [
-    Effect::DuplicateDelivered,
-    Effect::CorruptRefused,
-    Effect::MisaddressedRefused,
-    Effect::BurstAfterClog,
-    Effect::BurstAfterHold,
-    Effect::DroppedLoss,
-    Effect::DroppedNoise,
-    Effect::DroppedIsolate,
-    Effect::DroppedHalves,
-    Effect::DroppedOneWay,
-    Effect::DroppedBridge,
-    Effect::DroppedRing,
-    Effect::DroppedLeader,
-    Effect::DroppedKind,
-    Effect::DroppedOvertake,
-    Effect::DroppedUnheard,
-    Effect::LateToLeader,
-    Effect::AnsweredAgain,
-    Effect::SnapshotAgain,
-    Effect::OtherClusters,
-    Effect::Kill,
-    Effect::KillInWrite,
-    Effect::PowerLoss,
-    Effect::PowerLossAfterKill,
-    Effect::ClusterPowerLoss,
-    Effect::CrashAtAction,
-    Effect::CrashAtDiskOp,
-    Effect::CrashHot,
-    Effect::CrashInTransfer,
-    Effect::CrashInRecovery,
-    Effect::SectorsLost,
-    Effect::NamesLost,
-    Effect::Pauses,
-    Effect::SlowNodes,
-    Effect::ClockJumps,
-    Effect::SlowClocks,
-    Effect::ClocksSetBack,
-    Effect::ClocksSetBackFar,
-    Effect::SyncErrors,
-    Effect::WriteErrors,
-    Effect::DiskFull,
-    Effect::RoomAgain,
-    Effect::ReadErrors,
-    Effect::ReadErrorsAtStart,
-    Effect::Stalls,
-    Effect::SlowSyncs,
-    Effect::DiskTimeByBytes,
-    Effect::BytesQueued,
-    Effect::DroppedQueue,
-    Effect::Rot,
-    Effect::RotZeros,
-    Effect::FilesGone,
-    Effect::RotUnnoticed,
-    Effect::RotNoticed,
-    Effect::SnapshotsAsked,
-    Effect::BelowReserve,
-    Effect::StatesDamaged,
-    Effect::StatesReplaced,
-    Effect::StatesRebuilt,
+const INJECTED: [Tally; 59] = [
+    Tally::DuplicateDelivered,
+    Tally::CorruptRefused,
+    Tally::MisaddressedRefused,
+    Tally::BurstAfterClog,
+    Tally::BurstAfterHold,
+    Tally::DroppedLoss,
+    Tally::DroppedNoise,
+    Tally::DroppedIsolate,
+    Tally::DroppedHalves,
+    Tally::DroppedOneWay,
+    Tally::DroppedBridge,
+    Tally::DroppedRing,
+    Tally::DroppedLeader,
+    Tally::DroppedKind,
+    Tally::DroppedOvertake,
+    Tally::DroppedUnheard,
+    Tally::LateToLeader,
+    Tally::AnsweredAgain,
+    Tally::SnapshotAgain,
+    Tally::OtherClusters,
+    Tally::Kill,
+    Tally::KillInWrite,
+    Tally::PowerLoss,
+    Tally::PowerLossAfterKill,
+    Tally::ClusterPowerLoss,
+    Tally::CrashAtAction,
+    Tally::CrashAtDiskOp,
+    Tally::CrashHot,
+    Tally::CrashInTransfer,
+    Tally::CrashInRecovery,
+    Tally::SectorsLost,
+    Tally::NamesLost,
+    Tally::Pauses,
+    Tally::SlowNodes,
+    Tally::ClockJumps,
+    Tally::SlowClocks,
+    Tally::ClocksSetBack,
+    Tally::ClocksSetBackFar,
+    Tally::SyncErrors,
+    Tally::WriteErrors,
+    Tally::DiskFull,
+    Tally::RoomAgain,
+    Tally::ReadErrors,
+    Tally::ReadErrorsAtStart,
+    Tally::Stalls,
+    Tally::SlowSyncs,
+    Tally::DiskTimeByBytes,
+    Tally::BytesQueued,
+    Tally::DroppedQueue,
+    Tally::Rot,
+    Tally::RotZeros,
+    Tally::FilesGone,
+    Tally::RotUnnoticed,
+    Tally::RotNoticed,
+    Tally::SnapshotsAsked,
+    Tally::BelowReserve,
+    Tally::StatesDamaged,
+    Tally::StatesReplaced,
+    Tally::StatesRebuilt,
 ];
 
 /// What may come with any crash.
-const OF_CRASHES: [Effect; 7] = [
-    Effect::Kill,
-    Effect::KillInWrite,
-    Effect::PowerLoss,
-    Effect::CrashHot,
-    Effect::CrashInRecovery,
-    Effect::SectorsLost,
-    Effect::NamesLost,
+const OF_CRASHES: [Tally; 7] = [
+    Tally::Kill,
+    Tally::KillInWrite,
+    Tally::PowerLoss,
+    Tally::CrashHot,
+    Tally::CrashInRecovery,
+    Tally::SectorsLost,
+    Tally::NamesLost,
 ];
 
 /// All five nodes, a little latency, clients; no fault.
@@ -108,11 +108,11 @@ fn run(setup: Setup) -> RunReport {
 }
 
 /// Runs the setup: the effect happened, and of what is injected nothing else but what may come with it.
-fn assert_counts(name: &str, setup: Setup, effect: Effect, with: &[Effect]) {
+fn assert_counts(name: &str, setup: Setup, effect: Tally, with: &[Tally]) {
     let report = run(setup);
-    assert!(report.counts.get(effect) > 0, "{name} has no effect:\n{report}");
+    assert!(report.counts.tallied(effect) > 0, "{name} has no effect:\n{report}");
     for other in INJECTED {
-        let count = report.counts.get(other);
+        let count = report.counts.tallied(other);
         let allowed = other == effect || with.contains(&other);
         assert!(allowed || count == 0, "{name} counts {count} as {other:?}:\n{report}");
     }
@@ -122,10 +122,10 @@ fn assert_counts(name: &str, setup: Setup, effect: Effect, with: &[Effect]) {
 fn a_calm_world_counts_no_fault() {
     let report = run(calm());
     for effect in INJECTED {
-        assert_eq!(report.counts.get(effect), 0, "{effect:?}:\n{report}");
+        assert_eq!(report.counts.tallied(effect), 0, "{effect:?}:\n{report}");
     }
     assert!(
-        report.counts.get(Effect::Delivered) > 1_000 && report.counts.get(Effect::OpsOk) > 50,
+        report.counts.tallied(Tally::Delivered) > 1_000 && report.counts.tallied(Tally::OpsOk) > 50,
         "{report}"
     );
 }
@@ -143,13 +143,13 @@ fn each_partition_drops_datagrams_and_is_counted_by_its_shape() {
     let ring =
         (0..5).map(|node| all & !(1 << node | 1 << ((node + 1) % 5) | 1 << ((node + 4) % 5))).collect();
     for (shape, cut, messages, effect) in [
-        (Shape::Isolate, split(0b0_0100), every, Effect::DroppedIsolate),
-        (Shape::Halves, split(0b0_0011), every, Effect::DroppedHalves),
-        (Shape::OneWay, vec![0b1_1110, 0, 0, 0, 0], every, Effect::DroppedOneWay),
-        (Shape::Bridge, bridge, every, Effect::DroppedBridge),
-        (Shape::Ring, ring, every, Effect::DroppedRing),
-        (Shape::Leader, Vec::new(), every, Effect::DroppedLeader),
-        (Shape::Kinds, split(0b0_0110), appends, Effect::DroppedKind),
+        (Shape::Isolate, split(0b0_0100), every, Tally::DroppedIsolate),
+        (Shape::Halves, split(0b0_0011), every, Tally::DroppedHalves),
+        (Shape::OneWay, vec![0b1_1110, 0, 0, 0, 0], every, Tally::DroppedOneWay),
+        (Shape::Bridge, bridge, every, Tally::DroppedBridge),
+        (Shape::Ring, ring, every, Tally::DroppedRing),
+        (Shape::Leader, Vec::new(), every, Tally::DroppedLeader),
+        (Shape::Kinds, split(0b0_0110), appends, Tally::DroppedKind),
     ] {
         let setup = with_fault(&FaultKind::Partition { shape, cut, messages });
         assert_counts(&format!("{shape:?}"), setup, effect, &[]);
@@ -159,26 +159,26 @@ fn each_partition_drops_datagrams_and_is_counted_by_its_shape() {
 #[test]
 fn what_holds_datagrams_back_delivers_them_late() {
     let clog = with_fault(&FaultKind::Clog { from: 0, to: 1 });
-    assert_counts("clog", clog, Effect::BurstAfterClog, &[]);
+    assert_counts("clog", clog, Tally::BurstAfterClog, &[]);
     let hold = with_fault(&FaultKind::Hold { from: 0b1_1111, messages: 1 << 7 });
-    assert_counts("hold", hold, Effect::BurstAfterHold, &[]);
+    assert_counts("hold", hold, Tally::BurstAfterHold, &[]);
 }
 
 #[test]
 fn each_crash_is_counted() {
     let one = Target::Nodes(0b0_0010);
     for (what, effect, with) in [
-        (FaultKind::Kill(one), Effect::Kill, &[][..]),
-        (FaultKind::Kill(Target::Leader), Effect::Kill, &[]),
-        (FaultKind::PowerLoss(one), Effect::PowerLoss, &[]),
-        (FaultKind::KillThenPowerLoss(one), Effect::PowerLossAfterKill, &[]),
-        (FaultKind::ClusterPowerLoss, Effect::ClusterPowerLoss, &[]),
-        (FaultKind::SyncError(one), Effect::SyncErrors, &[]),
-        (FaultKind::WriteError(one), Effect::WriteErrors, &[]),
-        (FaultKind::DiskFull(Target::Nodes(0b1_1111)), Effect::DiskFull, &[Effect::RoomAgain]),
-        (FaultKind::DiskFull(Target::Nodes(0b1_1111)), Effect::RoomAgain, &[Effect::DiskFull]),
-        (FaultKind::Rot(one, 1), Effect::Rot, &[Effect::RotNoticed, Effect::RotZeros]),
-        (FaultKind::Rot(one, 4), Effect::RotZeros, &[Effect::RotNoticed, Effect::Rot]),
+        (FaultKind::Kill(one), Tally::Kill, &[][..]),
+        (FaultKind::Kill(Target::Leader), Tally::Kill, &[]),
+        (FaultKind::PowerLoss(one), Tally::PowerLoss, &[]),
+        (FaultKind::KillThenPowerLoss(one), Tally::PowerLossAfterKill, &[]),
+        (FaultKind::ClusterPowerLoss, Tally::ClusterPowerLoss, &[]),
+        (FaultKind::SyncError(one), Tally::SyncErrors, &[]),
+        (FaultKind::WriteError(one), Tally::WriteErrors, &[]),
+        (FaultKind::DiskFull(Target::Nodes(0b1_1111)), Tally::DiskFull, &[Tally::RoomAgain]),
+        (FaultKind::DiskFull(Target::Nodes(0b1_1111)), Tally::RoomAgain, &[Tally::DiskFull]),
+        (FaultKind::Rot(one, 1), Tally::Rot, &[Tally::RotNoticed, Tally::RotZeros]),
+        (FaultKind::Rot(one, 4), Tally::RotZeros, &[Tally::RotNoticed, Tally::Rot]),
     ] {
         let name = format!("{what:?}");
         assert_counts(&name, with_fault(&what), effect, &[&OF_CRASHES, with].concat());
@@ -188,62 +188,66 @@ fn each_crash_is_counted() {
 #[test]
 fn damaged_states_and_the_reserve_of_a_disk_are_counted() {
     let low = with_fault(&FaultKind::DiskLow(Target::Nodes(0b1_1111)));
-    assert_counts("the reserve", low, Effect::BelowReserve, &[]);
+    assert_counts("the reserve", low, Tally::BelowReserve, &[]);
     // The leader is among the nodes, and restarts.
     let damage = with_fault(&FaultKind::StateDamage(Target::Nodes(0b1_1111)));
-    let with = [&OF_CRASHES[..], &[Effect::StatesDamaged, Effect::StatesRebuilt]].concat();
-    assert_counts("damaged states", damage, Effect::StatesReplaced, &with);
+    let with = [&OF_CRASHES[..], &[Tally::StatesDamaged, Tally::StatesRebuilt]].concat();
+    assert_counts("damaged states", damage, Tally::StatesReplaced, &with);
 }
 
 #[test]
 fn a_crash_of_the_wrong_kind_is_not_counted() {
     let killed = run(with_fault(&FaultKind::Kill(Target::Nodes(1))));
-    assert_eq!(killed.counts.get(Effect::SectorsLost), 0, "what was written survives the process:\n{killed}");
-    assert_eq!(killed.counts.get(Effect::PowerLoss), 0, "{killed}");
+    assert_eq!(
+        killed.counts.tallied(Tally::SectorsLost),
+        0,
+        "what was written survives the process:\n{killed}"
+    );
+    assert_eq!(killed.counts.tallied(Tally::PowerLoss), 0, "{killed}");
 }
 
 #[test]
 fn crashes_that_are_drawn_as_the_run_goes_are_counted_where_they_strike() {
     let mut setup = calm();
     (setup.crash.action_ppm, setup.crash.power_ppm) = (2_000, 0);
-    assert_counts("before an action", setup, Effect::CrashAtAction, &OF_CRASHES);
+    assert_counts("before an action", setup, Tally::CrashAtAction, &OF_CRASHES);
     let mut setup = calm();
     (setup.crash.disk_ppm, setup.crash.power_ppm) = (10_000, 500_000);
-    assert_counts("at a disk operation", setup, Effect::CrashAtDiskOp, &OF_CRASHES);
+    assert_counts("at a disk operation", setup, Tally::CrashAtDiskOp, &OF_CRASHES);
     let mut setup = with_fault(&FaultKind::Kill(Target::Nodes(0b0_0010)));
     setup.crash.recovery_ppm = 20_000;
-    let with = [&OF_CRASHES[..], &[Effect::CrashAtDiskOp]].concat();
-    assert_counts("in recovery", setup, Effect::CrashInRecovery, &with);
+    let with = [&OF_CRASHES[..], &[Tally::CrashAtDiskOp]].concat();
+    assert_counts("in recovery", setup, Tally::CrashInRecovery, &with);
 }
 
 #[test]
 fn each_delay_is_counted() {
     let one = Target::Nodes(0b0_0010);
     for (what, effect) in [
-        (FaultKind::Pause(one), Effect::Pauses),
-        (FaultKind::Slow(one, 10), Effect::SlowNodes),
-        (FaultKind::ClockJump(one, 1_000), Effect::ClockJumps),
-        (FaultKind::ClockBack(one, 1_000), Effect::ClocksSetBack),
-        (FaultKind::DiskStall(one), Effect::Stalls),
+        (FaultKind::Pause(one), Tally::Pauses),
+        (FaultKind::Slow(one, 10), Tally::SlowNodes),
+        (FaultKind::ClockJump(one, 1_000), Tally::ClockJumps),
+        (FaultKind::ClockBack(one, 1_000), Tally::ClocksSetBack),
+        (FaultKind::DiskStall(one), Tally::Stalls),
     ] {
         assert_counts(&format!("{what:?}"), with_fault(&what), effect, &[]);
     }
     let hour = with_fault(&FaultKind::ClockBack(one, 3_600_000_000));
-    assert_counts("an hour back", hour, Effect::ClocksSetBackFar, &[Effect::ClocksSetBack]);
+    assert_counts("an hour back", hour, Tally::ClocksSetBackFar, &[Tally::ClocksSetBack]);
 }
 
 #[test]
 fn each_aim_at_the_leader_is_counted() {
     let stale = FaultKind::StaleLeader;
-    let cut = [Effect::DroppedLeader];
-    let again = [Effect::DroppedLeader, Effect::DroppedKind, Effect::DuplicateDelivered];
+    let cut = [Tally::DroppedLeader];
+    let again = [Tally::DroppedLeader, Tally::DroppedKind, Tally::DuplicateDelivered];
     for (what, effect, with) in [
-        (stale(Deception::LateAnswers), Effect::LateToLeader, &[Effect::DroppedUnheard][..]),
-        (stale(Deception::LateAnswers), Effect::DroppedUnheard, &[Effect::LateToLeader]),
-        (stale(Deception::Pause), Effect::Pauses, &[]),
-        (stale(Deception::SlowClock(4)), Effect::SlowClocks, &cut),
-        (FaultKind::OldAnswers, Effect::AnsweredAgain, &again),
-        (FaultKind::Tails, Effect::DroppedUnheard, &[Effect::DroppedKind]),
+        (stale(Deception::LateAnswers), Tally::LateToLeader, &[Tally::DroppedUnheard][..]),
+        (stale(Deception::LateAnswers), Tally::DroppedUnheard, &[Tally::LateToLeader]),
+        (stale(Deception::Pause), Tally::Pauses, &[]),
+        (stale(Deception::SlowClock(4)), Tally::SlowClocks, &cut),
+        (FaultKind::OldAnswers, Tally::AnsweredAgain, &again),
+        (FaultKind::Tails, Tally::DroppedUnheard, &[Tally::DroppedKind]),
     ] {
         let mut setup = with_fault(&what);
         // The steps of one last longer than the gap to the next.
@@ -270,7 +274,7 @@ fn leaders_that_are_not_heard_leave_tails_of_several_terms() {
 #[test]
 fn a_laggard_reaches_nobody_until_it_is_healed() {
     let setup = Setup { laggard: true, ..calm() };
-    assert_counts("a laggard", setup, Effect::DroppedIsolate, &[]);
+    assert_counts("a laggard", setup, Tally::DroppedIsolate, &[]);
 }
 
 #[test]
@@ -281,21 +285,21 @@ fn each_fault_of_the_links_is_counted() {
         change(&mut setup);
         setup
     };
-    let doubled = Effect::DuplicateDelivered;
+    let doubled = Tally::DuplicateDelivered;
     for (name, setup, effect) in [
-        ("loss", with(&|setup| setup.network.loss_ppm = on), Effect::DroppedLoss),
-        ("loss at the end", with(&|setup| setup.network.noise.loss_ppm = on), Effect::DroppedNoise),
+        ("loss", with(&|setup| setup.network.loss_ppm = on), Tally::DroppedLoss),
+        ("loss at the end", with(&|setup| setup.network.noise.loss_ppm = on), Tally::DroppedNoise),
         ("duplicates", with(&|setup| setup.network.duplicate_ppm = on), doubled),
-        ("reordering", with(&|setup| setup.network.reorder_ppm = on), Effect::Reordered),
-        ("spikes", with(&|setup| setup.network.spike_ppm = on), Effect::Reordered),
+        ("reordering", with(&|setup| setup.network.reorder_ppm = on), Tally::Reordered),
+        ("spikes", with(&|setup| setup.network.spike_ppm = on), Tally::Reordered),
         ("old packets", with(&|setup| setup.network.old_ppm = on), doubled),
-        ("corruption", with(&|setup| setup.network.corrupt_ppm = on), Effect::CorruptRefused),
-        ("another cluster", with(&|setup| setup.network.foreign_ppm = on), Effect::OtherClusters),
-        ("misdirection", with(&|setup| setup.network.misdirect_ppm = on), Effect::MisaddressedRefused),
+        ("corruption", with(&|setup| setup.network.corrupt_ppm = on), Tally::CorruptRefused),
+        ("another cluster", with(&|setup| setup.network.foreign_ppm = on), Tally::OtherClusters),
+        ("misdirection", with(&|setup| setup.network.misdirect_ppm = on), Tally::MisaddressedRefused),
     ] {
         let with = match name {
-            "another cluster" => &[Effect::MisaddressedRefused][..],
-            "old packets" => &[Effect::SnapshotAgain],
+            "another cluster" => &[Tally::MisaddressedRefused][..],
+            "old packets" => &[Tally::SnapshotAgain],
             _ => &[],
         };
         assert_counts(name, setup, effect, with);
@@ -308,16 +312,16 @@ fn steady_slowness_is_counted_and_takes_time() {
     let mut setup = calm();
     setup.disk.sync_steady = setup.settings.election_timeout / 8;
     assert!(run(setup.clone()).virtual_time > calm_time, "6,000 events take no longer");
-    assert_counts("slow syncs", setup, Effect::SlowSyncs, &[]);
+    assert_counts("slow syncs", setup, Tally::SlowSyncs, &[]);
     let mut setup = calm();
     setup.disk.bytes_per_second =
         20 * (setup.settings.segment_bytes * 1_000_000 / setup.settings.election_timeout);
-    assert_counts("bytes on the disk", setup, Effect::DiskTimeByBytes, &[]);
+    assert_counts("bytes on the disk", setup, Tally::DiskTimeByBytes, &[]);
     let mut setup = calm();
     (setup.network.bytes_per_second, setup.network.queue_bytes) = (50_000, 1 << 30);
-    assert_counts("bytes on links", setup.clone(), Effect::BytesQueued, &[]);
+    assert_counts("bytes on links", setup.clone(), Tally::BytesQueued, &[]);
     setup.network.queue_bytes = 400;
-    assert_counts("full queues", setup, Effect::DroppedQueue, &[Effect::BytesQueued]);
+    assert_counts("full queues", setup, Tally::DroppedQueue, &[Tally::BytesQueued]);
 }
 
 /// A vote takes two syncs here, and an election the votes of two disks.
@@ -326,7 +330,7 @@ fn a_cluster_whose_syncs_take_an_election_timeout_elects_a_leader_and_answers() 
     let mut setup = calm();
     setup.disk.sync_steady = setup.settings.election_timeout;
     let report = run(setup);
-    assert!(report.counts.get(Effect::OpsOk) > 0, "{report}");
+    assert!(report.counts.tallied(Tally::OpsOk) > 0, "{report}");
 }
 
 #[test]
@@ -336,14 +340,18 @@ fn a_host_may_ask_for_snapshots_and_overtake_a_leader_with_them() {
     (setup.settings.snapshot_after_bytes, setup.settings.snapshot_after_terms) = (u64::MAX, u64::MAX);
     let report = run(setup.clone());
     let (asked, frozen) =
-        (report.counts.get(Effect::SnapshotsAsked), report.counts.get(Effect::SnapshotsFrozen));
+        (report.counts.tallied(Tally::SnapshotsAsked), report.counts.tallied(Tally::SnapshotsFrozen));
     assert!(asked > 0 && frozen > 0, "nobody took a snapshot:\n{report}");
     setup.faults.clear();
-    assert_eq!(run(setup).counts.get(Effect::SnapshotsFrozen), 0, "nobody asked, and the policy wants none");
+    assert_eq!(
+        run(setup).counts.tallied(Tally::SnapshotsFrozen),
+        0,
+        "nobody asked, and the policy wants none"
+    );
     // There may be no room for the snapshot, nor for anything else.
-    let of_disks = [Effect::Stalls, Effect::DiskFull, Effect::RoomAgain];
-    let with = [&OF_CRASHES[..], &of_disks, &[Effect::SnapshotsAsked]].concat();
-    assert_counts("overtake", with_fault(&FaultKind::Overtake), Effect::DroppedOvertake, &with);
+    let of_disks = [Tally::Stalls, Tally::DiskFull, Tally::RoomAgain];
+    let with = [&OF_CRASHES[..], &of_disks, &[Tally::SnapshotsAsked]].concat();
+    assert_counts("overtake", with_fault(&FaultKind::Overtake), Tally::DroppedOvertake, &with);
 }
 
 #[test]
@@ -352,7 +360,7 @@ fn reads_that_fail_stop_a_node_and_end_its_starts() {
     // Followers are sent what was read back.
     (setup.settings.cache_bytes_max, setup.settings.snapshot_after_bytes) = (0, 500);
     for (effect, other) in
-        [(Effect::ReadErrors, Effect::ReadErrorsAtStart), (Effect::ReadErrorsAtStart, Effect::ReadErrors)]
+        [(Tally::ReadErrors, Tally::ReadErrorsAtStart), (Tally::ReadErrorsAtStart, Tally::ReadErrors)]
     {
         assert_counts("failed reads", setup.clone(), effect, &[&OF_CRASHES[..], &[other]].concat());
     }
@@ -366,11 +374,11 @@ fn rot_under_a_running_node_is_counted_and_stays_until_it_is_read() {
     assert_counts(
         "rot under a running node",
         setup.clone(),
-        Effect::RotUnnoticed,
-        &[&OF_CRASHES[..], &[Effect::RotNoticed, Effect::RotZeros]].concat(),
+        Tally::RotUnnoticed,
+        &[&OF_CRASHES[..], &[Tally::RotNoticed, Tally::RotZeros]].concat(),
     );
     // Nothing restarts a node, so that damage is met by reading back or never; it strikes once.
     let report = run(setup);
-    let reads = report.counts.get(Effect::RotRead);
-    assert!(report.counts.get(Effect::RotUnnoticed) <= 1 + reads, "{report}");
+    let reads = report.counts.tallied(Tally::RotRead);
+    assert!(report.counts.tallied(Tally::RotUnnoticed) <= 1 + reads, "{report}");
 }

@@ -38,7 +38,10 @@ fn a_plan_is_read_whole_and_runs() {
     ] {
         let text = text_released_by(commit, file);
         let plan: Plan = serde_json::from_str(&text).expect("it is a plan");
-        assert_eq!(json!(plan), json(&text), "{commit}/{file}");
+        let mut saved = json(&text);
+        let additions = saved["deployment"].as_object_mut().expect("the plan has additions");
+        additions.retain(|key, _| !["aimed_ppm", "makes_trials", "recorded"].contains(&&**key));
+        assert_eq!(json!(plan), saved, "{commit}/{file}");
         let ended = raft_sim(&["replay", &released_by(commit, file)]).exits(0);
         ended.assert_says(&[summary, &plan.additions().join(", ")]);
     }

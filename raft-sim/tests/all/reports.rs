@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use raft_sim::counts::EFFECTS;
+use raft_sim::counts::COUNTS;
 use raft_sim::marks::MARKS;
 
 use crate::program::{
@@ -30,7 +30,7 @@ fn a_hunt_fits_on_a_screen_and_has_its_tables_on_request() {
 
     let tables = raft_sim(&["merge", &released("shard-0.jsonl"), &released("shard-1.jsonl"), "--details"]);
     tables.assert_says(&["p50", "p99", "hits / evaluations", "disk rollbacks"]);
-    assert!(tables.out.lines().count() > EFFECTS.len() + MARKS.len());
+    assert!(tables.out.lines().count() > COUNTS.len() + MARKS.len());
     assert!(tables.out.lines().all(|line| line.len() <= 110), "{}", tables.out);
     assert_eq!(tables.last_line(), "no violation in 4 seeds");
 }

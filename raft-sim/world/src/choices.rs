@@ -10,9 +10,6 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use xxhash_rust::xxh3::xxh3_64;
 
-#[doc(hidden)]
-pub use crate::compat::choices::*;
-
 /// One million. Probabilities are in parts per million, so this value means certainty.
 pub const PPM: u64 = 1_000_000;
 

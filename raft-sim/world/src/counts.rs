@@ -7,13 +7,7 @@ use std::collections::BTreeMap;
 
 use crate::exemptions::{EXEMPTIONS, Exemption};
 
-#[doc(hidden)]
 pub use names::{COUNTS, Tally};
-pub use names::{EFFECTS, Effect};
-
-/// The counts that are no [`Effect`]. The file of a shard has them under a key of their own.
-#[doc(hidden)]
-pub const TALLIES: &[(Tally, &str)] = COUNTS.split_at(EFFECTS.len()).1;
 
 /// The places in [`Counts`]: first the counts, then the exemptions.
 const FIRST_EXEMPTION: usize = COUNTS.len();
@@ -50,7 +44,8 @@ impl Counts {
     }
 
     /// Counts many.
-    pub(crate) fn tally_many(&mut self, tally: Tally, count: u64) {
+    #[doc(hidden)]
+    pub fn tally_many(&mut self, tally: Tally, count: u64) {
         self.0[tally as usize] += count;
     }
 
@@ -82,7 +77,7 @@ impl Counts {
             .collect()
     }
 
-    /// All counters by name, including those that are zero. Some of them have no corresponding [`Effect`].
+    /// All counters by name, including those that are zero.
     #[must_use]
     pub fn to_map(&self) -> BTreeMap<&'static str, u64> {
         let mut map = BTreeMap::new();
@@ -96,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tallies_and_exemptions_add_up_over_lives_and_are_no_effects() {
+    fn tallies_and_exemptions_add_up_over_lives() {
         let (mut life, mut run) = (Counts::default(), Counts::default());
         life.tally(Tally::FarLinks);
         life.tally_many(Tally::FarLinks, 2);
@@ -111,6 +106,5 @@ mod tests {
     #[test]
     fn no_two_counts_have_one_name() {
         assert_eq!(Counts::default().to_map().len(), COUNTS.len());
-        assert!(EFFECTS.iter().zip(COUNTS).all(|((effect, _), (count, _))| Tally::of(*effect) == *count));
     }
 }

@@ -34,7 +34,6 @@ mod acts;
 pub mod choices;
 mod clients;
 mod cluster;
-mod compat;
 pub mod counts;
 #[doc(hidden)]
 pub mod dice;
@@ -57,6 +56,8 @@ pub mod measures;
 #[doc(hidden)]
 pub mod moment;
 mod replicas;
+#[doc(hidden)]
+pub mod retired_keys;
 mod rules;
 pub mod run;
 pub mod schedule;

@@ -20,7 +20,7 @@ const LONGER: u64 = 4;
 /// where a rest counts as so many events at least, unless the whole run has fewer.
 const REST_MIN: u64 = 400;
 /// These rules rely on what the setup says about faults, in the chaos too.
-const NEED_CALM: [&str; 5] = ["needless-election", "outsider", "standstill", "throughput", "waste"];
+const NEED_CALM: [&str; 4] = ["needless-election", "outsider", "standstill", "waste"];
 
 /// The run at an event.
 ///

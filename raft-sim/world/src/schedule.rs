@@ -5,7 +5,7 @@ use raft_core::message::Message;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::counts::Effect;
+use crate::counts::Tally;
 
 /// One fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -292,18 +292,19 @@ pub enum Shape {
 impl Shape {
     /// The effect that counts a datagram dropped by this partition.
     #[must_use]
-    pub fn effect(self) -> Effect {
+    #[doc(hidden)]
+    pub fn tally(self) -> Tally {
         match self {
-            Shape::Isolate => Effect::DroppedIsolate,
-            Shape::Halves => Effect::DroppedHalves,
-            Shape::OneWay => Effect::DroppedOneWay,
-            Shape::Bridge => Effect::DroppedBridge,
-            Shape::Ring => Effect::DroppedRing,
-            Shape::Leader => Effect::DroppedLeader,
-            Shape::Kinds => Effect::DroppedKind,
-            Shape::Overtake => Effect::DroppedOvertake,
-            Shape::Unheard => Effect::DroppedUnheard,
-            Shape::BadLink => Effect::DroppedBadLink,
+            Shape::Isolate => Tally::DroppedIsolate,
+            Shape::Halves => Tally::DroppedHalves,
+            Shape::OneWay => Tally::DroppedOneWay,
+            Shape::Bridge => Tally::DroppedBridge,
+            Shape::Ring => Tally::DroppedRing,
+            Shape::Leader => Tally::DroppedLeader,
+            Shape::Kinds => Tally::DroppedKind,
+            Shape::Overtake => Tally::DroppedOvertake,
+            Shape::Unheard => Tally::DroppedUnheard,
+            Shape::BadLink => Tally::DroppedBadLink,
         }
     }
 }

@@ -27,11 +27,11 @@ mod versions;
 use crate::choices::{Choices, Draw};
 use crate::schedule::{self, Deception, FaultKind};
 
-#[doc(hidden)]
-pub use crate::compat::plan::Deployment;
 use environment::Origin;
 pub(crate) use further::{Further, FurtherFault};
 use plan::Plan;
+#[doc(hidden)]
+pub use plan::file_keys::Deployment;
 #[doc(hidden)]
 pub use scale::scale_of;
 pub use settings::Settings;

@@ -17,7 +17,6 @@ use raft_sim_oracles::failure::Culprit;
 
 use crate::swarm::Deployment;
 
-pub use crate::compat::trace::header;
 pub use facts::Facts;
 pub(crate) use files::to_json;
 #[doc(hidden)]

@@ -132,14 +132,14 @@ fn the_seeds_of_core_steps_reach_every_situation() {
 /// A change needs a leader, an operator and time: the fuzzer is given whole ones.
 #[test]
 fn the_seeds_of_cluster_change_the_members() {
-    use raft_sim::counts::{Counts, Effect};
+    use raft_sim::counts::{Counts, Tally};
     let mut all = Counts::default();
     for (_, file) in inputs("seeds").into_iter().filter(|(target, _)| target == "cluster") {
         let input = fs::read(&file).expect("it can be read");
         all.add_all(&fuzz_harness::cluster::simulate(&input, false).counts);
     }
     let [changes, handovers, wipes] =
-        [Effect::ChangesDone, Effect::HandoversDone, Effect::Wiped].map(|effect| all.get(effect));
+        [Tally::ChangesDone, Tally::HandoversDone, Tally::Wiped].map(|effect| all.tallied(effect));
     assert!(
         changes >= 2 && handovers >= 1 && wipes >= 1,
         "{changes} changes, {handovers} transfers, {wipes} wipes"

@@ -28,10 +28,7 @@ fn old_paths_name_the_same_types() {
         raft_core::types::NodeId = raft_core::NodeId;
         raft_core::write::Persist = raft_core::Persist;
         raft_core::replica::snapshots::LoadJob = raft_core::replica::LoadJob;
-        raft_sim::choices::Place = (u64, u64);
-        dyn raft_sim::oracle::Platter = dyn raft_sim::oracle::Medium;
     }
-    assert_eq!(raft_sim::marks::Mark::ShelfJoined, raft_sim::marks::Mark::BufferedJoined);
 }
 
 #[test]

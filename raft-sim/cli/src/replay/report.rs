@@ -5,7 +5,7 @@ use std::path::Path;
 
 use raft_sim_inspect::shrink::place;
 use raft_sim_inspect::story::{Fact, Story};
-use raft_sim_world::counts::{EFFECTS, TALLIES};
+use raft_sim_world::counts::COUNTS;
 use raft_sim_world::exemptions::EXEMPTIONS;
 use raft_sim_world::marks::MARKS;
 use raft_sim_world::run::{RunReport, WorldKind};
@@ -31,7 +31,7 @@ pub(super) fn print(report: &RunReport, arguments: &ReplayArguments) {
         None => {
             if !report.is_explored {
                 let reached = MARKS.iter().filter(|(mark, ..)| report.marks.hits(*mark) > 0).count();
-                out!("{}", families::lines(|effect| report.counts.get(effect)).join("\n"));
+                out!("{}", families::lines(|effect| report.counts.tallied(effect)).join("\n"));
                 out!("{}\n", item("coverage", &format!("{reached} of {} situations reached", MARKS.len())));
             }
             let verdict = report.failure_line().map_or("ok".to_owned(), |line| hint::failed_line(&line));
@@ -54,11 +54,9 @@ pub(crate) fn headline(report: &RunReport) -> String {
 
 /// A line for each effect that happened in the run, and for each exemption that it needed.
 pub(crate) fn counters(report: &RunReport) -> String {
-    let counts = EFFECTS.iter().map(|(effect, _)| (report.counts.get(*effect), labels::of_effect(*effect)));
-    let tallies = TALLIES.iter().map(|(tally, _)| (report.counts.tallied(*tally), labels::of_tally(*tally)));
+    let counts = COUNTS.iter().map(|(tally, _)| (report.counts.tallied(*tally), labels::of_tally(*tally)));
     let exemptions = EXEMPTIONS.iter().filter(|(exemption, ..)| report.counts.is_exempt(*exemption));
     counts
-        .chain(tallies)
         .chain(report.trace.world.counts.iter().map(|(name, count)| (*count, *name)))
         .filter(|(count, _)| *count > 0)
         .map(|(count, name)| format!("{:>13} {name}\n", group(count)))

@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use raft_sim_oracles::failure::FailureKind;
-use raft_sim_world::counts::Effect;
+use raft_sim_world::counts::Tally;
 use raft_sim_world::run::WorldKind;
 
 use super::Totals;
@@ -73,8 +73,8 @@ impl Totals {
         let size = format!(
             "{} events, {} elections, {} client operations, {} of simulated time",
             amount(self.events.sum()),
-            amount(times(Effect::Elections)),
-            amount(times(Effect::OpsOk)),
+            amount(times(Tally::Elections)),
+            amount(times(Tally::OpsOk)),
             span(self.virtual_seconds)
         );
         let (events, faster) = (rate(self.events.sum()), rate(self.virtual_seconds));

@@ -1,6 +1,6 @@
 //! The tables of `--details`: every effect, cost and situation of a hunt.
 
-use raft_sim_world::counts::{EFFECTS, Effect, TALLIES};
+use raft_sim_world::counts::{COUNTS, Tally};
 use raft_sim_world::exemptions::EXEMPTIONS;
 use raft_sim_world::marks::MARKS;
 use raft_sim_world::measures::MEASURES;
@@ -11,31 +11,26 @@ use crate::layout::{group, wrap};
 use crate::{labels, out};
 
 /// Effects in groups, as a reader looks for them: the title, and the first effect.
-const GROUPS: [(&str, Effect); 7] = [
-    ("elections and network", Effect::Elections),
-    ("crashes", Effect::Kill),
-    ("disks after a crash", Effect::SectorsLost),
-    ("time and speed", Effect::Pauses),
-    ("failing disks", Effect::SyncErrors),
-    ("snapshots", Effect::SnapshotsAsked),
-    ("operations, membership and versions", Effect::Syncs),
+const GROUPS: [(&str, Tally); 8] = [
+    ("elections and network", Tally::Elections),
+    ("crashes", Tally::Kill),
+    ("disks after a crash", Tally::SectorsLost),
+    ("time and speed", Tally::Pauses),
+    ("failing disks", Tally::SyncErrors),
+    ("snapshots", Tally::SnapshotsAsked),
+    ("operations, membership and versions", Tally::Syncs),
+    ("deployments", Tally::LongLinks),
 ];
 
 impl Totals {
     pub(super) fn print_tables(&self) {
-        for (effect, name) in EFFECTS {
+        for (effect, name) in COUNTS {
             if let Some((title, _)) = GROUPS.iter().find(|(_, first)| first == effect) {
                 out!("\n{:>15} {:>15} {:>8}  effects: {title}", "times", "in seeds", "minimum");
             }
             let total = self.effect(*effect);
             let cells = format!("{:>15} {}", group(total.times), seeds(total.seeds, name));
-            row(&cells, labels::of_effect(*effect));
-        }
-        out!("\n{:>15} {:>15} {:>8}  effects: deployments", "times", "in seeds", "minimum");
-        for (tally, name) in TALLIES {
-            let total = self.tally(name);
-            let cells = format!("{:>15} {}", group(total.times), seeds(total.seeds, name));
-            row(&cells, labels::of_tally(*tally));
+            row(&cells, labels::of_tally(*effect));
         }
         out!(
             "\n{:>15} {:>15} {:>8}  exemptions, see docs/reference/known-issues.md",

@@ -159,12 +159,6 @@ pub const RULES: &[Rule] = &[
     rule("fail-stop", "Server kept working after a fatal error",
         "After its disk or its state machine fails, a server ends its pending requests, refuses new requests, and sends and writes nothing.",
         OWN, "walk/rules/losses.rs"),
-    rule("alone", "A success without a quorum",
-        "Retired: no longer checked. `change-ended` and `commit-quorum` detect a success without a quorum.",
-        OWN, "walk/rules/changes.rs"),
-    rule("random-timeout", "Election timeouts in step",
-        "Retired: no longer checked. The fixed plans of `cargo xtask speed` record how long elections take.",
-        OWN, "rules/progress/elections.rs"),
     rule("store-calls", "Calls to a store violate its contract",
         "Each batch of applied entries is committed to the store together with the id of its last entry. After a store error, the server stops and does not call the store again.",
         OWN, "rules/replica/stores.rs"),
@@ -190,9 +184,6 @@ pub const RULES: &[Rule] = &[
     rule("recall-first", "Vote or acknowledgement before the rollback check",
         "A node neither votes nor acknowledges entries until its startup check for a disk rollback has ended. If a member did not answer that check and has come up since, the node asks it again before it votes.",
         OWN, "rules/replica/promises.rs"),
-    rule("one-history", "Query answered from a history that the leader lacks",
-        "Retired: no longer checked. `fail-stop` detects a follower that keeps running although its leader lacks a committed entry.",
-        OWN, "walk/checkups.rs"),
     rule("replicated-time", "Replicated time differs, goes back or runs ahead",
         "All members see the same replicated time at a given entry, and that time is never ahead of every node's clock.", OWN, "walk/rules/requests.rs"),
     rule("scrub", "Damage not repaired, or reported falsely",
@@ -269,14 +260,9 @@ pub const RULES: &[Rule] = &[
     rule("early-tick", "Timer set too late",
         "A replica sets its timer no later than the moment at which it has something to do.",
         OWN, "walk/ticks.rs"),
-    rule("gave-way", "Leader stepped down without cause",
-        "Retired: no longer checked. The fixed plans of `cargo xtask speed` record the elections that occur with slow disks.", "thesis §6.2", "rules/progress/elections.rs"),
     rule("outstayed", "Leader stayed without a majority",
         "A leader steps down when no majority has answered for an election timeout.",
         "thesis §6.2", "walk/rules/times.rs"),
-    rule("removed-leader", "Leader stayed after its removal",
-        "Retired: no longer checked. `step-down` detects a leader that keeps leading after its removal.",
-        "thesis §4.2.2", "walk/rules/times.rs"),
     rule("transfer", "Leadership transfer did not complete",
         "A leader that is asked to transfer its leadership does so if the target is healthy, and refuses if it can't serve.",
         "thesis §3.10", "rules/progress/succession.rs"),
@@ -304,15 +290,10 @@ pub const RULES: &[Rule] = &[
         "With quiescence enabled, an idle cluster sends no messages.", OWN, "rules/progress/quiescence.rs"),
     rule("silent-waking", "Follower woke without telling its leader",
         "A quiescent follower that is woken by a client notifies its leader.", OWN, "rules/progress/quiescence.rs"),
-    rule("throughput", "Throughput too low",
-        "Retired: no longer checked. The fixed plans of `cargo xtask speed` record the throughput before and after losses.", OWN, "rules/progress/throughput.rs"),
     rule("waste", "Redundant work",
         "No snapshot is sent or written needlessly, and loading entries from disk does not read much data twice. A partly received snapshot survives a restart.", OWN, "rules/progress/waste.rs"),
     rule("memory", "Memory limit exceeded",
         "A replica stays within the memory limits in its settings.", OWN, "rules/progress/memory.rs"),
-    rule("catching-up", "Too slow under steady writes",
-        "Retired: no longer checked. The fixed plans of `cargo xtask speed` record how long a follower takes to catch up under steady writes.",
-        OWN, "replicas/closing/catching_up.rs"),
     rule("speed", "Speed differs from the recorded result",
         "The results of each fixed plan of `cargo xtask speed` are within a quarter of the recorded results.", OWN, "rules/progress/throughput.rs"),
     rule("disk-use", "Disk space wasted",
@@ -345,13 +326,7 @@ mod tests {
         for rule in RULES.iter().chain(crate::story::lasting::RULES).chain(crate::story::groups::RULES) {
             let text = std::fs::read_to_string(root.join(rule.path()));
             let text = text.unwrap_or_else(|error| panic!("{}: {error}", rule.file));
-            let is_retired = rule.sentence.starts_with("Retired");
-            assert!(
-                is_retired || text.contains(rule.oracle),
-                "{} says nothing of {}",
-                rule.file,
-                rule.oracle
-            );
+            assert!(text.contains(rule.oracle), "{} says nothing of {}", rule.file, rule.oracle);
         }
     }
 

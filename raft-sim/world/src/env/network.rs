@@ -326,7 +326,7 @@ impl Network {
                 && cut.since <= now
                 && cut.messages >> kind & 1 == 1
         };
-        self.cuts.iter().find(hits).map(|cut| Tally::of(cut.shape.effect()))
+        self.cuts.iter().find(hits).map(|cut| cut.shape.tally())
     }
 
     /// Frees the place of a datagram that was delivered or dropped.

@@ -22,7 +22,7 @@ pub(crate) enum Further {
     SkipRecall,
     /// The state of the leader becomes wrong, and half of the members ask for it in place of their own.
     SpreadWrongState,
-    /// Files of release 0.1.2 have this. It never changed a run, and the walks make these restores now.
+    /// An event without an action. No seed draws it, but saved plans have it, and would run differently without the event.
     Drill(u8),
     /// All processes end, and start with a release whose responses have dropped a field.
     NextRelease,

@@ -1,6 +1,7 @@
 //! A plan: a setup, and all that the simulated world has gained since [`Setup`] was frozen.
 
 mod file;
+pub(super) mod file_keys;
 
 use std::io;
 use std::path::Path;
@@ -39,9 +40,6 @@ pub(crate) use file::VERSION;
 /// two links. Each step has a move (`what`), a node (`at`), and the seed of all random decisions until the next step
 /// (`dice`). If a step has `inputs`, only that many events follow it. As with any seed, a later version may generate
 /// something else from these numbers.
-///
-/// The keys `aimed_ppm`, `aims_from`, `makes_trials` and `recorded`, and the fault `drill`, are accepted but have no
-/// effect.
 ///
 /// Some functions take a [`Setup`] instead of a plan. If that setup equals the one that its seed generates, apart from
 /// `events` and `decisions`, they run it with the seed's additions. Otherwise they run it without additions.

@@ -1,4 +1,4 @@
-//! All that a run starts from, by topic. Seeds draw it, and runs read it. `compat/plan.rs` converts it to and from a public plan.
+//! All that a run starts from, by topic. Seeds draw it, and runs read it. `plan/file_keys.rs` converts it to and from a public plan.
 
 use raft_core::ConfigError;
 use raft_core::wire::LOSS_PERCENT_MAX;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 /// Whatever may speak first, by the name that reports show. A name that is only here, or a ghost oracle that is not,
 /// fails a test below.
-const ORACLES: [&str; 121] = [
+const ORACLES: &[&str] = &[
     "fair-share",
     "asked-for",
     "calm",
@@ -26,8 +26,6 @@ const ORACLES: [&str; 121] = [
     "damaged-start",
     "void-message",
     "fail-stop",
-    "alone",
-    "random-timeout",
     "store-calls",
     "recording",
     "stored-log",
@@ -92,12 +90,10 @@ const ORACLES: [&str; 121] = [
     // A member of an epoch that is over goes on.
     "epoch",
     "restore",
-    "one-history",
     "replicated-time",
     "scrub",
     // A member gets what its version does not know.
     "feature-level",
-    "gave-way",
     // Nothing happened, and the leader did not stay.
     "idle",
     "late-answer",
@@ -123,7 +119,6 @@ const ORACLES: [&str; 121] = [
     "recovery",
     "recovery-refused",
     "refusal",
-    "removed-leader",
     "repeatable-run",
     "silent-waking",
     "slow-answer",
@@ -135,7 +130,6 @@ const ORACLES: [&str; 121] = [
     "step-down",
     "stopped",
     "store-durable",
-    "throughput",
     // The leader of the healed core can't hand over.
     "transfer",
     "violation",

@@ -1,10 +1,11 @@
 //! The JSON of a plan. A [`Setup`] is read through it too, so that a program that knows only setups reads every plan.
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::json;
 
 use super::Plan;
 use crate::choices::Decisions;
+use crate::retired_keys::read_without;
 use crate::schedule::Fault;
 use crate::swarm::setup::one;
 use crate::swarm::{CrashSetup, Deployment, DiskSetup, LoadSetup, Mode, NetworkSetup, Settings, Setup};
@@ -48,13 +49,18 @@ pub(super) fn additions(deployment: &Deployment) -> Vec<String> {
     vec![format!("\"version\": {VERSION}"), format!("\"deployment\": {all}")]
 }
 
+/// Files of 0.1.2 have keys that steered searches which the walks have replaced.
+fn read_deployment<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Deployment, D::Error> {
+    read_without(&["aimed_ppm", "aims_from", "makes_trials", "tries_endings", "recorded"], deserializer)
+}
+
 /// A plan as it is read. The fields of [`Setup`] are repeated, because with `flatten` an error would lose its line and column.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, expecting = "a setup")]
 pub(super) struct Read {
     #[serde(default = "one")]
     version: u64,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "read_deployment")]
     deployment: Deployment,
     /// In the file of a `Check`: the command that repeats its run.
     #[serde(default, rename = "again")]

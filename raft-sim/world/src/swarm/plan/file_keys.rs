@@ -1,4 +1,4 @@
-//! A public [`Plan`] and its file have two halves, split by age: the frozen [`Setup`], and all that came later. A run has one [`Spec`].
+//! Maps the keys of a plan file to a run's [`Spec`]. The file has two halves: the keys of [`Setup`], and those under `deployment`.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,17 +6,15 @@ use crate::Plan;
 use crate::steps::Walk;
 use crate::swarm::{FurtherFault, Setup, Spec, is_zero};
 
-/// Declares the later half, and converts. A field of [`Spec`] that is in neither list does not compile. The retired keys are in files
-/// of release 0.1.2. They steered searches that the walks have replaced, and have no effect.
+/// Declares the later half, and converts. A field of [`Spec`] that is in neither list does not compile.
 macro_rules! halves {
-    (setup { $($old:ident),+ } deployment { $($(#[$serde:meta])* $visible:vis $new:ident: $type:ty,)+ } retired { $($(#[$alias:meta])* $gone:ident: $was:ty,)+ }) => {
+    (setup { $($old:ident),+ } deployment { $($(#[$serde:meta])* $visible:vis $new:ident: $type:ty,)+ }) => {
         /// The additions to a setup. In the default, all of them are off.
         #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
         #[serde(default, deny_unknown_fields)]
         #[doc(hidden)]
         pub struct Deployment {
             $($(#[$serde])* $visible $new: $type,)+
-            $($(#[$alias])* #[serde(skip_serializing_if = "is_zero")] $gone: $was,)+
         }
 
         impl From<Plan> for Spec {
@@ -27,7 +25,7 @@ macro_rules! halves {
 
         impl From<Spec> for Plan {
             fn from(spec: Spec) -> Plan {
-                Plan { setup: Setup { $($old: spec.$old,)+ }, deployment: Deployment { $($new: spec.$new,)+ ..Deployment::default() } }
+                Plan { setup: Setup { $($old: spec.$old,)+ }, deployment: Deployment { $($new: spec.$new,)+ } }
             }
         }
     };
@@ -87,13 +85,6 @@ halves! {
         pub walk: Option<Walk>,
         #[serde(rename = "faults")]
         further: Vec<FurtherFault>,
-    }
-    retired {
-        aimed_ppm: u32,
-        aims_from: u64,
-        #[serde(alias = "tries_endings")]
-        makes_trials: bool,
-        recorded: u16,
     }
 }
 
