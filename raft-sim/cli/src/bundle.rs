@@ -17,7 +17,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::layout::with_spinner;
 use super::replay::{counters, headline, lines_of};
-use super::{hint, read, setup};
+use super::{hint, setup};
 
 /// A failing run is made small for so long at most.
 const SHRINK: Duration = Duration::from_secs(60);
@@ -29,34 +29,27 @@ pub(super) fn write(world: &dyn World, folder: &Path, what: &str, report: &RunRe
     fs::create_dir_all(folder).map_err(broken)?;
     let story = Story::of(report).map_or_else(|| "nothing failed\n".to_owned(), |story| story.to_string());
     let program = hint::program();
-    let again = |file| format!("{program} replay {file} runs it again");
-    let (of_steps, of_setup) = (again("steps.json"), again("setup.json"));
+    let again = format!("{program} replay setup.json runs it again");
     let mut files = vec![
         ("page.html", "the run: open it in a browser", page::of_run(report)),
         ("trace.jsonl", "all that happened, see docs/reference/traces.md", lines_of(report)),
     ];
-    if report.is_explored {
-        files.push(("steps.json", &of_steps, read(Path::new(what))?));
-    } else {
-        // The plan with all of its keys.
-        let is_of_replicas = report.trace.world.kind == WorldKind::Replica;
-        let plan = if is_of_replicas { report.plan().text() } else { report.plan_text() };
-        files.push(("setup.json", &of_setup, plan));
-        let history = report.history.clone().unwrap_or_default();
-        files.push(("history.jsonl", "the clients' operations, for `raft-sim check`", history));
-        if let Some(small) = small(world, what, report)? {
-            let sentence = "the shrunk run: a smaller run that fails in the same way";
-            files.push(("shrunk.json", sentence, small.report.plan_text()));
-        }
+    // The plan with all of its keys.
+    let is_of_replicas = report.trace.world.kind == WorldKind::Replica;
+    let plan = if is_of_replicas { report.plan().text() } else { report.plan_text() };
+    files.push(("setup.json", &again, plan));
+    let history = report.history.clone().unwrap_or_default();
+    files.push(("history.jsonl", "the clients' operations, for `raft-sim check`", history));
+    if let Some(small) = small(world, what, report)? {
+        let sentence = "the shrunk run: a smaller run that fails in the same way";
+        files.push(("shrunk.json", sentence, small.report.plan_text()));
     }
-    // An earlier bundle in this folder may have files that this one has not.
-    for name in ["steps.json", "setup.json", "history.jsonl", "shrunk.json"] {
-        if folder.join(name).exists() && files.iter().all(|(own, ..)| *own != name) {
-            return Err(format!(
-                "{} has a {name} that is not of this run; name another folder",
-                folder.display()
-            ));
-        }
+    // An earlier bundle in this folder may have a shrunk run that this one would not overwrite.
+    if folder.join("shrunk.json").exists() && files.iter().all(|(name, ..)| *name != "shrunk.json") {
+        return Err(format!(
+            "{} has a shrunk.json that is not of this run; name another folder",
+            folder.display()
+        ));
     }
     let list: String = files.iter().map(|(name, sentence, _)| format!("{name:<14} {sentence}\n")).collect();
     let about = format!("{}\n{list}\n{}{}\n{story}", about(report), headline(report), counters(report));

@@ -43,7 +43,7 @@ pub mod shared {
     pub use crate::hint::path as quoted;
     pub use crate::layout::{group, range, with_spinner, wrap};
     pub use crate::merge::shares;
-    pub use crate::output::Output;
+    pub use crate::output::{Output, check_distinct};
     pub use crate::setup::read as read_plan;
     pub use crate::shard::Shard;
     pub use crate::why::lost_at;

@@ -64,7 +64,7 @@ fn is_stream(path: &Path) -> bool {
 }
 
 /// Refuses names that would make one file overwrite another: the input, and all outputs.
-pub(crate) fn check_distinct<'a>(files: impl IntoIterator<Item = Option<&'a Path>>) -> Result<(), String> {
+pub fn check_distinct<'a>(files: impl IntoIterator<Item = Option<&'a Path>>) -> Result<(), String> {
     let mut seen: Vec<PathBuf> = Vec::new();
     for file in files.into_iter().flatten().filter(|file| !is_stream(file)) {
         let file =

@@ -138,11 +138,8 @@ fn history_for(file: &Path, report: &RunReport) -> Result<String, String> {
     Ok(export_edn(&history))
 }
 
-/// Runs a seed, the setup in a file, or the steps that `explore` found, and records it.
+/// Runs a seed or the setup in a file, and records it.
 pub(crate) fn run(world: &dyn World, what: &str, details: bool) -> Result<RunReport, String> {
-    if let Some(path) = setup::read_path(Path::new(what)) {
-        return path?.replay().map_err(|error| format!("{what}: {error}"));
-    }
     let report = setup::with(Path::new(what), |source| world.run(source, RunOptions::traced()))?;
     tell_unused(what, &report, details);
     Ok(report)

@@ -3,7 +3,6 @@
 use std::path::Path;
 
 use clap::Args;
-use raft_sim_explore::explore;
 use raft_sim_inspect::worlds::{Source, World, load};
 use raft_sim_world::Plan;
 use raft_sim_world::text_file;
@@ -20,17 +19,6 @@ pub(crate) struct SetupArguments {
 pub(crate) fn main(world: &dyn World, arguments: &SetupArguments) -> Result<u8, String> {
     out!("{}", world.plan(arguments.seed));
     Ok(EXIT_OK)
-}
-
-/// Whether a file has the steps that `explore` found.
-fn is_explored(text: &str) -> bool {
-    text.contains("\"explored\"")
-}
-
-/// Reads the steps that `explore` wrote. None if the file is something else.
-pub(crate) fn read_path(path: &Path) -> Option<Result<explore::Path, String>> {
-    let text = text_file::read(path).ok().filter(|text| is_explored(text))?;
-    Some(text_file::parse(path, &text, "a file of steps"))
 }
 
 /// The command that repeats a run, if a `Check` wrote its file. Those of release 0.1.0 are known by their folder.
@@ -52,10 +40,10 @@ pub(crate) fn with<T>(path: &Path, run: impl FnOnce(Source<'_>) -> Result<T, Str
     let text = text_file::read(path).map_err(|error| {
         format!("can't read {what}: {error}; give a seed, or the file of a setup\n{compare}")
     })?;
-    if is_explored(&text) {
+    if text.contains("\"explored\"") {
         let path = hint::path(path);
         return Err(format!(
-            "{what} has steps that `explore` found, and no setup: `{program} replay {path}` shows them"
+            "{what} is a counterexample of the model checker, and not a plan; in a checkout, `cargo xtask replay {path}` shows it"
         ));
     }
     if let Some(again) = command_of_check(path, &text) {

@@ -8,22 +8,18 @@ use std::time::{Duration, Instant as WallClock};
 
 use clap::Args;
 use indicatif::ProgressBar;
-use raft_sim_explore::explore::{self, Verdict};
-use raft_sim_inspect::shrink::{Shrunk, Size, place};
+use raft_sim_inspect::shrink::{Shrunk, place};
 use raft_sim_inspect::worlds::{IsOver, World};
 use raft_sim_world::run::{RunReport, WorldKind};
 
 use super::layout::with_spinner;
-use super::output::{Output, check_distinct};
+use super::output::Output;
 use super::{EXIT_OK, EXIT_USAGE, complain, hint, out, parse_duration, setup};
-
-/// The memory of a search for fewer steps.
-const SEARCH_BYTES_MAX: usize = 2 << 30;
 
 /// The run to make small, and the output.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ShrinkArguments {
-    /// A failing seed, a plan file (pass the output of an earlier `shrink` to continue it), or a counterexample from `explore`
+    /// A failing seed or a plan file; pass the output of an earlier `shrink` to continue it
     #[arg(value_name = "SEED|FILE")]
     what: String,
     /// Where to write the smallest plan so far [default: shrunk-SEED.json or shrunk-FILE; standard output for `cargo outside` and `cargo groups`]
@@ -32,9 +28,6 @@ pub(crate) struct ShrinkArguments {
     /// Stop after this time: 90s, 10m, 8h
     #[arg(long = "for", value_parser = parse_duration, value_name = "TIME", default_value = "2m")]
     time: Duration,
-    /// A counterexample from `explore` for the same bug; report how much longer the shrunk run is
-    #[arg(long, value_name = "FILE")]
-    shortest: Option<PathBuf>,
 }
 
 pub(crate) fn main(world: &dyn World, arguments: &ShrinkArguments) -> Result<u8, String> {
@@ -44,30 +37,14 @@ pub(crate) fn main(world: &dyn World, arguments: &ShrinkArguments) -> Result<u8,
     };
     // Without a file, the standard output is the plan and nothing else.
     let say = |line: &str| if file.is_some() { out!("{line}") } else { complain(line) };
-    check_distinct([file.as_deref(), arguments.shortest.as_deref()])?;
     let output = file.as_deref().map(Output::at).transpose()?;
-    let shortest = arguments.shortest.as_deref().map(shortest_steps).transpose()?;
     let began = WallClock::now();
     let is_over = || began.elapsed() >= arguments.time;
-    let left = match setup::read_path(Path::new(&arguments.what)).zip(output.as_ref()) {
-        Some((path, output)) => shrink_steps(&path?, &is_over, output)?,
-        None => shrink_setup(world, &arguments.what, &is_over, output.as_ref())?.map(|shrunk| {
-            say(&format!("{}\nwhere:  {}", shrunk.paragraph(), place(&shrunk.report)));
-            Size::of(&shrunk.report)
-        }),
-    };
-    let Some(Size { steps, .. }) = left else {
+    let Some(shrunk) = shrink_setup(world, &arguments.what, &is_over, output.as_ref())? else {
         say("the run does not fail: there is nothing to shrink");
         return Ok(EXIT_USAGE);
     };
-    if let Some((shortest, oracle)) = shortest {
-        let tenths = (10 * steps + shortest / 2) / shortest;
-        say(&format!(
-            "steps:  {steps}, {}.{} times the {shortest} of the shortest path that `explore` found (to {oracle})",
-            tenths / 10,
-            tenths % 10
-        ));
-    }
+    say(&format!("{}\nwhere:  {}", shrunk.paragraph(), place(&shrunk.report)));
     say(&format!("seconds: {}", began.elapsed().as_secs()));
     if file.is_none() {
         say("the plan is on the standard output; for the commands below, save it with `--out FILE`");
@@ -104,40 +81,6 @@ fn shrink_setup(
         None => out!("{}", shrunk.report.plan_text().trim_end()),
     }
     Ok(Some(shrunk))
-}
-
-/// Steps may have been written or edited by hand. A search of their world finds the fewest.
-fn shrink_steps(
-    path: &explore::Path,
-    is_over: &dyn Fn() -> bool,
-    output: &Output,
-) -> Result<Option<Size>, String> {
-    let Some(failure) = path.replay()?.failure else { return Ok(None) };
-    let (verdict, _) =
-        explore::explore(&path.explored, &mut |progress| !is_over() && progress.bytes < SEARCH_BYTES_MAX)?;
-    let (left, why) = match &verdict {
-        Verdict::Broken(broken, found) if broken.oracle == failure.oracle => (
-            if found.steps.len() < path.steps.len() { found } else { path },
-            "this model has no shorter counterexample",
-        ),
-        Verdict::Broken(..) => (path, "the shortest counterexample in this model violates a different rule"),
-        Verdict::Holds => (path, "these steps exceed the bounds of their model"),
-        Verdict::Stopped => (path, "the search for a shorter counterexample ran out of time or memory"),
-    };
-    output.write(&(serde_json::to_string_pretty(left).map_err(|error| error.to_string())? + "\n"))?;
-    out!("before: {} events\nnow:    {} events; {why}", path.steps.len(), left.steps.len());
-    Ok(Some(Size::of(&left.replay()?)))
-}
-
-/// The length of the path in a file of `explore`, 1 at least, and the rule that it breaks. The search has rules of its own, so the names may differ.
-fn shortest_steps(file: &Path) -> Result<(u64, String), String> {
-    let refused = |why| {
-        format!("{} {why}; `cargo xtask explore --out FILE` writes the file for --shortest", file.display())
-    };
-    let report =
-        setup::read_path(file).ok_or_else(|| refused("can't be read as steps of a search"))??.replay()?;
-    let failure = report.failure.as_ref().ok_or_else(|| refused("has steps that break no rule"))?;
-    Ok((Size::of(&report).steps.max(1), failure.oracle.clone()))
 }
 
 /// The file for what is left. A file that `shrink` wrote is replaced by a smaller one; any other file stays.

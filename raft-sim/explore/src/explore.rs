@@ -30,6 +30,8 @@ mod scripted;
 mod search;
 mod server;
 mod symmetry;
+#[cfg(test)]
+mod tests;
 
 use std::ops::Range;
 

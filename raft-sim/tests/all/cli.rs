@@ -368,7 +368,7 @@ fn check_says_that_a_file_is_missing() {
 #[test]
 fn wrong_words_are_refused_with_what_to_do() {
     let good = history("kv/c01-ok.txt");
-    let wrong: [(&[&str], &[&str]); 21] = [
+    let wrong: [(&[&str], &[&str]); 20] = [
         (&["run", "--seeds", "5..5"], &["holds no seed", "above the start"]),
         (&["run", "--seeds", "x"], &["a range like 0..1000"]),
         (&["run", "--seeds", "0..y"], &["`y` is not a number", "0..1000"]),
@@ -388,10 +388,6 @@ fn wrong_words_are_refused_with_what_to_do() {
         (&["setup", "seven"], &["seven", "<SEED>"]),
         (&["check", &good], &["--model", "Usage"]),
         (&["check", &good, "--model", "queue"], &["queue", "kv", "kv-nopart", "etcd"]),
-        (
-            &["shrink", "7", "--out", "/dev/null", "--shortest", &good],
-            &["can't be read as steps", "explore --out"],
-        ),
         (&["atack"], &["atack", "--help"]),
     ];
     for (arguments, words) in wrong {

@@ -232,7 +232,6 @@ fn the_other_commands_take_their_flags() {
         ("diff failing.json failing.json", 0, "the runs are the same"),
         ("diff failing.json short.json", 1, "short.json:"),
         ("shrink failing.json --out small.json --for 1s", 0, "before: "),
-        ("shrink failing.json --shortest short.json", 2, "can't be read as steps"),
         ("why short.json --html why.html --futures 4 --for 10m", 2, "the run does not fail"),
         ("why failing.json --memories 1..3", 0, ""),
     ] {

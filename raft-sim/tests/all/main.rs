@@ -10,7 +10,6 @@ mod cli;
 mod contract;
 mod correct_machines;
 mod determinism;
-mod explore;
 mod faults;
 #[cfg(feature = "cli")]
 mod fleet;

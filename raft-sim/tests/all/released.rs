@@ -1,8 +1,8 @@
 //! The files that earlier releases wrote still open, whole. A seed may mean another run in a later release, so
 //! nothing here depends on how a run goes.
 
+use raft_sim::Plan;
 use raft_sim::swarm::Setup;
-use raft_sim::{Plan, explore};
 use serde_json::json;
 
 use crate::program::{Ended, Folder, json, raft_sim, released, released_by, released_text, text_released_by};
@@ -99,17 +99,8 @@ fn shards_with_tallies_and_exemptions_are_merged_with_them() {
 }
 
 #[test]
-fn steps_are_read_whole() {
-    let text = released_text("steps.json");
-    let path: explore::Path = serde_json::from_str(&text).expect("they are steps");
-    assert_eq!(json!(path), json(&text));
-    // Only a core with the planted bug sends the message of a late step.
-    raft_sim(&["replay", &released("steps.json")]).assert_refused(&["is not possible any more"]);
-    let mut start = json(&text);
-    start["steps"].as_array_mut().expect("a list").truncate(3);
-    let folder = Folder::new("released-steps");
-    let ended = raft_sim(&["replay", &folder.write("start.json", start.to_string())]).exits(0);
-    ended.assert_says(&["2 servers, 3 steps"]);
+fn steps_of_the_model_checker_are_refused_with_their_command() {
+    raft_sim(&["replay", &released("steps.json")]).assert_refused(&["cargo xtask replay"]);
 }
 
 #[test]
@@ -121,10 +112,9 @@ fn a_history_is_checked_whole() {
 #[test]
 fn a_file_of_a_later_version_is_refused_as_such() {
     let folder = Folder::new("released-later");
-    for file in ["shrunk-planted.json", "steps.json"] {
-        let later = released_text(file).replacen('{', "{\"new\": 1, \"version\": 3,", 1);
-        raft_sim(&["replay", &folder.write(file, later)]).assert_refused(&["has version 3", "of version 1"]);
-    }
+    let later = released_text("shrunk-planted.json").replacen('{', "{\"new\": 1, \"version\": 3,", 1);
+    raft_sim(&["replay", &folder.write("later.json", later)])
+        .assert_refused(&["has version 3", "of version 1"]);
     let same = released_text("shrunk-planted.json").replacen('{', "{\"version\": 1,", 1);
     let [with, without] = [folder.write("same.json", same), released("shrunk-planted.json")]
         .map(|file| raft_sim(&["replay", &file]).exits(0).line("fingerprint").to_owned());

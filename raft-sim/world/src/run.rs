@@ -385,7 +385,7 @@ impl RunReport {
         let failure = self.failure.as_ref()?;
         let (world, program) = (self.trace.world.kind, self.trace.world.kind.command());
         let again = match self.is_edited {
-            _ if self.is_explored => "cargo sim replay FILE, with these steps".to_owned(),
+            _ if self.is_explored => "cargo xtask replay FILE, with these steps".to_owned(),
             _ if self.trace.is_of_subject && world == WorldKind::Replica => {
                 "Hunt::replay, with the plan of this report".to_owned()
             }

@@ -254,9 +254,8 @@ impl ExploreArguments {
             format!("can't write the steps to {file}: {error}; name another file with --out")
         })?;
         out!("\nNo path has fewer steps. The steps are in {file}.");
-        let replay = format!("cargo sim replay {}", quoted(&self.out));
-        out!("  see it:      {replay} --html {}", quoted(&self.out.with_extension("html")));
-        out!("  read it all: {replay} --text");
+        let page = quoted(&self.out.with_extension("html"));
+        out!("  see it: cargo xtask replay {} --html {page}", quoted(&self.out));
         Ok(report.failure.map_or(FailureKind::Invariant, |failure| failure.kind).exit_code())
     }
 }

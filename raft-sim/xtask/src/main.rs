@@ -10,6 +10,7 @@ mod hunt;
 mod matrix;
 mod mutants;
 mod process;
+mod replay;
 mod shares;
 mod speed;
 mod watchdog;
@@ -40,6 +41,8 @@ enum Command {
     Speed(speed::SpeedArguments),
     /// Model checking: tries every order of events in a small cluster of the production core.
     Explore(explore::ExploreArguments),
+    /// Shows a counterexample that `explore` wrote.
+    Replay(replay::ReplayArguments),
 }
 
 fn main() -> ExitCode {
@@ -51,5 +54,6 @@ fn main() -> ExitCode {
         Command::Shares(arguments) => shares::main(&arguments),
         Command::Speed(arguments) => speed::main(&arguments),
         Command::Explore(arguments) => explore::main(&arguments),
+        Command::Replay(arguments) => replay::main(&arguments),
     })
 }

@@ -19,7 +19,7 @@ use crate::{families, hint, labels, out};
 
 pub(super) fn print(report: &RunReport, arguments: &ReplayArguments) {
     out!("{}", headline(report));
-    if arguments.details && !report.is_explored {
+    if arguments.details {
         out!("{}", counters(report));
     }
     let is_of_replicas = report.trace.world.kind == WorldKind::Replica;
@@ -29,11 +29,9 @@ pub(super) fn print(report: &RunReport, arguments: &ReplayArguments) {
         Some(story) => out!("{}\n\n{next}", evidence(report, &story).join("\n")),
         None if !is_of_replicas => out!("{next}"),
         None => {
-            if !report.is_explored {
-                let reached = MARKS.iter().filter(|(mark, ..)| report.marks.hits(*mark) > 0).count();
-                out!("{}", families::lines(|effect| report.counts.tallied(effect)).join("\n"));
-                out!("{}\n", item("coverage", &format!("{reached} of {} situations reached", MARKS.len())));
-            }
+            let reached = MARKS.iter().filter(|(mark, ..)| report.marks.hits(*mark) > 0).count();
+            out!("{}", families::lines(|effect| report.counts.tallied(effect)).join("\n"));
+            out!("{}\n", item("coverage", &format!("{reached} of {} situations reached", MARKS.len())));
             let verdict = report.failure_line().map_or("ok".to_owned(), |line| hint::failed_line(&line));
             out!("{next}\n\n{verdict}");
         }
@@ -98,10 +96,10 @@ fn next_steps(report: &RunReport, arguments: &ReplayArguments) -> Vec<String> {
         None => format!("{program} replay {what} --html {}", quoted(&format!("{name}.html"))),
     };
     let mut lines = vec![hint::next("see it", &see)];
-    if report.failure.is_some() && !report.is_explored {
+    if report.failure.is_some() {
         lines.push(hint::next("shrink it", &format!("{program} shrink {what}")));
     }
-    if !details && (report.failure.is_some() || !report.is_explored) {
+    if !details {
         let purpose = if report.failure.is_some() { "what led to it" } else { "all counters" };
         lines.push(hint::next(purpose, &format!("{program} replay {what} --details")));
     }

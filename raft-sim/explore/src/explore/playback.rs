@@ -17,8 +17,8 @@ use super::{Act, Bounds, Broken, Event};
 /// Microseconds between two steps in the record. The clocks of the servers have no common time.
 const BETWEEN_STEPS: u64 = 1_000;
 
-/// The sequence of steps that leads to a state that a search found. The command `explore` writes it as JSON, and
-/// `replay` reads it.
+/// The sequence of steps that leads to a state that a search found. `cargo xtask explore` writes it as JSON, and
+/// `cargo xtask replay` reads it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Path {

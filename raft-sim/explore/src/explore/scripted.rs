@@ -19,7 +19,7 @@ use super::{Act, Broken, Event, Progress};
 ///
 /// # Example
 /// ```
-/// use raft_sim::explore::{Finding, Scripted};
+/// use raft_sim_explore::explore::{Finding, Scripted};
 ///
 /// let world = Scripted::named("rollback-level-1").expect("it is in the list");
 /// let (finding, _) = world.search(&mut |_| true)?;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use raft_sim_world::run::RunReport;
-use raft_sim_world::trace::{Arrival, Loss, Record, What, counted};
+use raft_sim_world::trace::{Arrival, Loss, What, counted};
 
 /// With more kinds of fault, only their number is told.
 const KINDS_SHOWN: usize = 4;
@@ -16,9 +16,6 @@ pub struct Size {
     pub nodes: u64,
     /// Events of the simulator. Each disk operation is one, and each timer of a client.
     pub events: u64,
-    /// Events in which a node gets a message or a request, crashes, or changes its role by itself. A path of
-    /// `explore` is measured in the same way, so the two can be compared.
-    pub steps: u64,
     /// Operations that clients called.
     pub operations: u64,
     /// Kills and power losses, whatever caused them.
@@ -42,11 +39,9 @@ impl Size {
                 *faults.entry(name.clone()).or_default() += 1;
             }
         }
-        let events = records.chunk_by(|one, next| one.event == next.event);
         Size {
             nodes: report.trace.walk.as_ref().map_or(report.setup.nodes(), |walk| walk.nodes().0).into(),
             events: report.failure.as_ref().map_or(report.events, |failure| failure.event),
-            steps: events.filter(|event| is_step(event)).count() as u64,
             operations: count(|what| matches!(what, What::Called { .. })),
             crashes: count(is_crash),
             disturbed: count(|what| {
@@ -60,14 +55,6 @@ impl Size {
 
 fn is_crash(what: &What) -> bool {
     matches!(what, What::Killed | What::PowerLost { .. })
-}
-
-fn is_step(event: &[Record]) -> bool {
-    let has = |is_it: fn(&What) -> bool| event.iter().any(|record| is_it(&record.what));
-    has(is_crash)
-        || has(|what| matches!(what, What::Received { .. } | What::Requested { .. }))
-        || (has(|what| matches!(what, What::Role { .. }))
-            && !has(|what| matches!(what, What::Recovered { .. })))
 }
 
 /// As in `3 nodes, 96 events, 4 operations, 2 crashes, 1 fault (partition)`.

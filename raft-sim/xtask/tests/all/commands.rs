@@ -1,7 +1,10 @@
-//! The flags and refusals of `bugs`, `mutants`, `shares` and `explore`.
+//! The flags and refusals of `bugs`, `mutants`, `shares`, `explore` and `replay`.
 
 use std::fs;
 use std::path::Path;
+
+use raft_sim_explore::explore;
+use serde_json::{Value, json};
 
 use crate::patches::catalogue;
 use crate::program::{folder, xtask};
@@ -58,4 +61,24 @@ fn explore_checks_a_model_unless_nothing_can_happen_in_it() {
     xtask(&folder, &line, 0, "every state keeps the rules");
     xtask(&folder, "explore --list", 0, "election ");
     xtask(&folder, "explore --voters 3 --timeouts 0", 8, "nothing can happen");
+}
+
+#[test]
+fn the_steps_that_a_release_wrote_are_read_whole() {
+    let folder = folder("replay");
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/released/b0c71e6/steps.json");
+    let mut steps: Value = serde_json::from_slice(&fs::read(file).unwrap()).unwrap();
+    let path: explore::Path = serde_json::from_value(steps.clone()).unwrap();
+    assert_eq!(json!(path), steps);
+    let replay = |steps: &Value, code, words| {
+        fs::write(folder.join("steps.json"), steps.to_string()).unwrap();
+        xtask(&folder, "replay steps.json --html steps.html", code, words);
+    };
+    // Only a core with the planted bug sends the message of a late step.
+    replay(&steps, 2, "is not possible any more");
+    steps["steps"].as_array_mut().unwrap().truncate(3);
+    replay(&steps, 0, "2 servers, 3 steps");
+    assert!(fs::read_to_string(folder.join("steps.html")).unwrap().contains("Steps of a search"));
+    steps["version"] = 3.into();
+    replay(&steps, 2, "has version 3");
 }

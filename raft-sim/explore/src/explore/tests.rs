@@ -1,8 +1,6 @@
 //! Searches without gaps: how many states the small worlds have, and how their paths are stored and played.
 
-use raft_sim::explore::{
-    Bounds, Event, Finding, MODELS, Model, Path, Progress, Scripted, Step, Verdict, explore,
-};
+use super::{Bounds, Event, Finding, MODELS, Model, Path, Progress, Scripted, Step, Verdict, explore};
 
 use crate::length::short_or_full;
 
@@ -61,7 +59,7 @@ fn each_control_breaks_its_rule() {
 
 #[test]
 fn the_table_of_mechanisms_names_each_scripted_world() {
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/explore/src/explore/scripted/worlds.rs");
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/src/explore/scripted/worlds.rs");
     let source = std::fs::read_to_string(source).expect("the file is there");
     let table: String = source.lines().filter(|line| line.starts_with("//! |")).collect();
     for name in Scripted::all().iter().map(Scripted::name) {
