@@ -124,8 +124,8 @@ fn an_increment_is_a_compare_and_set_if_its_sum_is_known() {
 
 #[test]
 fn the_verdicts_of_the_checker_have_the_exit_codes_of_their_kinds() {
+    use raft_sim::FailureKind;
     use raft_sim::check::{HistoryFile, HistoryModel, Verdict};
-    use raft_sim::failure::FailureKind;
 
     let text = "0 :invoke :read nil\n0 :ok :read 1\n";
     let violation = HistoryFile::parse(text.into(), HistoryModel::Register).unwrap().check().verdict;

@@ -5,9 +5,9 @@
 
 use std::process::Command;
 
-use raft_sim::measures::MEASURES;
 use raft_sim::run::{RunOptions, run_seed};
 use raft_sim::swarm::Setup;
+use raft_sim_world::measures::MEASURES;
 use serde_json::Value;
 
 use crate::program::{

@@ -3,10 +3,10 @@
 
 use raft_sim::choices::Choices;
 use raft_sim::counts::Tally;
-use raft_sim::marks::Mark;
 use raft_sim::run::{RunOptions, RunReport, run_seed};
 use raft_sim::schedule::{Deception, Fault, FaultKind, MESSAGE_KINDS, Shape, Target};
 use raft_sim::swarm::{self, Mode, Setup};
+use raft_sim_world::marks::Mark;
 
 /// Faults that are injected, by what they count as.
 const INJECTED: [Tally; 59] = [

@@ -2,10 +2,10 @@
 //! mark that is hit anyway counts something else than its name says.
 
 use raft_sim::choices::Choices;
-use raft_sim::marks::{Ingredient, MARKS, Marks};
 use raft_sim::run::{RunOptions, run_seed};
 use raft_sim::schedule::FaultKind;
 use raft_sim::swarm::{self, CrashSetup, NetworkSetup, Setup};
+use raft_sim_world::marks::{Ingredient, MARKS, Marks};
 
 use crate::length::short_or_full;
 

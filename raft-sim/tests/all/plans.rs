@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
+use raft_sim::Plan;
 use raft_sim::run::{RunOptions, run_plan, run_seed};
 use raft_sim::swarm::Setup;
-use raft_sim::{Plan, text_file};
+use raft_sim_world::text_file;
 use serde_json::json;
 
 fn plain() -> Plan {

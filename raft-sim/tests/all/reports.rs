@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use raft_sim::counts::COUNTS;
-use raft_sim::marks::MARKS;
+use raft_sim_world::marks::MARKS;
 
 use crate::program::{
     Ended, Folder, SIMULATOR, erase_coverage, failed_hunt, failing_run, json, raft_sim, released,

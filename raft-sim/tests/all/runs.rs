@@ -23,7 +23,7 @@ fn seeds_pass_and_do_something() {
         assert_passes(&report);
         let (answered, ..) = report.operations();
         // Where everything goes wrong at once, so short a run is hardly more than its end.
-        let has_quorum = !report.counts.is_exempt(raft_sim::exemptions::Exemption::QuorumLost);
+        let has_quorum = !report.counts.is_exempt(raft_sim_world::exemptions::Exemption::QuorumLost);
         assert!(report.events > 4_000, "{report}");
         idle += u32::from(answered < 5 && has_quorum);
         operations.push(answered);

@@ -2,8 +2,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use raft_sim::FailureKind;
 use raft_sim::counts::Tally;
-use raft_sim::failure::FailureKind;
 use raft_sim::story::Story;
 use raft_sim::subject::{Capabilities, Fact, Io, Reply, Request, Store, Subject, Wal};
 use raft_sim::{Hardship, Hunt, Plan};

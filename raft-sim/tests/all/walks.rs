@@ -85,8 +85,8 @@ fn a_failing_walk_keeps_only_the_steps_that_it_needs() {
     // The core has no such defect, so this run has a rule of its own.
     let run = |plan: &Plan, _| {
         let mut report = traced(plan);
-        let failure = raft_sim::failure::Failure::new(
-            raft_sim::failure::FailureKind::Invariant,
+        let failure = raft_sim_oracles::failure::Failure::new(
+            raft_sim::FailureKind::Invariant,
             "core",
             "both".to_owned(),
         );

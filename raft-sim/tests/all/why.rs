@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use raft_sim::choices::Choices;
 use raft_sim::run::{RunOptions, run_seed};
 use raft_sim::swarm;
-use raft_sim::why::{NoAnswer, why};
+use raft_sim_inspect::why::{NoAnswer, why};
 
 /// A leader with a lease answers stale reads if its clock slows down: see `leases.rs`. Whether a client asks it then is a matter of chance.
 #[test]
