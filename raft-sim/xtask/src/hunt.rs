@@ -5,6 +5,7 @@
 //! catch. Its limit is processor time, so that a busy machine gives the same results.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ use crate::watchdog::{Limited, run_limited};
 use crate::workspace::Planted;
 
 /// A hunt tries the seeds below this number.
-pub(crate) const SEEDS_MAX: u64 = 400;
+pub(crate) const SEEDS_MAX: usize = 400;
 /// A planted bug can cause an endless loop. A run normally takes a few seconds at most.
 const RUN_TIME_MAX: Duration = Duration::from_secs(60);
 /// Stands for the rule if a run exceeds that time.
@@ -53,12 +54,13 @@ impl<'a> Hunter<'a> {
         Hunter { control, passes: Mutex::default() }
     }
 
-    /// Tries the `known` run, and then all others in order.
+    /// The `known` run comes first, and then all others in order. Tries those at these `positions`.
     pub(crate) fn first_catch(
         &self,
         planted: &Planted<'_>,
         simulator: Simulator,
         known: Option<&str>,
+        positions: Range<usize>,
     ) -> Result<Option<Catch>, String> {
         let runs = match simulator {
             Simulator::Speed => speed::plan_names(&planted.source_root())?,
@@ -69,6 +71,7 @@ impl<'a> Hunter<'a> {
         first_confirmed(
             runs,
             known,
+            positions,
             |run| outcome(planted, simulator, run),
             |run| self.passes(simulator, run),
         )
@@ -90,11 +93,12 @@ impl<'a> Hunter<'a> {
 fn first_confirmed(
     mut runs: Vec<String>,
     known: Option<&str>,
+    positions: Range<usize>,
     with_bug: impl Fn(&str) -> Result<Outcome, String>,
     passes_without_bug: impl Fn(&str) -> Result<bool, String>,
 ) -> Result<Option<Catch>, String> {
     runs.sort_by_key(|run| Some(run.as_str()) != known);
-    for run in runs {
+    for run in runs.into_iter().take(positions.end).skip(positions.start) {
         if let Outcome::Failed(catch) = with_bug(&run)?
             && passes_without_bug(&run)?
         {
@@ -143,7 +147,7 @@ mod tests {
     use super::*;
 
     /// With the bug, run 1 crashes and runs 2, 3 and 5 fail. Run 2 also fails without it. Returns the catch and the runs tried.
-    fn hunt(runs: u64, known: Option<&str>) -> (Option<String>, String) {
+    fn hunt(positions: Range<usize>, known: Option<&str>) -> (Option<String>, String) {
         let tried = RefCell::new(String::new());
         let with_bug = |run: &str| {
             tried.borrow_mut().push_str(run);
@@ -154,20 +158,21 @@ mod tests {
                 _ => Outcome::Passed,
             })
         };
-        let runs = (0..runs).map(|seed| seed.to_string()).collect();
-        let catch = first_confirmed(runs, known, with_bug, |run| Ok(run != "2")).unwrap();
+        let runs = (0..6).map(|seed| seed.to_string()).collect();
+        let catch = first_confirmed(runs, known, positions, with_bug, |run| Ok(run != "2")).unwrap();
         (catch.map(|catch| catch.run), tried.into_inner())
     }
 
     #[test]
     fn a_crash_or_a_failure_of_the_control_is_no_catch() {
-        assert_eq!(hunt(6, None), (Some("3".to_owned()), "0123".to_owned()));
-        assert_eq!(hunt(3, None), (None, "012".to_owned()));
+        assert_eq!(hunt(0..400, None), (Some("3".to_owned()), "0123".to_owned()));
+        assert_eq!(hunt(0..3, None), (None, "012".to_owned()));
     }
 
     #[test]
     fn the_known_run_is_tried_first_and_only_once() {
-        assert_eq!(hunt(6, Some("5")), (Some("5".to_owned()), "5".to_owned()));
-        assert_eq!(hunt(6, Some("1")), (Some("3".to_owned()), "1023".to_owned()));
+        assert_eq!(hunt(0..400, Some("5")), (Some("5".to_owned()), "5".to_owned()));
+        assert_eq!(hunt(0..400, Some("1")), (Some("3".to_owned()), "1023".to_owned()));
+        assert_eq!(hunt(2..400, Some("4")), (Some("3".to_owned()), "123".to_owned()));
     }
 }

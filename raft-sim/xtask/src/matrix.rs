@@ -5,7 +5,9 @@
 
 mod table;
 
+use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Mutex;
 
@@ -16,9 +18,12 @@ use raft_sim_world::seeds::cores;
 
 use crate::catalogue::{Bug, Catalogue, Simulator};
 use crate::checkout::source_root;
-use crate::hunt::{Catch, Hunter};
-use crate::workspace::Workspace;
+use crate::hunt::{Catch, Hunter, SEEDS_MAX};
+use crate::workspace::{Rejected, Workspace};
 use table::{Row, Table};
+
+/// All bugs get the runs of one round before any gets those of the next, so that a few long hunts do not delay most results.
+const ROUNDS: [Range<usize>; 4] = [0..5, 5..25, 25..100, 100..SEEDS_MAX];
 
 /// Which rows to record or check.
 #[derive(Args, Clone, Debug)]
@@ -38,6 +43,14 @@ pub(crate) struct MatrixArguments {
     /// Number of bugs to hunt in parallel [default: the number of cores]
     #[arg(long, value_name = "N")]
     jobs: Option<NonZeroUsize>,
+}
+
+/// The results so far.
+struct Progress<'a> {
+    table: &'a mut Table,
+    /// The numbers of the bugs that need no further runs.
+    finished: BTreeSet<usize>,
+    problems: Vec<String>,
 }
 
 pub(crate) fn main(arguments: &MatrixArguments) -> Result<u8, String> {
@@ -101,28 +114,48 @@ impl MatrixArguments {
         let programs: Vec<_> = bugs.iter().map(|bug| bug.simulator.program()).collect();
         let build = catalogue.build(&workspace, &programs)?;
         let hunter = Hunter::new(build.control());
-        let shared = Mutex::new((table, Vec::new()));
-        let lock = || shared.lock().expect("no hunt panics");
         let jobs = self.jobs.map_or_else(cores, NonZeroUsize::get);
-        let wanted: Vec<_> = bugs.iter().map(|bug| (bug.number, vec![bug.simulator.program()])).collect();
-        build.for_each(&wanted, jobs, &|place, planted| {
-            let Bug { name, simulator, .. } = bugs[place];
-            let planted = match planted {
-                Ok(planted) => planted,
-                Err(rejected) => {
-                    lock().1.push(format!("{name} cannot be planted: {}", rejected.0.trim_end()));
-                    return Ok(());
-                }
+        let progress = Mutex::new(Progress { table, finished: BTreeSet::new(), problems: Vec::new() });
+        let lock = || progress.lock().expect("no hunt panics");
+        for round in ROUNDS {
+            // A bug with a build of its own gets all its runs in the last round.
+            let is_last = round.end == SEEDS_MAX;
+            let is_due = |bug: &&Bug| {
+                !lock().finished.contains(&bug.number) && (is_last || build.is_switched(bug.number))
             };
-            let recorded = lock().0.row(name).and_then(|row| row.catch.clone());
-            let catch = hunter.first_catch(planted, *simulator, recorded.as_ref().map(|it| &*it.run))?;
-            let row = Row { simulator: *simulator, catch };
-            out!("{}", row.line(name));
-            let (table, problems) = &mut *lock();
-            problems.extend(record(table, name, row)?);
-            Ok(())
-        })?;
-        Ok(shared.into_inner().expect("no hunt panics").1)
+            let due: Vec<&Bug> = bugs.iter().copied().filter(is_due).collect();
+            let wanted: Vec<_> = due.iter().map(|bug| (bug.number, vec![bug.simulator.program()])).collect();
+            build.for_each(&wanted, jobs, &|place, planted| {
+                let bug = due[place];
+                let planted = match planted {
+                    Ok(planted) => planted,
+                    Err(rejected) => {
+                        lock().reject(bug, rejected);
+                        return Ok(());
+                    }
+                };
+                let known = lock().table.row(&bug.name).and_then(|row| Some(row.catch.as_ref()?.run.clone()));
+                let runs = if planted.is_switched() { round.clone() } else { 0..SEEDS_MAX };
+                let catch = hunter.first_catch(planted, bug.simulator, known.as_deref(), runs)?;
+                if catch.is_some() || is_last { lock().finish(bug, catch) } else { Ok(()) }
+            })?;
+        }
+        Ok(progress.into_inner().expect("no hunt panics").problems)
+    }
+}
+
+impl Progress<'_> {
+    fn reject(&mut self, bug: &Bug, Rejected(reason): &Rejected) {
+        self.finished.insert(bug.number);
+        self.problems.push(format!("{} cannot be planted: {}", bug.name, reason.trim_end()));
+    }
+
+    fn finish(&mut self, bug: &Bug, catch: Option<Catch>) -> Result<(), String> {
+        let row = Row { simulator: bug.simulator, catch };
+        out!("{}", row.line(&bug.name));
+        self.finished.insert(bug.number);
+        self.problems.extend(record(self.table, &bug.name, row)?);
+        Ok(())
     }
 }
 

@@ -230,6 +230,11 @@ impl<'a> Build<'a> {
         Planted { workspace: self.workspace, programs: self.workspace.folder.clone(), switch: None }
     }
 
+    /// Whether a change needs no build of its own.
+    pub(super) fn is_switched(&self, number: usize) -> bool {
+        self.switches.contains_key(&number)
+    }
+
     /// Visits the `wanted` changes, each given by its number and the programs that it needs. Those behind a switch come first, `jobs`
     /// at a time. Each of the others is then built and visited alone.
     pub(super) fn for_each(
@@ -249,7 +254,7 @@ impl<'a> Build<'a> {
         sweep(jobs, 0..wanted.len() as u64, &visit_switched, &Result::is_err, &mut |result| visited = result);
         visited?;
         for (place, (number, programs)) in wanted.iter().enumerate() {
-            if self.switches.contains_key(number) {
+            if self.is_switched(*number) {
                 continue;
             }
             match self.workspace.build_programs(&self.changes[*number], programs)? {
