@@ -74,16 +74,16 @@ fn configuration_size(configuration: &Configuration) -> u64 {
 }
 
 /// See [`Entry::size`].
-pub const ENTRY_OVERHEAD_BYTES: u64 = 32;
+pub(crate) const ENTRY_OVERHEAD_BYTES: u64 = 32;
 
 /// The total size of many entries; see [`Entry::size`].
 #[must_use]
-pub fn entries_size(entries: &[Entry]) -> u64 {
+pub(crate) fn entries_size(entries: &[Entry]) -> u64 {
     entries.iter().map(Entry::size).sum()
 }
 
 /// The last id of a run of entries that follows `previous`.
 #[must_use]
-pub fn last_id(previous: LogId, entries: &[Entry]) -> LogId {
+pub(crate) fn last_id(previous: LogId, entries: &[Entry]) -> LogId {
     entries.last().map_or(previous, Entry::id)
 }

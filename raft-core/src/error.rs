@@ -464,19 +464,19 @@ impl fmt::Display for RestoreError {
                 f,
                 "{file}: damaged at byte {offset}: {what}; these bytes were synced. If a majority of the other voters is \
                  left, start the node as usual (OnDamage::Abstain), and they repair it. Otherwise do not start it: copy the directory, \
-                 and force a bootstrap (raft-kv recover, or directory::recover)"
+                 and force a bootstrap (raft-kv recover, or directory::plan_forced_bootstrap)"
             ),
             RestoreError::HardStateLost { slot } => write!(
                 f,
                 "both hard-state files are damaged in slot {slot}, which may have held the newest vote; move the \
                  directory aside and let the server join again as a new member; but if no majority of other voters is left, keep it, and \
-                 force a bootstrap (raft-kv recover, or directory::recover)"
+                 force a bootstrap (raft-kv recover, or directory::plan_forced_bootstrap)"
             ),
             RestoreError::SoleVoterDamaged { file, offset } => write!(
                 f,
                 "{file}: damaged at byte {offset}, and as far as this disk shows, this is the only voter, so no peer can \
                  repair it; if the cluster has other voters, move the directory aside and let the server replace itself, and \
-                 otherwise copy the directory, and force a bootstrap, whose plan shows what is intact (raft-kv recover, or directory::recover)"
+                 otherwise copy the directory, and force a bootstrap, whose plan shows what is intact (raft-kv recover, or directory::plan_forced_bootstrap)"
             ),
             RestoreError::Unreadable { file, what } => {
                 write!(f, "{file} can't be read: {what}; check the disk, then start again")

@@ -65,6 +65,8 @@ pub(crate) use found_anew::Founding;
 pub use found_anew::{FoundAnewError, FoundedAnew, found_anew};
 pub use identity::initialise;
 pub use index::LoadPlan;
+#[doc(hidden)]
+pub use migration::Translate;
 pub(crate) use overlay::Overlay;
 #[cfg(feature = "groups")]
 #[doc(hidden)]
@@ -73,7 +75,7 @@ pub use queue::Journal;
 #[cfg(feature = "groups")]
 #[doc(hidden)]
 pub use queue::shared::{SharedStart, SharedWrite, snapshot_serial};
-pub use recovery::{CrashRecovery, Recovery};
+pub use recovery::Recovery;
 pub(crate) use scrub::{Cursor, LogFile};
 pub use scrub::{DamagedFile, ScrubJob, Scrubbed, repair_copies};
 pub(crate) use snapshot::can_hold;

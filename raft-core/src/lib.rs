@@ -84,29 +84,20 @@ extern crate alloc;
 #[cfg(feature = "std")]
 extern crate std;
 
-#[cfg(doc)]
 mod action;
 mod collections;
-#[doc(hidden)]
-pub mod compat;
-#[cfg(doc)]
 mod config;
 pub mod diagnosis;
 mod encode;
-#[cfg(doc)]
 mod entry;
-#[cfg(doc)]
 mod error;
 mod hash;
 mod heard;
 mod invariant;
 pub mod journal;
-#[cfg(doc)]
 mod load;
-#[cfg(doc)]
 mod membership;
 pub mod message;
-#[cfg(doc)]
 mod raft;
 pub mod replica;
 mod shape;
@@ -114,35 +105,11 @@ mod shape;
 #[doc(hidden)]
 pub mod shared;
 pub mod snapshot;
-#[cfg(doc)]
 mod types;
 pub mod wire;
-#[cfg(doc)]
 mod write;
 
-// Public for programs of b2acc02, and private for rustdoc: see `compat`.
-#[cfg(not(doc))]
-pub mod action;
-#[cfg(not(doc))]
-pub mod config;
-#[cfg(not(doc))]
-pub mod entry;
-#[cfg(not(doc))]
-pub mod error;
-#[cfg(not(doc))]
-pub mod load;
-#[cfg(not(doc))]
-pub mod membership;
-#[cfg(not(doc))]
-pub mod raft;
-#[cfg(not(doc))]
-pub mod types;
-#[cfg(not(doc))]
-pub mod write;
-
 pub use action::{Action, ChangeOutcome, PeerProgress, ReadBasis, RoleChange, RoleName, Status, WaitsFor};
-#[doc(hidden)]
-pub use compat::root::*;
 pub use config::{Config, ConfigError};
 pub use entry::{Entries, Entry, Payload};
 pub use error::{Limit, MembershipRefused, Refused, RestoreError, Severity, Violation};

@@ -21,7 +21,6 @@ mod expiry;
 mod fingerprint;
 mod format;
 mod forward;
-mod found_ahead;
 mod invariants;
 mod lost;
 mod membership;
@@ -37,10 +36,7 @@ mod settling;
 mod shared;
 #[cfg(feature = "groups")]
 pub(crate) mod shared_bootstrap;
-#[cfg(doc)]
 mod snapshots;
-#[cfg(not(doc))] // For programs of b2acc02: see `compat`.
-pub mod snapshots;
 mod state_machine;
 mod stop;
 pub mod store;
@@ -58,14 +54,13 @@ use alloc::vec::Vec;
 pub use self::action::{ActionOf, ReplicaAction};
 pub use self::applier::Applier;
 pub use self::backup::{Backup, restore};
-pub use self::begin_with::{begin_after_loss, begin_with};
-pub use self::bootstrap::{Bootstrap, BootstrapError, ForcedBootstrap, index_after_loss};
+pub use self::begin_with::begin_with;
+pub use self::bootstrap::{BootstrapError, ForcedBootstrap, index_after_loss};
 pub use self::config::ReplicaConfig;
 pub use self::detached::DetachError;
 #[doc(hidden)]
 pub use self::digests::{Comparison, HashJob, Measured};
 pub use self::format::{Format, Versioned};
-pub use self::found_ahead::found_anew_ahead;
 pub use self::plain::{Plain, PlainMachine};
 pub use self::replay::{ReplayError, Replayed, replay_directory};
 pub use self::request::{Outcome, OutcomeOf, SessionId, SessionRequest, Ticket};
@@ -218,7 +213,7 @@ use crate::write::Restored;
 /// | change the members | [`change_membership`](Self::change_membership) at the leader |
 /// | move the leadership | [`transfer_leadership`](Self::transfer_leadership), [`step_down`](Self::step_down) |
 /// | back up and restore | [`backup`](Self::backup), [`restore`]; [`read_state`] for a stopped member |
-/// | recover from a lost quorum, which can lose writes | [`Bootstrap`] |
+/// | recover from a lost quorum, which can lose writes | [`ForcedBootstrap`] |
 /// | change settings at run time | [`reconfigure`](Self::reconfigure) |
 /// | finish a rolling upgrade | [`change_feature_level`](Self::change_feature_level) |
 /// | record a run for replay | [`recording::Recorder`] |

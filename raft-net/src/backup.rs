@@ -162,9 +162,7 @@ impl BackupError {
     }
 }
 
-#[doc(hidden)]
-#[cfg_attr(not(feature = "groups"), allow(unreachable_pub))]
-pub enum Place {
+enum Place {
     File(PathBuf),
     Stream(Box<dyn Write + Send>),
 }
@@ -185,8 +183,7 @@ fn back_up(
 }
 
 /// The call that freezes the state for a backup.
-#[cfg_attr(not(feature = "groups"), allow(unreachable_pub))]
-pub fn ask_for_backup(consistency: Consistency) -> Ask {
+fn ask_for_backup(consistency: Consistency) -> Ask {
     match consistency {
         Consistency::Linearizable => Ask::LinearizableBackup,
         Consistency::Stale => Ask::StaleBackup,
@@ -194,8 +191,7 @@ pub fn ask_for_backup(consistency: Consistency) -> Ask {
 }
 
 /// Writes a frozen state on a thread that may block. Dropping the future gives that up.
-#[cfg_attr(not(feature = "groups"), allow(unreachable_pub))]
-pub async fn save(frozen: Answer, taken_at: Duration, place: Place) -> Result<LogId, BackupError> {
+async fn save(frozen: Answer, taken_at: Duration, place: Place) -> Result<LogId, BackupError> {
     let Answer::Backup(backup) = frozen else { unreachable!("the call was for a backup") };
     let caller = Arc::new(());
     let waits = Arc::downgrade(&caller);

@@ -18,7 +18,7 @@ use crate::disk::Faults;
 use crate::secure::ClusterSecrets;
 
 /// The default limit for the size of a command, in bytes: 1 MiB, plus 1 KiB for the library's header.
-pub const COMMAND_BYTES_MAX: u64 = raft_node::COMMAND_BYTES_MAX;
+const COMMAND_BYTES_MAX: u64 = raft_node::COMMAND_BYTES_MAX;
 
 /// The settings of a node. Start with [`NodeConfig::new`], and change the fields that you need.
 ///
@@ -68,7 +68,7 @@ pub struct NodeConfig {
     pub secrets: ClusterSecrets,
     /// The timeouts and limits of Raft, client sessions and snapshots.
     ///
-    /// By default a command can have 1 MiB: see [`COMMAND_BYTES_MAX`].
+    /// By default a command can have 1 MiB.
     pub replica: ReplicaConfig,
     /// The sizes of the write-ahead log's files and batches.
     pub journal: JournalConfig,

@@ -77,8 +77,8 @@
 //!   file system's own snapshots keep the space of removed files. A write can therefore fail once the reserve is used
 //!   up. The node then stops without losing data. Choose a larger [reserve](crate::DiskConfig::reserve_bytes).
 
-mod anew;
 pub(crate) mod beginning;
+mod forced_bootstrap;
 mod migration;
 mod read;
 mod record;
@@ -94,12 +94,11 @@ use std::path::{Path, PathBuf};
 
 use zeroize::Zeroizing;
 
-use raft_core::compat::{Translate, recover_translating};
 use raft_core::journal::{
     self, Directory, DiskOp, FoundedAnew, Journal, JournalConfig, OnDamage, ReadFailed, Recovery,
-    RecoveryReport,
+    RecoveryReport, Translate,
 };
-use raft_core::replica::{StateMachine, begin_after_loss};
+use raft_core::replica::{StateMachine, begin_with};
 use raft_core::{
     ClusterId, Configuration, Epoch, FeatureLevel, Identity, Incarnation, LogId, Member, NodeId,
     RestoreError, Restored,
@@ -112,16 +111,8 @@ use crate::disk::{self, DataFiles, DataReader, Faults, lock, origin};
 use crate::error::{DirectoryError, failed};
 use crate::secure::{ClusterSecret, KeyError, PrivateKey};
 
-#[doc(hidden)]
-pub use crate::compat::directory::*;
-pub(crate) use anew::found_anew_with;
-/// Plans the recovery of a cluster from one survivor. This function is also exported under its older name, [`recover`].
-pub use anew::recover as plan_forced_bootstrap;
-pub use anew::{ForcedBootstrapPlan, FoundAnew, Recover, found_anew, recover};
-pub use beginning::{found_after_loss, found_with, restore};
-/// Completes the directory of a new cluster's member, and never touches a directory that has data. This function is
-/// also exported under its older name, [`bootstrap`], which has nothing to do with a forced bootstrap.
-pub use bootstrap as create_cluster;
+pub use beginning::{found_with, restore};
+pub use forced_bootstrap::{ForcedBootstrapPlan, plan_forced_bootstrap};
 pub use record::{FoundingRecord, MemberRecord};
 pub use stored::{back_up, read_state};
 
@@ -226,14 +217,14 @@ pub fn is_of_cluster(directory: &Path) -> Result<bool, DirectoryError> {
 /// # Errors
 /// Returns a [`DirectoryError`]: for example, if the record does not list this directory's member and key, or if the
 /// directory already belongs to a cluster.
-pub fn bootstrap(directory: &Path, founding: &FoundingRecord) -> Result<(), DirectoryError> {
+pub fn create_cluster(directory: &Path, founding: &FoundingRecord) -> Result<(), DirectoryError> {
     found_from(directory, founding, None)
 }
 
 /// Completes a directory from [`generate`] as the only member of a new cluster, and stores the secret in it.
 ///
 /// # Errors
-/// As [`bootstrap`].
+/// As [`create_cluster`].
 pub fn found_alone(
     directory: &Path,
     founding: &FoundingRecord,
@@ -258,7 +249,7 @@ fn found_from(
 /// [`Node::change_membership`](crate::Node::change_membership).
 ///
 /// # Errors
-/// As [`bootstrap`].
+/// As [`create_cluster`].
 pub fn join(
     directory: &Path,
     members: &FoundingRecord,
@@ -358,7 +349,7 @@ pub fn initialise_set(directories: &[(NodeId, PathBuf)]) -> Result<FoundingRecor
         founding.members.push(generate(directory, *id)?);
     }
     for (_, directory) in directories {
-        bootstrap(directory, &founding)?;
+        create_cluster(directory, &founding)?;
     }
     Ok(founding)
 }
@@ -470,7 +461,8 @@ fn plan_recovery(
     translate: Option<Translate>,
 ) -> Result<Recovery, DirectoryError> {
     let restore = |error| DirectoryError::Restore { directory: directory.to_path_buf(), error };
-    let recovery = recover_translating(config.clone(), reader, on_damage, translate).map_err(restore)?;
+    let recovery =
+        Recovery::start_translating(config.clone(), reader, on_damage, translate).map_err(restore)?;
     check_journal(directory, member, founding, recovery.identity())?;
     Ok(recovery)
 }

@@ -25,7 +25,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use raft_core::compat::Translate;
+use raft_core::journal::Translate;
 use raft_core::journal::{Journal, RecoveryReport};
 use raft_core::replica::erased::{AnyApplier, AnyMachine, Erased};
 use raft_core::replica::recording::Recorder;

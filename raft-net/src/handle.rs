@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use raft_core::compat::Translate;
+use raft_core::journal::Translate;
 use raft_core::replica::erased::{AnyAnswer, AnyCommand, AnyMachine, AnyQuery, AnyResponse};
 use raft_core::replica::{SessionId, SessionRequest};
 use raft_core::{Limit, Member, Refused};

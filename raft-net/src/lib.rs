@@ -98,8 +98,8 @@
 //! - The state machine has its own thread, unless it sets [`IS_QUICK`](StateMachine::IS_QUICK). A slow state machine
 //!   therefore delays clients, but not heartbeats. A leader whose state machine falls far behind hands over.
 //! - One thread writes the log. After its first error, nothing more is written, synced or sent.
-//! - A [`transport`] carries the messages. The default transport consists of Noise sessions in [`secure`] and a socket
-//!   in [`udp`]. Handshakes have their own thread, so they do not delay heartbeats even in an unoptimised build.
+//! - A [`transport`] carries the messages. The default transport consists of Noise sessions in [`secure`] and a UDP
+//!   socket. Handshakes have their own thread, so they do not delay heartbeats even in an unoptimised build.
 //!
 //! Architecture Invariant: the transport identifies the sender of each payload before anything else reads it. The core
 //! receives a message only if that sender is the member that the message names.
@@ -113,20 +113,18 @@ mod backup_file;
 pub mod build;
 mod client;
 mod clock;
-#[doc(hidden)]
-pub mod compat;
-pub mod config;
-pub mod contact;
+mod config;
+mod contact;
 mod counters;
 pub mod directory;
 mod disk;
-pub mod error;
+mod error;
 mod event_loop;
 mod feed;
 mod handle;
 mod leaders;
 mod members;
-pub mod node;
+mod node;
 mod positions;
 mod recording;
 pub mod secure;
@@ -134,9 +132,9 @@ mod sequence;
 #[cfg(feature = "groups")]
 #[doc(hidden)]
 pub mod shared;
-pub mod status;
+mod status;
 pub mod transport;
-pub mod udp;
+mod udp;
 
 pub use backup_file::BackupError;
 pub use client::{Client, ClientError, Freshness, Retry};
@@ -152,6 +150,7 @@ pub use node::{Consistency, FeatureLevels, Node};
 #[doc(hidden)]
 pub use sequence::Sequence;
 pub use status::{DiskFigures, LogLine, NetworkFigures, NodeStatus, SafetyProof, ScrubFigures};
+pub use udp::UdpError;
 
 // With these, a program needs no dependency on raft-core of its own.
 pub use raft_core;

@@ -4,7 +4,6 @@ use std::marker::PhantomData;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use raft_core::compat::Translate;
 use raft_core::replica::erased::{AnyAnswer, AnyCommand, AnyMachine, AnyQuery, AnyResponse};
 use raft_core::replica::{SessionId, SessionRequest, StateMachine};
 use raft_core::{Advice, ChangeOutcome, Configuration, FeatureLevel, Index, Member, NodeId, Target};
@@ -173,7 +172,7 @@ where
     /// # Panics
     /// Panics outside a tokio runtime that has I/O and time enabled.
     pub async fn start(config: NodeConfig, state: S) -> Result<Node<S>, StartError> {
-        Node::start_with(config, state, Noise, None).await
+        Node::start_on(config, state, Noise).await
     }
 
     /// Starts the node like [`start`](Node::start), but on another [transport](crate::transport), such as TLS.
@@ -190,16 +189,7 @@ where
         state: S,
         transport: impl Transport,
     ) -> Result<Node<S>, StartError> {
-        Node::start_with(config, state, transport, None).await
-    }
-
-    pub(crate) async fn start_with(
-        config: NodeConfig,
-        state: S,
-        transport: impl Transport,
-        translate: Option<Translate>,
-    ) -> Result<Node<S>, StartError> {
-        let launch = Handle::recover(config, AnyMachine::new(state), translate).await?;
+        let launch = Handle::recover(config, AnyMachine::new(state), S::TRANSLATE_EARLY).await?;
         let handle = launch(Box::new(|opening| transport.open(opening)))?;
         Ok(Node { handle, types: PhantomData })
     }
@@ -573,7 +563,7 @@ where
     /// has already stopped, the call returns at once.
     ///
     /// If a method of the state machine is still running at that point, `shutdown` waits for it too, for up to
-    /// [`stop_after`](crate::config::DiskConfig::stop_after) more. After that, `shutdown` logs a warning and returns,
+    /// [`stop_after`](crate::DiskConfig::stop_after) more. After that, `shutdown` logs a warning and returns,
     /// and an on-disk store stays open until that call ends.
     pub async fn shutdown(&self) {
         // A send fails only if the node has stopped already.
@@ -584,7 +574,7 @@ where
     /// Waits until the node has stopped, and returns the reason.
     ///
     /// A service should always await this, because a node can stop itself: for example, when a disk operation fails or
-    /// takes longer than [`stop_after`](crate::config::DiskConfig::stop_after), when a file disappears from its data
+    /// takes longer than [`stop_after`](crate::DiskConfig::stop_after), when a file disappears from its data
     /// directory, or when its state differs from the majority's. A node that has stopped never reports that it is the
     /// leader.
     pub async fn stopped(&self) -> StopReason {

@@ -6,7 +6,6 @@ use raft_core::Instant;
 use raft_node::Limits;
 
 pub use crate::abandoned::Abandoned;
-pub use crate::backup::{Place, ask_for_backup, save};
 pub use crate::backup_file::save_stored;
 pub use crate::client::{Backend, GRACE, connect};
 use crate::clock::Clock;

@@ -31,26 +31,26 @@ const ALL_READ_BELOW: usize = if cfg!(target_os = "linux") { RECEIVE_BUFFERS } e
 
 /// Bytes of the socket's buffers in the kernel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct BufferBytes {
+pub(crate) struct BufferBytes {
     /// For datagrams not yet sent.
-    pub send: usize,
+    pub(crate) send: usize,
     /// For datagrams not yet received. It bounds the bursts that peers may send.
-    pub receive: usize,
+    pub(crate) receive: usize,
 }
 
 /// The requested and the granted sizes of the kernel's buffers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Buffers {
+pub(crate) struct Buffers {
     /// The sizes that the node requested.
-    pub requested: BufferBytes,
+    pub(crate) requested: BufferBytes,
     /// The sizes that the kernel granted.
-    pub granted: BufferBytes,
+    pub(crate) granted: BufferBytes,
 }
 
 impl Buffers {
     /// Whether the kernel granted less than the node requested. On Linux, raise `net.core.rmem_max` and `net.core.wmem_max`.
     #[must_use]
-    pub fn are_clamped(&self) -> bool {
+    pub(crate) fn are_clamped(&self) -> bool {
         self.granted.send < self.requested.send || self.granted.receive < self.requested.receive
     }
 }
@@ -97,25 +97,24 @@ impl std::error::Error for UdpError {
 
 /// The result of [`UdpTransport::try_send_all`]. Datagrams that were not sent are lost.
 #[derive(Debug, Default)]
-pub struct SendReport {
+pub(crate) struct SendReport {
     /// Handed to the kernel.
-    pub sent: usize,
+    pub(crate) sent: usize,
     /// Not sent, because the socket's send buffer is full.
-    pub would_block: usize,
+    pub(crate) would_block: usize,
     /// Too large for the path to their address: lower `datagram_bytes_max`.
-    pub too_large: usize,
+    pub(crate) too_large: usize,
     /// Not sent because of another error, such as an address without a route.
-    pub failed: usize,
+    pub(crate) failed: usize,
     /// The last error of a datagram that failed or was too large.
-    pub error: Option<(SocketAddr, io::Error)>,
+    pub(crate) error: Option<(SocketAddr, io::Error)>,
 }
 
 /// A UDP socket for a node's datagrams.
-pub struct UdpTransport {
+pub(crate) struct UdpTransport {
     socket: UdpSocket,
     state: UdpSocketState,
     buffers: Buffers,
-    address: SocketAddr,
     /// [`RECEIVE_BUFFERS`] times [`RECEIVE_BYTES`].
     receive: Vec<u8>,
     /// Datagrams joined for one system call.
@@ -132,7 +131,7 @@ impl UdpTransport {
     ///
     /// # Panics
     /// Outside a tokio runtime.
-    pub fn bind(address: SocketAddr, requested: BufferBytes) -> Result<UdpTransport, UdpError> {
+    pub(crate) fn bind(address: SocketAddr, requested: BufferBytes) -> Result<UdpTransport, UdpError> {
         let socket = std::net::UdpSocket::bind(address).map_err(|error| UdpError::Bind(address, error))?;
         UdpTransport::set_up(socket, requested).map_err(|error| UdpError::Setup(address, error))
     }
@@ -151,7 +150,6 @@ impl UdpTransport {
             receive: state.recv_buffer_size(reference())? / share,
         };
         Ok(UdpTransport {
-            address: socket.local_addr()?,
             state,
             buffers: Buffers { requested, granted },
             receive: vec![0; RECEIVE_BUFFERS * RECEIVE_BYTES],
@@ -178,40 +176,14 @@ impl UdpTransport {
         })
     }
 
-    /// The socket's address. If port 0 was requested, it has the port that the system chose.
-    #[must_use]
-    pub fn local_addr(&self) -> SocketAddr {
-        self.address
-    }
-
     /// The kernel's buffers.
     #[must_use]
-    pub fn buffers(&self) -> Buffers {
+    pub(crate) fn buffers(&self) -> Buffers {
         self.buffers
     }
 
-    /// Whether IP may fragment datagrams, because this system can't turn that off.
-    #[must_use]
-    pub fn may_fragment(&self) -> bool {
-        self.state.may_fragment()
-    }
-
-    /// Waits for datagrams, and calls `handle` with the source and the bytes of each one that a system call returns. Returns
-    /// their number, at least one. Dropping the future loses no datagram.
-    ///
-    /// # Errors
-    /// An error of the socket. The socket can still be used.
-    pub async fn recv(&mut self, mut handle: impl FnMut(SocketAddr, &[u8])) -> io::Result<usize> {
-        loop {
-            self.socket.readable().await?;
-            match self.try_recv(&mut handle) {
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                result => return result,
-            }
-        }
-    }
-
-    /// As [`recv`](UdpTransport::recv), for a caller that polls. It saves the system call that would only find the socket empty.
+    /// Calls `handle` with the source and the bytes of each datagram that one system call returns, and returns their number, at
+    /// least one. After an error, the socket can still be used.
     pub(crate) fn poll_recv(
         &mut self,
         context: &mut Context<'_>,
@@ -219,7 +191,7 @@ impl UdpTransport {
     ) -> Poll<io::Result<usize>> {
         loop {
             ready!(self.socket.poll_recv_ready(context))?;
-            match self.read(&mut handle, ALL_READ_BELOW) {
+            match self.read(&mut handle) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 Err(error) if self.icmp.as_mut().is_some_and(|icmp| icmp.explains(&self.socket, &error)) => {}
                 result => return Poll::Ready(result),
@@ -227,20 +199,9 @@ impl UdpTransport {
         }
     }
 
-    /// Like [`recv`](UdpTransport::recv), but does not wait.
-    ///
-    /// # Errors
-    /// [`WouldBlock`](io::ErrorKind::WouldBlock) if nothing has arrived; other errors of the socket.
-    pub fn try_recv(&mut self, mut handle: impl FnMut(SocketAddr, &[u8])) -> io::Result<usize> {
-        self.read(&mut handle, 0)
-    }
-
-    /// If fewer buffers than `all_read_below` are filled, the socket counts as empty until the runtime hears of a new datagram.
-    fn read(
-        &mut self,
-        handle: &mut dyn FnMut(SocketAddr, &[u8]),
-        all_read_below: usize,
-    ) -> io::Result<usize> {
+    /// If fewer buffers than [`ALL_READ_BELOW`] are filled, the socket counts as empty until the runtime hears of a new datagram. That
+    /// saves the system call that would only find it empty.
+    fn read(&mut self, handle: &mut dyn FnMut(SocketAddr, &[u8])) -> io::Result<usize> {
         let mut meta = [RecvMeta::default(); RECEIVE_BUFFERS];
         let (socket, state) = (&self.socket, &self.state);
         let mut buffers = self.receive.chunks_mut(RECEIVE_BYTES).map(IoSliceMut::new);
@@ -249,7 +210,7 @@ impl UdpTransport {
         let mut filled = 0;
         let result = socket.try_io(Interest::READABLE, || {
             filled = state.recv(UdpSockRef::from(socket), &mut buffers, &mut meta)?;
-            if filled < all_read_below { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(()) }
+            if filled < ALL_READ_BELOW { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(()) }
         });
         if filled == 0 {
             result?;
@@ -266,7 +227,7 @@ impl UdpTransport {
     }
 
     /// Hands datagrams to the kernel, in order. Successive datagrams to one address share a system call.
-    pub fn try_send_all(&mut self, transmits: &[Transmit]) -> SendReport {
+    pub(crate) fn try_send_all(&mut self, transmits: &[Transmit]) -> SendReport {
         let mut report = SendReport::default();
         let mut rest = transmits;
         while let Some(first) = rest.first() {
@@ -382,6 +343,16 @@ mod tests {
         UdpTransport::bind(SocketAddr::from(([127, 0, 0, 1], 0)), BUFFERS).unwrap()
     }
 
+    impl UdpTransport {
+        fn local_addr(&self) -> SocketAddr {
+            self.socket.local_addr().unwrap()
+        }
+
+        async fn recv(&mut self, mut handle: impl FnMut(SocketAddr, &[u8])) -> io::Result<usize> {
+            std::future::poll_fn(|context| self.poll_recv(context, &mut handle)).await
+        }
+    }
+
     fn transmit(to: &UdpTransport, length: usize, fill: u8) -> Transmit {
         Transmit { address: to.local_addr(), datagram: vec![fill; length] }
     }
@@ -444,8 +415,7 @@ mod tests {
             two.recv(|_, datagram| arrived.push(datagram[0])).await.unwrap();
         }
         assert_eq!(arrived, [1, 3]);
-        let error = two.try_recv(|_, _| ()).unwrap_err();
-        assert_eq!(error.kind(), io::ErrorKind::WouldBlock);
+        assert!(two.poll_recv(&mut Context::from_waker(std::task::Waker::noop()), |_, _| ()).is_pending());
     }
 
     #[cfg(target_os = "linux")]

@@ -30,7 +30,7 @@ use raft_core::{Instant, NodeId};
 
 use self::group::Group;
 use self::node::Node;
-pub use self::recovery::{CrashRecovery, Recovery};
+pub use self::recovery::Recovery;
 pub(crate) use self::serving::Door;
 use self::upkeep::Upkeep;
 use crate::Map;

@@ -175,7 +175,7 @@ pub use action::{Action, Event, Figures, GroupId, Seat};
 #[doc(hidden)]
 pub use action::{Signal, Tapped};
 pub use error::{EnterRefusal, GroupError, OpenError, Stop};
-pub use groups::{CrashRecovery, Groups, Recovery};
+pub use groups::{Groups, Recovery};
 pub use job::{Guard, Host, Job, JobKind};
 #[doc(inline)]
 pub use log::free_reserve;

@@ -72,8 +72,6 @@ impl fmt::Display for FoundedAnew {
 /// Why a forced bootstrap from this directory is not possible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FoundAnewError {
-    /// Never returned, because a forced bootstrap is allowed for the only voter too.
-    OnlyVoter,
     /// The newest configuration of its log does not name the member, so it may lack any number of entries.
     NoMember,
 }
@@ -81,7 +79,6 @@ pub enum FoundAnewError {
 impl fmt::Display for FoundAnewError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            FoundAnewError::OnlyVoter => "the member is the only voter already: start it",
             FoundAnewError::NoMember => {
                 "the directory does not belong to a member of the cluster; use a member's directory"
             }
@@ -104,7 +101,7 @@ impl core::error::Error for FoundAnewError {}
 /// mistake get different epochs.
 ///
 /// All sessions expire. This function needs no state machine, which has two drawbacks: **the indexes of lost entries
-/// are reused**, and a store that is ahead of its log stays ahead. [`Bootstrap`](crate::replica::Bootstrap) has neither
+/// are reused**, and a store that is ahead of its log stays ahead. [`ForcedBootstrap`](crate::replica::ForcedBootstrap) has neither
 /// drawback.
 ///
 /// Old members that come back stop as soon as they reach a member of the new epoch, **even if they were healthy and

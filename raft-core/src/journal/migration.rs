@@ -42,12 +42,15 @@ use super::sector::{SECTOR, identity_digest};
 use super::segment::{self, Base, HEADER_BYTES, HeaderState, Place, SegmentHeader};
 use super::snapshot::{self, Home, RestorePlan, SnapshotPlan};
 use super::{DiskOp, Files, JournalConfig, perform};
-use crate::compat::Translate;
 use crate::entry::{Entry, Payload};
 use crate::error::RestoreError;
 use crate::membership::Configuration;
 use crate::snapshot::{Sink, Source as _};
 use crate::write::Identity;
+
+/// Rewrites a command of an early log whose meaning has changed since, or returns `None` to keep it. It must keep its
+/// own results, because a migration that was interrupted runs again.
+pub type Translate = fn(&[u8]) -> Option<Vec<u8>>;
 
 /// The file that holds identity and founding configuration while their own files are replaced.
 const MIGRATION: &str = "migration";

@@ -83,6 +83,7 @@ use alloc::vec::Vec;
 use super::found::{Found, UNFINISHED_REPAIR, has_other_voters};
 use super::hard_state::{HardStateRecord, LogMark};
 use super::layout::Layout;
+use super::migration::Translate;
 use super::queue::{Journal, LiveSegment, LogFiles, Position};
 use super::replay::{Damage, Tail};
 use super::sector::SECTOR;
@@ -93,7 +94,6 @@ use super::{
     Directory, DiskOp, JournalConfig, OnDamage, RecoveryReport, StopMarker, Unfinished, epoch, migration,
     salvage, snapshot,
 };
-use crate::compat::Translate;
 use crate::error::RestoreError;
 use crate::snapshot::Resumed;
 use crate::types::{Boot, Epoch, LogId};
@@ -134,10 +134,6 @@ pub struct Recovery {
     resumed_file: Option<String>,
 }
 
-/// The same type as [`Recovery`], under a name that can't be mistaken for disaster recovery. Every normal start runs it, and it
-/// changes neither the membership nor any intact entry.
-pub type CrashRecovery = Recovery;
-
 impl Recovery {
     /// Reads a directory, and plans the operations that make it safe to write to again. This changes nothing yet, and
     /// holds at most one segment in memory at a time.
@@ -150,10 +146,12 @@ impl Recovery {
         directory: &dyn Directory,
         on_damage: OnDamage,
     ) -> Result<Recovery, RestoreError> {
-        Recovery::start_with(config, directory, on_damage, None)
+        Recovery::start_translating(config, directory, on_damage, None)
     }
 
-    pub(crate) fn start_with(
+    /// As [`start`](Recovery::start). If that migrates an early directory, `translate` rewrites its commands.
+    #[doc(hidden)]
+    pub fn start_translating(
         config: JournalConfig,
         directory: &dyn Directory,
         on_damage: OnDamage,

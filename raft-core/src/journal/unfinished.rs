@@ -45,7 +45,7 @@ impl Unfinished {
     pub fn refusal(self) -> RestoreError {
         let what = match self {
             Unfinished::Bootstrap => {
-                "a forced bootstrap has not ended; repeat it (raft-kv recover, or directory::recover)"
+                "a forced bootstrap has not ended; repeat it (raft-kv recover, or directory::plan_forced_bootstrap)"
             }
             Unfinished::Restore => {
                 "the restore of a backup has not ended; repeat it (raft-kv restore, or directory::restore)"

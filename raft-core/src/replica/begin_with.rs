@@ -13,7 +13,10 @@ use crate::write::Restored;
 
 /// Makes `state` the initial state of a new member, as if all entries through `last` had been applied to it.
 ///
-/// The member starts without client sessions. If the state comes from a lost cluster, use [`begin_after_loss`] instead.
+/// The member starts without client sessions. `kept` is the index of the last entry that `state` really contains. For
+/// the state of a lost cluster, take the index of `last` from [`index_after_loss`](super::index_after_loss), and the new
+/// cluster records that the indexes in between are lost. For any other state, pass `last.index` as `kept`.
+///
 /// If the state has a store, the store must be
 /// [open](super::store::DiskMachine::open). It is only read, and the member must start with a new store.
 ///
@@ -30,25 +33,6 @@ use crate::write::Restored;
 /// # Panics
 /// If the log is not empty and the directory is not marked for a restore.
 pub fn begin_with<S: StateMachine, E>(
-    directory: (Journal, &Restored),
-    state: &S,
-    last: LogId,
-    perform: &mut dyn FnMut(DiskOp) -> Result<(), E>,
-) -> Result<(), SnapshotWriteError<E>> {
-    begin_after_loss(directory, (state, last.index), last, perform)
-}
-
-/// As [`begin_with`], for the state of a lost cluster that has the entries through the index `kept`.
-///
-/// Take the index of `last` from [`index_after_loss`](super::index_after_loss). The new cluster records that the indexes
-/// in between are lost.
-///
-/// # Errors
-/// As for [`begin_with`].
-///
-/// # Panics
-/// As for [`begin_with`].
-pub fn begin_after_loss<S: StateMachine, E>(
     (journal, restored): (Journal, &Restored),
     (state, kept): (&S, Index),
     last: LogId,
@@ -93,9 +77,9 @@ mod tests {
     use core::convert::Infallible;
 
     use super::*;
-    use crate::journal::{self, Directory, Files, JournalConfig, OnDamage, Recovery};
+    use crate::journal::{self, Files, JournalConfig, OnDamage, Recovery};
     use crate::replica::snapshots::read_sessions;
-    use crate::replica::{ReplicaConfig, found_anew_ahead, replay_directory};
+    use crate::replica::{ForcedBootstrap, ReplicaConfig, replay_directory};
     use crate::snapshot::{Sink, Source, SourceError, read_value, write_value};
     use crate::types::{ClusterId, Epoch, Incarnation, Member, NodeId, Term};
     use crate::{Configuration, Identity};
@@ -151,7 +135,8 @@ mod tests {
             journal::perform(&mut files, &[op]);
             Ok::<(), Infallible>(())
         };
-        begin_with((journal, &restored), &Sum(42), last, &mut perform).expect("the disk is well");
+        begin_with((journal, &restored), (&Sum(42), last.index), last, &mut perform)
+            .expect("the disk is well");
 
         let (journal, restored) = recover(&mut files);
         assert_eq!((restored.last(), restored.hard_state().term), (last, Term(3)));
@@ -166,13 +151,15 @@ mod tests {
         assert_eq!(Sum::restore(&mut source).map(|sum| sum.0), Ok(42));
 
         let config = ReplicaConfig::default();
-        let found_ahead = |index| {
-            let mut read = |file: &str, offset, bytes| files.read(file, offset, bytes);
-            found_anew_ahead((journal.clone(), &restored), 7, (Sum(0), &config), Index(index), &mut read)
+        let mut continue_after = |index| {
+            let plan = ForcedBootstrap::plan((&JournalConfig::default(), &files), (Sum(0), &config), 7)?;
+            plan.perform((Index(index), core::time::Duration::ZERO), &mut files, &mut |files, op| {
+                journal::perform(files, &[op]);
+                Ok(())
+            })
         };
-        assert!([39, 1 << 62, u64::MAX].into_iter().all(|index| found_ahead(index).is_err()));
-        let founded = found_ahead(1 << 40).expect("the only voter can do that too");
-        journal::perform(&mut files, &founded.ops);
+        assert!([39, 1 << 62, u64::MAX].into_iter().all(|index| continue_after(index).is_err()));
+        continue_after(1 << 40).expect("the only voter can do that too");
         let replayed = replay_directory(&files, Sum(0), &config).expect("it is whole");
         assert_eq!((replayed.state.0, replayed.snapshot.map(|last| last.index)), (42, Some(Index(1 << 40))));
     }

@@ -2,9 +2,9 @@
 //! that were given out.
 //!
 //! ```text
-//!  snapshot, store and log of a directory ── Bootstrap ──┐
-//!  a backup ───────────────────────────────── restore ───┼──> a state ──> the snapshot of a new log, without sessions
-//!  a state ───────────────────────────────── begin_with ─┘                (of a store: a mark, and a checkpoint)
+//!  snapshot, store and log of a directory ─ ForcedBootstrap ─┐
+//!  a backup ───────────────────────────────── restore ───────┼──> a state ──> the snapshot of a new log, without sessions
+//!  a state ───────────────────────────────── begin_with ─────┘                (of a store: a mark, and a checkpoint)
 //! ```
 //!
 //! The directory is [marked](crate::journal::Unfinished) from the first change to the last one. `docs/how-to/operations.md` has the procedure.
@@ -29,7 +29,6 @@ use super::store::{Mark, Misfit, Owner, StoreError};
 use super::types::{Program, TypeRecord, check_stored};
 use super::work::{Done, Task};
 use super::{Applier, Now, ReplicaConfig, RestoreJob, RestoredState, StateMachine, Work};
-use crate::compat::Translate;
 use crate::entry::Entry;
 use crate::error::RestoreError;
 use crate::journal::{
@@ -122,10 +121,6 @@ impl From<StoreError> for BootstrapError {
 /// Does one operation on the data directory. The error says what has failed.
 pub(super) type Perform<'a> = dyn FnMut(DiskOp) -> Result<(), String> + 'a;
 
-/// The same type as [`Bootstrap`], under a name that can't be mistaken for the creation of a new cluster. **It may lose acknowledged
-/// writes.**
-pub type ForcedBootstrap<S> = Bootstrap<S>;
-
 /// A forced bootstrap, which makes the owner of a data directory the only voter of a new epoch. **Acknowledged writes
 /// may be lost.**
 ///
@@ -134,7 +129,7 @@ pub type ForcedBootstrap<S> = Bootstrap<S>;
 ///
 /// All sessions expire, and no log index is reused. See [`found_anew`](crate::journal::found_anew) for what happens to
 /// the old members.
-pub struct Bootstrap<S> {
+pub struct ForcedBootstrap<S> {
     recovery: Recovery,
     founding: Founding,
     report: FoundedAnew,
@@ -144,13 +139,13 @@ pub struct Bootstrap<S> {
     is_repeated: bool,
 }
 
-impl<S> fmt::Debug for Bootstrap<S> {
+impl<S> fmt::Debug for ForcedBootstrap<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Bootstrap").field("report", &self.report).finish_non_exhaustive()
+        f.debug_struct("ForcedBootstrap").field("report", &self.report).finish_non_exhaustive()
     }
 }
 
-impl<S: StateMachine> Bootstrap<S> {
+impl<S: StateMachine> ForcedBootstrap<S> {
     /// Plans a forced bootstrap: reads the directory and opens the store, without changing either. All members of the
     /// cluster must be stopped.
     ///
@@ -163,18 +158,9 @@ impl<S: StateMachine> Bootstrap<S> {
         (journal, directory): (&JournalConfig, &dyn Directory),
         (state, config): (S, &ReplicaConfig),
         random: u64,
-    ) -> Result<Bootstrap<S>, BootstrapError> {
-        Bootstrap::plan_with((journal, directory), (state, config), random, None)
-    }
-
-    pub(crate) fn plan_with(
-        (journal, directory): (&JournalConfig, &dyn Directory),
-        (state, config): (S, &ReplicaConfig),
-        random: u64,
-        translate: Option<Translate>,
-    ) -> Result<Bootstrap<S>, BootstrapError> {
+    ) -> Result<ForcedBootstrap<S>, BootstrapError> {
         let salvage = |store| {
-            Recovery::salvage_with(journal.clone(), directory, store, translate)
+            Recovery::salvage_with(journal.clone(), directory, store, S::TRANSLATE_EARLY)
                 .map_err(BootstrapError::Directory)
         };
         let recovery = salvage(None)?;
@@ -183,7 +169,7 @@ impl<S: StateMachine> Bootstrap<S> {
         let founding = Founding::anew(recovery.restored(), random).map_err(BootstrapError::Member)?;
         let report = founding.report(recovery.restored(), Vec::new());
         let is_repeated = directory.names().is_ok_and(|names| Unfinished::among(&names).is_some());
-        Ok(Bootstrap { recovery, founding, report, applier, config: config.clone(), is_repeated })
+        Ok(ForcedBootstrap { recovery, founding, report, applier, config: config.clone(), is_repeated })
     }
 
     /// Describes what the bootstrap keeps and what may be lost. Show it to the operator who decides whether to proceed.
@@ -205,14 +191,14 @@ impl<S: StateMachine> Bootstrap<S> {
     /// surviving entry, no client sees the time go backwards. `perform` performs one operation on the directory.
     ///
     /// # Errors
-    /// [`BootstrapError`]. After an error or a crash, begin again with [`plan`](Bootstrap::plan).
+    /// [`BootstrapError`]. After an error or a crash, begin again with [`plan`](ForcedBootstrap::plan).
     pub fn perform<D: Directory>(
         self,
         (ahead, lost_time): (Index, Duration),
         directory: &mut D,
         perform: &mut dyn FnMut(&mut D, DiskOp) -> Result<(), String>,
     ) -> Result<(), BootstrapError> {
-        let Bootstrap { recovery, founding, report, mut applier, config, is_repeated } = self;
+        let ForcedBootstrap { recovery, founding, report, mut applier, config, is_repeated } = self;
         check_ahead(ahead, recovery.restored())?;
         recovery
             .ops()

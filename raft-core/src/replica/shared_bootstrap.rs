@@ -47,7 +47,7 @@ pub fn restore_shared<S: StateMachine>(
     move_ahead(applier, (&mut journal, &restored), &founding, by, perform).map(first)
 }
 
-/// As [`Bootstrap`](super::Bootstrap). The identity in `disk` already has the new epoch, and no file has a serial above `last_serial`.
+/// As [`ForcedBootstrap`](super::ForcedBootstrap). The identity in `disk` already has the new epoch, and no file has a serial above `last_serial`.
 /// `entries` returns some entries of the log from an index on.
 pub fn bootstrap_shared<S: StateMachine, D: Directory>(
     (disk, last_serial): (SharedStart, u64),

@@ -7,6 +7,7 @@ use super::digests::Comparison;
 use super::format::Format;
 use super::store::{Store, StoreError};
 use super::time::{Now, Time};
+use crate::journal::Translate;
 use crate::snapshot::{Sink, Source, SourceError};
 use crate::types::Index;
 
@@ -94,6 +95,10 @@ pub trait StateMachine {
     /// that `restore` reads. Snapshots of any size record that type, and are checked against it. Set 0 only if
     /// `restore` has side effects.
     const READ_BACK_BYTES_MAX: u64 = 16 << 20;
+
+    /// Rewrites commands while a directory of release b2acc02 is migrated. Only raft-kv needs that.
+    #[doc(hidden)]
+    const TRANSLATE_EARLY: Option<Translate> = None;
     /// Applies a committed command. `index` grows from call to call.
     fn apply(&mut self, index: Index, command: Self::Command) -> Self::Response;
     /// Answers a query.

@@ -100,7 +100,7 @@ impl fmt::Display for StopReason {
                 "the data directory was rolled back to an older state, or another process runs on a copy of it: {witness} has heard \
                  more of this node than the directory holds; make sure that no other process uses a copy, then restart the node \
                  to have it repaired; if most directories were restored from copies, they can't repair each other: keep the newest \
-                 one, and force a bootstrap from it (raft-kv recover, or directory::recover)"
+                 one, and force a bootstrap from it (raft-kv recover, or directory::plan_forced_bootstrap)"
             ),
             StopReason::EpochOver { epoch } => write!(
                 f,

@@ -9,7 +9,7 @@ use raft_core::journal::{Directory, Files, read};
 use raft_core::message::{AppendAcknowledgement, Message, TimeoutNow, VoteAnswer, VoteDecision};
 use raft_core::replica::command::ReplicaCommand;
 use raft_core::replica::store::{Misfit, Stored};
-use raft_core::replica::{Bootstrap, BootstrapError, Replica, ReplicaConfig, Scrubber, StopReason};
+use raft_core::replica::{BootstrapError, ForcedBootstrap, Replica, ReplicaConfig, Scrubber, StopReason};
 use raft_core::*;
 
 use self::fields::Field;
@@ -79,7 +79,7 @@ fn outcome(files: Files) -> Result<&'static str, RestoreError> {
 /// Whether a forced bootstrap makes a node that starts. Such a node must commit.
 fn is_salvaged(mut files: Files) -> bool {
     let ahead = Index(1 << 40);
-    let plan = Bootstrap::plan((&JOURNAL, &files), (Empty(None), &ReplicaConfig::default()), 1);
+    let plan = ForcedBootstrap::plan((&JOURNAL, &files), (Empty(None), &ReplicaConfig::default()), 1);
     let done = plan.and_then(|plan| plan.perform((ahead, Duration::ZERO), &mut files, &mut perform));
     let Ok(Ok(mut host)) = done.map(|()| Host::start(files)) else { return false };
     host.replica.tick(Instant(1 << 40));
@@ -180,7 +180,7 @@ fn a_store_with_a_session_of_a_later_entry_or_with_the_highest_term_is_refused()
         let notes = [(vec![b'h'], head), (vec![b's', 0, 0, 0, 0, 0, 0, 0, session], vec![used, 0])];
         let state = || Empty(Some(Stored::new(Index(1), notes.clone())));
         let (mut files, config) = (short_log(), ReplicaConfig::default());
-        let plan = Bootstrap::plan((&JOURNAL, &files), (state(), &config), 1);
+        let plan = ForcedBootstrap::plan((&JOURNAL, &files), (state(), &config), 1);
         assert_eq!(matches!(plan, Err(BootstrapError::Misfit(Misfit::Unreadable(_)))), is_odd);
         let (journal, disk) = recover(&mut files).unwrap();
         let error = Replica::detached(config, journal, disk, state(), NOW, 1).err();
@@ -199,7 +199,7 @@ fn a_forced_bootstrap_needs_no_room_for_the_members_that_it_drops() {
     journal::perform(&mut files, &journal::initialise(identity, &founding));
     let head = postcard::to_allocvec(&(1_u8, ClusterId(1), member(1), Term(1), Index(5))).unwrap();
     let state = Empty(Some(Stored::new(Index(5), [(vec![b'h'], head)])));
-    let plan = Bootstrap::plan((&JOURNAL, &files), (state, &ReplicaConfig::default()), 1).unwrap();
+    let plan = ForcedBootstrap::plan((&JOURNAL, &files), (state, &ReplicaConfig::default()), 1).unwrap();
     assert_eq!(plan.report().last.index, Index(5));
     plan.perform((Index(1 << 40), Duration::ZERO), &mut files, &mut perform).unwrap();
     assert!(recover(&mut files).unwrap().1.configuration().members().eq([member(1)]));

@@ -97,7 +97,7 @@ impl Member {
         let state = || Redb::open(store(&root, id.0), Rows).map(OnDisk);
         match way {
             "restore" => _ = directory::restore(&config, state()?, std::fs::File::open(backup(&root))?)?,
-            "recover" => directory::recover(&config, state()?)?.perform(Duration::ZERO)?,
+            "recover" => directory::plan_forced_bootstrap(&config, state()?)?.perform(Duration::ZERO)?,
             _ => {}
         }
         let node = Node::start(config, state()?).await?;

@@ -119,7 +119,7 @@ async fn measure(settings: &Settings) -> Fallible<()> {
     let (replies, is_over) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicBool::new(false)));
     let mut writers = JoinSet::new();
     for group in &groups {
-        let client = group.client();
+        let client = group.connect();
         for _ in 0..settings.window {
             let (client, replies, is_over) = (client.clone(), Arc::clone(&replies), Arc::clone(&is_over));
             writers.spawn(async move {

@@ -93,7 +93,7 @@ pub enum CallError {
 }
 
 impl CallError {
-    /// For the calls of [`Group`](crate::Group) and [`Client`](crate::Client), which have no feed and change no single member.
+    /// For a [query](crate::Group::query), which has no feed and changes no member.
     pub(crate) fn of(unanswered: Unanswered) -> CallError {
         match unanswered {
             Unanswered::Refused(refused) => CallError::Refused(refused),
@@ -150,12 +150,12 @@ impl fmt::Display for CallError {
 
 impl std::error::Error for CallError {}
 
-/// Why the backup of a group failed.
+/// Why [`back_up`](crate::back_up) failed.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum BackupError {
-    /// The replica is not running, or could not confirm that its state is up to date.
-    Call(CallError),
+    /// The directory has no such replica, or the replica's data is damaged.
+    Group(GroupError),
     /// The state can't be read, or the backup can't be written.
     Write(raft_net::BackupError),
     /// The directory of a stopped node can't be read.
@@ -165,7 +165,7 @@ pub enum BackupError {
 impl fmt::Display for BackupError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            BackupError::Call(error) => write!(f, "no backup: {error}"),
+            BackupError::Group(error) => write!(f, "no backup: {error}"),
             BackupError::Write(error) => error.fmt(f),
             BackupError::Directory(error) => write!(f, "no backup: {error}"),
         }

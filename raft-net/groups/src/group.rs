@@ -1,26 +1,21 @@
 //! The handle of one group at one node.
 
 use std::fmt;
-use std::io::Write;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::replica::erased::{AnyQuery, Erased};
 use raft_core::replica::{Outcome, OutcomeOf, SessionId, SessionRequest, Ticket};
 use raft_core::{
-    ChangeId, ChangeOutcome, Configuration, Instant, LogId, MembershipRefused, NodeId, Refused, Status,
-    Target,
+    ChangeId, ChangeOutcome, Configuration, Instant, MembershipRefused, NodeId, Refused, Status, Target,
 };
 use raft_groups::{Event, GroupError, GroupId, Groups};
 use raft_net::Consistency;
-use raft_net::shared::{Place, ask_for_backup, connect, save, since_1970};
+use raft_net::shared::connect;
 use raft_node::{Answer, Ask, Bound};
-use tokio::time::timeout;
 
-use crate::client::Client;
 use crate::engine::{Awaited, check_member};
-use crate::error::{BackupError, CallError};
+use crate::error::CallError;
 use crate::handle::{Effect, Handle, repeat};
 use crate::states::Machine;
 
@@ -87,7 +82,8 @@ impl<S: Machine> Group<S> {
     ///
     /// Keep the client and clone it for further tasks, because each new client opens its own session. The client stays
     /// on this node: once the replica has left the group, its calls fail with `ClientError::NotMember`. A stale backup
-    /// still succeeds.
+    /// still succeeds. If the replica is [restarted](Group::restart) during a stale backup, it may need a leader to learn
+    /// again which entries are committed.
     ///
     /// ```
     /// use raft_net_groups::raft_net::{Client, ClientError, Node};
@@ -108,13 +104,6 @@ impl<S: Machine> Group<S> {
     #[must_use]
     pub fn connect(&self) -> raft_net::Client<S> {
         connect(Arc::new(self.clone()), self.timeout)
-    }
-
-    /// Returns a basic client, which supports only commands and linearizable queries, and fails with [`CallError`]s.
-    /// Prefer [`connect`](Group::connect).
-    #[must_use]
-    pub fn client(&self) -> Client<S> {
-        Client::new(self.clone())
     }
 
     /// Makes one attempt to apply a command, without a session. After [`CallError::UnknownOutcome`], the command may
@@ -167,7 +156,8 @@ impl<S: Machine> Group<S> {
             Consistency::Linearizable => Ask::Query(query),
             Consistency::Stale => Ask::Read(query, Bound::None),
         };
-        let (Answer::Answer(answer) | Answer::Read(answer, _)) = self.call(ask).await? else {
+        let answer = self.serve(ask, self.timeout).await?.map_err(CallError::of)?;
+        let (Answer::Answer(answer) | Answer::Read(answer, _)) = answer else {
             unreachable!("a query ends in an answer")
         };
         Ok(answer.open())
@@ -251,48 +241,6 @@ impl<S: Machine> Group<S> {
             })
             .await
             .map(drop)
-    }
-
-    /// Writes a backup of this group to a file, like [`Node::back_up`](raft_net::Node::back_up). A replica that has
-    /// left its group can still give a stale backup. If the replica is [restarted](Group::restart) during a stale
-    /// backup, it may need a leader to learn again which entries are committed.
-    ///
-    /// [`GroupNode::restore`](crate::GroupNode::restore) turns the file into a new group, as the [crate's
-    /// example](crate#example) shows. [`directory::restore`](raft_net::directory::restore) turns it into a single
-    /// cluster.
-    ///
-    /// # Errors
-    /// [`BackupError::Call`] if the replica does not run or cannot confirm the requested consistency, and
-    /// [`BackupError::Write`] if the file cannot be written.
-    pub async fn back_up(
-        &self,
-        file: impl AsRef<Path>,
-        consistency: Consistency,
-    ) -> Result<LogId, BackupError> {
-        self.save(Place::File(file.as_ref().to_path_buf()), consistency).await
-    }
-
-    /// Like [`back_up`](Group::back_up), but writes to a stream, as [`Node::back_up_to`](raft_net::Node::back_up_to)
-    /// does.
-    pub async fn back_up_to(
-        &self,
-        out: impl Write + Send + 'static,
-        consistency: Consistency,
-    ) -> Result<LogId, BackupError> {
-        self.save(Place::Stream(Box::new(out)), consistency).await
-    }
-
-    async fn save(&self, place: Place, consistency: Consistency) -> Result<LogId, BackupError> {
-        let taken_at = since_1970();
-        let frozen = timeout(self.timeout, self.call(ask_for_backup(consistency))).await;
-        let frozen =
-            frozen.unwrap_or(Err(CallError::Refused(Refused::TimedOut))).map_err(BackupError::Call)?;
-        save(frozen, taken_at, place).await.map_err(BackupError::Write)
-    }
-
-    /// A call of the group's service, within the time of this handle.
-    pub(crate) async fn call(&self, ask: Ask) -> Result<Answer, CallError> {
-        self.serve(ask, self.timeout).await?.map_err(CallError::of)
     }
 
     fn try_once(

@@ -87,7 +87,6 @@
 //! and the clients of a group are served by the same code as the clients of a single node.
 
 mod backend;
-mod client;
 mod config;
 mod counters;
 mod engine;
@@ -106,7 +105,6 @@ mod threads;
 mod transport;
 mod verify;
 
-pub use client::Client;
 pub use config::GroupsConfig;
 pub use error::{BackupError, CallError, StartError};
 pub use events::{Events, EventsError};

@@ -7,7 +7,7 @@ use raft_groups::{GroupId, Recovery, Seat};
 use raft_net::shared::{Files, save_stored};
 
 use crate::config::GroupsConfig;
-use crate::error::{BackupError, CallError, StartError};
+use crate::error::{BackupError, StartError};
 use crate::states::{Machine, States};
 
 /// What [`verify`] has found.
@@ -51,7 +51,7 @@ pub fn back_up<S: Machine>(
 ) -> Result<LogId, BackupError> {
     let (files, recovery) = read(config).map_err(BackupError::Directory)?;
     let applier = recovery.read_state(&files, group, |seat| states.open(seat));
-    let applier = applier.map_err(|error| BackupError::Call(CallError::Group(error)))?;
+    let applier = applier.map_err(BackupError::Group)?;
     save_stored(applier, file.as_ref()).map_err(BackupError::Write)
 }
 

@@ -123,7 +123,7 @@ fn line(value: &impl Serialize) -> String {
 }
 
 /// The index at which a cluster goes on that has lost the entries after this one: see [`replica::index_after_loss`].
-pub(crate) fn index_after_loss(last: u64) -> Index {
+fn index_after_loss(last: u64) -> Index {
     let now = UNIX_EPOCH.elapsed().unwrap_or_default();
     replica::index_after_loss(Index(last), now, getrandom::u64().unwrap_or(std::process::id().into()))
 }
@@ -251,9 +251,7 @@ pub(crate) async fn restore(arguments: RestoreArguments) -> Result<(), Fatal> {
     store.gaps = Gaps::of_backup(head.gaps, kept.0);
     let last = LogId { term: Term(head.term), index: index_after_loss(kept.0) };
     let cluster =
-        directory::found_after_loss(&data, (NodeId(id), Some(address)), &secret, (&store, kept), last)?
-            .cluster
-            .0;
+        directory::found_with(&data, (NodeId(id), Some(address)), &secret, (&store, kept), last)?.cluster.0;
     let (keys, cluster, secret_file) = (store.len(), format!("{cluster:016x}"), data.join("cluster-secret"));
     let json = json!({"keys": keys, "cluster": cluster, "index": last.index.0, "secret_file": secret_file.display().to_string()});
     let http = http.unwrap_or_else(|| format!("{}:8001", without_port(&raft)));

@@ -74,7 +74,7 @@ pub(crate) fn run(action: InitAction) -> Result<(), Fatal> {
                 let what = format!("{}: {what}; it is what `init record` printed", record.display());
                 Fatal::new(Exit::Usage, what)
             })?;
-            directory::bootstrap(&data, &founding)?;
+            directory::create_cluster(&data, &founding)?;
             show(&json!({"cluster": format!("{:016x}", founding.cluster.0)}), "");
             Ok(())
         }

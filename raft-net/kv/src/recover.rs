@@ -2,24 +2,27 @@
 //!
 //! The directory gets an empty file `epoch-N`, which is part of the data and must stay with it.
 
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
+use std::time::Duration;
 
-use raft_core::journal::JournalConfig;
-use raft_core::replica::ReplicaConfig;
-use raft_net::compat;
+use raft_net::secure::ClusterSecret;
+use raft_net::{NodeConfig, directory};
 use serde_json::json;
 
-use crate::backup::index_after_loss;
 use crate::exit::{Exit, Fatal};
 use crate::print::show;
 use crate::program;
 use crate::service::rivals;
-use crate::store::{Store, early};
+use crate::store::Store;
 
 /// Shows what is kept and what may be lost, and does it only with `is_sure`.
 pub(crate) fn run(path: &Path, is_sure: bool) -> Result<(), Fatal> {
-    let anew = compat::found_anew_translating(path, &JournalConfig::default(), early::mark_deletion)?;
-    let (report, program) = (anew.report.clone(), program::name());
+    // The directory knows the members' addresses, and asking them needs no secret.
+    let (id, no_address) = (directory::member(path)?.member.id, SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)));
+    let config = NodeConfig::new(path.to_path_buf(), id, no_address, ClusterSecret::none().into());
+    let plan = directory::plan_forced_bootstrap(&config, Store::default())?;
+    let (report, program) = (plan.report().clone(), program::name());
     let members: Vec<u64> = report.before.members().map(|member| member.id.0).collect();
     let tell = |is_done: bool, next: &str| {
         let json = json!({
@@ -46,7 +49,7 @@ pub(crate) fn run(path: &Path, is_sure: bool) -> Result<(), Fatal> {
     }
     rivals::record_former_members(path, &report.before)
         .map_err(|error| Fatal::io(format!("{}: nothing was changed", path.display()), &error))?;
-    anew.perform_ahead(Store::default(), &ReplicaConfig::default(), index_after_loss(report.last.index.0))?;
+    plan.perform(Duration::ZERO)?;
     let next = format!(
         "Done. Start this node with the same settings as before. Start each other node with its settings and an empty data directory.\n\
          Then add it by its HTTP address, with --token-file if the nodes have a token:\n\n  {program} add NEW-NODE --node THIS-NODE\n"

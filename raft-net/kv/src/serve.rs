@@ -28,7 +28,7 @@ use crate::store::{self, Store};
 use crate::{files, http, line, local_user, long, memory, supervisor};
 use raft_core::{FeatureLevel, NodeId, RestoreError, RoleName, Span};
 use raft_net::secure::ClusterSecrets;
-use raft_net::{DirectoryError, Node, NodeConfig, RecordConfig, StartError, StopReason, compat, directory};
+use raft_net::{DirectoryError, Node, NodeConfig, RecordConfig, StartError, StopReason, directory};
 
 /// How often the node's own name is looked up. After that it ends, and its supervisor may start it again.
 const RESOLVE_TRIES: usize = 30;
@@ -274,7 +274,7 @@ async fn settings(arguments: ServeArguments) -> Result<Settings, Fatal> {
 
 async fn start(settings: &Settings) -> Result<(Node<Store>, ClusterSecrets), Fatal> {
     let (config, secrets) = node_config(settings).await?;
-    let node = compat::start_translating(config, Store::default(), store::early::mark_deletion).await;
+    let node = Node::start(config, Store::default()).await;
     let node = node.map_err(|error| match error {
         StartError::Directory(error) if is_loss(&error) => {
             Fatal::new(Exit::Directory, format!("{error}{}", replacement(settings)))

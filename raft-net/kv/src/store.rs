@@ -4,7 +4,7 @@
 //! deletion. So `If-Match` never accepts a key that was deleted and set again, and the store needs no data of deleted keys.
 
 mod changes;
-pub(crate) mod early;
+mod early;
 mod gaps;
 mod quota;
 pub(crate) mod scrub;
@@ -309,6 +309,7 @@ impl StateMachine for Store {
     const READ_BACK_BYTES_MAX: u64 = 64 << 10;
     // Keys, values and pages are limited, an image shares the keys, and the digest is kept up to date.
     const IS_QUICK: bool = true;
+    const TRANSLATE_EARLY: Option<raft_core::journal::Translate> = Some(early::mark_deletion);
 
     fn apply(&mut self, index: Index, command: Command) -> Response {
         match command {

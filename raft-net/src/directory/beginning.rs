@@ -63,29 +63,18 @@ pub fn restore<S: StateMachine>(
 
 /// Creates a cluster of one member whose initial state is `state`. The secret is stored in the directory.
 ///
-/// Use it to import data. For the state of a lost cluster, use [`found_after_loss`]. The new log continues after the
-/// entry `last`. An on-disk state must be open. It is only read, so start the node with a new, empty database.
+/// Use it to import data. The new log continues after the entry `last`. An on-disk state must be open. It is only read,
+/// so start the node with a new, empty database.
+///
+/// `kept` is the index of the last entry that `state` contains. For the state of a lost cluster, take the index of
+/// `last` from [`index_after_loss`](raft_core::replica::index_after_loss), so that no index is reused. A read with an
+/// index in between then fails with [`ClientError::Lost`](crate::ClientError::Lost). For any other state, pass
+/// `last.index` as `kept`.
 ///
 /// # Errors
 /// Returns a [`DirectoryError`]. After an error or a crash, no node can start from the directory until you repeat the
 /// call.
 pub fn found_with<S: StateMachine>(
-    directory: &Path,
-    member: (NodeId, Option<SocketAddr>),
-    secret: &ClusterSecret,
-    (state, last): (&S, LogId),
-) -> Result<FoundingRecord, DirectoryError> {
-    found_after_loss(directory, member, secret, (state, last.index), last)
-}
-
-/// As [`found_with`], for the state of a lost cluster that has the entries through the index `kept`.
-///
-/// Take the index of `last` from [`index_after_loss`](raft_core::replica::index_after_loss), so that no index is reused.
-/// A read with an index in between fails with [`ClientError::Lost`](crate::ClientError::Lost).
-///
-/// # Errors
-/// As for [`found_with`].
-pub fn found_after_loss<S: StateMachine>(
     directory: &Path,
     (id, address): (NodeId, Option<SocketAddr>),
     secret: &ClusterSecret,
@@ -96,7 +85,7 @@ pub fn found_after_loss<S: StateMachine>(
     let (mut files, journal, restored) =
         open_marked(directory, &JournalConfig::default(), Faults::default())?;
     let mut perform = |op| disk::perform(&mut files, &[op]).map(|_| ());
-    begin_after_loss((journal, &restored), (state, kept), last, &mut perform)
+    begin_with((journal, &restored), (state, kept), last, &mut perform)
         .map_err(|error| failed(directory, "write the state", io::Error::other(error.to_string())))?;
     Ok(founding)
 }

@@ -82,7 +82,7 @@ async fn goes_back<S: Diary>(voters: u64, from: From) {
             directory::restore(config, site.state(ONE), File::open(site.path("backup")).unwrap()).map(|_| ())
         }
         From::Copy | From::DamagedSurvivor => {
-            directory::recover(config, site.state(ONE))?.perform(began.elapsed())
+            directory::plan_forced_bootstrap(config, site.state(ONE))?.perform(began.elapsed())
         }
     });
 
@@ -143,7 +143,7 @@ async fn a_damaged_only_voter_follows_the_advice_of_its_start() {
     let mut site = Site::<InMemory>::lived_in(1).await;
     site.stop_all().await;
     site.damage("tail-1");
-    assert!(site.refusal().await.contains("directory::recover"));
+    assert!(site.refusal().await.contains("directory::plan_forced_bootstrap"));
     site.recover();
     site.lines.truncate(site.lines.len() - 2);
     site.start(ONE).await;
@@ -156,7 +156,7 @@ async fn a_survivor_without_its_hard_state_follows_the_advice_of_its_start() {
     site.stop_all().await;
     fs::remove_file(site.directory(ONE).join("hard-state-a")).unwrap();
     fs::write(site.directory(ONE).join("hard-state-b"), [7; 32 << 10]).unwrap();
-    assert!(site.refusal().await.contains("directory::recover"));
+    assert!(site.refusal().await.contains("directory::plan_forced_bootstrap"));
     site.recover();
     site.start(ONE).await;
     site.check_lines(ONE).await;
@@ -169,8 +169,8 @@ async fn a_store_that_is_ahead_of_its_log_follows_the_advice_of_its_start() {
     let only_in_the_store = site.write("later").await;
     site.stop_all().await;
     site.put_directory_back();
-    assert!(site.refusal().await.contains("directory::recover"));
-    let plan = directory::recover(&site.config(ONE), site.state(ONE)).unwrap();
+    assert!(site.refusal().await.contains("directory::plan_forced_bootstrap"));
+    let plan = directory::plan_forced_bootstrap(&site.config(ONE), site.state(ONE)).unwrap();
     assert!(plan.report().last.index >= only_in_the_store.index);
     plan.perform(Duration::ZERO).unwrap();
     site.start(ONE).await;
@@ -191,7 +191,8 @@ async fn a_lost_store_is_made_again_from_a_whole_log_and_otherwise_needs_a_backu
     site.stop_all().await;
 
     fs::remove_file(site.store(ONE)).unwrap();
-    let refused = directory::recover(&site.config(ONE), site.state(ONE)).err().unwrap().to_string();
+    let refused =
+        directory::plan_forced_bootstrap(&site.config(ONE), site.state(ONE)).err().unwrap().to_string();
     assert!(
         refused.contains("directory::restore") && site.refusal().await.contains("directory::restore"),
         "{refused}"
@@ -208,7 +209,7 @@ async fn a_wrong_state_machine_or_store_changes_nothing() {
     site.nodes[&ONE].back_up(site.path("backup"), Consistency::Linearizable).await.unwrap();
     site.stop_all().await;
     let (config, backup) = (site.config(ONE), || File::open(site.path("backup")).unwrap());
-    let error = directory::recover(&config, InMemory::default()).err().unwrap();
+    let error = directory::plan_forced_bootstrap(&config, InMemory::default()).err().unwrap();
     assert!(error.to_string().contains("in a store on disk"), "{error}");
     let error = directory::restore(&config, site.state(ONE), backup()).unwrap_err();
     assert!(matches!(error, DirectoryError::NotEmpty(_)), "{error}");
@@ -218,7 +219,7 @@ async fn a_wrong_state_machine_or_store_changes_nothing() {
     assert!(error.to_string().contains("a new data directory a new one"), "{error}");
     let error = directory::restore(&elsewhere, InMemory::default(), backup()).unwrap_err();
     assert!(error.to_string().contains("the state machine that wrote it"), "{error}");
-    let error = directory::recover(&elsewhere, InMemory::default()).err().unwrap();
+    let error = directory::plan_forced_bootstrap(&elsewhere, InMemory::default()).err().unwrap();
     assert!(error.to_string().contains("the restore of a backup has not ended"), "{error}");
     directory::restore(&elsewhere, InRedb::open(&site.path("new.redb")), backup()).unwrap();
 
@@ -323,39 +324,6 @@ async fn the_file_of_a_backup_is_private_new_and_whole() {
 }
 
 #[tokio::test]
-async fn a_store_goes_on_after_an_index_of_the_callers_choice() {
-    for has_checkpoint in [false, true] {
-        let mut site =
-            if has_checkpoint { Site::<InRedb>::lived_in(1).await } else { Site::started(1).await };
-        let before = site.write("once").await;
-        site.stop_all().await;
-        let config = site.config(ONE);
-        let go_on_after = |index| {
-            let anew = directory::found_anew(&config.directory, &config.journal).unwrap();
-            anew.perform_ahead(site.state(ONE), &config.replica, Index(index))
-        };
-        for index in [before.index.0, 1 << 62, u64::MAX] {
-            assert!(go_on_after(index).unwrap_err().to_string().contains("choose an index from"));
-        }
-        (0..2).for_each(|_| go_on_after(1 << 61).unwrap());
-        site.start(ONE).await;
-        let after = site.write("new").await;
-        assert!(after.index > Index(1 << 61) && after.time >= before.time);
-        site.check_growth().await;
-    }
-}
-
-#[tokio::test]
-async fn a_bootstrap_without_a_state_machine_keeps_what_follows_the_damage_too() {
-    let mut site = Site::<InMemory>::lived_in(1).await;
-    site.stop_all().await;
-    site.damage("early-0-");
-    directory::found_anew(&site.directory(ONE), &site.config(ONE).journal).unwrap().perform().unwrap();
-    site.start(ONE).await;
-    site.check_lines(ONE).await;
-}
-
-#[tokio::test]
 async fn a_cluster_that_begins_with_a_state_can_grow_wherever_it_begins() {
     for (term, index) in [(0, 0), (u64::MAX, 7)] {
         let mut site = Site::<InMemory>::started(1).await;
@@ -366,7 +334,13 @@ async fn a_cluster_that_begins_with_a_state_can_grow_wherever_it_begins() {
         let found = |index| {
             let (last, secret) =
                 (LogId { term: Term(term), index: Index(index) }, ClusterSecret::generate().unwrap());
-            directory::found_with(&config.directory, (ONE, Some(config.listen)), &secret, (&state, last))
+            directory::found_with(
+                &config.directory,
+                (ONE, Some(config.listen)),
+                &secret,
+                (&state, last.index),
+                last,
+            )
         };
         assert!(found(u64::MAX).unwrap_err().to_string().contains("choose an index from"));
         found(index).unwrap();

@@ -224,14 +224,14 @@ fn a_directory_is_founded_in_two_steps_and_only_once() {
     let listed = [one.to_string(), two.to_string()].map(|line| line.parse().unwrap()).to_vec();
     let founding = directory::FoundingRecord::new(listed).unwrap();
     let stranger = directory::FoundingRecord { members: vec![two], ..founding.clone() };
-    let error = directory::bootstrap(&path("one"), &stranger).unwrap_err();
+    let error = directory::create_cluster(&path("one"), &stranger).unwrap_err();
     assert!(matches!(&error, DirectoryError::Founding(what) if what.contains("does not list")), "{error}");
     for name in ["one", "two"] {
-        directory::bootstrap(&path(name), &founding).unwrap();
+        directory::create_cluster(&path(name), &founding).unwrap();
         assert_eq!(directory::founding_record(&path(name)).unwrap(), founding);
         assert!(!directory::is_served(&path(name)).unwrap());
     }
-    assert!(matches!(directory::bootstrap(&path("one"), &founding), Err(DirectoryError::NotEmpty(_))));
+    assert!(matches!(directory::create_cluster(&path("one"), &founding), Err(DirectoryError::NotEmpty(_))));
 
     use std::os::unix::fs::PermissionsExt;
     let mode = fs::metadata(path("one").join("private-key")).unwrap().permissions().mode();

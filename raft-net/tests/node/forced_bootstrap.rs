@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use raft_core::journal::JournalConfig;
 use raft_net::directory::{self, Alive};
 use raft_net::{DirectoryError, NodeConfig, NodeId, Span};
 use raft_net_support::nodes::{Cluster, List};
@@ -67,9 +66,9 @@ async fn a_tool_without_settings_finds_a_live_cluster_and_does_not_disturb_it(ov
     let client = cluster.nodes[&ONE].client();
     client.propose("a".into()).await.unwrap();
     let copy = copy_of(&cluster, ONE);
-    let planned =
-        tokio::task::spawn_blocking(move || directory::found_anew(&copy, &JournalConfig::default()));
-    assert_eq!(alive(planned.await.unwrap()), Alive::Original(cluster.addresses[&ONE]));
+    let unknown = "0.0.0.0:0".parse().unwrap();
+    let config = NodeConfig::new(copy, ONE, unknown, raft_net::secure::ClusterSecret::none().into());
+    assert_eq!(alive(plan(config).await), Alive::Original(cluster.addresses[&ONE]));
     assert_eq!(client.propose("b".into()).await, Ok(2));
     assert!(cluster.nodes.values().all(|node| node.status().safety_broken.is_empty()));
 }

@@ -503,8 +503,14 @@ async fn a_cluster_that_is_founded_with_a_store_goes_on_from_its_time() {
     fs::rename(stores.store(ONE), &backup).unwrap();
     fs::remove_dir_all(&folder).unwrap();
     let state = OnDisk(Redb::open(backup, DiskList::default()).unwrap());
-    directory::found_with(&folder, (ONE, Some(stores.cluster.addresses[&ONE])), &secret, (&state, last))
-        .unwrap();
+    directory::found_with(
+        &folder,
+        (ONE, Some(stores.cluster.addresses[&ONE])),
+        &secret,
+        (&state, last.index),
+        last,
+    )
+    .unwrap();
     stores.start(ONE).await;
     let after = stores.nodes[&ONE].client().propose("time".into()).await.unwrap();
     assert!(after >= before, "replicated microseconds: {before}, {after}");

@@ -18,7 +18,6 @@
 
 mod crashes;
 mod jobs;
-mod names;
 mod store;
 mod versions;
 

@@ -32,10 +32,6 @@ pub struct Recovery {
     found: Recovered,
 }
 
-/// An alias of [`Recovery`]. Its name makes clear that this is ordinary crash recovery, and not disaster recovery. It
-/// runs at every normal start, and changes neither the membership of a group nor any intact entry.
-pub type CrashRecovery = Recovery;
-
 impl Recovery {
     /// Reads a node's data directory without changing it. An empty directory is assigned to `owner`.
     ///

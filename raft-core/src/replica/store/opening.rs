@@ -72,7 +72,7 @@ impl fmt::Display for Misfit {
             Misfit::Ahead { state, log } => write!(
                 f,
                 "the state is ahead of the log: it has the entry {state}, which the log (to {log}) lacks; if no other member can \
-                 repair it, force a bootstrap with this store (directory::recover), which keeps its state"
+                 repair it, force a bootstrap with this store (directory::plan_forced_bootstrap), which keeps its state"
             ),
             Misfit::Behind { state, checkpoint } => write!(
                 f,

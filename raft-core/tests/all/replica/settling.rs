@@ -1,7 +1,8 @@
 //! A query settles the earlier commands of its member whose outcome is unknown.
 
+use raft_core::Span;
+use raft_core::message::Envelope;
 use raft_core::replica::{Outcome, Ticket};
-use raft_core::{Envelope, Span};
 
 use super::world::{World, is_forward};
 

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use raft_core::{ClusterId, FeatureLevel, Incarnation, Member};
 use raft_net::{
-    ChangeOutcome, Consistency, NodeId, Plain, Refused, SessionRequest, StopReason, Target, directory,
+    ChangeOutcome, ClientError, Consistency, NodeId, Plain, Refused, SessionRequest, StopReason, Target,
+    directory,
 };
-use raft_net_groups::{BackupError, CallError, Event, EventsError, GroupError};
+use raft_net_groups::{CallError, Event, EventsError, GroupError};
 use raft_net_support::nodes::Cluster;
 use raft_net_support::transports::Over;
 use raft_net_support::waiting::until;
@@ -20,8 +21,8 @@ async fn a_group_moves_by_a_copy_and_all_survives_a_restart(over: Over) {
     let cluster = Cluster::initialised_over(over, 4);
     let nodes = start_all(&cluster).await;
     let (moved, other) = tokio::join!(found(&nodes[..3], 7), found(&nodes[..3], 8));
-    let (client, mut expected) = (at(&nodes[1], moved).client(), Vec::new());
-    at(&nodes[2], other).client().propose(99).await.unwrap();
+    let (client, mut expected) = (at(&nodes[1], moved).connect(), Vec::new());
+    at(&nodes[2], other).connect().propose(99).await.unwrap();
     for node in &nodes[..3] {
         while node.group(moved).status().await.unwrap().raft.log_start.0 < 10 {
             assert_eq!(client.propose(expected.len() as u64).await, Ok(expected.len()));
@@ -31,12 +32,12 @@ async fn a_group_moves_by_a_copy_and_all_survives_a_restart(over: Over) {
     }
 
     nodes[3].enter(moved, 7, Some(NodeId(2))).await.unwrap();
-    until("node 2 learns that it has left", async || client.query(()).await == Err(CallError::Left(moved)))
+    until("node 2 learns that it has left", async || client.query(()).await == Err(ClientError::NotMember))
         .await;
-    assert_eq!(client.propose(0).await, Err(CallError::Left(moved)));
+    assert_eq!(client.propose(0).await, Err(ClientError::NotMember));
     assert_eq!(nodes[1].group(moved).query((), Consistency::Stale).await, Err(CallError::Left(moved)));
     nodes[1].remove(moved).await.unwrap();
-    assert_eq!(client.propose(0).await, Err(GroupError::Unknown(moved).into()));
+    assert_eq!(client.propose(0).await, Err(ClientError::NotMember));
     stop_all(&nodes).await;
 
     let nodes = start_all(&cluster).await;
@@ -58,7 +59,7 @@ async fn leaders_spread_and_a_drain_or_a_shutdown_hands_them_over() {
     until("each node leads one", is_even).await;
     until("node 1 is drained", async || nodes[0].drain().await.is_ok()).await;
     until("the others lead all", async || leads(&nodes[1]).await + leads(&nodes[2]).await == 3).await;
-    assert_eq!(at(&nodes[0], id).client().propose(1).await, Ok(0));
+    assert_eq!(at(&nodes[0], id).connect().propose(1).await, Ok(0));
 
     nodes[0].end_drain().await.unwrap();
     let mut events = [nodes[0].events(), nodes[0].events()];
@@ -79,10 +80,10 @@ async fn a_leader_adds_a_learner_cancels_a_change_and_hands_over() {
     let cluster = Cluster::initialised(2);
     let nodes = start_all(&cluster).await;
     let group = at(&nodes[0], found(&nodes[..1], 0).await);
-    group.client().propose(5).await.unwrap();
+    group.connect().propose(5).await.unwrap();
     let (id, first) = (group.id(), group.status().await.unwrap().raft.member);
     let second = nodes[1].join(id, 0).await.unwrap();
-    let newcomer = nodes[1].group(id).with_timeout(Duration::from_millis(50));
+    let newcomer = nodes[1].group(id).with_timeout(Duration::from_millis(50)).connect();
     assert!(newcomer.back_up_to(std::io::sink(), Consistency::Stale).await.is_err(), "it has no state yet");
     let change = |target: Target| group.change_membership(move |_| target.clone());
     let with_learner = Target { learners: [second].into_iter().collect(), ..Target::of_voters([first]) };
@@ -109,7 +110,7 @@ async fn a_node_with_a_new_disk_takes_its_old_number_in_the_root_and_in_a_group(
     let (first, root) = start(1).await;
     let nodes = [first, start(2).await.0, start(3).await.0];
     let (id, lost) = (found(&nodes, 0).await, NodeId(3));
-    at(&nodes[2], id).client().propose(5).await.unwrap();
+    at(&nodes[2], id).connect().propose(5).await.unwrap();
     nodes[2].shutdown().await;
     fs::remove_dir_all(cluster.directory(lost)).unwrap();
 
@@ -128,7 +129,7 @@ async fn a_session_applies_once_and_a_backup_becomes_a_cluster() {
     let cluster = Cluster::initialised(1);
     let nodes = start_all(&cluster).await;
     let group = at(&nodes[0], found(&nodes, 0).await);
-    group.client().propose(1).await.unwrap();
+    group.connect().propose(1).await.unwrap();
     assert_eq!(group.propose(2).await, Ok(1));
     let request = SessionRequest { session: group.open_session().await.unwrap(), sequence: 1, unanswered: 1 };
     assert_eq!([group.propose_in(request, 3).await, group.propose_in(request, 3).await], [Ok(2), Ok(2)]);
@@ -138,12 +139,12 @@ async fn a_session_applies_once_and_a_backup_becomes_a_cluster() {
     assert_eq!(group.query((), Consistency::Stale).await.unwrap(), [1, 2, 3]);
 
     let file = cluster.root.path().join("backup");
-    let last = group.back_up(&file, Consistency::Linearizable).await.unwrap();
+    let last = group.connect().back_up(&file, Consistency::Linearizable).await.unwrap();
     assert!(
-        matches!(group.back_up(&file, Consistency::Stale).await, Err(BackupError::Write(_))),
+        matches!(group.connect().back_up(&file, Consistency::Stale).await, Err(ClientError::Io { .. })),
         "it exists"
     );
-    assert_eq!(group.back_up_to(std::io::sink(), Consistency::Stale).await.unwrap(), last);
+    assert_eq!(group.connect().back_up_to(std::io::sink(), Consistency::Stale).await.unwrap(), last);
     stop_all(&nodes).await;
     let mut alone = cluster.config(NodeId(1));
     alone.directory = cluster.root.path().join("restored");
@@ -161,8 +162,8 @@ async fn wrong_calls_get_typed_errors_and_harm_no_other_group() {
     let (kept, removed) = (node.found(0).await.unwrap(), node.found(1).await.unwrap().id());
     assert_eq!(node.found(2).await.unwrap_err(), GroupError::TooManyGroups(2).into());
     assert_eq!(node.join(removed, 1).await, Err(GroupError::Exists(removed).into()));
-    kept.client().propose(1).await.unwrap();
-    at(&node, removed).client().propose(1).await.unwrap();
+    kept.connect().propose(1).await.unwrap();
+    at(&node, removed).connect().propose(1).await.unwrap();
     let refused = tokio::join!(node.remove(removed), node.drain());
     assert_eq!(refused, (Err(GroupError::StillMember(removed).into()), Err(CallError::NotDrained(2))));
     node.force_remove(removed).await.unwrap();
@@ -171,7 +172,6 @@ async fn wrong_calls_get_typed_errors_and_harm_no_other_group() {
         let (group, unknown) = (node.group(id), CallError::Group(GroupError::Unknown(id)));
         let errors = [
             group.propose(1).await.err(),
-            group.client().propose(1).await.err(),
             group.query((), Consistency::Linearizable).await.err(),
             group.query((), Consistency::Stale).await.err(),
             group.status().await.err(),
@@ -181,15 +181,16 @@ async fn wrong_calls_get_typed_errors_and_harm_no_other_group() {
             node.remove(id).await.err(),
         ];
         assert!(errors.iter().all(|error| error.as_ref() == Some(&unknown)), "{errors:?}");
-        let backup = group.back_up_to(std::io::sink(), Consistency::Linearizable).await;
-        assert!(matches!(backup, Err(BackupError::Call(error)) if error == unknown));
+        let backup = group.connect().back_up_to(std::io::sink(), Consistency::Linearizable).await;
+        assert_eq!(backup, Err(ClientError::NotMember));
+        assert_eq!(group.connect().propose(1).await, Err(ClientError::NotMember));
     }
-    assert_eq!(kept.client().propose(2).await, Ok(1));
+    assert_eq!(kept.connect().propose(2).await, Ok(1));
 
     drop(node.events());
     node.shutdown().await;
     assert_eq!(node.stopped().await, StopReason::Shutdown);
-    assert_eq!(kept.client().propose(3).await, Err(CallError::Stopped));
+    assert_eq!(kept.connect().propose(3).await, Err(ClientError::Refused(Refused::Stopped)));
     assert_eq!(node.events().next().await, Err(EventsError::Stopped));
 }
 
@@ -218,7 +219,7 @@ async fn groups_follow_the_feature_level_of_the_root() {
     let (node, root) = launch(&cluster, config(&cluster, 1), empty).await.unwrap();
     let group = at(&node, node.found(0).await.unwrap().id());
     let level = async || {
-        group.client().query(()).await.unwrap();
+        group.connect().query(()).await.unwrap();
         group.status().await.unwrap().configuration.feature_level
     };
     assert_eq!(level().await, FeatureLevel(3));

@@ -54,14 +54,14 @@ async fn data_that_the_first_replica_opens_with_reaches_the_second() {
     let cluster = Cluster::initialised(2);
     let (one, two) = (start(&cluster, 1, 500, 0).await, start(&cluster, 2, 0, 0).await);
     let id = one.found(7).await.unwrap().id();
-    at(&one, id).client().propose(1).await.unwrap();
+    at(&one, id).connect().propose(1).await.unwrap();
     let stale = until("the second replica has a sum", async || {
         let sum = at(&two, id).query((), Consistency::Stale).await;
         assert_ne!(sum, Ok(1), "the group never had that sum");
         sum == Ok(501)
     });
     tokio::join!(stale, two.enter(id, 7, None)).1.unwrap();
-    assert_eq!(at(&two, id).client().query(()).await, Ok(501));
+    assert_eq!(at(&two, id).connect().query(()).await, Ok(501));
     tokio::join!(one.shutdown(), two.shutdown());
 }
 
@@ -74,12 +74,12 @@ async fn a_wrong_replica_stops_after_a_single_write() {
     for node in &nodes[1..] {
         node.enter(id, 7, None).await.unwrap();
     }
-    at(&nodes[0], id).client().propose(5).await.unwrap();
+    at(&nodes[0], id).connect().propose(5).await.unwrap();
     // Nothing wakes the group meanwhile.
     until("the wrong replica stops", async || nodes[2].figures().await.unwrap().replicas.running == 0).await;
     let wrong = nodes[2].group(id).with_timeout(Duration::from_secs(1));
-    assert!(wrong.client().query(()).await.is_err());
-    assert_eq!(at(&nodes[1], id).client().query(()).await, Ok(5));
+    assert!(wrong.connect().query(()).await.is_err());
+    assert_eq!(at(&nodes[1], id).connect().query(()).await, Ok(5));
     for node in &nodes {
         node.shutdown().await;
     }

@@ -40,7 +40,7 @@ async fn an_old_copy_elects_no_leader_that_lacks_a_write() {
     stop_all(&nodes).await;
     copy_files(&directory, &copy);
     let writers = [start(&cluster, 1).await, start(&cluster, 2).await];
-    at(&writers[0], id).client().propose(7).await.unwrap();
+    at(&writers[0], id).connect().propose(7).await.unwrap();
     stop_all(&writers).await;
 
     replace(&directory, &copy);
@@ -59,7 +59,7 @@ async fn a_whole_cluster_moves_to_new_disks() {
     let cluster = Cluster::initialised(3);
     let nodes = start_all(&cluster).await;
     let id = found(&nodes, 0).await;
-    at(&nodes[0], id).client().propose(7).await.unwrap();
+    at(&nodes[0], id).connect().propose(7).await.unwrap();
     stop_all(&nodes).await;
     for directory in cluster.addresses.keys().map(|id| cluster.directory(*id)) {
         let copy = cluster.root.path().join("copy");

@@ -19,9 +19,9 @@ use std::time::{Duration, Instant};
 use std::{fs, mem, thread};
 
 use raft_core::{ClusterId, NodeId};
+use raft_net::ClientError;
 use raft_net::Plain;
 use raft_net::directory::{self, MemberRecord};
-use raft_net_groups::CallError;
 use raft_net_support::form::short_or_full;
 use raft_net_support::nodes::Cluster;
 use raft_net_support::waiting::until;
@@ -129,7 +129,7 @@ fn a_batch_frees_more_of_the_reserve_if_the_freed_space_is_taken() {
     };
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let (node, _root) = site::launch(&cluster, config, site::empty).await.unwrap();
-        let client = site::at(&node, node.found(0).await.unwrap().id()).client();
+        let client = site::at(&node, node.found(0).await.unwrap().id()).connect();
         client.propose(0).await.unwrap();
         until("the reserve is complete", async || files("reserve-").len() >= 10).await;
         // The next segment has the length of the four oldest files, and two of those will free nothing.
@@ -142,7 +142,7 @@ fn a_batch_frees_more_of_the_reserve_if_the_freed_space_is_taken() {
             }
             let result = client.propose(token).await;
             assert!(result.is_ok() || files("log-") != segments, "{result:?}");
-            assert!(!matches!(result, Err(CallError::Stopped | CallError::UnknownOutcome)), "{result:?}");
+            assert!(!matches!(result, Err(ClientError::UnknownOutcome)), "{result:?}");
         }
         panic!("the log has begun no segment");
     });
@@ -287,7 +287,7 @@ fn lose_root(run: &Run) {
         assert!(
             Command::new("cp").arg("-a").args([root_of(node).directory, copy]).status().unwrap().success()
         );
-        (node, directory::recover(&root_of(node), Plain(Tokens::default())).unwrap())
+        (node, directory::plan_forced_bootstrap(&root_of(node), Plain(Tokens::default())).unwrap())
     });
     let (first, plan) = plans.into_iter().max_by_key(|(_, plan)| plan.report().last).unwrap();
     plan.perform(Duration::from_secs(3_600)).unwrap();

@@ -4,7 +4,7 @@ use std::fs;
 use std::sync::{Arc, Barrier};
 use std::time::Duration;
 
-use raft_net::{Consistency, Span, StopReason, directory};
+use raft_net::{ClientError, Consistency, Refused, Span, StopReason, directory};
 use raft_net_groups::{CallError, GroupError, OpenError, Seat, StartError};
 use raft_net_support::nodes::Cluster;
 use raft_net_support::waiting::until;
@@ -15,17 +15,18 @@ use crate::site::{GATE, GATED, POISON, at, config, empty, found, launch, start_a
 async fn a_panic_in_the_event_loop_ends_only_its_group() {
     let cluster = Cluster::initialised(1);
     let nodes = start_all(&cluster).await;
-    let [ill, well] = [found(&nodes, 0).await, found(&nodes, 1).await].map(|id| at(&nodes[0], id).client());
-    assert_eq!(ill.propose(POISON).await, Err(CallError::UnknownOutcome));
+    let [ill, well] = [found(&nodes, 0).await, found(&nodes, 1).await].map(|id| at(&nodes[0], id));
+    assert_eq!(ill.connect().propose(POISON).await, Err(ClientError::UnknownOutcome));
+    assert_eq!(ill.connect().propose(1).await, Err(ClientError::Refused(Refused::Stopped)));
     let error = ill.propose(1).await.unwrap_err();
     assert!(matches!(error, CallError::Group(GroupError::Stopped(..))), "{error}");
     assert!(error.to_string().contains("a poisoned token"), "{error}");
     assert!(error.to_string().ends_with("then restart the replica"), "{error}");
-    assert_eq!(well.propose(1).await, Ok(0));
+    assert_eq!(well.connect().propose(1).await, Ok(0));
 
     let group = nodes[0].found(2).await.unwrap();
     let edited = tokio::spawn(async move { group.change_membership(|_| panic!("a wrong edit")).await }).await;
-    assert_eq!(well.propose(2).await, Ok(1));
+    assert_eq!(well.connect().propose(2).await, Ok(1));
     assert!(edited.unwrap_err().is_panic());
 }
 
@@ -36,7 +37,7 @@ async fn a_quick_machine_that_hangs_stops_the_node_and_ends_its_calls() {
     config.disk.stop_after = Duration::from_secs(2);
     let (node, root) = launch(&cluster, config, empty).await.unwrap();
     let group = node.found(0).await.unwrap();
-    group.client().propose(1).await.unwrap();
+    group.connect().propose(1).await.unwrap();
     let hurried = group.with_timeout(Duration::from_millis(50));
     assert_eq!(hurried.propose(GATED).await, Err(CallError::UnknownOutcome));
     // Its own time limit is ten minutes.
@@ -73,12 +74,12 @@ async fn a_backup_misses_nothing_if_its_replica_starts_again_meanwhile() {
     let faults = config.disk.faults.clone();
     let (node, _) = launch(&cluster, config, empty).await.unwrap();
     let group = at(&node, node.found(0).await.unwrap().id());
-    let client = group.client();
+    let client = group.connect();
     client.propose(1).await.unwrap();
     let status = async || group.status().await.unwrap().raft;
     let acknowledged = status().await.applied;
 
-    let mut backup = Box::pin(group.back_up_to(std::io::sink(), Consistency::Linearizable));
+    let mut backup = Box::pin(client.back_up_to(std::io::sink(), Consistency::Linearizable));
     while status().await.last.index == acknowledged {
         let mut context = std::task::Context::from_waker(std::task::Waker::noop());
         assert!(backup.as_mut().poll(&mut context).is_pending());
@@ -103,7 +104,7 @@ async fn nothing_follows_a_failed_operation_and_a_restart_has_what_was_acknowled
         let (faults, path) = (config.disk.faults.clone(), config.directory.clone());
         let (node, root) = launch(&cluster, config, empty).await.unwrap();
         let id = node.found(0).await.unwrap().id();
-        let (client, mut acknowledged) = (at(&node, id).client(), Vec::new());
+        let (client, mut acknowledged) = (at(&node, id).connect(), Vec::new());
         for token in 0..1_000 {
             let Ok(_) = client.propose(token).await else { break };
             acknowledged.push(token);

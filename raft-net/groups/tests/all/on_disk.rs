@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use raft_net::raft_redb::redb::{ReadTransaction, ReadableTable, TableDefinition, WriteTransaction};
 use raft_net::raft_redb::{Now, OnDisk, Redb, RedbMachine, StateTable, StoreError};
-use raft_net::{Consistency, NodeId};
+use raft_net::{ClientError, Consistency, NodeId};
 use raft_net_groups::{CallError, Group, GroupError, Seat, States};
 use raft_net_support::nodes::Cluster;
 use raft_net_support::waiting::{eventually, until};
@@ -88,7 +88,7 @@ async fn a_store_moves_to_another_node_and_applies_nothing_again_after_a_shutdow
     let start = async |id| launch(&cluster, config(&cluster, id), stores.clone()).await.unwrap().0;
     let (old, new) = (start(1).await, start(2).await);
     let id = old.found(0).await.unwrap().id();
-    let (client, mut sum) = (at(&old, id).client(), 0);
+    let (client, mut sum) = (at(&old, id).connect(), 0);
     while old.group(id).status().await.unwrap().raft.log_start.0 < 10 {
         sum = client.propose(1).await.unwrap();
         assert!(sum < 10_000, "the log is never cut");
@@ -99,10 +99,10 @@ async fn a_store_moves_to_another_node_and_applies_nothing_again_after_a_shutdow
     old.remove(id).await.unwrap();
     assert!(!file.exists());
 
-    assert_eq!(at(&new, id).client().propose(2).await, Ok(sum + 2));
+    assert_eq!(at(&new, id).connect().propose(2).await, Ok(sum + 2));
     new.shutdown().await;
     stores.1.applied.store(0, SeqCst);
-    assert_eq!(at(&start(2).await, id).client().query(()).await, Ok(sum + 2));
+    assert_eq!(at(&start(2).await, id).connect().query(()).await, Ok(sum + 2));
     assert_eq!(stores.1.applied.load(SeqCst), 0);
 }
 
@@ -114,16 +114,16 @@ async fn stores_come_back_from_a_survivor_and_from_a_backup() {
     let (survivor, lost, spare) = (start(1).await, start(2).await, start(3).await);
     let (id, backup) = (survivor.found(0).await.unwrap().id(), cluster.root.path().join("backup"));
     lost.enter(id, 0, None).await.unwrap();
-    at(&survivor, id).client().propose(5).await.unwrap();
-    at(&survivor, id).back_up(&backup, Consistency::Linearizable).await.unwrap();
-    at(&survivor, id).client().propose(2).await.unwrap();
+    at(&survivor, id).connect().propose(5).await.unwrap();
+    at(&survivor, id).connect().back_up(&backup, Consistency::Linearizable).await.unwrap();
+    at(&survivor, id).connect().propose(2).await.unwrap();
     lost.shutdown().await;
 
     let forced = survivor.force_bootstrap([id], Duration::ZERO).await.remove(0).unwrap().id();
     let restored = survivor.restore([(1, &backup)]).await.remove(0).unwrap().id();
     for (id, tag, sum) in [(forced, 0, 7), (restored, 1, 5)] {
         spare.enter(id, tag, None).await.unwrap();
-        assert_eq!(at(&spare, id).client().propose(1).await, Ok(sum + 1));
+        assert_eq!(at(&spare, id).connect().propose(1).await, Ok(sum + 1));
     }
 }
 
@@ -138,22 +138,22 @@ async fn a_machine_that_hangs_or_panics_leaves_the_other_groups_and_the_pool_at_
     stores.1.panics_at.store(20, SeqCst);
 
     let waiting = hang(&stuck, &stores).await;
-    let hurried = stuck.with_timeout(Duration::from_millis(100)).client();
-    assert!(matches!(hurried.query(()).await, Err(CallError::Refused(_))));
-    assert_eq!(ill.client().propose(20).await, Err(CallError::UnknownOutcome));
+    let hurried = stuck.with_timeout(Duration::from_millis(100)).connect();
+    assert!(matches!(hurried.query(()).await, Err(ClientError::Refused(_))));
+    assert_eq!(ill.connect().propose(20).await, Err(ClientError::UnknownOutcome));
     assert!(matches!(ill.status().await, Err(CallError::Group(GroupError::Stopped(..)))));
-    assert_eq!(well.client().propose(1).await, Ok(1));
+    assert_eq!(well.connect().propose(1).await, Ok(1));
 
     stores.1.panics_at.store(0, SeqCst);
     ill.restart().await.unwrap();
-    assert_eq!(ill.client().query(()).await, Ok(20));
+    assert_eq!(ill.connect().query(()).await, Ok(20));
     assert!(!waiting.is_finished());
     stores.1.waits_at.store(0, SeqCst);
     assert_eq!(waiting.await.unwrap(), Ok(10));
 
     // The spare thread can be had again.
     hang(&ill, &stores).await;
-    assert_eq!(well.client().propose(1).await, Ok(2));
+    assert_eq!(well.connect().propose(1).await, Ok(2));
     stores.1.waits_at.store(0, SeqCst);
 
     // A store that fails outside the log's work stops its replica too.
@@ -176,14 +176,14 @@ async fn a_node_without_a_free_thread_hands_its_groups_over_until_one_returns() 
         well.clone().with_timeout(Duration::from_millis(20)).query((), Consistency::Stale).await.is_err()
     );
     until("node 2 leads", async || other.figures().await.unwrap().replicas.leaders == 1).await;
-    assert_eq!(at(&other, well.id()).client().propose(1).await, Ok(1));
+    assert_eq!(at(&other, well.id()).connect().propose(1).await, Ok(1));
     stores.1.waits_at.store(0, SeqCst);
     until("node 1 takes leaders again", async || other.drain().await.is_ok()).await;
 }
 
 /// Returns when the group's machine waits.
-async fn hang(group: &Group<OnDisk<Redb<Sum>>>, stores: &Stores) -> JoinHandle<Result<u64, CallError>> {
-    let (client, before) = (group.client(), stores.1.applied.load(SeqCst));
+async fn hang(group: &Group<OnDisk<Redb<Sum>>>, stores: &Stores) -> JoinHandle<Result<u64, ClientError>> {
+    let (client, before) = (group.connect(), stores.1.applied.load(SeqCst));
     stores.1.waits_at.store(10, SeqCst);
     let waiting = tokio::spawn(async move { client.propose(10).await });
     until("it hangs", async || stores.1.applied.load(SeqCst) > before).await;
@@ -198,7 +198,7 @@ async fn scrubbing_stops_only_the_replica_whose_store_is_damaged() {
         (raft_net::Span::from_millis(50), 64 << 20);
     let node = launch(&cluster, config, stores.clone()).await.unwrap().0;
     let (intact, damaged) = (node.found(0).await.unwrap(), node.found(1).await.unwrap());
-    assert_eq!(damaged.client().propose(1).await, Ok(1));
+    assert_eq!(damaged.connect().propose(1).await, Ok(1));
     let seat = node.list().await.unwrap().into_iter().find(|seat| seat.tag == 1).unwrap();
     let file = File::options().write(true).open(stores.path(&seat)).unwrap();
     // The store is in use, so the damage goes to the header, which stays at its place.
@@ -207,5 +207,5 @@ async fn scrubbing_stops_only_the_replica_whose_store_is_damaged() {
         damaged.status().await.is_err_and(|error| error.to_string().contains("the file is damaged"))
     };
     until("scrubbing finds it", is_stopped).await;
-    assert_eq!(intact.client().propose(2).await, Ok(2));
+    assert_eq!(intact.connect().propose(2).await, Ok(2));
 }

@@ -1,6 +1,7 @@
 //! A node in a process of its own. The test starts its own program for it, and gives it orders as lines.
 
 use std::collections::{BTreeMap, HashMap};
+use std::error::Error;
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -14,8 +15,8 @@ use std::{env, thread};
 use raft_core::Severity;
 use raft_net::secure::{ClusterSecret, Peer};
 use raft_net::transport::{Endpoint, Inbox, Noise, Opening, Transport};
-use raft_net::{Member, NodeConfig, NodeId, Plain, Span, StartError};
-use raft_net_groups::{CallError, Client, Event, Events, EventsError, GroupError, GroupId};
+use raft_net::{Client, ClientError, Member, NodeConfig, NodeId, Plain, Span, StartError};
+use raft_net_groups::{CallError, Event, Events, EventsError, GroupError, GroupId};
 use raft_net_support::form::short_or_full;
 use raft_net_support::nodes::Cluster;
 use serde::de::DeserializeOwned;
@@ -150,11 +151,7 @@ pub(crate) fn serve_if_child() {
         let server = Arc::clone(&server);
         async move {
             server.obey(order).await.map_err(|error| {
-                if error == CallError::UnknownOutcome {
-                    Failure::Unknown
-                } else {
-                    Failure::NoEffect(error.to_string())
-                }
+                if is_unknown(&*error) { Failure::Unknown } else { Failure::NoEffect(error.to_string()) }
             })
         }
     })
@@ -192,6 +189,12 @@ async fn exit_at_harm(mut events: Events) {
     }
 }
 
+/// Whether the call that failed with this error may still take effect.
+pub(crate) fn is_unknown(error: &(dyn Error + 'static)) -> bool {
+    matches!(error.downcast_ref(), Some(CallError::UnknownOutcome | CallError::Expired))
+        || error.downcast_ref() == Some(&ClientError::UnknownOutcome)
+}
+
 struct Server {
     node: Node,
     cuts: Cuts,
@@ -199,16 +202,16 @@ struct Server {
 }
 
 impl Server {
-    async fn obey(&self, order: Order) -> Result<Vec<u64>, CallError> {
+    async fn obey(&self, order: Order) -> Result<Vec<u64>, Box<dyn Error + Send + Sync>> {
         let node = &self.node;
-        let new = |id| node.group(id).with_timeout(4 * election_timeout()).client();
+        let new = |id| node.group(id).with_timeout(4 * election_timeout()).connect();
         let client = |id| self.clients.lock().unwrap().entry(id).or_insert_with(|| new(id)).clone();
         Ok(match order {
             Order::Found => vec![node.found(0).await?.id().0],
             Order::Enter(id, instead_of) => node.enter(id, 0, instead_of).await.map(|_| Vec::new())?,
             Order::Remove(id) => match node.remove(id).await {
                 Ok(()) | Err(CallError::Group(GroupError::Unknown(_))) => Vec::new(),
-                Err(error) => return Err(error),
+                Err(error) => return Err(error.into()),
             },
             Order::Add(id, token) => vec![client(id).propose(token).await? as u64],
             Order::Read(id) => client(id).query(()).await?,

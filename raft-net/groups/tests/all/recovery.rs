@@ -20,10 +20,11 @@ async fn groups_outlive_a_forced_bootstrap_of_the_root() {
     cluster.secrets = secret.clone().into();
     let nodes = start_all(&cluster).await;
     let id = found(&nodes, 0).await;
-    at(&nodes[0], id).client().propose(7).await.unwrap();
+    at(&nodes[0], id).connect().propose(7).await.unwrap();
     stop_all(&nodes).await;
 
-    let bootstrap = directory::recover(&config(&cluster, 1).root, Plain(Tokens::default())).unwrap();
+    let bootstrap =
+        directory::plan_forced_bootstrap(&config(&cluster, 1).root, Plain(Tokens::default())).unwrap();
     bootstrap.perform(Duration::ZERO).unwrap();
     let (first, root) = launch(&cluster, config(&cluster, 1), empty).await.unwrap();
     root.client().propose(0).await.unwrap();
@@ -42,7 +43,7 @@ async fn groups_outlive_a_forced_bootstrap_of_the_root() {
     fs::rename(aside.join("groups"), path.join("groups")).unwrap();
     let (second, _) = launch(&cluster, config(&cluster, 2), empty).await.unwrap();
     root.add_member(&newcomer).await.unwrap();
-    at(&second, id).client().propose(8).await.unwrap();
+    at(&second, id).connect().propose(8).await.unwrap();
     assert_eq!(tokens(&first, id).await, [7, 8]);
 }
 
@@ -54,7 +55,7 @@ async fn groups_outlive_the_loss_of_one_root_directory() {
     let ((first, root), _second, (third, _)) = (start(1).await, start(2).await, start(3).await);
     // The group needs both of its voters, so each write shows that they reach each other.
     let id = found(&[first.clone(), third.clone()], 0).await;
-    at(&first, id).client().propose(7).await.unwrap();
+    at(&first, id).connect().propose(7).await.unwrap();
     third.shutdown().await;
 
     let (path, aside) = (cluster.directory(NodeId(3)), cluster.root.path().join("old"));
@@ -64,7 +65,7 @@ async fn groups_outlive_the_loss_of_one_root_directory() {
     fs::rename(aside.join("groups"), path.join("groups")).unwrap();
     let (third, _) = start(3).await;
     root.replace_member(NodeId(3), &newcomer).await.unwrap();
-    at(&third, id).client().propose(8).await.unwrap();
+    at(&third, id).connect().propose(8).await.unwrap();
     assert_eq!(tokens(&first, id).await, [7, 8]);
 }
 

@@ -116,5 +116,5 @@ pub(crate) fn at<S: Machine>(node: &GroupNode<S>, id: GroupId) -> Group<S> {
 }
 
 pub(crate) async fn tokens(node: &Node, id: GroupId) -> Vec<u64> {
-    at(node, id).client().query(()).await.unwrap()
+    at(node, id).connect().query(()).await.unwrap()
 }

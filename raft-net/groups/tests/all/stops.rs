@@ -46,13 +46,13 @@ async fn outvoted() -> (Cluster, Vec<Node>, [GroupId; 2]) {
         start(&cluster, 3, empty).await,
     ];
     let ids = [found(&nodes, DISPUTED).await, found(&nodes, 0).await];
-    at(&nodes[2], ids[0]).client().propose(7).await.unwrap();
+    at(&nodes[2], ids[0]).connect().propose(7).await.unwrap();
     stop_all(&nodes).await;
     nodes = vec![start(&cluster, 1, wrong).await, start(&cluster, 2, wrong).await];
     tokens(&nodes[0], ids[0]).await;
     nodes.push(start(&cluster, 3, empty).await);
     until("node 3 stops its replica", async || {
-        at(&nodes[0], ids[0]).client().propose(8).await.unwrap();
+        at(&nodes[0], ids[0]).connect().propose(8).await.unwrap();
         stop_of(&nodes[2], ids[0]).await.is_some()
     })
     .await;
@@ -75,7 +75,7 @@ async fn the_stop_survives_restarts_and_the_backup_of_the_replica_restores_its_s
     assert!(at(&nodes[2], disputed).restart().await.is_err());
     let Some(Stop::Recorded { file, reason }) = stop_of(&nodes[2], disputed).await else { panic!("it runs") };
     assert!(markers(&cluster) == [file] && reason.contains("the state differs"), "{reason}");
-    at(&nodes[2], other).client().propose(1).await.unwrap();
+    at(&nodes[2], other).connect().propose(1).await.unwrap();
 
     let backup = cluster.root.path().join("backup");
     assert!(back_up(&config(&cluster, 3), &empty, disputed, &backup).is_err(), "the node runs");

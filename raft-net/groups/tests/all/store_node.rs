@@ -15,10 +15,8 @@ use std::{env, fs};
 
 use raft_core::{RoleName, Severity};
 use raft_net::secure::ClusterSecret;
-use raft_net::{Consistency, NodeConfig, NodeId, Plain, Span};
-use raft_net_groups::{
-    CallError, Client, Event, Events, EventsError, GroupError, GroupId, GroupNode, GroupsConfig,
-};
+use raft_net::{Client, Consistency, NodeConfig, NodeId, Plain, Span};
+use raft_net_groups::{CallError, Event, Events, EventsError, GroupError, GroupId, GroupNode, GroupsConfig};
 use raft_net_support::form::short_or_full;
 use serde::{Deserialize, Serialize};
 
@@ -180,15 +178,18 @@ struct Server {
 
 impl Server {
     async fn answer(self: Arc<Server>, order: Order) -> Answer {
-        self.obey(order).await.map_err(|error| match error.downcast_ref() {
-            Some(CallError::UnknownOutcome | CallError::Expired) => Failure::Unknown,
-            _ => Failure::NoEffect(format!("{error:?}")),
+        self.obey(order).await.map_err(|error| {
+            if crate::process::is_unknown(&*error) {
+                Failure::Unknown
+            } else {
+                Failure::NoEffect(format!("{error:?}"))
+            }
         })
     }
 
     async fn obey(&self, order: Order) -> Result<Vec<u64>, Box<dyn Error + Send + Sync>> {
         let (node, root) = (&self.node, &self.root);
-        let new = |id| node.group(id).with_timeout(4 * election_timeout()).client();
+        let new = |id| node.group(id).with_timeout(4 * election_timeout()).connect();
         let client = |id| self.clients.lock().unwrap().entry(id).or_insert_with(|| new(id)).clone();
         let removed = |id, result| {
             self.clients.lock().unwrap().remove(&id);
@@ -228,7 +229,7 @@ impl Server {
             Order::List => node.list().await?.iter().map(|seat| seat.group.0).collect(),
             Order::ListStopped => self.list_stopped().await?,
             Order::BackUp(id, file) => {
-                vec![node.group(id).back_up(file, Consistency::Linearizable).await?.index.0]
+                vec![node.group(id).connect().back_up(file, Consistency::Linearizable).await?.index.0]
             }
             Order::Restore(backups) => ids(node.restore(backups).await)?,
             Order::ForceBootstrap(groups) => {

@@ -52,8 +52,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let group = first.found(0).await?.id();
     second.enter(group, 0, None).await?;
     third.enter(group, 0, None).await?;
-    second.group(group).client().propose(42).await?;
-    assert_eq!(third.group(group).client().query(()).await?, 42);
+    second.group(group).connect().propose(42).await?;
+    assert_eq!(third.group(group).connect().query(()).await?, 42);
     println!("group: node 3 has read what was written at node 2");
 
     let mut feed = second_root.feed(Index(1));

@@ -8,7 +8,7 @@ use raft_core::replica::command::ReplicaCommand;
 use super::Command;
 
 /// The marked form of an entry, if it needs one.
-pub(crate) fn mark_deletion(entry: &[u8]) -> Option<Vec<u8>> {
+pub(super) fn mark_deletion(entry: &[u8]) -> Option<Vec<u8>> {
     // Without a session, no answer is kept.
     let Ok(ReplicaCommand::Command { session: session @ Some(_), origin, body }) =
         ReplicaCommand::decode(entry)

@@ -255,8 +255,8 @@ impl<S: Diary> Site<S> {
     }
 
     pub(super) fn recover(&self) {
-        let plan =
-            directory::recover(&self.config(ONE), self.state(ONE)).unwrap_or_else(|error| panic!("{error}"));
+        let plan = directory::plan_forced_bootstrap(&self.config(ONE), self.state(ONE))
+            .unwrap_or_else(|error| panic!("{error}"));
         plan.perform(Duration::ZERO).unwrap_or_else(|error| panic!("{error}"));
     }
 }

@@ -7,7 +7,7 @@ use raft_core::Index;
 use raft_core::journal::Recovery;
 use raft_core::replica::erased::AnyMachine;
 use raft_core::replica::store::OnDisk;
-use raft_core::replica::{Bootstrap, Plain, ReplicaConfig, replay_directory};
+use raft_core::replica::{ForcedBootstrap, Plain, ReplicaConfig, replay_directory};
 
 use super::commands::Earlier;
 use super::host::Cluster;
@@ -58,8 +58,11 @@ impl Cluster<'_> {
     /// A forced bootstrap of a copy. If the program can't read it, a whole member must still start, with all that it had.
     fn try_earlier_bootstrap(&mut self, node: usize, recovery: &Recovery) -> Verdict {
         let (mut disk, before) = (self.nodes[node].disk.clone(), recovery.clone().finish().1);
-        let plan =
-            Bootstrap::plan((&self.settings.journal, &disk), (Plain(Earlier(0)), &self.settings.replica), 0);
+        let plan = ForcedBootstrap::plan(
+            (&self.settings.journal, &disk),
+            (Plain(Earlier(0)), &self.settings.replica),
+            0,
+        );
         let mut operate =
             |disk: &mut VirtualDisk, op| perform(disk, &op).map_err(|error| format!("{error:?}"));
         let result =

@@ -110,30 +110,16 @@ impl Cluster<'_> {
         let logged = logged.map(|log| (log.last().term, not_replaced(log, before.as_ref())));
         let is_member =
             after.as_ref().is_some_and(|after| after.configuration().names(after.identity().member));
-        let is_plain = damaged.is_empty()
-            && is_member
-            && survivor.store.is_none()
-            && before.as_ref().is_some_and(|it| !it.hard_state().abstaining);
 
         if !damaged.is_empty() {
             self.try_start_first(node, &survivor)?;
         }
         self.try_wrong_store(node, &survivor)?;
         let mut ahead = Index(self.dice.pick(&[AHEAD_LEAST.0, 1 << 52, 1 << 61, u64::MAX / 2, u64::MAX]));
-        let (random, takes_log) = (self.dice.below(1 << 32), is_plain && ahead <= Index(1 << 52));
-        let lost_time = Duration::from_secs(if takes_log { 0 } else { self.dice.below(3) });
-        let way = if takes_log {
-            WayBack::Log { ahead, random }
-        } else {
-            WayBack::Disk { ahead, lost_time, random }
-        };
-        let mut result = self.insist_on(node, &mut survivor, way)?;
+        let (random, lost_time) = (self.dice.below(1 << 32), Duration::from_secs(self.dice.below(3)));
+        let mut result = self.insist_on(node, &mut survivor, WayBack::Disk { ahead, lost_time, random })?;
         // The operator follows the advice in the error.
         if let Err(BootstrapError::Index { most, .. }) = result {
-            if is_plain {
-                let way = WayBack::Log { ahead, random };
-                self.mislead(node, &mut survivor.clone(), way, "too high an index")?;
-            }
             ahead = most;
             result = self.insist_on(node, &mut survivor, WayBack::Disk { ahead, lost_time, random })?;
         }

@@ -1,7 +1,7 @@
 //! Directories of early version 1. The journal of commit b2acc02 wrote `early.bin`, for one of three voters: appends, truncations, two
 //! snapshots of its own and one of a leader, each followed by a seal. The file is a list of [`Step`]s in postcard.
 
-use raft_core::compat::{Translate, recover_translating};
+use raft_core::journal::Translate;
 use raft_core::journal::{JournalConfig, OnDamage, Recovery};
 use raft_core::{Index, LogId, RestoreError, Restored, Term};
 use serde::Deserialize;
@@ -59,7 +59,7 @@ pub(super) fn translate(
 ) -> Result<Restored, RestoreError> {
     let cut: Translate = |command| (command.len() > 1).then(|| command[..1].to_vec());
     for ends in [false, true] {
-        let recovery = recover_translating(config.clone(), &disk, OnDamage::Refuse, Some(cut))?;
+        let recovery = Recovery::start_translating(config.clone(), &disk, OnDamage::Refuse, Some(cut))?;
         let ops = recovery.ops();
         for op in if ends { ops } else { &ops[..d.place(ops.len())] } {
             perform(&mut disk, op).expect("a recovery asks for valid operations");

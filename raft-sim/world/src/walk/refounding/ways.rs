@@ -1,12 +1,12 @@
-//! The operator's four ways to begin a new cluster, on a machine that may crash in the middle.
+//! The operator's three ways to begin a new cluster, on a machine that may crash in the middle.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_core::journal::{Directory, DiskOp, Journal, JournalConfig, OnDamage, Recovery};
+use raft_core::journal::{DiskOp, Journal, JournalConfig, Recovery};
 use raft_core::replica::store::OnDisk;
 use raft_core::replica::{
-    Bootstrap, BootstrapError, Plain, ReplicaConfig, StateMachine, begin_with, found_anew_ahead, restore,
+    BootstrapError, ForcedBootstrap, Plain, ReplicaConfig, StateMachine, begin_with, restore,
 };
 use raft_core::{Index, LogId, RestoreError, Restored};
 
@@ -21,8 +21,6 @@ use crate::walk::settings::Settings;
 pub(super) enum WayBack<'a> {
     /// All that its disk and its store have.
     Disk { ahead: Index, lost_time: Duration, random: u64 },
-    /// What an ordinary start finds on its disk.
-    Log { ahead: Index, random: u64 },
     /// A state that the operator has, as in a snapshot. The disk is marked for it.
     State { bytes: &'a [u8], last: LogId },
     /// A backup, at this time since 1970. The disk is marked for it.
@@ -80,23 +78,14 @@ fn go<S: StateMachine>(
 ) -> Result<(), BootstrapError> {
     match way {
         WayBack::Disk { ahead, lost_time, random } => {
-            let bootstrap = Bootstrap::plan((journal, disk), (state, config), random)?;
+            let bootstrap = ForcedBootstrap::plan((journal, disk), (state, config), random)?;
             kept.get_or_insert((bootstrap.report().last, bootstrap.report().abstained));
             bootstrap.perform((ahead, lost_time), disk, operate)
-        }
-        WayBack::Log { ahead, random } => {
-            let (journal, restored) =
-                recover(Recovery::start(journal.clone(), disk, OnDamage::Refuse), disk, operate)?;
-            kept.get_or_insert((restored.last(), false));
-            let mut read = |file: &str, offset, bytes| Directory::read(disk, file, offset, bytes);
-            let anew = found_anew_ahead((journal, &restored), random, (state, config), ahead, &mut read);
-            let ops = anew.map_err(|error| BootstrapError::State(error.what))?.ops;
-            ops.into_iter().try_for_each(|op| operate(disk, op)).map_err(BootstrapError::Disk)
         }
         WayBack::State { bytes, last } => {
             let (journal, restored) = recover(Recovery::for_restore(journal.clone(), disk), disk, operate)?;
             let state = S::restore(&mut Unread(bytes)).map_err(|error| BootstrapError::State(error.what))?;
-            begin_with((journal, &restored), &state, last, &mut |op| operate(disk, op))
+            begin_with((journal, &restored), (&state, last.index), last, &mut |op| operate(disk, op))
                 .map_err(|error| BootstrapError::Disk(error.to_string()))
         }
         WayBack::Backup { bytes, now } => {

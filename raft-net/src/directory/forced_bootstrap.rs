@@ -3,30 +3,24 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use raft_core::Index;
-use raft_core::compat::{plan_translating, salvage_translating};
-use raft_core::replica::{Bootstrap, BootstrapError, ReplicaConfig, index_after_loss};
+use raft_core::replica::{BootstrapError, ForcedBootstrap, index_after_loss};
 
 use super::*;
 use crate::clock::since_1970;
 
-/// A plan for a forced bootstrap, which [`recover`] returns. Nothing changes until you call
-/// [`perform`](Recover::perform).
+/// A plan for a forced bootstrap, which [`plan_forced_bootstrap`] returns. Nothing changes until you call
+/// [`perform`](ForcedBootstrapPlan::perform).
 #[derive(Debug)]
-pub struct Recover<S> {
+pub struct ForcedBootstrapPlan<S> {
     survivor: Survivor,
-    bootstrap: Bootstrap<S>,
+    bootstrap: ForcedBootstrap<S>,
 }
-
-/// An alias of [`Recover`]. Its name makes clear that this is disaster recovery, and not the crash recovery of a normal
-/// start.
-pub type ForcedBootstrapPlan<S> = Recover<S>;
 
 /// Plans a forced bootstrap, which makes this directory's member the only voter. **It can lose acknowledged writes.**
 ///
 /// Use it only if a majority of the voters are permanently lost, or to go back to a copy of one directory. A normal
 /// start after a crash does not need it. Stop all members first, and pass the same `config` and `state` as to
-/// [`Node::start`](crate::Node::start). Nothing changes until you call [`perform`](Recover::perform).
+/// [`Node::start`](crate::Node::start). Nothing changes until you call [`perform`](ForcedBootstrapPlan::perform).
 ///
 /// This call and `perform` both ask the members at all addresses that `config` and the directory know. They block
 /// for up to four seconds if an address is silent, and for five election timeouts if a member answers. The bootstrap is
@@ -108,27 +102,21 @@ pub type ForcedBootstrapPlan<S> = Recover<S>;
 ///
 /// # Errors
 /// Returns a [`DirectoryError`]: for example, if the cluster [is alive](DirectoryError::ClusterAlive), if a node is running
-/// in the directory, if the store belongs to another member, or if no data would be kept.
-pub fn recover<S: StateMachine>(config: &NodeConfig, state: S) -> Result<Recover<S>, DirectoryError> {
-    let faults = config.disk.faults.clone();
-    let mut survivor =
-        Survivor::open(&config.directory, faults, &|member, founding| check(config, member, founding))?;
-    survivor.addresses = survey::addresses_in(config);
-    let recover = survivor.plan(&config.journal, (state, &config.replica), None)?;
-    if recover.report().has_lost_all() {
-        let what =
-            "nothing would be kept; keep the directory, and take another member's, or restore a backup";
-        return Err(failed(
-            &config.directory,
-            "force a bootstrap",
-            io::Error::new(ErrorKind::InvalidData, what),
-        ));
-    }
-    recover.survivor.check_cluster_is_lost(recover.report())?;
-    Ok(recover)
+/// in the directory, or if the store belongs to another member.
+pub fn plan_forced_bootstrap<S: StateMachine>(
+    config: &NodeConfig,
+    state: S,
+) -> Result<ForcedBootstrapPlan<S>, DirectoryError> {
+    let survivor = Survivor::open(config)?;
+    let directory = (&config.journal, &survivor.reader as &dyn Directory);
+    let bootstrap = ForcedBootstrap::plan(directory, (state, &config.replica), random()?)
+        .map_err(|error| refused(&config.directory, error))?;
+    check_journal(&config.directory, survivor.member, &survivor.founding, bootstrap.identity())?;
+    survivor.check_cluster_is_lost(bootstrap.report())?;
+    Ok(ForcedBootstrapPlan { survivor, bootstrap })
 }
 
-impl<S: StateMachine> Recover<S> {
+impl<S: StateMachine> ForcedBootstrapPlan<S> {
     /// Describes the data that the bootstrap keeps, and the data that may be lost. Show this report to an operator
     /// before you perform the bootstrap.
     pub fn report(&self) -> &FoundedAnew {
@@ -142,103 +130,23 @@ impl<S: StateMachine> Recover<S> {
     /// not use the time.
     ///
     /// # Errors
-    /// Fails if the cluster has come back since the plan, if the disk fails or is full, or if the log cannot be applied.
-    /// After an error or a crash, begin again with [`recover`].
+    /// Fails if no data would be kept, if the cluster has come back since the plan, if the disk fails or is full, or if
+    /// the log cannot be applied. After an error or a crash, begin again with [`plan_forced_bootstrap`].
     pub fn perform(self, lost_time: Duration) -> Result<(), DirectoryError> {
-        let ahead = index_after_loss(self.report().last.index, since_1970(), random()?);
-        self.perform_ahead(ahead, lost_time)
-    }
-
-    fn perform_ahead(self, ahead: Index, lost_time: Duration) -> Result<(), DirectoryError> {
-        let Recover { mut survivor, bootstrap } = self;
+        let ForcedBootstrapPlan { mut survivor, bootstrap } = self;
+        if bootstrap.report().has_lost_all() {
+            let what =
+                "nothing would be kept; keep the directory, and take another member's, or restore a backup";
+            let error = io::Error::new(ErrorKind::InvalidData, what);
+            return Err(failed(&survivor.directory, "force a bootstrap", error));
+        }
+        let ahead = index_after_loss(bootstrap.report().last.index, since_1970(), random()?);
         survivor.check_cluster_is_lost(bootstrap.report())?;
         survivor.keep_keys(&bootstrap.report().before)?;
         let Survivor { directory, reader, files, .. } = &mut survivor;
         bootstrap
             .perform((ahead, lost_time), reader, &mut |_, op| disk::perform(files, &[op]).map(|_| ()))
             .map_err(|error| refused(directory, error))
-    }
-}
-
-/// A plan for a forced bootstrap without a state machine, which [`found_anew`] returns. Nothing changes until you call
-/// [`perform`](FoundAnew::perform).
-pub struct FoundAnew {
-    /// Describes the data that the bootstrap keeps, and the data that may be lost. Show this report to an operator
-    /// before you perform the bootstrap. It does not count data that exists only in an on-disk store.
-    pub report: FoundedAnew,
-    survivor: Survivor,
-    repairs: Vec<DiskOp>,
-    config: JournalConfig,
-    translate: Option<Translate>,
-}
-
-impl std::fmt::Debug for FoundAnew {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("FoundAnew").field("report", &self.report).finish_non_exhaustive()
-    }
-}
-
-/// Plans a forced bootstrap from the log alone. Prefer [`plan_forced_bootstrap`](super::plan_forced_bootstrap), unless
-/// you have no state machine at hand, or want to choose the index at which the new log continues.
-/// [`journal::found_anew`] has the details.
-///
-/// # Errors
-/// Returns a [`DirectoryError`], for example if a node is running on the directory, or if the cluster
-/// [is alive](DirectoryError::ClusterAlive).
-pub fn found_anew(directory: &Path, config: &JournalConfig) -> Result<FoundAnew, DirectoryError> {
-    found_anew_with(directory, config, None)
-}
-
-pub(crate) fn found_anew_with(
-    directory: &Path,
-    config: &JournalConfig,
-    translate: Option<Translate>,
-) -> Result<FoundAnew, DirectoryError> {
-    let survivor = Survivor::open(directory, Faults::default(), &|_, _| Ok(()))?;
-    let recovery = salvage_translating(config.clone(), &survivor.reader, translate)
-        .map_err(|error| refused(directory, BootstrapError::Directory(error)))?;
-    survivor.check_identity(recovery.identity())?;
-    let repairs = recovery.ops().to_vec();
-    let (journal, restored) = recovery.finish();
-    let report = journal::found_anew(journal, &restored, survivor.random)
-        .map_err(|error| refused(directory, BootstrapError::Member(error)))?;
-    survivor.check_cluster_is_lost(&report)?;
-    Ok(FoundAnew { report, survivor, repairs, config: config.clone(), translate })
-}
-
-impl FoundAnew {
-    /// Performs the forced bootstrap. **The new log reuses the indexes of lost entries.** After an error or a crash,
-    /// begin again with [`found_anew`].
-    ///
-    /// # Errors
-    /// Fails if a disk operation fails.
-    pub fn perform(mut self) -> Result<(), DirectoryError> {
-        self.survivor.check_cluster_is_lost(&self.report)?;
-        self.survivor.keep_keys(&self.report.before)?;
-        [&self.repairs, &self.report.ops]
-            .into_iter()
-            .try_for_each(|ops| disk::perform(&mut self.survivor.files, ops).map(|_| ()))
-            .map_err(|what| refused(&self.survivor.directory, BootstrapError::Disk(what)))
-    }
-
-    /// Performs the forced bootstrap like [`Recover::perform`] with a `lost_time` of zero, but continues the log after
-    /// the index `ahead`.
-    ///
-    /// `state` is the empty state, or a state machine that has opened this member's store. `config` supplies the
-    /// session limits.
-    ///
-    /// # Errors
-    /// Fails if a disk operation fails, or if the log can't be applied. Also fails if `ahead` is not beyond the end of
-    /// the log, or is close to or above 2^62.
-    pub fn perform_ahead<S: StateMachine>(
-        self,
-        state: S,
-        config: &ReplicaConfig,
-        ahead: Index,
-    ) -> Result<(), DirectoryError> {
-        self.survivor
-            .plan(&self.config, (state, config), self.translate)?
-            .perform_ahead(ahead, Duration::ZERO)
     }
 }
 
@@ -250,51 +158,25 @@ struct Survivor {
     founding: FoundingRecord,
     reader: DataReader,
     files: DataFiles,
-    /// The addresses in the settings, if the caller has given any.
+    /// The addresses in the settings.
     addresses: Vec<(NodeId, SocketAddr)>,
-    /// Draws the epoch.
-    random: u64,
 }
 
-type Check<'a> = &'a dyn Fn(Member, &FoundingRecord) -> Result<(), DirectoryError>;
-
 impl Survivor {
-    fn open(directory: &Path, faults: Faults, check: Check<'_>) -> Result<Survivor, DirectoryError> {
-        if !exists(directory, PRIVATE_KEY) && read::is_unused(directory) {
-            return Err(DirectoryError::NotInitialised(directory.to_path_buf()));
+    fn open(config: &NodeConfig) -> Result<Survivor, DirectoryError> {
+        let directory = config.directory.clone();
+        if !exists(&directory, PRIVATE_KEY) && read::is_unused(&directory) {
+            return Err(DirectoryError::NotInitialised(directory));
         }
-        let lock = lock::take_to_plan(directory)?;
-        let (reader, (member, _), founding) = identify(directory, check)?;
-        let files = DataFiles::new(directory, lock, faults)?;
-        Ok(Survivor {
-            directory: directory.to_path_buf(),
-            member,
-            founding,
-            reader,
-            files,
-            addresses: Vec::new(),
-            random: random()?,
-        })
-    }
-
-    fn plan<S: StateMachine>(
-        self,
-        journal: &JournalConfig,
-        state: (S, &ReplicaConfig),
-        translate: Option<Translate>,
-    ) -> Result<Recover<S>, DirectoryError> {
-        let bootstrap = plan_translating((journal, &self.reader), state, self.random, translate)
-            .map_err(|error| refused(&self.directory, error))?;
-        self.check_identity(bootstrap.identity())?;
-        Ok(Recover { survivor: self, bootstrap })
+        let lock = lock::take_to_plan(&directory)?;
+        let (reader, (member, _), founding) =
+            identify(&directory, |member, founding| check(config, member, founding))?;
+        let files = DataFiles::new(&directory, lock, config.disk.faults.clone())?;
+        Ok(Survivor { directory, member, founding, reader, files, addresses: survey::addresses_in(config) })
     }
 
     fn check_cluster_is_lost(&self, report: &FoundedAnew) -> Result<(), DirectoryError> {
         survey::check_cluster_is_lost(&self.directory, (self.member, &self.founding), &self.addresses, report)
-    }
-
-    fn check_identity(&self, journal: Identity) -> Result<(), DirectoryError> {
-        check_journal(&self.directory, self.member, &self.founding, journal)
     }
 
     /// The lost members may come back. This one must know their keys, to tell them that their epoch is over.
