@@ -7,8 +7,8 @@ const OPERATIONS_MAX: usize = 12;
 
 /// Reads the input.
 pub fn run(input: &[u8]) {
-    // These two characters would show another encoding.
-    let text = std::str::from_utf8(input).ok().filter(|text| !text.contains(['\0', '\u{feff}']));
+    // A text with a byte order mark of its own would have two in UTF-16.
+    let text = std::str::from_utf8(input).ok().filter(|text| !text.starts_with('\u{feff}'));
     for model in [HistoryModel::Kv, HistoryModel::Register, HistoryModel::Mutex, HistoryModel::MultiRegister]
     {
         let outcome = outcome(input.to_vec(), model);

@@ -50,7 +50,7 @@ fn after_help() -> String {
 }
 
 fn address() -> impl TypedValueParser<Value = String> {
-    StringValueParser::new().map(|url| host_of(&url).to_owned())
+    StringValueParser::new().map(|url| host_of(&url))
 }
 
 /// The words of the command line. Those of hraftd, as in `-id node1 -haddr A -raddr B DIR`, become those of `serve`.

@@ -10,7 +10,7 @@
 pub(crate) mod taking;
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read as _};
+use std::io::{self, BufRead, BufReader};
 use std::path::Path;
 use std::time::UNIX_EPOCH;
 
@@ -141,25 +141,28 @@ fn read_file(file: &Path) -> Result<(Head, Store), String> {
     read(BufReader::new(File::open(file).map_err(|error| error.to_string())?))
 }
 
-/// Reads a whole backup, line by line. Only UTF-16, which an editor or a shell may have made of it, is decoded at once.
+/// Reads a whole backup, and keeps at most one line of its text in memory.
 fn read(mut input: impl BufRead) -> Result<(Head, Store), String> {
-    let start = input.fill_buf().map_err(|error| error.to_string())?;
-    let is_utf16 = matches!(start, [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [b'{', 0, ..] | [0, b'{', ..]);
     let (mut checker, mut store) = (Checker::default(), Store::default());
+    let (mut decoder, mut unchecked) = (raft_text::Decoder::default(), String::new());
     loop {
-        let mut bytes = Vec::new();
-        let read = if is_utf16 {
-            input.read_to_end(&mut bytes)
-        } else {
-            (&mut input).take(LINE_BYTES_MAX as u64).read_until(b'\n', &mut bytes)
-        };
-        if read.map_err(|error| error.to_string())? == 0 {
+        let chunk = input.fill_buf().map_err(|error| error.to_string())?;
+        let (text, length) = (decoder.decode(chunk).map_err(|error| error.to_string())?, chunk.len());
+        input.consume(length);
+        let (lines, rest) = text.split_at(text.rfind('\n').map_or(0, |end| end + 1));
+        unchecked += lines;
+        if !lines.is_empty() {
+            checker.check(&std::mem::take(&mut unchecked), |key, held| store.put(key, held))?;
+        }
+        unchecked += rest;
+        if unchecked.len() > LINE_BYTES_MAX {
+            return Err(format!("line {}: it is longer than any line of a backup", checker.lines + 1));
+        }
+        if length == 0 {
             break;
         }
-        let text = raft_check::text::decode(bytes)
-            .map_err(|(line, what)| format!("line {} {what}", checker.lines + line))?;
-        checker.check(&text, |key, held| store.put(key, held))?;
     }
+    checker.check(&unchecked, |key, held| store.put(key, held))?;
     let (head, end) = checker.finish()?;
     if store.len() as u64 != end.keys {
         return Err(String::from("its content has changed: it has a key twice"));
@@ -214,11 +217,10 @@ impl Checker {
                 self.digest = self.digest.wrapping_add(store::digest_of(&key, &held));
                 keep(key.into_owned(), held);
             }
-            Err(as_pair) => {
-                let broken = |error: serde_json::Error| {
-                    if error.is_eof() { String::from(CUT_OFF) } else { as_pair.to_string() }
-                };
-                let end: End = serde_json::from_str(line).map_err(broken)?;
+            Err(error) if error.is_eof() => return Err(String::from(CUT_OFF)),
+            Err(error) if !is_end(line) => return Err(error.to_string()),
+            Err(_) => {
+                let end: End = serde_json::from_str(line).map_err(|error| error.to_string())?;
                 if end != End::new(self.keys, self.digest) {
                     return Err(String::from(
                         "its content has changed: the digest at its end is another one",
@@ -233,6 +235,12 @@ impl Checker {
     fn finish(self) -> Result<(Head, End), String> {
         Ok((self.head.ok_or("it is empty")?, self.end.ok_or(CUT_OFF)?))
     }
+}
+
+/// Whether a line has a field that only the last line has.
+fn is_end(line: &str) -> bool {
+    serde_json::from_str::<serde_json::Value>(line)
+        .is_ok_and(|line| line.get("keys").or(line.get("digest")).is_some())
 }
 
 /// `restore`: creates the data directory of a new cluster's only node from a backup.
@@ -334,5 +342,10 @@ mod tests {
         assert!(read("").is_err());
         let without_value = text.replacen("\"value\"", "\"valve\"", 1);
         assert!(read(&without_value).unwrap_err().contains("line 2: missing field `value`"));
+        let null_value = text.replacen("\"value\":", "\"value\":null,\"valve\":", 1);
+        assert!(read(&null_value).unwrap_err().contains("line 2: invalid type: null"));
+        let without_digest = text.replacen("\"digest\"", "\"divest\"", 1);
+        assert!(read(&without_digest).unwrap_err().contains("line 202: missing field `digest`"));
+        assert!(super::read(BufReader::new(io::repeat(b' '))).unwrap_err().contains("line 1: it is longer"));
     }
 }

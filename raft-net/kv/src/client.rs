@@ -11,6 +11,7 @@ use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1::SendRequest;
 use hyper::{Method, Request, Response, header};
 use hyper_util::rt::TokioIo;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
 use rustix::net::sockopt;
 use rustix::process::geteuid;
 use serde::de::DeserializeOwned;
@@ -271,7 +272,7 @@ pub(crate) async fn ask_any(
         let mut answer = ask(node, token, question).await;
         for _ in 0..REDIRECTS_MAX {
             let Ok(Answer { status: 307, location: Some(leader), .. }) = &answer else { break };
-            answer = ask(host_of(leader), token, question).await;
+            answer = ask(&host_of(leader), token, question).await;
         }
         match answer.and_then(Answer::of_node) {
             Ok(answer) if Kind::exit_of_status(answer.status) == Exit::Unavailable => refusal = Some(answer),
@@ -319,17 +320,10 @@ pub(crate) fn path_of(key: &str) -> String {
     format!("/key/{}", encoded(key))
 }
 
-/// A text for a path or a query. All characters except letters and digits are encoded as %XX.
-pub(crate) fn encoded(text: &str) -> String {
-    let mut encoded = String::new();
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-_.~".contains(&byte) {
-            encoded.push(char::from(byte));
-        } else {
-            encoded.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    encoded
+/// A text for a path or a query, in which all but the unreserved characters of RFC 3986 are percent-encoded.
+pub(crate) fn encoded(text: &str) -> PercentEncode<'_> {
+    const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+    utf8_percent_encode(text, ENCODED)
 }
 
 #[cfg(test)]

@@ -170,7 +170,7 @@ impl From<ParseError> for Failure {
 
 /// Parses one line.
 pub(crate) fn parse(text: &str) -> Result<Ask, ParseError> {
-    let text = text.trim_start_matches('\u{feff}').trim_matches(|letter: char| letter.is_ascii_whitespace());
+    let text = text.trim_matches(|letter: char| letter.is_ascii_whitespace());
     if text.contains(['\n', '\r']) {
         return Err(ParseError::ManyLines);
     }

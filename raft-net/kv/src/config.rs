@@ -4,17 +4,10 @@
 //!
 //! `raft-kv serve --help` is the reference for users, so keep the defaults in `config/file.rs` up to date.
 //!
-//! Configurations, tokens, secrets and backups may have blank lines or a byte order mark, or be UTF-16. All but backups
-//! have at most 1 MiB. An address may be written as an `http://` URL.
+//! Configurations, tokens, secrets and backups may have blank lines, and may be UTF-8 or UTF-16 with a byte order mark.
+//! All but backups have at most 1 MiB. An address may be written as an `http://` URL.
 //!
-//! The examples of four other small Raft stores work unchanged, and `tests/known_forms.rs` runs them:
-//!
-//! | system | form | meaning here |
-//! |---|---|---|
-//! | ORaft | JSON with `node_id`, `state_dir`, and `nodes` of `id`, `host`, `port` and `app_port` | HTTP is on `app_port`. Without it, HTTP is on 8180 + id, and the data is in `state_dir/ID`. The nodes create their cluster by themselves, once: `FILE.cluster` beside the configuration records it |
-//! | hraftd | `raft-kv -id node1 -haddr A -raddr B ./node1`, then `POST /setup` | `node1` and `"1"` both mean 1 |
-//! | raftrs | `put`, `get` and `del` by `nc` | the line protocol |
-//! | a Raft in Erlang | `HTTP_PORT=8080 raft-kv serve`, then `POST /connect` | a single node with its data in `raft-kv-8080`. Unless it is connected first, its first write, watch or backup creates a cluster. With `--config`, `--data` or `--cluster` it does not |
+//! The examples of four other small Raft stores work unchanged. The README lists them, and `tests/known_forms.rs` runs them.
 //!
 //! Some waits grow with the election timeout. A request waits for a leader for 3 s or 3 timeouts, whichever is longer.
 //! `/readyz` and `GET /members` wait for a majority for 1 s or 1 timeout. A node that stops waits for its open requests
@@ -22,10 +15,12 @@
 
 pub(crate) mod addresses;
 mod file;
+mod keys;
 mod links;
 mod source;
 mod tokens;
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::ops::RangeInclusive;
@@ -41,6 +36,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use addresses::NodeAddresses;
 use addresses::{port_of, preferred};
 pub(crate) use file::FileConfig;
+use keys::Keys;
 use links::Links;
 pub(crate) use source::ServeArguments;
 pub(crate) use tokens::Tokens;
@@ -66,14 +62,6 @@ pub(crate) enum LogFormat {
     /// One object a line.
     Json,
 }
-
-/// The fields with a second name.
-const OTHER_NAMES: [(&str, &str); 4] = [
-    ("id", "node_id"),
-    ("data", "state_dir"),
-    ("election_timeout_ms", "election_timeout_millis"),
-    ("heartbeat_ms", "heartbeat_interval_millis"),
-];
 
 /// The checked settings of a node, with all defaults.
 #[derive(Clone, Debug)]
@@ -212,22 +200,24 @@ impl fmt::Display for ConfigError {
 
 impl std::error::Error for ConfigError {}
 
-/// The settings of a file, with its text, so that an error can name the line.
+/// The settings of a file, with its keys, so that an error can name the line.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Source {
     /// The settings.
     pub(crate) config: FileConfig,
     file: Option<PathBuf>,
-    text: String,
+    keys: Keys,
+    is_json: bool,
     is_lone: bool,
     /// The data directory is named by a flag.
     has_data_flag: bool,
+    /// The nodes are named by flags.
+    has_node_flags: bool,
 }
 
 impl Source {
     /// Checks all settings, and sets the defaults.
     pub(crate) fn resolve(mut self) -> Result<Settings, ConfigError> {
-        self.config.nodes.sort_by_key(|node| node.id);
         self.complete();
         self.check_paths()?;
         let config = &self.config;
@@ -244,7 +234,8 @@ impl Source {
         };
         let listed = config.nodes.iter().find(|node| node.id == id);
         if listed.is_none() && !config.nodes.is_empty() {
-            let ids: Vec<String> = config.nodes.iter().map(|node| node.id.to_string()).collect();
+            let ids: BTreeSet<u64> = config.nodes.iter().map(|node| node.id).collect();
+            let ids: Vec<String> = ids.iter().map(u64::to_string).collect();
             let what = format!("is {id}, and nodes has {}", ids.join(", "));
             let cure = "list every node, this one too: [[nodes]], or --node ID=RAFT,HTTP for each";
             return Err(self.fault("id", &what, cure));
@@ -311,6 +302,8 @@ impl Source {
                 ));
             }
         }
+        let mut nodes = config.nodes.clone();
+        nodes.sort_by_key(|node| node.id);
         Ok(Settings {
             id,
             data,
@@ -342,7 +335,7 @@ impl Source {
             secrets,
             cluster,
             own,
-            nodes: self.config.nodes,
+            nodes,
         })
     }
 
@@ -352,35 +345,34 @@ impl Source {
             let what = format!("has {} entries", nodes.len());
             return Err(self.fault("nodes", &what, "a cluster has at most 64"));
         }
-        for pair in nodes.windows(2) {
-            if pair[0].id == pair[1].id {
-                return Err(self.fault(
-                    "nodes",
-                    &format!("has the id {} twice", pair[0].id),
-                    "give each its own",
-                ));
+        let (mut ids, mut addresses) = (BTreeSet::new(), BTreeSet::new());
+        for (place, node) in nodes.iter().enumerate() {
+            let fault = |key: &str, what: String, cure: &str| {
+                Err(ConfigError::new(self.file.as_deref(), self.line_in_node(place, key), what, cure))
+            };
+            if node.id == 0 {
+                return fault("id", String::from("nodes has the id 0"), "ids are from 1 up");
             }
-        }
-        if let Some(zero) = nodes.iter().find(|node| node.id == 0) {
-            return Err(self.fault("nodes", &format!("has the id {}", zero.id), "ids are from 1 up"));
-        }
-        type Field = fn(&NodeAddresses) -> Option<&String>;
-        let fields: [(&str, Field); 3] = [
-            ("raft", |node| Some(&node.raft)),
-            ("http", |node| node.http.as_ref()),
-            ("line", |node| node.line.as_ref()),
-        ];
-        for (field, get) in fields {
-            let mut all: Vec<&String> = nodes.iter().filter_map(get).collect();
-            all.sort();
-            if let Some(pair) = all.windows(2).find(|pair| pair[0] == pair[1]) {
-                let what = format!("is {:?} for two nodes", pair[0]);
-                return Err(self.fault(field, &what, "give each its own"));
+            if !ids.insert(node.id) {
+                return fault("id", format!("nodes has the id {} twice", node.id), "give each its own");
             }
-            for address in all {
+            for (field, address) in
+                [("raft", Some(&node.raft)), ("http", node.http.as_ref()), ("line", node.line.as_ref())]
+            {
+                let Some(address) = address else { continue };
+                if !addresses.insert((field, address)) {
+                    return fault(
+                        field,
+                        format!("{field} is {address:?} for two nodes"),
+                        "give each its own",
+                    );
+                }
                 if port_of(address).is_none() {
-                    let what = format!("is {address:?} in nodes");
-                    return Err(self.fault(field, &what, "write HOST:PORT, as 127.0.0.1:7001"));
+                    return fault(
+                        field,
+                        format!("{field} is {address:?} in nodes"),
+                        "write HOST:PORT, as 127.0.0.1:7001",
+                    );
                 }
             }
         }
@@ -488,20 +480,16 @@ impl Source {
         ConfigError::new(self.file.as_deref(), None, format!("{field} is missing"), cure)
     }
 
-    /// An error for a field. Its line is the first one that sets the field; if `what` has a value in quotes, the first one that
-    /// sets the field to this value.
+    /// An error for a field, at the line that sets it for this node.
     fn fault(&self, field: &str, what: &str, cure: &str) -> ConfigError {
-        let value = what.split('"').nth(1).unwrap_or("");
-        let sets = |line: &str| {
-            let line = line.trim_start_matches([' ', '\t', '[', '"', '{', ',']);
-            let is = |name: &str| {
-                line.strip_prefix(name).is_some_and(|rest| rest.starts_with([' ', '=', ':', '"', ']', '\t']))
-            };
-            is(field) || OTHER_NAMES.iter().any(|(name, other)| *name == field && is(other))
-        };
-        let exact = self.text.lines().position(|line| sets(line) && line.contains(value));
-        let line = exact.or_else(|| self.text.lines().position(sets)).map(|line| line + 1);
+        let own = self.config.nodes.iter().position(|node| Some(node.id) == self.config.id);
+        let line = self.keys.line_of(field).or_else(|| self.line_in_node(own?, field));
         ConfigError::new(self.file.as_deref(), line, format!("{field} {what}"), cure)
+    }
+
+    /// The line that sets a field of the entry of `nodes` at this place. None if flags have replaced the file's entries.
+    fn line_in_node(&self, place: usize, field: &str) -> Option<usize> {
+        self.keys.nodes.get(place).filter(|_| !self.has_node_flags)?.line_of(field)
     }
 }
 

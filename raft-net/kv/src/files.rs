@@ -21,9 +21,9 @@ pub(crate) fn path_parser() -> impl TypedValueParser<Value = PathBuf> {
     PathBufValueParser::new().map(of_argument)
 }
 
-/// A short text in UTF-8 or UTF-16, with or without a byte order mark.
+/// The text of a short file.
 pub(crate) fn read_text(file: &Path) -> io::Result<String> {
-    raft_check::text::read_up_to(file, TEXT_BYTES_MAX)
+    raft_text::read(file, TEXT_BYTES_MAX)
 }
 
 /// Refuses a file with a token or a secret that every user may read or write. Access for a group is somebody's decision, and is how

@@ -17,6 +17,7 @@ mod observe;
 mod pipeline;
 mod server;
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use axum::Router;
@@ -191,15 +192,18 @@ async fn collect(body: Body) -> Result<Bytes, Failure> {
         }
         bytes.extend_from_slice(piece);
     }
-    // A file that an editor of Windows saved, sent by `curl --data-binary @FILE`.
-    let mark = if bytes.starts_with("\u{feff}".as_bytes()) { 3 } else { 0 };
-    Ok(long::holding(bytes.freeze().slice(mark..), room))
+    Ok(long::holding(bytes.freeze(), room))
+}
+
+/// The text of a body. `curl --data-binary @FILE` sends a file as its editor has saved it.
+pub(crate) fn text(body: &[u8]) -> Result<Cow<'_, str>, Failure> {
+    raft_text::decode(body).map_err(|_| Failure::new(Kind::BadRequest, "the body is not UTF-8", "send text"))
 }
 
 /// Reads a request's body as JSON.
 pub(crate) async fn read_json<T: DeserializeOwned>(request: Request) -> Result<T, Failure> {
     let bytes = body(request.into_body()).await?;
-    serde_json::from_slice(&bytes).map_err(|error| {
+    serde_json::from_str(&text(&bytes)?).map_err(|error| {
         Failure::new(
             Kind::BadRequest,
             format!("the body: {error}"),

@@ -18,6 +18,7 @@
 //! An idle connection is closed after 30 seconds before its first command, and after half an hour later. With
 //! forwarding off, a follower answers `Error: Leader is HOST:PORT`.
 
+use std::borrow::Cow;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -108,7 +109,7 @@ async fn converse(
         let answer = match next {
             Line::End => return Ok(()),
             // A web page of another site can send a form here. Its lines must not become commands.
-            Line::Text(text) if is_http(text) => return hang_up(read, write, stop).await,
+            Line::Text(text) if is_http(&text) => return hang_up(read, write, stop).await,
             Line::Text(text) => match (text.trim(), is_trusted) {
                 ("quit" | "exit", _) => return hang_up(read, write, stop).await,
                 ("help", _) => Ok(String::from(HELP)),
@@ -210,7 +211,7 @@ async fn run(service: &Service, text: &str, turn: Option<Turn>, room: &mut Room)
 }
 
 enum Line<'a> {
-    Text(&'a str),
+    Text(Cow<'a, str>),
     /// It is no command, and the connection goes on: the error and a hint.
     Invalid(&'static str, &'static str),
     /// It is too long, or too many long lines are arriving.
@@ -244,7 +245,7 @@ async fn read_line<'a>(
         bytes += more? as u64;
     }
     Ok(if line.ends_with(b"\n") {
-        std::str::from_utf8(line).map_or(Line::Invalid("the line is not UTF-8", "send text"), Line::Text)
+        raft_text::decode(line).map_or(Line::Invalid("the line is not UTF-8", "send text"), Line::Text)
     } else if bytes == bytes_max {
         let hint = "at most 2 MiB; a command has at most 1 MiB";
         Line::Refused(Failure::new(Kind::TooLarge, "the line is too long", hint))

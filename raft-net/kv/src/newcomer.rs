@@ -397,7 +397,7 @@ async fn begin_alone(State(newcomer): State<Arc<Newcomer>>, request: Request) ->
     let bytes = body(content).await?;
     match parts.uri.path() {
         "/key" => drop(http::pair(&bytes)?),
-        "/command" if matches!(command::parse(&String::from_utf8_lossy(&bytes))?, Ask::Get(_)) => {
+        "/command" if matches!(command::parse(&http::text(&bytes)?)?, Ask::Get(_)) => {
             return Err(Failure::absent());
         }
         _ => {}

@@ -9,13 +9,12 @@ fn utf_16(text: &str, bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
     text.encode_utf16().flat_map(bytes).collect()
 }
 
-const FORMS: [fn(&str) -> Vec<u8>; 6] = [
-    |text| text.replace('\n', "\r").into_bytes(),
+const FORMS: [fn(&str) -> Vec<u8>; 5] = [
     |text| format!("\u{feff}{text}").into_bytes(),
     |text| format!("\n \n{}\n\n", text.replace('\n', "\r\n\r\n")).into_bytes(),
     |text| text.trim_end().into(),
     |text| utf_16(&format!("\u{feff}{}", text.replace('\n', "\r\n")), u16::to_le_bytes),
-    |text| utf_16(text, u16::to_be_bytes),
+    |text| utf_16(&format!("\u{feff}{text}"), u16::to_be_bytes),
 ];
 
 #[test]
@@ -51,7 +50,7 @@ fn configurations_tokens_secrets_backups_and_records() {
         cluster.kill(1);
     }
     fs::write(at("backup"), [0x1f, 0x8b, 8]).unwrap();
-    assert!(refused(&["restore", &at("backup"), "--data", &at("none")]).1.contains("gunzip"));
+    assert!(refused(&["restore", &at("backup"), "--data", &at("none")]).1.contains("uncompressed"));
     assert!(refused(&["get", "k", "--token-file", "/dev/zero"]).1.contains("which is the limit"));
 }
 

@@ -86,6 +86,10 @@ fn an_error_says_which_file_is_wrong_and_why_and_what_to_do_and_quotes_no_key() 
     for (error, beginning, cure) in cases {
         assert!(error.starts_with(beginning) && error.contains(cure) && !error.contains(secret), "{error}");
     }
+    let binary = Pem::new("ca.der", [0x30, 0x82, 0x01, 0xff]);
+    let error =
+        Tls::new(&binary, &Pem::new("node.pem", &certificate), &Pem::new("node.key", &key)).unwrap_err();
+    assert!(error.to_string().starts_with("ca.der: line 1 is not valid UTF-8"), "{error}");
     assert!(!format!("{:?}", Pem::new("node.key", &key)).contains(secret));
 }
 

@@ -12,6 +12,8 @@ use std::fmt;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use raft_text::NotText;
+
 pub use export::export_edn;
 pub use jsonl::export;
 
@@ -19,7 +21,7 @@ use super::history::{HistoryError, Outcome};
 use super::kv::{KvHistory, KvModel, stats};
 use super::multi_register::{MultiRegister, TransactionHistory};
 use super::report::Report;
-use super::{Budget, check, text};
+use super::{Budget, check};
 
 /// The kind of object that the clients of a recorded history used.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -78,8 +80,8 @@ impl From<FileModel> for HistoryModel {
 ///
 /// # Formats
 ///
-/// The format is detected from the content, and not from the file's name. A file may be UTF-8 or UTF-16, and may be compressed
-/// with gzip, in one member or several.
+/// The format is detected from the content, and not from the file's name. A file may be UTF-8, or UTF-16 with a byte order
+/// mark, and may be compressed with gzip, in one member or several.
 ///
 /// - `history.edn` has events such as `{:process 1, :type :invoke, :f :write, :value 3}`, one after another or in one vector.
 ///   An event may contain any EDN, and what Clojure's printer adds: `##Inf`, ratios, records, patterns and namespaced maps. Two
@@ -132,7 +134,7 @@ pub enum Content {
 }
 
 impl HistoryFile {
-    /// Reads a file in UTF-8 or UTF-16, which may be compressed with gzip. [`HistoryFile`] describes the formats.
+    /// Reads a file, which may be compressed with gzip. [`HistoryFile`] describes the formats.
     ///
     /// # Errors
     /// If the file cannot be read, or is not a valid history for this model.
@@ -149,7 +151,9 @@ impl HistoryFile {
     /// # Errors
     /// If the content is not a valid history for this model.
     pub fn parse(bytes: Vec<u8>, model: HistoryModel) -> Result<HistoryFile, InputError> {
-        let text = text::decode(bytes).map_err(|(line, what)| malformed(line, what));
+        let text = raft_text::decode(&bytes).map_err(|NotText { line }| {
+            malformed(line, format!("the line {}; {}", NotText::PROBLEM, NotText::REMEDY))
+        });
         text.and_then(|text| content(&text, model)).map(HistoryFile).map_err(in_memory)
     }
 

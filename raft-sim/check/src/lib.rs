@@ -50,8 +50,6 @@ mod part;
 mod problem;
 mod report;
 mod search;
-#[doc(hidden)]
-pub mod text;
 mod zones;
 
 // For the page of a history, which the simulator draws.

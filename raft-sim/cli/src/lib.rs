@@ -228,7 +228,7 @@ pub fn print_line(line: std::fmt::Arguments<'_>) {
 /// Reads a text file, or returns a message with the reason.
 #[doc(hidden)]
 pub fn read(path: &Path) -> Result<String, String> {
-    std::fs::read_to_string(path).map_err(|error| format!("can't read {}: {error}", path.display()))
+    raft_sim_world::text_file::read(path).map_err(|error| format!("can't read {}: {error}", path.display()))
 }
 
 /// Opens a file for writing, or returns a message with the reason.

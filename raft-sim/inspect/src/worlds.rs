@@ -115,7 +115,7 @@ pub fn load<P: WorldPlan>(source: Source<'_>, draw: &dyn Fn(u64) -> P) -> Result
         Source::Seed(seed) => Ok(draw(seed)),
         Source::File(file, text) => match kind_of(text).filter(|kind| *kind != P::KIND) {
             Some(other) => Err(other_world(file, other, P::KIND)),
-            None => P::parse(file, &without_command(text.trim_start_matches('\u{feff}'))),
+            None => P::parse(file, &without_command(text)),
         },
     }
 }
@@ -147,7 +147,7 @@ impl<P: WorldPlan> World for Planned<'_, P> {
 pub fn kind_of(text: &str) -> Option<WorldKind> {
     let keys =
         [("tasks", WorldKind::Lasting), ("groups", WorldKind::Groups), ("settings", WorldKind::Replica)];
-    let plan: Value = serde_json::from_str(text.trim_start_matches('\u{feff}')).ok()?;
+    let plan: Value = serde_json::from_str(text).ok()?;
     keys.into_iter().find(|(key, _)| plan.get(key).is_some()).map(|(_, kind)| kind)
 }
 

@@ -316,8 +316,7 @@ impl Plan {
     /// # Errors
     /// What is wrong, and where.
     pub fn from_json(text: &str) -> Result<Plan, String> {
-        let plan: Plan =
-            serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| error.to_string())?;
+        let plan: Plan = serde_json::from_str(text).map_err(|error| error.to_string())?;
         plan.check().map(|()| plan)
     }
 

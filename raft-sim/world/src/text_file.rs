@@ -8,20 +8,18 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::swarm::plan::{self, Plan};
-pub use raft_check::text::{decode, read_up_to};
 
 /// The layout of steps, and of setups without additions. A file without the key `version` has this one.
 const VERSION: u64 = 1;
 /// The longest setup, list of steps, or result of a shard.
 const FILE_BYTES_MAX: u64 = 256 << 20;
 
-/// The text of a file in UTF-8, with or without a byte order mark, or in UTF-16, as `>` of Windows
-/// PowerShell writes it.
+/// The text of a file in UTF-8, or in UTF-16 with a byte order mark, as `>` of Windows PowerShell writes it.
 ///
 /// # Errors
 /// The file can't be read, is no such text, or has more than 256 MiB.
 pub fn read(path: &Path) -> io::Result<String> {
-    read_up_to(path, FILE_BYTES_MAX)
+    raft_text::read(path, FILE_BYTES_MAX)
 }
 
 /// Parses the text of `file`. `what` names what it should be, as in "a setup".

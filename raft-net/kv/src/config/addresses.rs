@@ -3,6 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 
+use hyper::http::uri::{Authority, Scheme, Uri};
 use serde::{Deserialize, Serialize};
 
 /// The addresses of one node.
@@ -105,28 +106,28 @@ pub(crate) fn is_loopback_host(host: &str) -> bool {
     host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }
 
-/// The host of `HOST:PORT`.
-pub(crate) fn without_port(host: &str) -> &str {
-    host.rsplit_once(':')
-        .filter(|(_, port)| port.bytes().all(|byte| byte.is_ascii_digit()))
-        .map_or(host, |(host, _)| host)
+/// Parses `HOST` or `HOST:PORT`. Unlike a URL, an address has no user name.
+fn authority(address: &str) -> Option<Authority> {
+    address.parse().ok().filter(|_| !address.contains('@'))
+}
+
+/// The host of `HOST:PORT`. Any other text is returned as it is.
+pub(crate) fn without_port(address: &str) -> &str {
+    authority(address).map_or(address, |authority| &address[..authority.host().len()])
 }
 
 /// The port of `HOST:PORT`. None if a text is not of this form.
 pub(crate) fn port_of(address: &str) -> Option<u16> {
-    let (host, port) = address.rsplit_once(':')?;
-    port.parse().ok().filter(|_| !host.is_empty() && !host.contains(['/', ' ']))
+    authority(address).filter(|authority| !authority.host().is_empty())?.port_u16()
 }
 
 /// `HOST:PORT` of an address that may be written as a URL. Nobody here speaks TLS, so one with `https` stays wrong.
-pub(crate) fn host_of(url: &str) -> &str {
-    let url = url.trim();
-    let is_plain =
-        |scheme: &str| ["http", "udp", "tcp"].iter().any(|plain| scheme.eq_ignore_ascii_case(plain));
-    match url.split_once("://") {
-        Some((scheme, _)) if !is_plain(scheme) => url,
-        parts => parts.map_or(url, |(_, rest)| rest).split(['/', '?', '#']).next().unwrap_or_default(),
-    }
+pub(crate) fn host_of(address: &str) -> String {
+    let address = address.trim();
+    let url = if address.contains("://") { address.to_owned() } else { format!("http://{address}") };
+    let is_plain = |scheme: &Scheme| ["http", "udp", "tcp"].iter().any(|plain| scheme == *plain);
+    let url = url.parse::<Uri>().ok().filter(|url| url.scheme().is_some_and(is_plain));
+    url.as_ref().and_then(Uri::authority).map_or(address, Authority::as_str).to_owned()
 }
 
 /// Whether two texts name one `HOST:PORT`. All names of loopback are the same.

@@ -1,21 +1,24 @@
 //! Where settings come from: a file, flags, `HTTP_PORT`, and the defaults with which other systems' examples work.
 
-use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use raft_net::directory;
+use raft_text::NotText;
+use serde::Deserialize as _;
+use toml::de::DeTable;
 
 use super::addresses::{host_of, without_port};
+use super::keys::{Keys, line_at};
 use super::{ConfigError, FileConfig, LogFormat, Source};
 use crate::files::path_parser;
 use crate::{files, print};
 
-/// The most bytes of a configuration file.
-const FILE_BYTES_MAX: u64 = 1 << 20;
 /// ORaft's example serves HTTP on this port plus the node's number.
 const ORAFT_PORT: u64 = 8_180;
 const SEE_FIELDS: &str = "raft-kv serve --help lists all fields";
+const FIX_JSON: &str = "correct the JSON syntax, which allows no comments, trailing commas or single quotes";
+const FIX_TOML: &str = "correct the TOML syntax: write one `field = value` on each line, and text in quotes";
 
 /// `serve`.
 #[derive(Debug, Args)]
@@ -80,7 +83,8 @@ impl Source {
         if arguments.no_forwarding {
             config.forwarding = Some(false);
         }
-        if !flags.nodes.is_empty() {
+        source.has_node_flags = !flags.nodes.is_empty();
+        if source.has_node_flags {
             config.nodes = flags.nodes;
         }
         if let (None, [], Ok(port)) = (&config.http, &config.nodes[..], std::env::var("HTTP_PORT")) {
@@ -98,34 +102,15 @@ impl Source {
         Ok(source)
     }
 
-    /// Reads a file: JSON if its name ends in `.json` or it begins with a brace, or else TOML.
     pub(crate) fn read(file: &Path) -> Result<Source, ConfigError> {
-        let fault = |line, what, cure: &str| ConfigError::new(Some(file), line, what, cure);
-        let mut bytes = Vec::new();
-        std::fs::File::open(file)
-            .and_then(|opened| opened.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
-            .map_err(|error| {
-                fault(None, format!("can't be read: {error}"), "check the path after --config")
-            })?;
-        if bytes.len() as u64 > FILE_BYTES_MAX {
-            return Err(fault(None, String::from("is too long"), "a configuration has at most 1 MiB"));
-        }
-        let text = raft_check::text::decode(bytes).map_err(|(line, problem)| {
-            let (what, cure) = problem.split_once("; ").unwrap_or((problem, ""));
-            fault(usize::try_from(line).ok(), String::from(what), cure)
+        let fault = |line, what, cure| ConfigError::new(Some(file), line, what, cure);
+        let text = files::read_text(file).map_err(|error| match error.downcast() {
+            Ok(NotText { line }) => {
+                fault(usize::try_from(line).ok(), NotText::PROBLEM.into(), NotText::REMEDY)
+            }
+            Err(error) => fault(None, format!("can't be read: {error}"), "check the path after --config"),
         })?;
-        let is_json = file.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json"));
-        let config = if is_json || text.trim_start().starts_with('{') {
-            serde_json::from_str(&text)
-                .map_err(|error| fault(Some(error.line()), error.to_string(), SEE_FIELDS))?
-        } else {
-            toml::from_str(&text).map_err(|error| {
-                let line =
-                    error.span().map(|span| text[..span.start.min(text.len())].matches('\n').count() + 1);
-                fault(line, String::from(error.message()), SEE_FIELDS)
-            })?
-        };
-        let mut source = Source { config, file: Some(file.to_path_buf()), text, ..Source::default() };
+        let mut source = Source::parse(file, &text)?;
         if let Some((field, _)) = source.paths().find(|(_, path)| path.as_os_str().is_empty()) {
             return Err(source.fault(field, "is empty", "write a path, or leave the field out"));
         }
@@ -142,6 +127,29 @@ impl Source {
             *path = files::expand(folder, path);
         }
         Ok(source)
+    }
+
+    /// Parses the text of a file: JSON if its name ends in `.json` or it begins with a brace, or else TOML.
+    pub(super) fn parse(file: &Path, text: &str) -> Result<Source, ConfigError> {
+        let is_json = file.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json"))
+            || text.trim_start().starts_with('{');
+        let (config, keys) = if is_json {
+            let config = serde_json::from_str(text).map_err(|error| {
+                let cure = if error.is_data() { SEE_FIELDS } else { FIX_JSON };
+                ConfigError::new(Some(file), Some(error.line()), error.to_string(), cure)
+            })?;
+            (config, Keys::of_json(text, text))
+        } else {
+            let fault = |error: toml::de::Error, cure| {
+                let line = error.span().map(|span| line_at(text, span.start));
+                ConfigError::new(Some(file), line, String::from(error.message()), cure)
+            };
+            let table = DeTable::parse(text).map_err(|error| fault(error, FIX_TOML))?;
+            let keys = Keys::of_toml(text, table.get_ref());
+            let config = FileConfig::deserialize(toml::de::Deserializer::from(table));
+            (config.map_err(|error| fault(error, SEE_FIELDS))?, keys)
+        };
+        Ok(Source { config, file: Some(file.to_path_buf()), keys, is_json, ..Source::default() })
     }
 
     fn paths(&self) -> impl Iterator<Item = (&'static str, &PathBuf)> {
@@ -170,13 +178,12 @@ impl Source {
 
     /// Whether the file lists its nodes as ORaft does.
     fn is_of_oraft(&self) -> bool {
-        self.text.contains("\"host\"") && !self.config.nodes.is_empty()
+        self.is_json && self.keys.nodes.iter().any(|node| node.has("host"))
     }
 
     /// See [`Settings::cluster_record`](super::Settings::cluster_record).
     pub(super) fn cluster_record(&self) -> Option<PathBuf> {
-        let file =
-            self.file.as_ref().filter(|_| self.is_of_oraft() && self.text.contains("\"state_dir\""))?;
+        let file = self.file.as_ref().filter(|_| self.is_of_oraft() && self.keys.has("state_dir"))?;
         let mut name = file.clone().into_os_string();
         name.push(".cluster");
         Some(name.into())
@@ -193,7 +200,7 @@ impl Source {
         for address in
             listed.chain([config.http.as_mut(), config.raft.as_mut(), config.line.as_mut()]).flatten()
         {
-            *address = host_of(address).to_owned();
+            *address = host_of(address);
         }
         let has_no_http = config.http.is_none() && config.nodes.iter().all(|node| node.http.is_none());
         let Some(id) = config.id.filter(|_| is_of_oraft) else { return };
@@ -201,7 +208,7 @@ impl Source {
             node.http = Some(format!("{}:{}", without_port(&node.raft), ORAFT_PORT.saturating_add(node.id)));
         }
         // Only `node_id` differs between the files of its nodes. A node stays where it is, whatever is added to its file.
-        let is_shared = self.text.contains("state_dir") && !self.has_data_flag;
+        let is_shared = self.keys.has("state_dir") && !self.has_data_flag;
         if let Some(data) = config.data.as_mut().filter(|data| is_shared && directory::member(data).is_err())
         {
             let own = data.join(id.to_string());

@@ -48,10 +48,8 @@ async fn run_text(
     turn: Option<&Turn>,
 ) -> Result<(Wants, Reply), Failure> {
     let bytes = body(content).await?;
-    let text = std::str::from_utf8(&bytes).map_err(|_| {
-        Failure::new(Kind::BadRequest, "the command is not UTF-8", "send text: curl -d 'SET k v' .../command")
-    })?;
-    service.answer(with_headers(command::parse(text)?, headers)?, turn).await
+    let ask = command::parse(&super::text(&bytes)?)?;
+    service.answer(with_headers(ask, headers)?, turn).await
 }
 
 /// Gives a command the condition and the request id of its headers.

@@ -14,7 +14,7 @@ use axum::response::{IntoResponse, Response};
 
 use super::conditions::{OfRead, check_heard};
 use crate::auth::{self, CHALLENGE, PROOF_PATH, SIGNATURE};
-use crate::config::addresses::{is_loopback_host, without_port};
+use crate::config::addresses::{is_loopback_host, is_same_host, without_port};
 use crate::config::{NodeAddresses, Tokens};
 use crate::failure::{Failure, Kind, LeaderAddress};
 use crate::long::{self, Room};
@@ -142,12 +142,7 @@ fn check_site(access: &Access, request: &Request) -> Result<(), Failure> {
 /// Whether an origin is a page of one of the nodes. All names of loopback count as one host.
 fn is_of_cluster(origin: &str, nodes: &[NodeAddresses]) -> bool {
     let Some(page) = origin.strip_prefix("http://") else { return false };
-    nodes.iter().filter_map(|node| node.http.as_deref()).any(|node| {
-        let same_port =
-            page.rsplit_once(':').map(|(_, port)| port) == node.rsplit_once(':').map(|(_, port)| port);
-        page == node
-            || (same_port && is_loopback_host(without_port(page)) && is_loopback_host(without_port(node)))
-    })
+    nodes.iter().filter_map(|node| node.http.as_deref()).any(|node| is_same_host(page, node))
 }
 
 /// The credentials in the `Authorization` header, if it has this scheme.

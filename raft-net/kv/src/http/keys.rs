@@ -78,7 +78,8 @@ fn pair_answer(key: Option<String>, value: Option<String>, version: Option<u64>)
 pub(crate) fn pair(bytes: &[u8]) -> Result<(String, String), Failure> {
     let hint = "send one key and its value as text: {\"k\":\"v\"}";
     let bad = |error: String| Failure::new(Kind::BadRequest, error, hint);
-    let mut input = serde_json::Deserializer::from_slice(bytes);
+    let text = super::text(bytes)?;
+    let mut input = serde_json::Deserializer::from_str(&text);
     let pairs = input.deserialize_map(Pairs).and_then(|pairs| input.end().map(|()| pairs));
     match &pairs.map_err(|error| bad(format!("not a JSON object: {error}")))?[..] {
         [(key, value)] => match value.get() {

@@ -147,7 +147,7 @@ impl Service {
         let foreign = self.foreign_cluster(&introduction);
         let record: MemberRecord =
             introduction.member.parse().map_err(|error: String| odd_answer(url, &error))?;
-        let addresses = NodeAddresses { http: Some(host_of(url).to_owned()), ..introduction.addresses };
+        let addresses = NodeAddresses { http: Some(host_of(url)), ..introduction.addresses };
         let address = resolve(&addresses.raft).await.ok_or_else(|| {
             let error =
                 format!("the new node's address for its peers is {}, which is unknown here", addresses.raft);
@@ -310,11 +310,10 @@ impl Service {
         })?;
         let question = post("/members", &Introduced { url: own, replaces: false }).for_long_work();
         let token = settings.tokens.first();
-        let answer =
-            ask_any(&[host_of(url).to_owned()], token.as_deref(), &question).await.map_err(|fatal| {
-                let kind = if fatal.exit == Exit::Unknown { Kind::Unknown } else { Kind::Unavailable };
-                Failure::new(kind, fatal.what, "see GET /members at the other node, then ask again")
-            })?;
+        let answer = ask_any(&[host_of(url)], token.as_deref(), &question).await.map_err(|fatal| {
+            let kind = if fatal.exit == Exit::Unknown { Kind::Unknown } else { Kind::Unavailable };
+            Failure::new(kind, fatal.what, "see GET /members at the other node, then ask again")
+        })?;
         read(url, answer)
     }
 
@@ -485,7 +484,7 @@ pub(super) fn same_id(url: &str, id: u64) -> Failure {
 }
 
 fn check_trusted(settings: &Settings, url: &str) -> Result<(), Failure> {
-    if settings.tokens.first().is_none() && !is_loopback_host(without_port(host_of(url))) {
+    if settings.tokens.first().is_none() && !is_loopback_host(without_port(&host_of(url))) {
         let error = format!("{} is not on this machine, and there is no token", host_of(url));
         let hint = "the other node gets the cluster's secret; start all nodes with --token-file first";
         return Err(Failure::new(Kind::Forbidden, error, hint));
@@ -558,7 +557,7 @@ fn odd_answer(url: &str, what: &str) -> Failure {
 /// Sends a request to another node, which answers with its introduction.
 async fn ask_node(settings: &Settings, url: &str, question: &Question) -> Result<Introduction, Failure> {
     let host = host_of(url);
-    match ask(host, settings.tokens.first().as_deref(), question).await {
+    match ask(&host, settings.tokens.first().as_deref(), question).await {
         Ok(answer) => read(url, answer),
         Err(NoAnswer::NotSent(what) | NoAnswer::Unknown(what)) => {
             let hint = format!(

@@ -45,8 +45,7 @@ impl SetupRequest {
     pub(crate) fn parse(bytes: &[u8]) -> Result<SetupRequest, Failure> {
         let hint = "send {\"leaderId\":1,\"clientAddrs\":[\"127.0.0.1:8002\",..]} to the node that leads first, or nothing";
         let bad = |error: String| Failure::new(Kind::BadRequest, format!("the setup: {error}"), hint);
-        let text = raft_check::text::decode(bytes.to_vec())
-            .map_err(|(line, what)| bad(format!("line {line} {what}")))?;
+        let text = raft_text::decode(bytes).map_err(|error| bad(error.to_string()))?;
         let body = if text.is_empty() { Ok(Body::default()) } else { serde_json::from_str(&text) };
         let body = body.map_err(|error| bad(error.to_string()))?;
         let lengths = [body.client_ids.len(), body.client_addrs.len(), body.client_raft_addrs.len()];
@@ -56,7 +55,7 @@ impl SetupRequest {
         }
         let named = |id: Option<&Value>, http: Option<&String>, raft: Option<&String>| {
             let id = id.map(|id| node_id(&id.as_str().map_or_else(|| id.to_string(), String::from)));
-            let [http, raft] = [http, raft].map(|url| url.map(|url| host_of(url).to_owned()));
+            let [http, raft] = [http, raft].map(|url| url.map(|url| host_of(url)));
             Ok::<_, Failure>(Named { id: id.transpose().map_err(bad)?, http, raft })
         };
         let client =

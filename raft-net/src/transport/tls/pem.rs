@@ -5,6 +5,7 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
+use raft_text::NotText;
 use tokio_rustls::rustls::pki_types::pem::{Error, PemObject};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use zeroize::Zeroizing;
@@ -21,7 +22,7 @@ const FILE_BYTES_MAX: usize = 1 << 20;
 #[derive(Clone)]
 pub struct Pem {
     origin: String,
-    text: Zeroizing<String>,
+    text: Result<Zeroizing<String>, NotText>,
 }
 
 impl Pem {
@@ -29,7 +30,9 @@ impl Pem {
     /// came from.
     #[must_use]
     pub fn new(origin: &str, text: impl AsRef<[u8]>) -> Pem {
-        Pem { origin: origin.to_owned(), text: normalise(&decode(text.as_ref())) }
+        let text =
+            raft_text::decode(text.as_ref()).map(|text| trim_lines(&Zeroizing::new(text.into_owned())));
+        Pem { origin: origin.to_owned(), text }
     }
 
     /// Reads a file. This blocks.
@@ -60,11 +63,19 @@ impl Pem {
         TlsError { origin: self.origin.clone(), what: what.into(), cure }
     }
 
+    fn text(&self) -> Result<&str, TlsError> {
+        let cure = "give a PEM file in UTF-8; `openssl x509 -inform der` and `openssl pkey -inform der` convert a binary one";
+        match &self.text {
+            Ok(text) => Ok(text),
+            Err(NotText { line }) => Err(self.error(format!("line {line} {}", NotText::PROBLEM), cure)),
+        }
+    }
+
     /// All certificates: at least one.
     pub(super) fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
         let certificates = self.sections()?;
         if certificates.is_empty() {
-            let cure = "give a file with a line \"-----BEGIN CERTIFICATE-----\"; `openssl x509 -inform der` converts a binary one";
+            let cure = "give a file with a line \"-----BEGIN CERTIFICATE-----\"";
             return Err(self.error("has no certificate", cure));
         }
         Ok(certificates)
@@ -72,26 +83,28 @@ impl Pem {
 
     /// The only private key.
     pub(super) fn key(&self) -> Result<PrivateKeyDer<'static>, TlsError> {
-        if self.text.contains("BEGIN ENCRYPTED PRIVATE KEY") || self.text.contains("Proc-Type: 4,ENCRYPTED") {
+        let text = self.text()?;
+        if text.contains("BEGIN ENCRYPTED PRIVATE KEY") || text.contains("Proc-Type: 4,ENCRYPTED") {
             return Err(self.error("the key is encrypted", "decrypt it with `openssl pkey`"));
         }
         let mut keys = self.sections()?;
         if keys.len() > 1 {
             return Err(self.error("has several private keys", "keep only that of this member"));
         }
-        let cure = "give a file with a line \"-----BEGIN PRIVATE KEY-----\"; `openssl pkey -inform der` converts a binary one";
+        let cure = "give a file with a line \"-----BEGIN PRIVATE KEY-----\"";
         keys.pop().ok_or_else(|| self.error("has no private key", cure))
     }
 
     /// The sections of one kind. Each is parsed alone, so that an error has a line, and a section without an end does not run
     /// into the next one.
     fn sections<T: PemObject>(&self) -> Result<Vec<T>, TlsError> {
-        let starts: Vec<usize> = self.text.match_indices("-----BEGIN").map(|(start, _)| start).collect();
-        let ends = starts.iter().copied().skip(1).chain([self.text.len()]);
+        let text = self.text()?;
+        let starts: Vec<usize> = text.match_indices("-----BEGIN").map(|(start, _)| start).collect();
+        let ends = starts.iter().copied().skip(1).chain([text.len()]);
         let mut found = Vec::new();
         for (start, end) in starts.iter().copied().zip(ends) {
             // The texts of these errors may quote a key.
-            let damage = match T::from_pem_slice(&self.text.as_bytes()[start..end]) {
+            let damage = match T::from_pem_slice(&text.as_bytes()[start..end]) {
                 Ok(section) => {
                     found.push(section);
                     continue;
@@ -101,7 +114,7 @@ impl Pem {
                 Err(Error::IllegalSectionStart { .. }) => "has a damaged BEGIN line",
                 Err(_) => "is not valid base64",
             };
-            let line = self.text[..start].matches('\n').count() + 1;
+            let line = text[..start].matches('\n').count() + 1;
             let what = format!("the section that begins in line {line} {damage}");
             return Err(self.error(what, "copy the whole file again, with its line breaks"));
         }
@@ -115,23 +128,11 @@ impl fmt::Debug for Pem {
     }
 }
 
-fn decode(bytes: &[u8]) -> Zeroizing<String> {
-    let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units = rest.as_chunks().0.iter().copied().map(unit);
-        char::decode_utf16(units).map(|it| it.unwrap_or(char::REPLACEMENT_CHARACTER)).collect()
-    };
-    Zeroizing::new(match bytes {
-        [0xFF, 0xFE, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xFE, 0xFF, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        _ => String::from_utf8_lossy(bytes).into_owned(),
-    })
-}
-
-/// Trims each line, and keeps its number. Files that were joined have a byte order mark in the middle, too.
-fn normalise(text: &str) -> Zeroizing<String> {
+/// Trims each line, and keeps its number.
+fn trim_lines(text: &str) -> Zeroizing<String> {
     let mut clean = Zeroizing::new(String::with_capacity(text.len() + 1));
     for line in text.lines() {
-        clean.push_str(line.trim_matches(|it: char| it.is_whitespace() || it == '\u{feff}'));
+        clean.push_str(line.trim());
         clean.push('\n');
     }
     clean

@@ -1,4 +1,4 @@
-//! The text of a history's file: decompressed, decoded, and within its limit.
+//! The bytes of a history's file: decompressed, and within its limit.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};

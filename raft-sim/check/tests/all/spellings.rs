@@ -128,7 +128,7 @@ fn saved(text: &str, how: usize) -> Vec<u8> {
         0 => text.into(),
         1 => format!("\u{feff}\r\n{}\r\n", text.replace('\n', "\r\n\r\n")).into(),
         2 => format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect(),
-        3 => text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+        3 => format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_be_bytes).collect(),
         _ => text.as_bytes().chunks(100).flat_map(packed).collect(),
     }
 }

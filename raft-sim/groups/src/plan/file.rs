@@ -11,13 +11,13 @@ impl Plan {
         serde_json::to_string_pretty(self).expect("a plan has only numbers, names and lists") + "\n"
     }
 
-    /// Reads the text of a file, which may begin with a byte order mark.
+    /// Parses the text of a file.
     ///
     /// # Errors
     /// The text is not a plan, or a value is out of range. The message names the line or the key.
     pub fn from_json(text: &str) -> Result<Plan, String> {
-        let plan: Plan = serde_json::from_str(text.trim_start_matches('\u{feff}'))
-            .map_err(|error| format!("this is not a multi-Raft plan: {error}"))?;
+        let plan: Plan =
+            serde_json::from_str(text).map_err(|error| format!("this is not a multi-Raft plan: {error}"))?;
         let Rate { bytes_per_second, queue_bytes } =
             plan.rate.unwrap_or(Rate { bytes_per_second: 1, queue_bytes: 0 });
         let clock_rates = plan.clock_rates.iter();

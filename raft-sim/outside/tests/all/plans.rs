@@ -212,9 +212,9 @@ fn each_plan_of_an_open_defect_fails() {
 }
 
 #[test]
-fn a_plan_file_may_have_a_byte_order_mark_and_no_impossible_values() {
+fn a_plan_file_may_have_crlf_and_no_impossible_values() {
     let text = plain().to_json();
-    assert_eq!(Plan::from_json(&format!("\u{feff}{}", text.replace('\n', "\r\n"))), Ok(plain()));
+    assert_eq!(Plan::from_json(&text.replace('\n', "\r\n")), Ok(plain()));
     for (from, to, told) in [
         ("\"clock_ppm\": []", "\"clock_ppm\": [5, -2147483648]", "clock_ppm is 2147483648"),
         ("\"has_mixed_settings\": false", "\"has_mixed_settings\": true", "set one to false"),

@@ -70,7 +70,7 @@ impl Plan {
         draw_as(seed, &mut Choices::seeded(seed), &Wishes::default())
     }
 
-    /// Reads and validates a file that contains a plan or a setup. The file may be UTF-8 or UTF-16, with or without a
+    /// Reads and validates a file that contains a plan or a setup. The file may be UTF-8, or UTF-16 with a
     /// byte order mark.
     ///
     /// # Errors

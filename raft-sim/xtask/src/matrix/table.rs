@@ -72,7 +72,7 @@ impl Table {
 /// An error begins with the number of its line.
 fn parse(text: &str) -> Result<BTreeMap<String, Row>, String> {
     let mut rows = BTreeMap::new();
-    for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines()) {
+    for (number, line) in (1..).zip(text.lines()) {
         let cells: Vec<&str> = line.split_whitespace().collect();
         if cells.is_empty() || cells.join("\t") == HEADER {
             continue;
@@ -109,7 +109,7 @@ mod tests {
     fn a_file_of_any_editor_reads_like_a_clean_one() {
         let clean = format!("{HEADER}\nB01\tsim\t4\twalk\tseal\nM02\tgroups\t-\t-\tmissed\n");
         assert_eq!(print(&parse(&clean).unwrap()), clean);
-        let edited = format!("\u{feff}{HEADER}\r\nM02  groups - - missed \r\n\r\nB01 sim 4 walk seal");
+        let edited = format!("{HEADER}\r\nM02  groups - - missed \r\n\r\nB01 sim 4 walk seal");
         assert_eq!(print(&parse(&edited).unwrap()), clean);
     }
 
