@@ -9,11 +9,13 @@ use crate::message::StateDigest;
 use crate::types::{Boot, FeatureLevel, LogId, Member, NodeId, Span, Term};
 
 /// Why a node refuses a request.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
     /// Only the leader can handle the request. The field names the leader, if this node knows it.
+    #[error(fmt = not_leader)]
     NotLeader(Option<Member>),
     /// The command is larger than `command_bytes_max`.
+    #[error("the command has {bytes} bytes, more than the {bytes_max} allowed")]
     TooLarge {
         /// The command's bytes.
         bytes: u64,
@@ -21,33 +23,52 @@ pub enum Refused {
         bytes_max: u64,
     },
     /// A limit is reached; try again when earlier work is done.
+    #[error("busy: {0}; try again later")]
     Busy(Limit),
     /// The request timed out, and had no effect.
+    #[error("no answer in time")]
     TimedOut,
     /// Leadership changed before the answer came.
+    #[error("the leader changed before the answer; try again")]
     LeaderChanged,
     /// The membership change is refused, for this reason.
-    Membership(MembershipRefused),
+    #[error("membership unchanged: {0}")]
+    Membership(#[source] MembershipRefused),
     /// No other voter can take over the leadership now. Either no suitable voter has replied within an election
     /// timeout, or the requested server is not a voter.
+    #[error("no other voter that has replied recently can take over")]
     NoSuccessor,
     /// This node is the leader, so no other node can send it a snapshot. Transfer the leadership first, or restart this
     /// node, which then rebuilds its state from its disk.
+    #[error("this node leads, and no other node can send it a snapshot")]
     Leads,
     /// This node is the only voter, so no other node can send it a snapshot. Restart this node, which then rebuilds its
     /// state from its disk.
+    #[error("this is the only voter, and no other node can send it a snapshot")]
     SoleVoter,
     /// The snapshot is refused, for this reason.
+    #[error("the snapshot was rejected: {0}")]
     Snapshot(&'static str),
     /// The leader's version of the program cannot read the command. Send it after all members have been upgraded.
+    #[error("the leader's version of the program cannot read this command; upgrade all members first")]
     Unencodable,
     /// The command would not be read back from the log as it was written. The text names the type and the field at fault.
+    #[error("the command cannot be read back from storage: {0}")]
     Unreadable(String),
     /// The request needs this feature level, and the cluster's level is lower. See
     /// [`Raft::change_feature_level`](crate::Raft::change_feature_level).
+    #[error("this needs feature level {}, and that of the cluster is lower; raise it", .0.0)]
     FeatureLevel(FeatureLevel),
     /// The node or the replica has stopped, after a shutdown or a failure.
+    #[error("this node has stopped; restart it")]
     Stopped,
+}
+
+fn not_leader(leader: &Option<Member>, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    match leader {
+        Some(leader) => write!(f, "not the leader: ask {leader}"),
+        None => write!(f, "not the leader, and no leader is known"),
+    }
 }
 
 impl Refused {
@@ -59,84 +80,36 @@ impl Refused {
     }
 }
 
-impl fmt::Display for Refused {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Refused::NotLeader(Some(leader)) => write!(f, "not the leader: ask {leader}"),
-            Refused::NotLeader(None) => write!(f, "not the leader, and no leader is known"),
-            Refused::TooLarge { bytes, bytes_max } => {
-                write!(f, "the command has {bytes} bytes, more than the {bytes_max} allowed")
-            }
-            Refused::Busy(limit) => write!(f, "busy: {limit}; try again later"),
-            Refused::TimedOut => write!(f, "no answer in time"),
-            Refused::LeaderChanged => write!(f, "the leader changed before the answer; try again"),
-            Refused::Membership(why) => write!(f, "membership unchanged: {why}"),
-            Refused::NoSuccessor => write!(f, "no other voter that has replied recently can take over"),
-            Refused::Leads => write!(f, "this node leads, and no other node can send it a snapshot"),
-            Refused::SoleVoter => {
-                write!(f, "this is the only voter, and no other node can send it a snapshot")
-            }
-            Refused::Snapshot(why) => write!(f, "the snapshot was rejected: {why}"),
-            Refused::Unencodable => {
-                write!(
-                    f,
-                    "the leader's version of the program cannot read this command; upgrade all members first"
-                )
-            }
-            Refused::Unreadable(what) => write!(f, "the command cannot be read back from storage: {what}"),
-            Refused::FeatureLevel(needed) => {
-                write!(f, "this needs feature level {}, and that of the cluster is lower; raise it", needed.0)
-            }
-            Refused::Stopped => write!(f, "this node has stopped; restart it"),
-        }
-    }
-}
-
-impl core::error::Error for Refused {}
-
 /// Why a leader refuses a membership change.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MembershipRefused {
     /// Another change is in progress. Wait for it to end, or cancel it.
+    #[error("another change is under way")]
     UnderWay,
     /// The leader has not committed an entry of its term yet. Try again in a moment.
+    #[error("the leader is new; try again in a moment")]
     NotReady,
     /// The target has no voters.
+    #[error("a cluster needs a voter")]
     NoVoters,
     /// The target names a server twice: with two incarnations, or as a voter and a learner.
+    #[error("{0} is named twice")]
     Twice(NodeId),
     /// The list of members and their addresses is too large for a snapshot's metadata.
+    #[error("there are too many members, or their addresses are too long")]
     TooLarge,
     /// Too few of the target's voters have replied within an election timeout, so the cluster would have no quorum
     /// after the change. Voters that are new to the cluster count as having replied. Set
     /// [`Target::is_forced`](crate::Target::is_forced) to make the change anyway.
+    #[error("too few of the new voters have replied recently to form a quorum")]
     NoQuorum,
     /// The change can't be cancelled, because it is not in progress or its joint configuration is already in the log.
+    #[error("there is no change that can still be cancelled")]
     TooLate,
     /// This member does not support the new feature level, or has not replied within an election timeout. Run a newer
     /// version on it, or remove it.
+    #[error("{0} has not replied recently, or its version lacks the feature level")]
     OldVersion(Member),
-}
-
-impl fmt::Display for MembershipRefused {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            MembershipRefused::UnderWay => write!(f, "another change is under way"),
-            MembershipRefused::NotReady => write!(f, "the leader is new; try again in a moment"),
-            MembershipRefused::NoVoters => write!(f, "a cluster needs a voter"),
-            MembershipRefused::Twice(id) => write!(f, "{id} is named twice"),
-            MembershipRefused::TooLarge => {
-                write!(f, "there are too many members, or their addresses are too long")
-            }
-            MembershipRefused::NoQuorum => {
-                write!(f, "too few of the new voters have replied recently to form a quorum")
-            }
-            MembershipRefused::TooLate => write!(f, "there is no change that can still be cancelled"),
-            MembershipRefused::OldVersion(member) => {
-                write!(f, "{member} has not replied recently, or its version lacks the feature level")
-            }
-        }
-    }
 }
 
 /// A limit that keeps a node from taking more work.
@@ -194,15 +167,20 @@ impl fmt::Display for Limit {
 }
 
 /// A peer broke a rule of Raft, or sent an impossible message. The node drops the message, reports the violation and goes on.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Violation {
     /// A message for another cluster, epoch or member, or from this member itself.
+    #[error("a message for another cluster, epoch or member")]
     Misaddressed,
     /// A request from a server whose id is in the configuration with a different incarnation. The server has lost its
     /// disk, and has not been added as a new member yet.
+    #[error("a message from {0}, which is not a member")]
     Stranger(Member),
     /// A message with a lower boot number than an earlier message from this peer. Either the peer's disk was restored
     /// from an old backup, or the message is very old.
+    #[error(
+        "{member} sent boot number {seen} after {known}: an old message, or a disk restored from a backup"
+    )]
     BootWentBack {
         /// The peer.
         member: Member,
@@ -213,6 +191,7 @@ pub enum Violation {
     },
     /// A message whose boot number is further above the peer's last known boot number than restarts can explain. See
     /// [`Boot::AHEAD_MAX`].
+    #[error("{member} sent boot number {seen} after {known}: no member restarts that often")]
     ImpossibleBoot {
         /// The peer.
         member: Member,
@@ -222,10 +201,13 @@ pub enum Violation {
         seen: Boot,
     },
     /// A term beyond [`Term::MAX`], or more than [`Term::AHEAD_MAX`] ahead of this node's.
+    #[error("a message of the impossible term {0}")]
     ImpossibleTerm(Term),
     /// Entries that are not consecutive, or whose terms decrease or exceed the message's term.
+    #[error("entries out of order at {0}")]
     MalformedEntries(LogId),
     /// Two leaders in one term (Raft §5.2, Election Safety).
+    #[error("two leaders in {term}: {known} and {other}")]
     TwoLeaders {
         /// The term.
         term: Term,
@@ -235,6 +217,7 @@ pub enum Violation {
         other: Member,
     },
     /// An append would replace a committed entry (Raft §5.4, Leader Completeness).
+    #[error(fmt = committed_conflict)]
     CommittedConflict {
         /// The entry here.
         ours: LogId,
@@ -242,6 +225,7 @@ pub enum Violation {
         theirs: LogId,
     },
     /// An append would replace an entry that the same leader confirmed earlier in this term (Raft §5.3, Leader Append-Only).
+    #[error("the leader would replace {ours}, which it had confirmed itself, by {theirs}")]
     LeaderRewrote {
         /// The entry here.
         ours: LogId,
@@ -249,11 +233,17 @@ pub enum Violation {
         theirs: LogId,
     },
     /// An acknowledgement of an index beyond the end of the leader's log.
+    #[error("{0} acknowledged entries that do not exist")]
     AcknowledgedBeyondLog(Member),
     /// A snapshot chunk that lies outside its snapshot, or that belongs to a snapshot with impossible metadata.
+    #[error("a piece of an impossible snapshot of {0}")]
     MalformedSnapshot(LogId),
     /// A leader's snapshot is longer than this node accepts; see
     /// [`Config::snapshot_bytes_max`](crate::config::Config::snapshot_bytes_max).
+    #[error(
+        "a snapshot of {last} with {bytes} bytes, and snapshot_bytes_max is {bytes_max}: raise it on every member if \
+         the state is so large"
+    )]
     SnapshotTooLarge {
         /// The snapshot's last entry.
         last: LogId,
@@ -264,9 +254,14 @@ pub enum Violation {
     },
     /// A complete snapshot arrived, and its digest is wrong: the sender's disk, or its state machine's `write`, can't be
     /// trusted. The node requests the snapshot again.
+    #[error("a snapshot from {0} does not match its digest; requesting it again")]
     SnapshotDigest(Member),
     /// A member's state differs from this node's state after the same entries. No majority of the voters agrees on a
     /// state, so it is unknown which state is wrong.
+    #[error(
+        "the state of {member} differs from ours, and no majority agrees on one (entry/state/sessions: {theirs} \
+         there, {ours} here)"
+    )]
     StatesDiffer {
         /// The member.
         member: Member,
@@ -277,6 +272,7 @@ pub enum Violation {
     },
     /// A message that only a `Replica` handles was passed to `Raft`: a forwarded command, the answer to one, or a state
     /// digest.
+    #[error("a message kind that the replica handles")]
     NotForTheCore,
 }
 
@@ -295,6 +291,14 @@ pub enum Severity {
     /// permanently. Stop writing, keep all data directories, and find the member that is not running on its own, most
     /// recent data.
     SafetyBroken,
+}
+
+fn committed_conflict(ours: &LogId, theirs: &LogId, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    if ours == theirs {
+        write!(f, "the term of the committed entry {ours} has a second leader")
+    } else {
+        write!(f, "an append would replace the committed entry {ours} by {theirs}")
+    }
 }
 
 impl Violation {
@@ -323,64 +327,20 @@ impl Violation {
     }
 }
 
-impl fmt::Display for Violation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Violation::Misaddressed => write!(f, "a message for another cluster, epoch or member"),
-            Violation::Stranger(member) => write!(f, "a message from {member}, which is not a member"),
-            Violation::BootWentBack { member, known, seen } => write!(
-                f,
-                "{member} sent boot number {seen} after {known}: an old message, or a disk restored from a backup"
-            ),
-            Violation::ImpossibleBoot { member, known, seen } => {
-                write!(f, "{member} sent boot number {seen} after {known}: no member restarts that often")
-            }
-            Violation::ImpossibleTerm(term) => write!(f, "a message of the impossible term {term}"),
-            Violation::MalformedEntries(at) => write!(f, "entries out of order at {at}"),
-            Violation::TwoLeaders { term, known, other } => {
-                write!(f, "two leaders in {term}: {known} and {other}")
-            }
-            Violation::CommittedConflict { ours, theirs } if ours == theirs => {
-                write!(f, "the term of the committed entry {ours} has a second leader")
-            }
-            Violation::CommittedConflict { ours, theirs } => {
-                write!(f, "an append would replace the committed entry {ours} by {theirs}")
-            }
-            Violation::LeaderRewrote { ours, theirs } => {
-                write!(f, "the leader would replace {ours}, which it had confirmed itself, by {theirs}")
-            }
-            Violation::AcknowledgedBeyondLog(member) => {
-                write!(f, "{member} acknowledged entries that do not exist")
-            }
-            Violation::MalformedSnapshot(at) => write!(f, "a piece of an impossible snapshot of {at}"),
-            Violation::SnapshotTooLarge { last, bytes, bytes_max } => write!(
-                f,
-                "a snapshot of {last} with {bytes} bytes, and snapshot_bytes_max is {bytes_max}: raise it on every member if the state is so large"
-            ),
-            Violation::SnapshotDigest(member) => {
-                write!(f, "a snapshot from {member} does not match its digest; requesting it again")
-            }
-            Violation::StatesDiffer { member, ours, theirs } => write!(
-                f,
-                "the state of {member} differs from ours, and no majority agrees on one (entry/state/sessions: {theirs} there, {ours} here)"
-            ),
-            Violation::NotForTheCore => write!(f, "a message kind that the replica handles"),
-        }
-    }
-}
-
-impl core::error::Error for Violation {}
-
 /// Why a node can't start from the data on its disk. The `Display` text names the file, the offset and the remedy.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RestoreError {
     /// The settings are invalid.
+    #[error(transparent)]
     Config(ConfigError),
     /// One of the state machine's types cannot be read back from storage. The text names the type and the field.
+    #[error("{0}")]
     Types(String),
     /// The directory was never initialised.
+    #[error("the data directory is not initialised; initialise it first")]
     NotInitialised,
     /// A file belongs to another cluster, epoch or member.
+    #[error("{file}: {what}; check the data directory and the configuration")]
     WrongIdentity {
         /// The file.
         file: String,
@@ -390,6 +350,7 @@ pub enum RestoreError {
     /// Data that was synced is damaged. To have the other members repair the log, recover with
     /// [`OnDamage::Abstain`](crate::journal::OnDamage::Abstain). The node then abstains from elections until it is
     /// repaired.
+    #[error("{file}: damaged at byte {offset}: {what}{}", remedy_for_damage(.file))]
     Damaged {
         /// The file.
         file: String,
@@ -400,6 +361,11 @@ pub enum RestoreError {
     },
     /// Both copies of a hard-state record are damaged. The record may have been the newest, so a vote may be lost. Move the
     /// directory aside, and let the server rejoin as a new member.
+    #[error(
+        "both hard-state files are damaged in slot {slot}, which may have held the newest vote; move the directory \
+         aside and let the server join again as a new member; but if no majority of other voters is left, keep it, \
+         and force a bootstrap (raft-kv recover, or directory::plan_forced_bootstrap)"
+    )]
     HardStateLost {
         /// The slot in both files.
         slot: u64,
@@ -408,6 +374,12 @@ pub enum RestoreError {
     ///
     /// The node decides that it is the only voter from the newest configuration that is left on its disk. If the damage
     /// destroyed a newer configuration with other voters, move the directory aside and replace the member instead.
+    #[error(
+        "{file}: damaged at byte {offset}, and as far as this disk shows, this is the only voter, so no peer can \
+         repair it; if the cluster has other voters, move the directory aside and let the server replace itself, and \
+         otherwise copy the directory, and force a bootstrap, whose plan shows what is intact (raft-kv recover, or \
+         directory::plan_forced_bootstrap)"
+    )]
     SoleVoterDamaged {
         /// The file.
         file: String,
@@ -415,6 +387,7 @@ pub enum RestoreError {
         offset: u64,
     },
     /// A file can't be read at all. Single unreadable sectors do not cause this error, because they count as damage.
+    #[error("{file} can't be read: {what}; check the disk, then start again")]
     Unreadable {
         /// The file.
         file: String,
@@ -422,6 +395,7 @@ pub enum RestoreError {
         what: String,
     },
     /// A file has a format version that this version does not know, or contradicts itself.
+    #[error("{file}: {what}")]
     Unsupported {
         /// The file.
         file: String,
@@ -430,68 +404,35 @@ pub enum RestoreError {
     },
     /// The member has stopped for a reason that needs an operator, and its directory has a
     /// [`StopMarker`](crate::journal::StopMarker).
+    #[error("the member has stopped, and needs an operator: {reason}")]
     Stopped {
         /// Why it stopped, and what to do.
         reason: String,
     },
     /// The log has a feature level that this version does not know. Start a newer version.
+    #[error(
+        "the log needs feature level {}, and this version knows only {}; start a newer version",
+        .needed.0,
+        .known.0
+    )]
     OldVersion {
         /// The level of the log.
         needed: FeatureLevel,
         /// The latest level that this version knows.
         known: FeatureLevel,
     },
+    /// A forced bootstrap is not possible, because the newest configuration in the log does not name this member. The
+    /// log may then lack any number of entries.
+    #[error("the directory does not belong to a member of the cluster; use a member's directory")]
+    NoMember,
 }
 
-impl fmt::Display for RestoreError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            RestoreError::Config(error) => error.fmt(f),
-            RestoreError::Types(what) => f.write_str(what),
-            RestoreError::NotInitialised => {
-                write!(f, "the data directory is not initialised; initialise it first")
-            }
-            RestoreError::WrongIdentity { file, what } => {
-                write!(f, "{file}: {what}; check the data directory and the configuration")
-            }
-            // Peers repair no other file, and `what` has the cure.
-            RestoreError::Damaged { file, offset, what }
-                if ["identity", "founding"].contains(&file.as_str()) =>
-            {
-                write!(f, "{file}: damaged at byte {offset}: {what}")
-            }
-            RestoreError::Damaged { file, offset, what } => write!(
-                f,
-                "{file}: damaged at byte {offset}: {what}; these bytes were synced. If a majority of the other voters is \
-                 left, start the node as usual (OnDamage::Abstain), and they repair it. Otherwise do not start it: copy the directory, \
-                 and force a bootstrap (raft-kv recover, or directory::plan_forced_bootstrap)"
-            ),
-            RestoreError::HardStateLost { slot } => write!(
-                f,
-                "both hard-state files are damaged in slot {slot}, which may have held the newest vote; move the \
-                 directory aside and let the server join again as a new member; but if no majority of other voters is left, keep it, and \
-                 force a bootstrap (raft-kv recover, or directory::plan_forced_bootstrap)"
-            ),
-            RestoreError::SoleVoterDamaged { file, offset } => write!(
-                f,
-                "{file}: damaged at byte {offset}, and as far as this disk shows, this is the only voter, so no peer can \
-                 repair it; if the cluster has other voters, move the directory aside and let the server replace itself, and \
-                 otherwise copy the directory, and force a bootstrap, whose plan shows what is intact (raft-kv recover, or directory::plan_forced_bootstrap)"
-            ),
-            RestoreError::Unreadable { file, what } => {
-                write!(f, "{file} can't be read: {what}; check the disk, then start again")
-            }
-            RestoreError::Unsupported { file, what } => write!(f, "{file}: {what}"),
-            RestoreError::Stopped { reason } => {
-                write!(f, "the member has stopped, and needs an operator: {reason}")
-            }
-            RestoreError::OldVersion { needed, known } => write!(
-                f,
-                "the log needs feature level {}, and this version knows only {}; start a newer version",
-                needed.0, known.0
-            ),
-        }
+fn remedy_for_damage(file: &str) -> &'static str {
+    // Peers can't repair these two files, so their errors bring their own remedy.
+    if ["identity", "founding"].contains(&file) {
+        return "";
     }
+    "; these bytes were synced. If a majority of the other voters is left, start the node as usual (OnDamage::Abstain), and \
+     they repair it. Otherwise do not start it: copy the directory, and force a bootstrap (raft-kv recover, or \
+     directory::plan_forced_bootstrap)"
 }
-
-impl core::error::Error for RestoreError {}

@@ -62,7 +62,7 @@ pub use bad_sectors::BAD_SECTOR;
 pub use bad_sectors::read_around_bad_sectors;
 pub use directory::{Directory, ReadBytes, ReadFailed, perform};
 pub(crate) use found_anew::Founding;
-pub use found_anew::{FoundAnewError, FoundedAnew, found_anew};
+pub use found_anew::{FoundedAnew, found_anew};
 pub use identity::initialise;
 pub use index::LoadPlan;
 #[doc(hidden)]

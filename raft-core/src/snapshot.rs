@@ -206,16 +206,9 @@ pub fn read_value<T: DeserializeOwned>(input: &mut dyn Source) -> Result<T, Sour
 }
 
 /// Why a snapshot could not be read.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the snapshot can't be read: {what}")]
 pub struct SourceError {
     /// What is wrong, and where.
     pub what: String,
 }
-
-impl fmt::Display for SourceError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the snapshot can't be read: {}", self.what)
-    }
-}
-
-impl core::error::Error for SourceError {}

@@ -1,6 +1,5 @@
 //! Writes a frozen state to a backup's file or stream.
 
-use std::fmt;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -20,40 +19,28 @@ use crate::error::{DirectoryError, ProposeError};
 const UNSYNCED_BYTES_MAX: usize = 4 << 20;
 
 /// Why a backup failed. A failed backup does not stop the node.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum BackupError {
     /// The node could not confirm that its state is up to date. Contains the error of the last attempt.
-    NotLatest(ProposeError),
+    #[error(
+        "no backup, since this node may lack writes ({0}); ask the leader, or without one take what this node has, \
+         with `Consistency::Stale`"
+    )]
+    NotLatest(#[source] ProposeError),
     /// The node has stopped.
+    #[error("no backup, since the node has stopped; ask another one")]
     Stopped,
     /// The state can't be read.
+    #[error("no backup, since the state can't be read ({0}); ask another node")]
     State(String),
     /// The backup can't be written.
-    Io(io::Error),
+    #[error("the backup can't be written: {0}")]
+    Io(#[source] io::Error),
     /// The directory of a stopped node can't be read.
-    Directory(DirectoryError),
+    #[error("no backup: {0}")]
+    Directory(#[source] DirectoryError),
 }
-
-impl fmt::Display for BackupError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            BackupError::NotLatest(error) => write!(
-                f,
-                "no backup, since this node may lack writes ({error}); ask the leader, or without one take what this node has, with \
-                 `Consistency::Stale`"
-            ),
-            BackupError::Stopped => f.write_str("no backup, since the node has stopped; ask another one"),
-            BackupError::State(what) => {
-                write!(f, "no backup, since the state can't be read ({what}); ask another node")
-            }
-            BackupError::Io(error) => write!(f, "the backup can't be written: {error}"),
-            BackupError::Directory(error) => write!(f, "no backup: {error}"),
-        }
-    }
-}
-
-impl std::error::Error for BackupError {}
 
 /// Writes the state of a member that does not run to a new file.
 #[cfg_attr(not(feature = "groups"), allow(unreachable_pub))]

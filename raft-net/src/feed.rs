@@ -34,18 +34,24 @@ pub struct Feed<S: StateMachine> {
 }
 
 /// Why a [`Feed`] could not return its next command. The feed's position is unchanged.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum FeedError {
     /// This member can no longer serve the commands from that position on. Either the log has been compacted, or the
     /// commands precede a snapshot that the member has loaded, so that it cannot tell which of them were retries.
     #[non_exhaustive]
+    #[error(
+        "this member has the commands only from index {} on; ask another one, or read the state with `inspect` and go \
+         on after its index",
+        .first.0
+    )]
     Gone {
         /// The index from which this member can still serve all commands.
         first: Index,
     },
     /// The next entry can't be read.
     #[non_exhaustive]
+    #[error("the log can't be read from index {} on: {what}; go on at another member", .index.0)]
     Unreadable {
         /// Its index.
         index: Index,
@@ -53,30 +59,13 @@ pub enum FeedError {
         what: String,
     },
     /// The node or this replica has stopped.
+    #[error("the node has stopped; go on at another member")]
     Stopped,
     /// The replica was removed from its group, and the feed has returned every command that the replica can apply. This
     /// error also occurs if the node has no replica of the group.
+    #[error("the node was removed from the cluster; go on at a member")]
     Removed,
 }
-
-impl fmt::Display for FeedError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            FeedError::Gone { first } => write!(
-                f,
-                "this member has the commands only from index {} on; ask another one, or read the state with `inspect` and go on after its index",
-                first.0
-            ),
-            FeedError::Unreadable { index, what } => {
-                write!(f, "the log can't be read from index {} on: {what}; go on at another member", index.0)
-            }
-            FeedError::Removed => f.write_str("the node was removed from the cluster; go on at a member"),
-            FeedError::Stopped => f.write_str("the node has stopped; go on at another member"),
-        }
-    }
-}
-
-impl std::error::Error for FeedError {}
 
 impl<S: StateMachine> Node<S> {
     /// Returns a [`Feed`] of the commands that are applied at index `from` and later.

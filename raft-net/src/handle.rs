@@ -13,7 +13,7 @@ use raft_core::journal::Translate;
 use raft_core::replica::erased::{AnyAnswer, AnyCommand, AnyMachine, AnyQuery, AnyResponse};
 use raft_core::replica::{SessionId, SessionRequest};
 use raft_core::{Limit, Member, Refused};
-use raft_node::{Answer, Ask, ClientId, Unanswered};
+use raft_node::{Answer, Ask, ChangeError, ClientId, Unanswered};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 
@@ -21,7 +21,7 @@ use crate::abandoned::{Abandoned, Watched};
 use crate::client::{Backend, GRACE};
 use crate::config::NodeConfig;
 use crate::contact::Contact;
-use crate::error::{ChangeError, ProposeError, QueryError, StartError, StopReason, Stopped};
+use crate::error::{ProposeError, StartError, StopReason, Stopped};
 use crate::event_loop::{self, Engine, OpenTransport, Proposal, Request, Stale, StaleAsker};
 use crate::positions::Positions;
 use crate::sequence::Sequence;
@@ -154,12 +154,12 @@ impl Handle {
     }
 
     /// A linearizable query.
-    pub(crate) fn query(&self, query: AnyQuery) -> Boxed<'_, Result<AnyAnswer, QueryError>> {
+    pub(crate) fn query(&self, query: AnyQuery) -> Boxed<'_, Result<AnyAnswer, Refused>> {
         Boxed::new(async move {
             self.report_abandoned().await;
             let (reply, answer) = oneshot::channel();
-            self.requests.send(Request::Query { query, reply }).await.map_err(|_| QueryError::Stopped)?;
-            answer.await.unwrap_or(Err(QueryError::Stopped))
+            self.requests.send(Request::Query { query, reply }).await.map_err(|_| Refused::Stopped)?;
+            answer.await.unwrap_or(Err(Refused::Stopped))
         })
     }
 

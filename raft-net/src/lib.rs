@@ -142,10 +142,10 @@ pub use config::{DiskConfig, NodeConfig, RecordConfig};
 pub use contact::Contact;
 pub use counters::label_all_clusters;
 pub use disk::Faults;
-pub use error::{ChangeError, DirectoryError, ProposeError, QueryError, StartError, StopReason, Stopped};
+pub use error::{DirectoryError, ProposeError, StartError, StopReason, Stopped};
 pub use feed::{Feed, FeedError};
 pub use leaders::{Leaders, Leadership};
-pub use members::{MemberError, Newcomer};
+pub use members::Newcomer;
 pub use node::{Consistency, FeatureLevels, Node};
 #[doc(hidden)]
 pub use sequence::Sequence;
@@ -163,5 +163,6 @@ pub use raft_core::{
     Advice, ChangeOutcome, Configuration, FeatureLevel, Index, LeadershipEnd, LeaveReason, Limit, Member,
     MembershipRefused, NodeId, Refused, RoleName, Span, Target, Term, snapshot,
 };
+pub use raft_node::{ChangeError, MemberError};
 #[cfg(feature = "redb")]
 pub use raft_redb;

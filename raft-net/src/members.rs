@@ -1,95 +1,17 @@
 //! Adds, replaces and removes one member, from any node.
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::replica::StateMachine;
-use raft_core::{FeatureLevel, Member, NodeId};
-use raft_node::{Amendment, Ask, Unamended, Unanswered};
-use serde::{Deserialize, Serialize};
+use raft_core::{Member, NodeId};
+use raft_node::{Amendment, Ask, MemberError, Unanswered};
 
-use crate::client::{Backend, Client, ClientError, Retry};
+use crate::client::{Backend, Client, ClientError};
 use crate::contact::Contact;
 use crate::directory::MemberRecord;
 use crate::handle::Boxed;
 use crate::node::Node;
-
-/// Why a call to add, replace or remove a member failed. It is safe to repeat the call after any of these errors.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub enum MemberError {
-    /// This existing member already has the new member's id.
-    Taken(Member),
-    /// There is no voter with this id to replace.
-    NoSuchVoter(NodeId),
-    /// The newcomer has no address, or its key can't be used.
-    Contact(String),
-    /// The member is the last voter.
-    LastVoter,
-    /// Too few of the remaining voters respond, so the cluster would lose its majority.
-    NoQuorum,
-    /// The new member did not catch up within `catch_up_timeout`, or too many of the remaining voters are silent,
-    /// lagging or low on disk space.
-    NotCaughtUp,
-    /// Somebody called [`Node::cancel_change`].
-    Cancelled,
-    /// The change was refused for another reason, which the text gives.
-    Refused(String),
-    /// This node is not the leader, and it can forward the call only from this feature level on. If this node was the
-    /// leader when the call began, the change may still take effect.
-    FeatureLevel(FeatureLevel),
-    /// No leader has worked on the call for ten election timeouts, and at least ten seconds. The change may still take
-    /// effect.
-    TimedOut,
-    /// This node has stopped. The change may still take effect.
-    Stopped,
-}
-
-impl fmt::Display for MemberError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            MemberError::Taken(member) => {
-                write!(f, "{member} has the newcomer's number; replace that member, or choose another number")
-            }
-            MemberError::NoSuchVoter(id) => write!(f, "{id} is no voter; add the newcomer instead"),
-            MemberError::Contact(what) | MemberError::Refused(what) => f.write_str(what),
-            MemberError::LastVoter => f.write_str("this is the last voter; add another one first"),
-            MemberError::NoQuorum => {
-                f.write_str("too few of the remaining voters answer; start them, or remove a dead voter first")
-            }
-            MemberError::NotCaughtUp => f.write_str(
-                "the newcomer did not catch up, or too few voters answered and kept up; check that all run at their addresses and have free disk space, or raise catch_up_timeout",
-            ),
-            MemberError::Cancelled => f.write_str("the change was cancelled"),
-            MemberError::FeatureLevel(needed) => {
-                write!(f, "below feature level {}, only the leader takes this; ask it, or raise the level", needed.0)
-            }
-            MemberError::TimedOut => f.write_str(
-                "no leader answers: this node reaches none, or is no member; the members may change all the same, so repeat the call to be sure",
-            ),
-            MemberError::Stopped => f.write_str("the node has stopped; repeat the call at another one to be sure"),
-        }
-    }
-}
-
-impl std::error::Error for MemberError {}
-
-impl MemberError {
-    pub(crate) fn retry(&self) -> Retry {
-        use MemberError as Why;
-        match self {
-            Why::NoQuorum | Why::NotCaughtUp | Why::TimedOut => Retry::Later,
-            Why::Stopped | Why::FeatureLevel(_) => Retry::Elsewhere,
-            Why::Taken(_)
-            | Why::NoSuchVoter(_)
-            | Why::Contact(_)
-            | Why::LastVoter
-            | Why::Cancelled
-            | Why::Refused(_) => Retry::Never,
-        }
-    }
-}
 
 /// A new member of a group, for [`Client::add_member`] and the other membership calls.
 ///
@@ -109,22 +31,6 @@ impl From<Member> for Newcomer {
 impl From<&MemberRecord> for Newcomer {
     fn from(record: &MemberRecord) -> Newcomer {
         Newcomer(contact_of(record))
-    }
-}
-
-fn error_of(unamended: Unamended) -> MemberError {
-    match unamended {
-        Unamended::Taken(member) => MemberError::Taken(member),
-        Unamended::NoSuchVoter(id) => MemberError::NoSuchVoter(id),
-        Unamended::Contact(what) => MemberError::Contact(what),
-        Unamended::LastVoter => MemberError::LastVoter,
-        Unamended::NoQuorum => MemberError::NoQuorum,
-        Unamended::NotCaughtUp => MemberError::NotCaughtUp,
-        Unamended::Cancelled => MemberError::Cancelled,
-        Unamended::Refused(what) => MemberError::Refused(what),
-        Unamended::FeatureLevel(level) => MemberError::FeatureLevel(level),
-        Unamended::TimedOut => MemberError::TimedOut,
-        Unamended::Stopped => MemberError::Stopped,
     }
 }
 
@@ -306,7 +212,7 @@ fn amend(
         let newcomer = newcomer.map(|newcomer| newcomer.0).transpose()?;
         match backend.call(Ask::Amend(Amendment { leaving, newcomer, is_learner }), Duration::MAX).await {
             Ok(_) => Ok(()),
-            Err(Unanswered::Unamended(unamended)) => Err(error_of(unamended).into()),
+            Err(Unanswered::Member(error)) => Err(error.into()),
             Err(Unanswered::NotMember) => Err(ClientError::NotMember),
             Err(_) => Err(MemberError::Stopped.into()),
         }

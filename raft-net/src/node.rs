@@ -6,13 +6,14 @@ use std::sync::Arc;
 
 use raft_core::replica::erased::{AnyAnswer, AnyCommand, AnyMachine, AnyQuery, AnyResponse};
 use raft_core::replica::{SessionId, SessionRequest, StateMachine};
-use raft_core::{Advice, ChangeOutcome, Configuration, FeatureLevel, Index, Member, NodeId, Target};
+use raft_core::{Advice, ChangeOutcome, Configuration, FeatureLevel, Index, Member, NodeId, Refused, Target};
+use raft_node::ChangeError;
 use tokio::sync::{mpsc, watch};
 
 use crate::config::NodeConfig;
 use crate::contact::Contact;
 use crate::directory::FoundingRecord;
-use crate::error::{ChangeError, ProposeError, QueryError, StartError, StopReason, Stopped};
+use crate::error::{ProposeError, StartError, StopReason, Stopped};
 use crate::event_loop::{Engine, Request};
 use crate::handle::Handle;
 use crate::leaders::Leaders;
@@ -259,12 +260,12 @@ where
     /// [`Client::query`](crate::Client::query) does.
     ///
     /// # Errors
-    /// [`QueryError`]. A query changes nothing, so a retry is always safe.
-    pub async fn query(&self, query: S::Query, consistency: Consistency) -> Result<S::Answer, QueryError> {
+    /// The query was [`Refused`]. It changes nothing, so a retry is always safe.
+    pub async fn query(&self, query: S::Query, consistency: Consistency) -> Result<S::Answer, Refused> {
         let query = AnyQuery::new::<S>(query);
         let answer = match consistency {
             Consistency::Linearizable => self.handle.query(query).await,
-            Consistency::Stale => self.handle.query_stale(query).await.map_err(|Stopped| QueryError::Stopped),
+            Consistency::Stale => self.handle.query_stale(query).await.map_err(|Stopped| Refused::Stopped),
         };
         answer.map(AnyAnswer::open)
     }

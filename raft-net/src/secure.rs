@@ -44,7 +44,6 @@ mod session;
 mod window;
 
 use std::collections::VecDeque;
-use std::fmt;
 use std::net::SocketAddr;
 
 use raft_core::{Boot, Instant, Member};
@@ -106,11 +105,13 @@ pub struct WentBack {
 }
 
 /// Why a payload can't be sealed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SealError {
     /// The member is not in the table of peers.
+    #[error("{0} is not among the peers")]
     UnknownPeer(Member),
     /// The payload is longer than [`Secure::payload_bytes_max`].
+    #[error("a payload of {bytes} bytes, more than the {bytes_max} that fit one datagram")]
     TooLarge {
         /// The payload's bytes.
         bytes: usize,
@@ -118,19 +119,6 @@ pub enum SealError {
         bytes_max: usize,
     },
 }
-
-impl fmt::Display for SealError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            SealError::UnknownPeer(member) => write!(f, "{member} is not among the peers"),
-            SealError::TooLarge { bytes, bytes_max } => {
-                write!(f, "a payload of {bytes} bytes, more than the {bytes_max} that fit one datagram")
-            }
-        }
-    }
-}
-
-impl std::error::Error for SealError {}
 
 /// The sessions of one member with all its peers.
 ///

@@ -67,32 +67,14 @@ impl fmt::Display for Buffers {
 }
 
 /// The socket can't be opened.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum UdpError {
     /// The address is in use, or does not belong to this machine.
-    Bind(SocketAddr, io::Error),
+    #[error("can't listen on UDP {0}: {1}; use an address of this machine that no other process has")]
+    Bind(SocketAddr, #[source] io::Error),
     /// The operating system refused an option that the socket needs.
-    Setup(SocketAddr, io::Error),
-}
-
-impl fmt::Display for UdpError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            UdpError::Bind(address, error) => write!(
-                f,
-                "can't listen on UDP {address}: {error}; use an address of this machine that no other process has"
-            ),
-            UdpError::Setup(address, error) => write!(f, "can't set up the UDP socket on {address}: {error}"),
-        }
-    }
-}
-
-impl std::error::Error for UdpError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            UdpError::Bind(_, error) | UdpError::Setup(_, error) => Some(error),
-        }
-    }
+    #[error("can't set up the UDP socket on {0}: {1}")]
+    Setup(SocketAddr, #[source] io::Error),
 }
 
 /// The result of [`UdpTransport::try_send_all`]. Datagrams that were not sent are lost.

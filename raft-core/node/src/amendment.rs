@@ -19,27 +19,58 @@ pub struct Amendment {
     pub is_learner: bool,
 }
 
-/// Why an amendment was not made. `MemberError` of raft-net explains each variant.
+/// Why a call to add, replace or remove a member failed. It is safe to repeat the call after any of these errors.
 // Append-only: the position of a variant is its number on the wire.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(missing_docs)]
-pub enum Unamended {
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[non_exhaustive]
+pub enum MemberError {
+    /// This existing member already has the new member's id.
+    #[error("{0} has the newcomer's number; replace that member, or choose another number")]
     Taken(Member),
+    /// There is no voter with this id to replace.
+    #[error("{0} is no voter; add the newcomer instead")]
     NoSuchVoter(NodeId),
+    /// The newcomer has no address, or its key can't be used.
+    #[error("{0}")]
     Contact(String),
+    /// The member is the last voter.
+    #[error("this is the last voter; add another one first")]
     LastVoter,
+    /// Too few of the remaining voters respond, so the cluster would lose its majority.
+    #[error("too few of the remaining voters answer; start them, or remove a dead voter first")]
     NoQuorum,
+    /// The new member did not catch up within `catch_up_timeout`, or too many of the remaining voters are silent,
+    /// lagging or low on disk space.
+    #[error(
+        "the newcomer did not catch up, or too few voters answered and kept up; check that all run at their addresses \
+         and have free disk space, or raise catch_up_timeout"
+    )]
     NotCaughtUp,
+    /// Somebody called `Node::cancel_change`.
+    #[error("the change was cancelled")]
     Cancelled,
+    /// The change was refused for another reason, which the text gives.
+    #[error("{0}")]
     Refused(String),
+    /// This node is not the leader, and it can forward the call only from this feature level on. If this node was the
+    /// leader when the call began, the change may still take effect.
+    #[error("below feature level {}, only the leader takes this; ask it, or raise the level", .0.0)]
     FeatureLevel(FeatureLevel),
+    /// No leader has worked on the call for ten election timeouts, and at least ten seconds. The change may still take
+    /// effect.
+    #[error(
+        "no leader answers: this node reaches none, or is no member; the members may change all the same, so repeat \
+         the call to be sure"
+    )]
     TimedOut,
+    /// This node has stopped. The change may still take effect.
+    #[error("the node has stopped; repeat the call at another one to be sure")]
     Stopped,
 }
 
 impl Amendment {
     /// The members after it.
-    pub(crate) fn target(&self, present: &Configuration) -> Result<Target, Unamended> {
+    pub(crate) fn target(&self, present: &Configuration) -> Result<Target, MemberError> {
         let newcomer = self.newcomer.as_ref().map(|(member, _)| *member);
         let leaves = |member: Member| Some(member.id) == self.leaving && Some(member) != newcomer;
         let others = |set: &MemberSet| -> Vec<Member> {
@@ -48,14 +79,14 @@ impl Amendment {
         let (mut voters, mut learners) = (others(&present.voters), others(&present.learners));
         if let Some(newcomer) = newcomer {
             if let Some(other) = voters.iter().chain(&learners).find(|other| other.id == newcomer.id) {
-                return Err(Unamended::Taken(*other));
+                return Err(MemberError::Taken(*other));
             }
             // After an earlier try, the newcomer may have the place already.
             let has_place = present.voters.iter().any(|voter| leaves(voter) || voter == newcomer)
                 || (self.leaving == Some(newcomer.id)
                     && present.learners.iter().any(|it| it.id == newcomer.id));
             if let Some(id) = self.leaving.filter(|_| !has_place) {
-                return Err(Unamended::NoSuchVoter(id));
+                return Err(MemberError::NoSuchVoter(id));
             }
             // A late repeat must not undo a promotion.
             let learns = self.is_learner && !present.voters.contains(newcomer);
@@ -93,7 +124,7 @@ mod tests {
         (voters, learners): (&[u64], &[u64]),
         leaving: Option<u64>,
         newcomer: Option<u64>,
-    ) -> Result<[Vec<u64>; 2], Unamended> {
+    ) -> Result<[Vec<u64>; 2], MemberError> {
         let set = |numbers: &[u64]| numbers.iter().copied().map(member).collect();
         let present =
             Configuration { voters: set(voters), learners: set(learners), ..Configuration::default() };
@@ -129,7 +160,7 @@ mod tests {
         assert_eq!(amended((&[11, 21], &[22]), None, Some(41)), Ok([vec![11, 21, 41], vec![]]));
         assert_eq!(amended((&[11, 21, 31], &[22]), Some(3), None), Ok([vec![11, 21], vec![]]));
         assert_eq!(amended((&[11], &[21, 22, 51]), None, Some(41)), Ok([vec![11, 41], vec![51]]));
-        assert_eq!(amended((&[11], &[41]), None, Some(42)), Err(Unamended::Taken(member(41))));
+        assert_eq!(amended((&[11], &[41]), None, Some(42)), Err(MemberError::Taken(member(41))));
         for left in [41, 42] {
             assert_eq!(amended((&[11], &[left]), Some(4), Some(42)), Ok([vec![11, 42], vec![]]));
         }
@@ -153,10 +184,13 @@ mod tests {
 
     #[test]
     fn a_newcomer_takes_no_number_or_place_by_mistake() {
-        assert_eq!(amended((&[11, 21], &[]), None, Some(22)), Err(Unamended::Taken(member(21))));
-        assert_eq!(amended((&[11, 21], &[]), Some(1), Some(22)), Err(Unamended::Taken(member(21))));
+        assert_eq!(amended((&[11, 21], &[]), None, Some(22)), Err(MemberError::Taken(member(21))));
+        assert_eq!(amended((&[11, 21], &[]), Some(1), Some(22)), Err(MemberError::Taken(member(21))));
         for learners in [&[][..], &[21], &[31]] {
-            assert_eq!(amended((&[11], learners), Some(2), Some(31)), Err(Unamended::NoSuchVoter(NodeId(2))));
+            assert_eq!(
+                amended((&[11], learners), Some(2), Some(31)),
+                Err(MemberError::NoSuchVoter(NodeId(2)))
+            );
         }
     }
 }

@@ -33,7 +33,7 @@ mod silence;
 mod watchdog;
 
 pub use action::{Action, Notice, outcome_name};
-pub use amendment::{Amendment, Unamended};
+pub use amendment::{Amendment, MemberError};
 pub use config::{COMMAND_BYTES_MAX, Config, Limits, SEGMENT_BYTES, patience};
 pub use contact::{Contact, Peer, ReadKey, Record};
 pub use feed::{FeedJob, Page, PagePlan, Skipped, Unfed};
@@ -41,7 +41,7 @@ pub use node::{Node, Readings, Received};
 pub use room::{Space, has_room_for_snapshot, room_to_grow};
 pub use sequence::Sequence;
 pub use service::{
-    Answer, Ask, Bound, Call, ClientId, Inspection, Served, Server, Service, Unanswered, Unchanged, View,
+    Answer, Ask, Bound, Call, ChangeError, ClientId, Inspection, Served, Server, Service, Unanswered, View,
 };
 pub use watchdog::Watchdog;
 

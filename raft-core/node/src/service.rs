@@ -20,12 +20,12 @@ use raft_core::{ChangeId, Config, Index, Instant, Member, Raft, Refused, Span, T
 
 pub(crate) use self::amendments::AMEND;
 use self::amendments::Amendments;
-pub use self::calls::{Answer, Ask, Bound, Call, ClientId, Inspection, Served, Unanswered, Unchanged};
+pub use self::calls::{Answer, Ask, Bound, Call, ChangeError, ClientId, Inspection, Served, Unanswered};
 use self::changes::Changes;
 use self::clients::{Clients, Request};
 use self::reads::Reads;
 use self::waits::{Purpose, Waits};
-use crate::amendment::Unamended;
+use crate::amendment::MemberError;
 use crate::config::patience;
 use crate::feed::Skipped;
 
@@ -58,7 +58,7 @@ pub trait Server {
     }
 
     /// Sends bytes to [`Service::handle_note`] of another member. They may be lost. It fails if that member could never receive them.
-    fn send_note(&mut self, to: Member, note: Vec<u8>) -> Result<(), Unamended>;
+    fn send_note(&mut self, to: Member, note: Vec<u8>) -> Result<(), MemberError>;
 
     /// The longest payload of the transport. The reason in a refusal is cut to fit it.
     fn payload_bytes_max(&self) -> usize {

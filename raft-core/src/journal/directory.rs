@@ -4,7 +4,6 @@ use alloc::borrow::{Cow, ToOwned};
 use alloc::string::{String, ToString};
 use alloc::vec;
 use alloc::vec::Vec;
-use core::fmt;
 
 use super::{DiskOp, Files, View, read_around_bad_sectors};
 use crate::collections::inserted;
@@ -50,24 +49,15 @@ pub trait Directory {
 }
 
 /// Why bytes could not be read.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadFailed {
     /// There is no such file.
+    #[error("there is no such file")]
     Missing,
     /// The read failed, with this error message.
+    #[error("the disk can't read it: {0}")]
     Failed(String),
 }
-
-impl fmt::Display for ReadFailed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            ReadFailed::Missing => write!(f, "there is no such file"),
-            ReadFailed::Failed(what) => write!(f, "the disk can't read it: {what}"),
-        }
-    }
-}
-
-impl core::error::Error for ReadFailed {}
 
 /// A function that reads bytes from a file. Its arguments are the file name, the offset and the length, as for
 /// [`Directory::read`].

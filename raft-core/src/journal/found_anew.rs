@@ -8,6 +8,7 @@ use core::fmt;
 use super::{DiskOp, Journal, StopMarker, Unfinished};
 use crate::collections::inserted;
 use crate::entry::{Entry, Payload};
+use crate::error::RestoreError;
 use crate::heard::News;
 use crate::membership::Configuration;
 use crate::types::{Epoch, Index, LogId, Term};
@@ -69,25 +70,6 @@ impl fmt::Display for FoundedAnew {
     }
 }
 
-/// Why a forced bootstrap from this directory is not possible.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FoundAnewError {
-    /// The newest configuration of its log does not name the member, so it may lack any number of entries.
-    NoMember,
-}
-
-impl fmt::Display for FoundAnewError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            FoundAnewError::NoMember => {
-                "the directory does not belong to a member of the cluster; use a member's directory"
-            }
-        })
-    }
-}
-
-impl core::error::Error for FoundAnewError {}
-
 /// Plans a forced bootstrap, which makes this member the only voter of a new epoch. **Acknowledged writes may be
 /// lost.**
 ///
@@ -110,8 +92,8 @@ impl core::error::Error for FoundAnewError {}
 /// they are a majority of the old cluster. Nothing can prevent that, so wipe their disks.
 ///
 /// # Errors
-/// See [`FoundAnewError`]. After an error, there are no operations to perform.
-pub fn found_anew(journal: Journal, restored: &Restored, random: u64) -> Result<FoundedAnew, FoundAnewError> {
+/// [`RestoreError::NoMember`]. After an error, there are no operations to perform.
+pub fn found_anew(journal: Journal, restored: &Restored, random: u64) -> Result<FoundedAnew, RestoreError> {
     let founding = Founding::anew(restored, random)?;
     let payload = Payload::Configuration(Box::new(founding.configuration.clone()));
     let entry = Entry { term: founding.term, index: restored.last().index.next(), payload };
@@ -128,12 +110,12 @@ pub(crate) struct Founding {
 
 impl Founding {
     /// This member alone, in a new epoch.
-    pub(crate) fn anew(restored: &Restored, random: u64) -> Result<Founding, FoundAnewError> {
+    pub(crate) fn anew(restored: &Restored, random: u64) -> Result<Founding, RestoreError> {
         let before = restored.configuration();
         let (me, old) = (restored.identity().member, restored.hard_state());
         // Damage may have taken the configuration that has added it. If it has taken all entries, the report says that nothing is kept.
         if !before.names(me) && !old.abstaining {
-            return Err(FoundAnewError::NoMember);
+            return Err(RestoreError::NoMember);
         }
         let epoch = restored.epoch.max(before.epoch).after(random, old.abstaining);
         let addresses = before.addresses.iter().filter(|(member, _)| **member == me);

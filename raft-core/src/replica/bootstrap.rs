@@ -32,7 +32,7 @@ use super::{Applier, Now, ReplicaConfig, RestoreJob, RestoredState, StateMachine
 use crate::entry::Entry;
 use crate::error::RestoreError;
 use crate::journal::{
-    Directory, DiskOp, FoundAnewError, FoundedAnew, Founding, Journal, JournalConfig, ReadBytes, Recovery,
+    Directory, DiskOp, FoundedAnew, Founding, Journal, JournalConfig, ReadBytes, Recovery,
     SnapshotWriteError, Unfinished, WrittenSnapshot,
 };
 use crate::snapshot::Sink;
@@ -64,17 +64,23 @@ pub(super) fn plausible_micros(since_1970: Duration) -> Option<u64> {
 }
 
 /// Why a forced bootstrap or a restore has failed. Fix the cause, and repeat the operation.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum BootstrapError {
-    /// The directory can't be read.
+    /// The directory can't be read, or does not belong to a member.
+    #[error(transparent)]
     Directory(RestoreError),
-    /// The directory does not belong to a member of the cluster.
-    Member(FoundAnewError),
     /// The store can't be used with this directory.
+    #[error(transparent)]
     Misfit(Misfit),
     /// The index after which the log should continue is outside the allowed range.
     #[non_exhaustive]
+    #[error(
+        "the new log can't begin after index {}; choose an index from {} to {}, as `index_after_loss` does",
+        .ahead.0,
+        .least.0,
+        .most.0
+    )]
     Index {
         /// The index.
         ahead: Index,
@@ -84,31 +90,12 @@ pub enum BootstrapError {
         most: Index,
     },
     /// The state can't be read, rebuilt or stored.
+    #[error("{0}")]
     State(String),
     /// An operation on the directory has failed, with this message.
+    #[error("{0}; free up disk space or repair the disk, then try again")]
     Disk(String),
 }
-
-impl fmt::Display for BootstrapError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            BootstrapError::Directory(error) => error.fmt(f),
-            BootstrapError::Member(error) => error.fmt(f),
-            BootstrapError::Misfit(misfit) => misfit.fmt(f),
-            BootstrapError::Index { ahead, least, most } => write!(
-                f,
-                "the new log can't begin after index {}; choose an index from {} to {}, as `index_after_loss` does",
-                ahead.0, least.0, most.0
-            ),
-            BootstrapError::State(what) => f.write_str(what),
-            BootstrapError::Disk(what) => {
-                write!(f, "{what}; free up disk space or repair the disk, then try again")
-            }
-        }
-    }
-}
-
-impl core::error::Error for BootstrapError {}
 
 impl From<StoreError> for BootstrapError {
     fn from(error: StoreError) -> BootstrapError {
@@ -166,7 +153,7 @@ impl<S: StateMachine> ForcedBootstrap<S> {
         let recovery = salvage(None)?;
         let mut applier = open(state, recovery.restored(), config)?;
         let recovery = fit(recovery, stored(&mut applier), &salvage)?;
-        let founding = Founding::anew(recovery.restored(), random).map_err(BootstrapError::Member)?;
+        let founding = Founding::anew(recovery.restored(), random).map_err(BootstrapError::Directory)?;
         let report = founding.report(recovery.restored(), Vec::new());
         let is_repeated = directory.names().is_ok_and(|names| Unfinished::among(&names).is_some());
         Ok(ForcedBootstrap { recovery, founding, report, applier, config: config.clone(), is_repeated })

@@ -10,7 +10,6 @@
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
-use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
@@ -35,25 +34,16 @@ const WORK_MAX: usize = 1_024;
 const ENTRIES_SHARE: u64 = 15;
 
 /// Why a detached replica does not start.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum DetachError {
     /// An error that [`Replica::new`] can return too.
+    #[error(transparent)]
     Restore(RestoreError),
     /// The state on disk does not match the log, and can't be repaired.
+    #[error(transparent)]
     Misfit(Misfit),
 }
-
-impl fmt::Display for DetachError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            DetachError::Restore(error) => error.fmt(f),
-            DetachError::Misfit(misfit) => misfit.fmt(f),
-        }
-    }
-}
-
-impl core::error::Error for DetachError {}
 
 /// What waits for the applier.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

@@ -33,14 +33,9 @@ pub struct Replayed<S> {
 }
 
 /// Why a data directory can't be replayed. Its text says what can't be read, and what to do.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
 pub struct ReplayError(String);
-
-impl fmt::Display for ReplayError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
 
 /// Tests show their errors in this form.
 impl fmt::Debug for ReplayError {
@@ -48,8 +43,6 @@ impl fmt::Debug for ReplayError {
         f.write_str(&self.0)
     }
 }
-
-impl core::error::Error for ReplayError {}
 
 /// Replays a data directory, to test that a state machine can still read what an earlier release stored.
 ///

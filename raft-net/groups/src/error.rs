@@ -1,22 +1,30 @@
 //! Errors. Each text says what failed, and what to do about it.
 
-use std::fmt;
 use std::path::PathBuf;
 
 use raft_core::Refused;
 use raft_groups::{EnterRefusal, GroupError, GroupId, OpenError};
+use raft_net::ProposeError;
 use raft_node::Unanswered;
 
 /// Why a node did not start.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
     /// The same errors as for a single node: a setting, a directory, the transport or the operating system.
+    #[error(transparent)]
     Node(raft_net::StartError),
     /// The log of the groups in this directory can't be recovered.
-    Log(PathBuf, OpenError),
+    #[error("{}: {}", .0.display(), .1)]
+    Log(PathBuf, #[source] OpenError),
     /// This node has hosted groups before, but the groups' directory has no log or a different log.
     #[non_exhaustive]
+    #[error(
+        "{} does not have the log of this node's groups; check that its disk is mounted and that the path is right; \
+         if that log is lost for good, delete {} to start with this directory as it is",
+        .directory.display(),
+        .marker.display()
+    )]
     LogMissing {
         /// The directory of the groups.
         directory: PathBuf,
@@ -30,24 +38,6 @@ impl StartError {
         StartError::Node(raft_net::StartError::System(what))
     }
 }
-
-impl fmt::Display for StartError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            StartError::Node(error) => error.fmt(f),
-            StartError::Log(directory, error) => write!(f, "{}: {error}", directory.display()),
-            StartError::LogMissing { directory, marker } => write!(
-                f,
-                "{} does not have the log of this node's groups; check that its disk is mounted and that the path is right; \
-                 if that log is lost for good, delete {} to start with this directory as it is",
-                directory.display(),
-                marker.display()
-            ),
-        }
-    }
-}
-
-impl std::error::Error for StartError {}
 
 /// Why a call failed. After [`UnknownOutcome`](CallError::UnknownOutcome), the command may be applied, now or later.
 /// After [`Expired`](CallError::Expired), an earlier attempt may have been applied, and after
@@ -64,32 +54,51 @@ impl std::error::Error for StartError {}
 /// | `Expired` | Read the state to learn whether an earlier attempt was applied, before you repeat the command in a new session. |
 /// | `Reused` | Give each new command a new sequence number, and repeat a command only unchanged. |
 /// | `ResponseLost` | Do not repeat the command. Fix the response type. |
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CallError {
     /// The replica is unknown, removed or stopped, or the node is at a limit.
     /// A [`GroupError::Refused`] is reported as [`CallError::Refused`] instead.
+    #[error(transparent)]
     Group(GroupError),
     /// The replica refused the call, or the timeout expired.
-    Refused(Refused),
+    #[error("nothing happened: {0}")]
+    Refused(#[source] Refused),
     /// This node's replica has been removed from the group.
+    #[error("this node has left the group {0}; ask one of its members")]
     Left(GroupId),
     /// **The call may or may not take effect, now or later.**
+    #[error(
+        "unknown: the call may or may not take effect, now or later; a linearizable read at this node settles a \
+         command"
+    )]
     UnknownOutcome,
     /// The session has expired. An earlier try of the command may have been applied.
+    #[error("{}", ProposeError::Expired)]
     Expired,
     /// **A different command was applied under this sequence number.** This call did not apply its command.
+    #[error("{}", ProposeError::Reused)]
     Reused,
     /// **The command was applied** by an earlier try, but the stored response can't be returned. The text says why.
+    #[error("{}", ProposeError::ResponseLost(.0.clone()))]
     ResponseLost(String),
     /// The replica has not become a voter in time, and the call was cancelled. A change that was nearly done may still complete.
+    #[error(
+        "this node is no voter of the group {0} yet; check the id, that most of its voters run, and that this node is \
+         in the root cluster"
+    )]
     NotEntered(GroupId),
     /// The node still leads this number of groups, and keeps trying to hand them over.
+    #[error(
+        "this node still leads {0} groups; each needs another voter that runs, has caught up and is not drained"
+    )]
     NotDrained(usize),
     /// The node has stopped.
+    #[error("the node has stopped; ask another one")]
     Stopped,
     /// The replica may not enter the group.
-    EnterRefused(GroupId, EnterRefusal),
+    #[error("this node has not entered the group {0}: {1}")]
+    EnterRefused(GroupId, #[source] EnterRefusal),
 }
 
 impl CallError {
@@ -103,7 +112,7 @@ impl CallError {
             | Unanswered::Ahead(_)
             | Unanswered::NotMember
             | Unanswered::Unfed(_)
-            | Unanswered::Unamended(_) => CallError::UnknownOutcome,
+            | Unanswered::Member(_) => CallError::UnknownOutcome,
         }
     }
 }
@@ -118,58 +127,17 @@ impl From<GroupError> for CallError {
     }
 }
 
-impl fmt::Display for CallError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            CallError::Group(error) => error.fmt(f),
-            CallError::Refused(refused) => write!(f, "nothing happened: {refused}"),
-            CallError::Left(group) => {
-                write!(f, "this node has left the group {group}; ask one of its members")
-            }
-            CallError::UnknownOutcome => f.write_str(
-                "unknown: the call may or may not take effect, now or later; a linearizable read at this node settles a command",
-            ),
-            CallError::Expired => raft_net::ProposeError::Expired.fmt(f),
-            CallError::Reused => raft_net::ProposeError::Reused.fmt(f),
-            CallError::ResponseLost(why) => raft_net::ProposeError::ResponseLost(why.clone()).fmt(f),
-            CallError::NotEntered(group) => write!(
-                f,
-                "this node is no voter of the group {group} yet; check the id, that most of its voters run, and that this node is in the root cluster"
-            ),
-            CallError::NotDrained(leaders) => write!(
-                f,
-                "this node still leads {leaders} groups; each needs another voter that runs, has caught up and is not drained"
-            ),
-            CallError::Stopped => f.write_str("the node has stopped; ask another one"),
-            CallError::EnterRefused(group, why) => {
-                write!(f, "this node has not entered the group {group}: {why}")
-            }
-        }
-    }
-}
-
-impl std::error::Error for CallError {}
-
 /// Why [`back_up`](crate::back_up) failed.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum BackupError {
     /// The directory has no such replica, or the replica's data is damaged.
-    Group(GroupError),
+    #[error("no backup: {0}")]
+    Group(#[source] GroupError),
     /// The state can't be read, or the backup can't be written.
+    #[error(transparent)]
     Write(raft_net::BackupError),
     /// The directory of a stopped node can't be read.
-    Directory(StartError),
+    #[error("no backup: {0}")]
+    Directory(#[source] StartError),
 }
-
-impl fmt::Display for BackupError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            BackupError::Group(error) => write!(f, "no backup: {error}"),
-            BackupError::Write(error) => error.fmt(f),
-            BackupError::Directory(error) => write!(f, "no backup: {error}"),
-        }
-    }
-}
-
-impl std::error::Error for BackupError {}

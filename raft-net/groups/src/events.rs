@@ -1,7 +1,5 @@
 //! The events of a node's replicas, for the program and for the log.
 
-use std::fmt;
-
 use raft_core::Severity;
 use raft_groups::{Event, GroupId};
 use tokio::sync::broadcast::{self, error::RecvError};
@@ -14,13 +12,15 @@ pub(crate) const EVENTS_MAX: usize = 4_096;
 pub struct Events(pub(crate) broadcast::Receiver<(GroupId, Event)>);
 
 /// Why [`Events::next`] could not return an event.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum EventsError {
     /// The reader fell more than 4,096 events behind, and missed this number of events. The next call continues after
     /// them.
+    #[error("{0} events were missed; ask each group for its status")]
     Missed(u64),
     /// The node has stopped.
+    #[error("{}", raft_net::Stopped)]
     Stopped,
 }
 
@@ -36,19 +36,6 @@ impl Events {
         })
     }
 }
-
-impl fmt::Display for EventsError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            EventsError::Missed(count) => {
-                write!(f, "{count} events were missed; ask each group for its status")
-            }
-            EventsError::Stopped => raft_net::Stopped.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for EventsError {}
 
 #[allow(clippy::wildcard_enum_match_arm, reason = "all others are routine")]
 pub(crate) fn log(group: GroupId, event: &Event) {

@@ -22,7 +22,7 @@ use std::time::Duration;
 use raft_core::replica::SessionId;
 use raft_core::{FeatureLevel, Refused};
 use raft_net::secure::ClusterSecrets;
-use raft_net::{Client, ClientError, Freshness, Index, Node, NodeStatus, ProposeError, QueryError};
+use raft_net::{Client, ClientError, Freshness, Index, Node, NodeStatus, ProposeError};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{RwLock, watch as flag};
 use tokio::time::{Instant, timeout_at};
@@ -319,7 +319,7 @@ impl Service {
             match self.node.query(query.clone(), consistency).await {
                 Ok(answer) => return Ok(answer),
                 Err(error) => {
-                    if error == QueryError::Refused(Refused::TimedOut) {
+                    if error == Refused::TimedOut {
                         turn.inspect(|turn| turn.note_waited_in_vain());
                     }
                     wait.or_fail(self.query_failure(error)).await?;
@@ -341,7 +341,7 @@ impl Service {
             Ok(answer) => self.check_kept(freshness).await.map(|()| answer),
             Err(ClientError::Refused(refused)) => {
                 turn.inspect(|turn| turn.note_waited_in_vain());
-                Err(self.query_failure(QueryError::Refused(refused)).1)
+                Err(self.query_failure(refused).1)
             }
             Err(ClientError::Ahead { last, .. }) => {
                 let error = format!("the version is above {}, the highest version of this cluster", last.0);

@@ -1,14 +1,13 @@
 //! The one error type of a client, and what a caller can do about each error.
 
-use std::{fmt, io};
+use std::io;
 
 use raft_core::{Index, Refused};
-use raft_node::Unanswered;
+use raft_node::{MemberError, Unanswered};
 
 use crate::backup_file::BackupError;
 use crate::error::ProposeError;
 use crate::feed::FeedError;
-use crate::members::MemberError;
 
 /// Why a request of a [`Client`](crate::Client) failed.
 ///
@@ -42,29 +41,43 @@ use crate::members::MemberError;
 /// assert_eq!(http_status(&ClientError::Refused(Refused::NotLeader(None))), 503);
 /// assert_eq!(http_status(&ClientError::UnknownOutcome), 504);
 /// ```
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ClientError {
     /// The request had no effect. Either a retry could not succeed, or the timeout expired and this was the last
     /// refusal.
-    Refused(Refused),
+    #[error("nothing happened: {0}")]
+    Refused(#[source] Refused),
     /// **The command may or may not be applied, now or later.**
     ///
     /// An attempt had an unknown outcome, and the timeout expired, the node stopped or the session expired before a
     /// retry could settle it. The next successful [`query`](crate::Client::query) at the same node does: its answer
     /// includes the command, or the command is never applied. A read at another node gives no such guarantee.
+    #[error(
+        "unknown: the command may or may not be applied, now or later; a linearizable read at this node settles it"
+    )]
     UnknownOutcome,
     /// **The command was applied** by an earlier attempt, but the stored response can't be returned. The text says why.
+    #[error("{}", ProposeError::ResponseLost(.0.clone()))]
     ResponseLost(String),
     /// The index in [`Freshness::After`](crate::Freshness::After) belongs to writes that a restore or a forced bootstrap
     /// has lost.
     #[non_exhaustive]
+    #[error(
+        "a restore or a forced bootstrap has lost the write with this index, and kept only those through index {}; \
+         read linearizably, and continue with a new index",
+        .kept.0
+    )]
     Lost {
         /// The index of the last entry that the recovery kept.
         kept: Index,
     },
     /// The index in [`Freshness::After`](crate::Freshness::After) is beyond the end of the cluster's log.
     #[non_exhaustive]
+    #[error(
+        "the cluster has only reached index {}; give an index that one of its members has returned",
+        .last.0
+    )]
     Ahead {
         /// The index of the cluster's last entry.
         last: Index,
@@ -73,15 +86,20 @@ pub enum ClientError {
     ///
     /// Only the client of a multi-Raft group returns this. The client of a removed [`Node`](crate::Node) retries until
     /// its timeout.
+    #[error("this node is no member of the group; ask one of its members")]
     NotMember,
     /// A call to add, replace or remove a member failed, or its outcome is unknown.
-    Member(MemberError),
+    #[error(transparent)]
+    Member(#[from] MemberError),
     /// A feed could not return its next command.
-    Feed(FeedError),
+    #[error(transparent)]
+    Feed(#[from] FeedError),
     /// The replica has no state for a backup, or that state can't be read. The text says why.
+    #[error("{}", BackupError::State(.0.clone()))]
     NoState(String),
     /// A backup can't be written.
     #[non_exhaustive]
+    #[error("the backup can't be written: {what}")]
     Io {
         /// The kind of the error.
         kind: io::ErrorKind,
@@ -135,11 +153,15 @@ impl ClientError {
                 Retry::Elsewhere
             }
             ClientError::UnknownOutcome => Retry::IfIdempotent,
-            ClientError::Member(error) => error.retry(),
+            ClientError::Member(MemberError::NoQuorum | MemberError::NotCaughtUp | MemberError::TimedOut) => {
+                Retry::Later
+            }
+            ClientError::Member(MemberError::Stopped | MemberError::FeatureLevel(_)) => Retry::Elsewhere,
             // Members compact their logs at different times, so another one may still have the commands.
             ClientError::Feed(_) => Retry::Elsewhere,
             ClientError::Refused(_)
             | ClientError::ResponseLost(_)
+            | ClientError::Member(_)
             | ClientError::Lost { .. }
             | ClientError::Ahead { .. }
             | ClientError::Io { .. } => Retry::Never,
@@ -156,53 +178,8 @@ impl ClientError {
             Unanswered::NoState => ClientError::NoState(String::from(
                 "this node has none yet, or its disk was damaged and is not repaired",
             )),
-            Unanswered::Unamended(_) | Unanswered::Unfed(_) => {
-                unreachable!("those calls have errors of their own")
-            }
+            Unanswered::Member(error) => ClientError::Member(error),
+            Unanswered::Unfed(_) => unreachable!("a feed has errors of its own"),
         }
     }
 }
-
-impl From<FeedError> for ClientError {
-    fn from(error: FeedError) -> ClientError {
-        ClientError::Feed(error)
-    }
-}
-
-impl From<MemberError> for ClientError {
-    fn from(error: MemberError) -> ClientError {
-        ClientError::Member(error)
-    }
-}
-
-impl fmt::Display for ClientError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            ClientError::Refused(refused) => write!(f, "nothing happened: {refused}"),
-            ClientError::Ahead { last } => write!(
-                f,
-                "the cluster has only reached index {}; give an index that one of its members has returned",
-                last.0
-            ),
-            ClientError::Lost { kept } => write!(
-                f,
-                "a restore or a forced bootstrap has lost the write with this index, and kept only those through index {}; \
-                 read linearizably, and continue with a new index",
-                kept.0
-            ),
-            ClientError::ResponseLost(why) => ProposeError::ResponseLost(why.clone()).fmt(f),
-            ClientError::UnknownOutcome => f.write_str(
-                "unknown: the command may or may not be applied, now or later; a linearizable read at this node settles it",
-            ),
-            ClientError::NotMember => {
-                f.write_str("this node is no member of the group; ask one of its members")
-            }
-            ClientError::Member(error) => error.fmt(f),
-            ClientError::Feed(error) => error.fmt(f),
-            ClientError::NoState(what) => BackupError::State(what.clone()).fmt(f),
-            ClientError::Io { what, .. } => write!(f, "the backup can't be written: {what}"),
-        }
-    }
-}
-
-impl std::error::Error for ClientError {}

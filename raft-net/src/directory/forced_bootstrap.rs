@@ -199,8 +199,6 @@ fn refused(directory: &Path, error: BootstrapError) -> DirectoryError {
     let directory = directory.to_path_buf();
     if let BootstrapError::Directory(error) = error {
         DirectoryError::Restore { directory, error }
-    } else if let BootstrapError::Member(error) = error {
-        DirectoryError::FoundAnew { directory, error }
     } else if let BootstrapError::Disk(what) = error {
         failed(&directory, "force a bootstrap", io::Error::other(what))
     } else {

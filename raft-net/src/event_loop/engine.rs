@@ -14,7 +14,7 @@ use std::time::Duration;
 use raft_core::replica::erased::Erased;
 use raft_core::replica::{ActionOf, Outcome, ReplicaAction, Ticket};
 use raft_core::{FeatureLevel, Index, Instant, Member, RoleChange, RoleName, Span, Term};
-use raft_node::{Action, Call, Node, Readings, Served, Space, Unanswered, Unchanged, outcome_name};
+use raft_node::{Action, Call, ChangeError, Node, Readings, Served, Space, Unanswered, outcome_name};
 use tokio::sync::{OwnedSemaphorePermit, watch};
 
 use self::publishing::end_office;
@@ -31,7 +31,7 @@ use crate::contact::{Contact, peers_of};
 use crate::counters::Counters;
 use crate::disk::scrubbing::ScrubReport;
 use crate::disk::{Activity, Answer, BatchReport, Disk, JobDone, Jobs, room};
-use crate::error::{ChangeError, StopReason};
+use crate::error::StopReason;
 use crate::positions::Positions;
 use crate::status::{DiskFigures, NetworkFigures, NodeStatus, ScrubFigures};
 
@@ -335,17 +335,14 @@ impl Engine {
                 }
                 if let Some(began) = began.filter(|_| result.is_ok()) {
                     self.counters.proposal(self.clock.now().since(began));
-                } else if matches!(result, Ok(raft_node::Answer::Amended) | Err(Unanswered::Unamended(_))) {
+                } else if matches!(result, Ok(raft_node::Answer::Amended) | Err(Unanswered::Member(_))) {
                     self.publish(self.clock.now());
                 }
                 drop(reply.send(result));
             }
             (Served::Changed(_, result), Some(Caller::Change(reply))) => {
                 self.publish(self.clock.now());
-                drop(reply.send(result.map_err(|unchanged| match unchanged {
-                    Unchanged::Refused(refused) => ChangeError::Refused(refused),
-                    Unchanged::Contact(what) => ChangeError::Contact(what),
-                })));
+                drop(reply.send(result));
             }
             _ => {}
         }

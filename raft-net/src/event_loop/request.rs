@@ -5,13 +5,13 @@ use std::time::{Duration, Instant};
 use raft_core::replica::erased::{AnyAnswer, AnyCommand, AnyQuery, AnyResponse, Erased};
 use raft_core::replica::{Outcome, OutcomeOf, SessionId, SessionRequest};
 use raft_core::{ChangeOutcome, Configuration, FeatureLevel, Refused, Target};
-use raft_node::{Ask, ClientId, Unanswered};
+use raft_node::{Ask, ChangeError, ClientId, Unanswered};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use super::applying::Stale;
 use super::engine::Engine;
 use crate::disk::CallReply;
-use crate::error::{ChangeError, ProposeError, QueryError};
+use crate::error::ProposeError;
 use crate::sequence::Sequence;
 
 /// The channel for an answer. Its receiver may be dropped by then, which is not an error.
@@ -44,7 +44,7 @@ pub(crate) enum Request {
     },
     Query {
         query: AnyQuery,
-        reply: Reply<Result<AnyAnswer, QueryError>>,
+        reply: Reply<Result<AnyAnswer, Refused>>,
     },
     Stale(Stale),
     /// A call for the service. `time` has its beginning, and how long it may take.
@@ -98,7 +98,7 @@ pub(super) enum Waiter {
     Propose(Reply<Result<AnyResponse, ProposeError>>, raft_core::Instant),
     Open(Reply<Result<SessionId, ProposeError>>),
     Close(Reply<Result<(), ProposeError>>),
-    Query(Reply<Result<AnyAnswer, QueryError>>),
+    Query(Reply<Result<AnyAnswer, Refused>>),
 }
 
 impl Waiter {
@@ -141,10 +141,9 @@ fn propose_error(outcome: OutcomeOf<Erased>) -> ProposeError {
     }
 }
 
-fn query_error(outcome: OutcomeOf<Erased>) -> QueryError {
+fn query_error(outcome: OutcomeOf<Erased>) -> Refused {
     match outcome {
-        Outcome::Refused(Refused::Stopped) => QueryError::Stopped,
-        Outcome::Refused(refused) => QueryError::Refused(refused),
+        Outcome::Refused(refused) => refused,
         Outcome::Lost
         | Outcome::Expired
         | Outcome::Reused
@@ -153,7 +152,7 @@ fn query_error(outcome: OutcomeOf<Erased>) -> QueryError {
         | Outcome::Done(_)
         | Outcome::Opened(_)
         | Outcome::Closed
-        | Outcome::Answer(..) => QueryError::Refused(Refused::TimedOut),
+        | Outcome::Answer(..) => Refused::TimedOut,
     }
 }
 

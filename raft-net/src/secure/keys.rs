@@ -225,14 +225,16 @@ fn to_text(word: &str, bytes: &[u8; KEY_BYTES]) -> String {
 }
 
 /// Why the text of a key can't be read. The error does not contain the text, since that may be a secret.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
     /// The text does not begin with the prefix for the expected kind of key.
+    #[error("not a {expected} key: its text begins with `{expected}-`; look for the right file")]
     WrongKind {
         /// `public`, `private` or `secret`.
         expected: &'static str,
     },
     /// It is too short or too long.
+    #[error("{found} hex digits where a key has {expected}; copy the complete key")]
     WrongLength {
         /// The expected number of hex digits after the prefix.
         expected: usize,
@@ -240,32 +242,15 @@ pub enum KeyError {
         found: usize,
     },
     /// The character at this position after the prefix is not a hex digit.
+    #[error("character {0} of the key is no hex digit; copy it again")]
     NotHex(usize),
     /// The checksum is wrong, so a digit is wrong.
+    #[error("the key's checksum does not fit; copy it again")]
     BadChecksum,
     /// The public key belongs to no private key. Anybody could send datagrams in its name.
+    #[error("the public key is weak (a low-order point); make a new key pair")]
     Weak,
 }
-
-impl fmt::Display for KeyError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            KeyError::WrongKind { expected } => {
-                write!(f, "not a {expected} key: its text begins with `{expected}-`; look for the right file")
-            }
-            KeyError::WrongLength { expected, found } => {
-                write!(f, "{found} hex digits where a key has {expected}; copy the complete key")
-            }
-            KeyError::NotHex(place) => {
-                write!(f, "character {place} of the key is no hex digit; copy it again")
-            }
-            KeyError::BadChecksum => write!(f, "the key's checksum does not fit; copy it again"),
-            KeyError::Weak => write!(f, "the public key is weak (a low-order point); make a new key pair"),
-        }
-    }
-}
-
-impl std::error::Error for KeyError {}
 
 fn from_text(word: &'static str, text: &str) -> Result<[u8; KEY_BYTES], KeyError> {
     let digits = text

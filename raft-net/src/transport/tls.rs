@@ -208,18 +208,11 @@ impl fmt::Debug for Tls {
 
 /// The TLS credentials can't be used. The message says which credential is at fault, why, and what to do. It never
 /// includes the credentials' content.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{origin}: {what}; {cure}")]
 pub struct TlsError {
     /// The name of the [`Pem`].
     origin: String,
     what: String,
     cure: &'static str,
 }
-
-impl fmt::Display for TlsError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}; {}", self.origin, self.what, self.cure)
-    }
-}
-
-impl std::error::Error for TlsError {}

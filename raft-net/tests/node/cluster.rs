@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use raft_core::replica::{SessionRequest, StopReason as Reason};
 use raft_core::{Index, NodeId, Refused};
-use raft_net::{Consistency, ProposeError, QueryError, StopReason};
+use raft_net::{Consistency, ProposeError, StopReason};
 use raft_net_support::nodes::{Cluster, List};
 use raft_net_support::transports::Over;
 
@@ -138,7 +138,7 @@ async fn without_a_majority_a_write_is_unknown_and_a_stale_read_goes_on(over: Ov
     let node = &cluster.nodes[&leader];
     let second = node.propose(String::from("second")).await;
     assert_eq!(second, Err(ProposeError::UnknownOutcome));
-    assert!(matches!(node.query((), Consistency::Linearizable).await, Err(QueryError::Refused(_))));
+    assert!(node.query((), Consistency::Linearizable).await.is_err_and(|error| error != Refused::Stopped));
     assert_eq!(node.query((), Consistency::Stale).await, Ok(vec![String::from("first")]));
 }
 
@@ -189,7 +189,7 @@ async fn a_stopped_node_says_so_and_frees_its_directory_and_its_port(over: Over)
     assert_eq!(node.stopped().await, StopReason::Shutdown);
     assert_eq!(node.status().stopped, Some(StopReason::Shutdown));
     assert_eq!(node.propose(String::from("late")).await, Err(ProposeError::Stopped));
-    assert_eq!(node.query((), Consistency::Stale).await, Err(QueryError::Stopped));
+    assert_eq!(node.query((), Consistency::Stale).await, Err(Refused::Stopped));
     assert!(node.log(Index(1), 10).await.is_err() && node.connections().await.is_empty());
 
     cluster.start(NodeId(1)).await;

@@ -168,6 +168,7 @@ fn name(error: &DirectoryError) -> &'static str {
             | RestoreError::Unreadable { .. }
             | RestoreError::OldVersion { .. }
             | RestoreError::Types(_)
+            | RestoreError::NoMember
             | RestoreError::Stopped { .. }
             | RestoreError::Config(_) => panic!("{error}"),
         },
@@ -177,7 +178,6 @@ fn name(error: &DirectoryError) -> &'static str {
         | DirectoryError::WrongCluster { .. }
         | DirectoryError::WrongNode { .. }
         | DirectoryError::Founding(_)
-        | DirectoryError::FoundAnew { .. }
         | DirectoryError::ClusterAlive { .. }
         | DirectoryError::Random(_) => panic!("{error}"),
     }

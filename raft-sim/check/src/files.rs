@@ -8,7 +8,6 @@ mod jsonl;
 mod meanings;
 mod pairs;
 
-use std::fmt;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
@@ -244,54 +243,36 @@ impl std::str::FromStr for FileModel {
 }
 
 /// Why a file can't be checked.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{}{}: {problem}", .path.display(), .line.map_or(String::new(), |line| format!(":{line}")))]
 pub struct InputError {
     /// The file.
     pub path: PathBuf,
     /// The line number, counted from 1. It is `None` if the file cannot be read at all.
     pub line: Option<u64>,
     /// The problem, and how to solve it.
+    #[source]
     pub problem: InputProblem,
 }
 
 /// What is wrong with a history file, or with one of its lines.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum InputProblem {
     /// The file can't be read.
-    Unreadable(std::io::Error),
+    #[error("can't be read: {}; {}", .0, remedy(.0))]
+    Unreadable(#[source] std::io::Error),
     /// The line is not in the format. The text names the expected format.
+    #[error("{0}")]
     Malformed(String),
     /// The line is well-formed, but can't follow the lines before it.
+    #[error(transparent)]
     Impossible(HistoryError),
 }
 
-impl fmt::Display for InputProblem {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            InputProblem::Unreadable(error)
-                if matches!(error.kind(), ErrorKind::FileTooLarge | ErrorKind::OutOfMemory) =>
-            {
-                write!(f, "can't be read: {error}; split the history by key")
-            }
-            InputProblem::Unreadable(error) => {
-                write!(f, "can't be read: {error}; check the path and the format")
-            }
-            InputProblem::Malformed(what) => write!(f, "{what}"),
-            InputProblem::Impossible(error) => write!(f, "{error}"),
-        }
-    }
+fn remedy(error: &std::io::Error) -> &'static str {
+    let is_too_large = matches!(error.kind(), ErrorKind::FileTooLarge | ErrorKind::OutOfMemory);
+    if is_too_large { "split the history by key" } else { "check the path and the format" }
 }
-
-impl fmt::Display for InputError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.line {
-            Some(line) => write!(f, "{}:{line}: {}", self.path.display(), self.problem),
-            None => write!(f, "{}: {}", self.path.display(), self.problem),
-        }
-    }
-}
-
-impl std::error::Error for InputError {}
 
 impl From<HistoryError> for InputProblem {
     fn from(error: HistoryError) -> InputProblem {

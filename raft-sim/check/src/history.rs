@@ -125,9 +125,10 @@ pub struct Event {
 
 /// Why an event cannot be added to a history. This indicates a bug in the code that records the history, and says
 /// nothing about linearizability.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum HistoryError {
     /// The return is stamped earlier than its call.
+    #[error("operation {id} returns at {at}, before its call at {call}; stamp both at the client")]
     ReturnBeforeCall {
         /// The operation.
         id: OperationId,
@@ -137,6 +138,9 @@ pub enum HistoryError {
         at: Stamp,
     },
     /// The process called again while its last call was open.
+    #[error(
+        "process {process} calls while its operation {open} is open; give each concurrent call a process of its own"
+    )]
     TwoOpenCalls {
         /// The process.
         process: ProcessId,
@@ -144,6 +148,10 @@ pub enum HistoryError {
         open: OperationId,
     },
     /// The process called at a stamp earlier than its own last event.
+    #[error(
+        "process {process} calls at {at}, earlier than its own last event at {last}; use one clock that never goes \
+         back"
+    )]
     ClockWentBack {
         /// The process.
         process: ProcessId,
@@ -153,16 +161,22 @@ pub enum HistoryError {
         at: Stamp,
     },
     /// The operation already has an outcome.
+    #[error("operation {id} has two outcomes; record only the first")]
     EndedTwice {
         /// The operation.
         id: OperationId,
     },
     /// No operation of this history has that id.
+    #[error("operation {id} was never called; record the call first")]
     NoSuchOperation {
         /// The id.
         id: OperationId,
     },
     /// The process has an operation of unknown outcome, which may still be running.
+    #[error(
+        "process {process} calls again although the outcome of its operation {unknown} is unknown; give the client a \
+         new process number"
+    )]
     ProcessReused {
         /// The process.
         process: ProcessId,
@@ -170,45 +184,9 @@ pub enum HistoryError {
         unknown: OperationId,
     },
     /// More than 2^30 operations.
+    #[error("more than 2^30 operations; split the history by key")]
     TooLong,
 }
-
-impl fmt::Display for HistoryError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            HistoryError::ReturnBeforeCall { id, call, at } => {
-                write!(
-                    f,
-                    "operation {id} returns at {at}, before its call at {call}; stamp both at the client"
-                )
-            }
-            HistoryError::TwoOpenCalls { process, open } => write!(
-                f,
-                "process {process} calls while its operation {open} is open; \
-                 give each concurrent call a process of its own"
-            ),
-            HistoryError::ClockWentBack { process, last, at } => write!(
-                f,
-                "process {process} calls at {at}, earlier than its own last event at {last}; \
-                 use one clock that never goes back"
-            ),
-            HistoryError::EndedTwice { id } => {
-                write!(f, "operation {id} has two outcomes; record only the first")
-            }
-            HistoryError::NoSuchOperation { id } => {
-                write!(f, "operation {id} was never called; record the call first")
-            }
-            HistoryError::ProcessReused { process, unknown } => write!(
-                f,
-                "process {process} calls again although the outcome of its operation {unknown} is unknown; \
-                 give the client a new process number"
-            ),
-            HistoryError::TooLong => write!(f, "more than 2^30 operations; split the history by key"),
-        }
-    }
-}
-
-impl std::error::Error for HistoryError {}
 
 /// The most operations in a history. Positions of events have 32 bits.
 const OPERATIONS_MAX: usize = 1 << 30;

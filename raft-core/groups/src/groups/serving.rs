@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use raft_core::replica::erased::{AnyCommand, AnyQuery};
 use raft_core::replica::{SessionId, SessionRequest, StateMachine, Ticket};
 use raft_core::{Boot, ChangeId, Config, Instant, Member, Refused, Span, Target};
-use raft_node::{Call, PagePlan, Server, Unamended, View};
+use raft_node::{Call, MemberError, PagePlan, Server, View};
 
 use super::Groups;
 use super::lifecycle::Phase;
@@ -129,10 +129,10 @@ impl<S: StateMachine + 'static> Server for Door<'_, S> {
         false
     }
 
-    fn send_note(&mut self, to: Member, note: Vec<u8>) -> Result<(), Unamended> {
+    fn send_note(&mut self, to: Member, note: Vec<u8>) -> Result<(), MemberError> {
         let peers = &mut self.groups.node.peers;
         if peers.is_of_old_release(to.id) {
-            return Err(Unamended::Refused(
+            return Err(MemberError::Refused(
                 "the leader runs release 0.1.2; call change_membership there, or upgrade it".into(),
             ));
         }

@@ -14,7 +14,7 @@ use super::payloads::payload;
 use super::reach::Reach;
 use super::{Node, Transport};
 use crate::action::Action;
-use crate::amendment::Unamended;
+use crate::amendment::MemberError;
 use crate::feed::Skipped;
 use crate::peers::Peers;
 use crate::room::Room;
@@ -103,11 +103,11 @@ impl Server for Door<'_> {
         Ok(if self.reach.leaves_others_alone(raft, target) { self.reach.patience() } else { Span(0) })
     }
 
-    fn send_note(&mut self, to: Member, note: Vec<u8>) -> Result<(), Unamended> {
+    fn send_note(&mut self, to: Member, note: Vec<u8>) -> Result<(), MemberError> {
         let payload = payload(&note);
         if payload.len() > self.transport.payload_bytes_max {
             let bytes = payload.len() + self.transport.seal_bytes;
-            return Err(Unamended::Refused(format!(
+            return Err(MemberError::Refused(format!(
                 "the request needs a datagram of {bytes} bytes; ask the leader, or raise datagram_bytes_max"
             )));
         }

@@ -13,8 +13,8 @@ use raft_core::{
 use serde::{Deserialize, Serialize};
 
 use super::changes::Asker;
-use super::{Answer, Call, Served, Server, Service, Unanswered, Unchanged, View};
-use crate::amendment::{Amendment, Unamended};
+use super::{Answer, Call, ChangeError, Served, Server, Service, Unanswered, View};
+use crate::amendment::{Amendment, MemberError};
 use crate::encode_note;
 
 /// A [`Note`] follows, in postcard.
@@ -49,7 +49,7 @@ enum Progress {
     UnderWay,
     /// It is committed, at this index or before.
     Done(Index),
-    Failed(Unamended),
+    Failed(MemberError),
 }
 
 #[derive(Default)]
@@ -117,7 +117,7 @@ impl Service {
             if now.since(asking.heard) < self.patience && is_awaited(call) {
                 self.ask_leader(call, server);
             } else {
-                self.note_progress(now, call, Progress::Failed(Unamended::TimedOut));
+                self.note_progress(now, call, Progress::Failed(MemberError::TimedOut));
             }
         }
         self.end_amendments(now, server.view().ok().as_ref());
@@ -132,7 +132,7 @@ impl Service {
             Ok(view) => (asking.amendment.clone(), view.raft, view.is_removed),
             Err(Refused::Stopped) if asking.asked.is_none() => return self.refuse_amendment(call),
             Err(Refused::Stopped) => {
-                return self.note_progress(now, call, Progress::Failed(Unamended::Stopped));
+                return self.note_progress(now, call, Progress::Failed(MemberError::Stopped));
             }
             Err(_) => return,
         };
@@ -159,7 +159,7 @@ impl Service {
             (FeatureLevel::DURABLE_COMMITS, Note::Question { boot, number, term, amendment })
         };
         if leader != own && raft.feature_level() < level {
-            let error = Unamended::FeatureLevel(level);
+            let error = MemberError::FeatureLevel(level);
             return self.note_progress(now, call, Progress::Failed(error));
         }
         if let Err(error) = self.send_amend(leader, question, server) {
@@ -187,7 +187,7 @@ impl Service {
             Progress::UnderWay => _ = self.amendments.asking.insert(call, Asking { heard: now, ..asking }),
             Progress::Done(index) => _ = self.amendments.done.insert(call, (index, now.plus(self.patience))),
             Progress::Failed(error) => {
-                self.out.push_back(Served::Ended(call, Err(Unanswered::Unamended(error))))
+                self.out.push_back(Served::Ended(call, Err(Unanswered::Member(error))))
             }
         }
     }
@@ -273,23 +273,23 @@ impl Service {
     pub(super) fn end_amendment(
         &mut self,
         question: Question,
-        result: Result<ChangeOutcome, Unchanged>,
+        result: Result<ChangeOutcome, ChangeError>,
         server: &mut dyn Server,
     ) {
         let progress = match result {
             Ok(ChangeOutcome::Done) => {
                 server.view().ok().map(|view| Progress::Done(view.raft.standing().commit))
             }
-            Ok(ChangeOutcome::LeaderChanged) => None,
-            Ok(ChangeOutcome::Cancelled) => Some(Progress::Failed(Unamended::Cancelled)),
-            Ok(ChangeOutcome::TimedOut) => Some(Progress::Failed(Unamended::NotCaughtUp)),
-            Err(Unchanged::Contact(what)) => Some(Progress::Failed(Unamended::Contact(what))),
+            Ok(ChangeOutcome::LeaderChanged) | Err(ChangeError::Stopped) => None,
+            Ok(ChangeOutcome::Cancelled) => Some(Progress::Failed(MemberError::Cancelled)),
+            Ok(ChangeOutcome::TimedOut) => Some(Progress::Failed(MemberError::NotCaughtUp)),
+            Err(ChangeError::Contact(what)) => Some(Progress::Failed(MemberError::Contact(what))),
             // The host has begun a change without this service. The caller keeps waiting, and its next question tries again.
-            Err(Unchanged::Refused(Refused::Membership(MembershipRefused::UnderWay))) => {
+            Err(ChangeError::Refused(Refused::Membership(MembershipRefused::UnderWay))) => {
                 self.answer(question, Progress::UnderWay, server);
                 None
             }
-            Err(Unchanged::Refused(refused)) => lasting(refused).map(Progress::Failed),
+            Err(ChangeError::Refused(refused)) => lasting(refused).map(Progress::Failed),
         };
         self.end_question(question, progress, server);
     }
@@ -304,7 +304,7 @@ impl Service {
     }
 
     fn answer(&mut self, question: Question, mut progress: Progress, server: &mut dyn Server) {
-        if let Progress::Failed(Unamended::Contact(what) | Unamended::Refused(what)) = &mut progress {
+        if let Progress::Failed(MemberError::Contact(what) | MemberError::Refused(what)) = &mut progress {
             while what.len() + ANSWER_BYTES_MAX > server.payload_bytes_max() {
                 what.pop();
             }
@@ -314,7 +314,7 @@ impl Service {
         let _ = self.send_amend(from, Note::Answer { boot, number, progress }, server);
     }
 
-    fn send_amend(&mut self, to: Member, note: Note, server: &mut dyn Server) -> Result<(), Unamended> {
+    fn send_amend(&mut self, to: Member, note: Note, server: &mut dyn Server) -> Result<(), MemberError> {
         if server.view().is_ok_and(|view| to == view.raft.identity().member) {
             self.take_amend(to, note, server);
             return Ok(());
@@ -324,14 +324,14 @@ impl Service {
 }
 
 /// The error for a refusal, unless a later try may pass.
-fn lasting(refused: Refused) -> Option<Unamended> {
+fn lasting(refused: Refused) -> Option<MemberError> {
     use MembershipRefused::{NoQuorum, NoVoters, NotReady, OldVersion, TooLarge, TooLate, Twice, UnderWay};
     let Refused::Membership(why) = refused else { return None };
     match why {
         UnderWay | NotReady => None,
-        NoVoters => Some(Unamended::LastVoter),
-        NoQuorum => Some(Unamended::NoQuorum),
-        Twice(_) | TooLarge | TooLate | OldVersion(_) => Some(Unamended::Refused(refused.to_string())),
+        NoVoters => Some(MemberError::LastVoter),
+        NoQuorum => Some(MemberError::NoQuorum),
+        Twice(_) | TooLarge | TooLate | OldVersion(_) => Some(MemberError::Refused(refused.to_string())),
     }
 }
 
@@ -360,6 +360,6 @@ mod tests {
         let answer = |progress| bytes(&Note::Answer { boot, number, progress });
         assert_eq!(answer(Progress::UnderWay), [1, 3, 4, 0]);
         assert_eq!(answer(Progress::Done(Index(9))), [1, 3, 4, 1, 9]);
-        assert_eq!(answer(Progress::Failed(Unamended::Refused(String::new()))), [1, 3, 4, 2, 7, 0]);
+        assert_eq!(answer(Progress::Failed(MemberError::Refused(String::new()))), [1, 3, 4, 2, 7, 0]);
     }
 }

@@ -8,7 +8,7 @@ use raft_core::replica::erased::{AnyAnswer, AnyCommand, AnyImage, AnyQuery, AnyR
 use raft_core::replica::store::StoreError;
 use raft_core::{ChangeOutcome, Index, Refused, Span};
 
-use crate::amendment::{Amendment, Unamended};
+use crate::amendment::{Amendment, MemberError};
 use crate::feed::{Page, PagePlan, Unfed};
 
 /// Names a call of a client or of the operator. Each call leads to one [`Served`], unless the host stops first.
@@ -78,7 +78,7 @@ pub enum Served {
     /// Read the entries of this page from the log, and give the caller the page.
     Load(Call, Box<PagePlan>),
     /// A change of the members or of the feature level that the host has begun at the leader has ended.
-    Changed(Call, Result<ChangeOutcome, Unchanged>),
+    Changed(Call, Result<ChangeOutcome, ChangeError>),
 }
 
 /// The result of a call that has succeeded.
@@ -115,16 +115,21 @@ pub enum Unanswered {
     /// The feed has no page.
     Unfed(Unfed),
     /// The member was not changed, or that is not known.
-    Unamended(Unamended),
+    Member(MemberError),
 }
 
-/// Why a change did not begin.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Unchanged {
-    /// The core refused it.
+/// Why a membership change or a leadership transfer failed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ChangeError {
+    /// The Raft core refused the request. Nothing has changed.
+    #[error(transparent)]
     Refused(Refused),
-    /// A member could not be reached as the target says it.
+    /// The target membership has no usable address or key for a member. Nothing has changed.
+    #[error("{0}")]
     Contact(String),
+    /// The node has stopped. The change may still take effect.
+    #[error("the node has stopped; ask another one whether the change goes on")]
+    Stopped,
 }
 
 /// A look at the state as it is.

@@ -10,7 +10,7 @@ use raft_core::{
 };
 
 use super::amendments::Question;
-use super::{Call, Served, Server, Service, Unchanged};
+use super::{Call, ChangeError, Served, Server, Service};
 
 /// The most changes that wait for the voters. Only one of them can succeed.
 const ATTEMPTS_MAX: usize = 16;
@@ -90,7 +90,7 @@ impl Service {
         let call = self.next_call();
         match begun {
             Ok(id) => _ = self.changes.begun.insert(id, Change::new(Vec::new(), Asker::Host(call), now)),
-            Err(refused) => self.out.push_back(Served::Changed(call, Err(Unchanged::Refused(refused)))),
+            Err(refused) => self.out.push_back(Served::Changed(call, Err(ChangeError::Refused(refused)))),
         }
         call
     }
@@ -142,8 +142,9 @@ impl Service {
 
     /// Begins a change of the members. The asker is told at its end.
     pub(super) fn begin_change(&mut self, mut target: Target, asker: Asker, server: &mut dyn Server) {
-        let prepared = server.prepare_change(&mut target).map_err(Unchanged::Contact);
-        let before = server.view().map(|view| view.raft.configuration().clone()).map_err(Unchanged::Refused);
+        let prepared = server.prepare_change(&mut target).map_err(ChangeError::Contact);
+        let before =
+            server.view().map(|view| view.raft.configuration().clone()).map_err(ChangeError::Refused);
         match prepared.and_then(|longer| Ok((longer, before?))) {
             Ok((longer, before)) => {
                 let until = server.now().plus(self.changes.voters_timeout).plus(longer);
@@ -153,7 +154,7 @@ impl Service {
         }
     }
 
-    fn tell(&mut self, asker: Asker, result: Result<ChangeOutcome, Unchanged>, server: &mut dyn Server) {
+    fn tell(&mut self, asker: Asker, result: Result<ChangeOutcome, ChangeError>, server: &mut dyn Server) {
         match asker {
             Asker::Host(call) => self.out.push_back(Served::Changed(call, result)),
             Asker::Member(question) => self.end_amendment(question, result, server),
@@ -191,7 +192,7 @@ impl Service {
             Err(Refused::Membership(MembershipRefused::NoQuorum)) if may_wait => {
                 self.changes.attempts.push(attempt)
             }
-            Err(refused) => self.tell(attempt.asker, Err(Unchanged::Refused(refused)), server),
+            Err(refused) => self.tell(attempt.asker, Err(ChangeError::Refused(refused)), server),
         }
     }
 

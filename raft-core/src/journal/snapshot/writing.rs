@@ -2,7 +2,6 @@
 
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::fmt;
 use core::mem;
 
 use serde::{Deserialize, Serialize};
@@ -38,24 +37,15 @@ impl WrittenSnapshot {
 }
 
 /// Why a snapshot was not written.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotWriteError<E> {
     /// A disk operation failed.
-    Disk(E),
+    #[error("a snapshot can't be written to the disk: {0}")]
+    Disk(#[source] E),
     /// The content can't be a snapshot, for this reason.
+    #[error("this can't be a snapshot: {0}")]
     Content(String),
 }
-
-impl<E: fmt::Display> fmt::Display for SnapshotWriteError<E> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            SnapshotWriteError::Disk(error) => write!(f, "a snapshot can't be written to the disk: {error}"),
-            SnapshotWriteError::Content(what) => write!(f, "this can't be a snapshot: {what}"),
-        }
-    }
-}
-
-impl<E: fmt::Debug + fmt::Display> core::error::Error for SnapshotWriteError<E> {}
 
 impl SnapshotPlan {
     pub(crate) fn new(identity: Identity, serial: u64) -> SnapshotPlan {

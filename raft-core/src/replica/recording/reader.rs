@@ -58,17 +58,22 @@ pub enum Ending {
 }
 
 /// Why a recording can't be read.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FormatError {
     /// The file is empty.
+    #[error("it is empty: the process was killed when the recording began")]
     Empty,
     /// The file is not a recording.
+    #[error("it is no recording")]
     Foreign,
     /// The recording has this unsupported format version.
+    #[error("it has format {0}, and this program reads format {FORMAT}: use the version that recorded")]
     Format(u32),
     /// It ends, or is damaged, before its first event.
+    #[error("it has no event: its beginning is {0}")]
     NoImage(Ending),
     /// This program can't decode the contents, because another version wrote them.
+    #[error(fmt = unreadable)]
     Unreadable {
         /// The header, which identifies the program that wrote the recording.
         head: Option<Head>,
@@ -77,29 +82,15 @@ pub enum FormatError {
     },
 }
 
-impl fmt::Display for FormatError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            FormatError::Empty => f.write_str("it is empty: the process was killed when the recording began"),
-            FormatError::Foreign => f.write_str("it is no recording"),
-            FormatError::Format(format) => {
-                write!(
-                    f,
-                    "it has format {format}, and this program reads format {FORMAT}: use the version that recorded"
-                )
-            }
-            FormatError::NoImage(ending) => write!(f, "it has no event: its beginning is {ending}"),
-            FormatError::Unreadable { head: Some(head), what } => write!(
-                f,
-                "its content does not fit this program ({what}): {} {} recorded it, build {:016x}; use that one",
-                head.program, head.version, head.build
-            ),
-            FormatError::Unreadable { head: None, what } => write!(f, "its head can't be read ({what})"),
-        }
+fn unreadable(head: &Option<Head>, what: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    match head {
+        Some(Head { program, version, build, .. }) => write!(
+            f,
+            "its content does not fit this program ({what}): {program} {version} recorded it, build {build:016x}; use that one"
+        ),
+        None => write!(f, "its head can't be read ({what})"),
     }
 }
-
-impl core::error::Error for FormatError {}
 
 impl fmt::Display for Ending {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

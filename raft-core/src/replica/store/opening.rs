@@ -1,7 +1,6 @@
 //! Compares a store with the log at a start: the replica goes on from it, repairs it, or refuses it.
 
 use alloc::string::{String, ToString};
-use core::fmt;
 
 use super::{Owner, StoreError, Stored};
 use crate::replica::sessions::Sessions;
@@ -17,17 +16,27 @@ use crate::types::{ClusterId, Index, LogId, Member};
 /// A `Node` of raft-net that knows no peer is refused like the only voter. This can happen to the first member of a
 /// cluster that began with one member, because the keys of the other members were in its log. Replace that member with
 /// `replace_member`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Misfit {
     /// The store failed to open.
+    #[error("the store can't be opened: {0}")]
     Failed(StoreError),
     /// The replica's notes in the store can't be read, or do not match the store's index.
+    #[error(
+        "the store's notes can't be read ({0}): it must keep each mark atomically with its batch; use the version and \
+         the session limits that wrote it, or remove the store, so that the other members send a snapshot"
+    )]
     Unreadable(String),
     /// The store was written with types that this program would misread. The text names the difference.
+    #[error("{0}")]
     Types(String),
     /// The store belongs to another member or cluster.
     #[non_exhaustive]
+    #[error(
+        "the store holds the state of {member} in cluster {cluster}, and the data directory is that of another; give \
+         each member its own store, and a new data directory a new one"
+    )]
     Foreign {
         /// Its cluster.
         cluster: ClusterId,
@@ -37,6 +46,10 @@ pub enum Misfit {
     /// The state contains an entry that the log lacks, because the log was damaged or rolled back. The node abstains
     /// from elections until it is repaired.
     #[non_exhaustive]
+    #[error(
+        "the state is ahead of the log: it has the entry {state}, which the log (to {log}) lacks; if no other member \
+         can repair it, force a bootstrap with this store (directory::plan_forced_bootstrap), which keeps its state"
+    )]
     Ahead {
         /// The last entry of the state.
         state: LogId,
@@ -46,6 +59,11 @@ pub enum Misfit {
     /// The state lacks entries that the log has already discarded. The store was lost or rolled back, or has lost data
     /// that it had synced.
     #[non_exhaustive]
+    #[error(
+        "the state is behind the log: it ends at index {state}, and was synced through {checkpoint}; if no other \
+         member can repair it, put back the store that belongs to this data directory, or restore a backup into a new \
+         directory and a new store (directory::restore)"
+    )]
     Behind {
         /// The last entry of the state.
         state: Index,
@@ -53,38 +71,6 @@ pub enum Misfit {
         checkpoint: Index,
     },
 }
-
-impl fmt::Display for Misfit {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Misfit::Failed(error) => write!(f, "the store can't be opened: {error}"),
-            Misfit::Unreadable(what) => write!(
-                f,
-                "the store's notes can't be read ({what}): it must keep each mark atomically with its batch; use the version and the \
-                 session limits that wrote it, or remove the store, so that the other members send a snapshot"
-            ),
-            Misfit::Types(what) => f.write_str(what),
-            Misfit::Foreign { cluster, member } => write!(
-                f,
-                "the store holds the state of {member} in cluster {cluster}, and the data directory is that of another; give each \
-                 member its own store, and a new data directory a new one"
-            ),
-            Misfit::Ahead { state, log } => write!(
-                f,
-                "the state is ahead of the log: it has the entry {state}, which the log (to {log}) lacks; if no other member can \
-                 repair it, force a bootstrap with this store (directory::plan_forced_bootstrap), which keeps its state"
-            ),
-            Misfit::Behind { state, checkpoint } => write!(
-                f,
-                "the state is behind the log: it ends at index {state}, and was synced through {checkpoint}; if no other member can \
-                 repair it, put back the store that belongs to this data directory, or restore a backup into a new directory and a new \
-                 store (directory::restore)"
-            ),
-        }
-    }
-}
-
-impl core::error::Error for Misfit {}
 
 impl<S: StateMachine> Replica<S> {
     /// Why the state on disk is being replaced, if it did not match the log at startup. Report this to the operator.

@@ -169,7 +169,7 @@ impl Cluster {
                         Action::Served(Served::Ended(call, result)) => {
                             let result = match result {
                                 Ok(_) => "Ok(())".to_owned(),
-                                Err(Unanswered::Unamended(error)) => format!("Err({error:?})"),
+                                Err(Unanswered::Member(error)) => format!("Err({error:?})"),
                                 Err(error) => format!("Err({error:?})"),
                             };
                             ended.insert(call, result);

@@ -1,7 +1,7 @@
 //! Turns the errors of a node into failures for clients.
 
 use raft_core::{Limit, Member, Refused};
-use raft_net::{ProposeError, QueryError};
+use raft_net::ProposeError;
 
 use super::Service;
 use crate::failure::{Failure, Kind, LeaderAddress};
@@ -47,12 +47,8 @@ impl Service {
     }
 
     /// The failure of a read, and whether to try it again. A retry is always safe, since reads have no effect.
-    pub(super) fn query_failure(&self, error: QueryError) -> (bool, Failure) {
-        match error {
-            QueryError::Refused(Refused::NotLeader(_)) => (true, no_leader()),
-            QueryError::Refused(refused) => self.refusal(refused),
-            QueryError::Stopped => (false, stopped()),
-        }
+    pub(super) fn query_failure(&self, error: Refused) -> (bool, Failure) {
+        if let Refused::NotLeader(_) = error { (true, no_leader()) } else { self.refusal(error) }
     }
 
     fn refusal(&self, refused: Refused) -> (bool, Failure) {

@@ -2,7 +2,7 @@
 
 use raft_core::journal::Directory;
 use raft_core::{Instant, Span};
-use raft_node::{Answer, Ask, Served, Unamended, Unanswered, Unfed, patience};
+use raft_node::{Answer, Ask, MemberError, Served, Unanswered, Unfed, patience};
 use raft_sim_world::subject::{Io, Reply};
 
 use super::{WholeNode, rig};
@@ -47,7 +47,7 @@ impl WholeNode<'_> {
                 Unanswered::Unknown
                 | Unanswered::ResponseLost(_)
                 | Unanswered::Ahead(_)
-                | Unanswered::Unamended(Unamended::TimedOut | Unamended::Stopped),
+                | Unanswered::Member(MemberError::TimedOut | MemberError::Stopped),
             ) => Reply::Unknown,
             Ok(Answer::Lost(_)) | Err(_) => Reply::Refused,
         };

@@ -125,7 +125,7 @@ impl Cluster<'_> {
         }
         match result {
             Ok(()) => {}
-            Err(BootstrapError::Member(_)) if !is_member => return Ok(()),
+            Err(BootstrapError::Directory(RestoreError::NoMember)) if !is_member => return Ok(()),
             Err(BootstrapError::Misfit(Misfit::Behind { .. })) if may_misfit => return Ok(()),
             Err(error) => return broken("restore", node, &format!("can't force a bootstrap: {error}")),
         }
