@@ -15,9 +15,10 @@ use raft_core::journal::{
     Directory, Files, Journal, JournalConfig, OnDamage, Recovery, found_anew, initialise, perform,
 };
 use raft_core::message::Envelope;
+use raft_core::replica::StopReason;
 use raft_core::{
     Action, ChangeOutcome, ClusterId, Config, Configuration, Epoch, Identity, Incarnation, Instant, Member,
-    NodeId, Payload, Raft, Restored, StopCause, Target,
+    NodeId, Payload, Raft, Restored, Target,
 };
 
 /// A member of the cluster, or a server that waits to be one.
@@ -82,7 +83,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     cluster.run(500);
     let stopped = cluster.servers[&lost].raft.stopped();
     println!("   it has stopped: {stopped:?}");
-    assert_eq!(stopped, Some(StopCause::EpochOver { epoch: cluster.epoch }));
+    assert_eq!(stopped, Some(&StopReason::EpochOver { epoch: cluster.epoch }));
 
     println!("-- another server is added");
     let four = Member { id: NodeId(4), incarnation: Incarnation(40) };

@@ -6,7 +6,7 @@ use core::fmt;
 use crate::action::{RoleName, Status};
 use crate::membership::Configuration;
 use crate::message::VoteDecision;
-use crate::raft::StopCause;
+use crate::stop::StopReason;
 use crate::types::{Index, Member, Span};
 
 /// Everything that a node knows about its own progress, as returned by [`Raft::diagnose`](crate::Raft::diagnose). The
@@ -83,10 +83,10 @@ pub struct HeldMessage {
 }
 
 /// What prevents a node from leading, voting, committing or applying.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Obstacle {
     /// It has stopped.
-    Stopped(StopCause),
+    Stopped(StopReason),
     /// The node has just started, and is asking the other members whether its disk was rolled back.
     Recall,
     /// The node abstains because its disk was damaged and has not been repaired yet. The field is the index that the
@@ -126,7 +126,7 @@ pub enum Obstacle {
 impl fmt::Display for Obstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Obstacle::Stopped(cause) => write!(f, "it has stopped: {cause:?}"),
+            Obstacle::Stopped(reason) => write!(f, "it has stopped: {reason}"),
             Obstacle::Recall => write!(f, "it has just started, and is checking its disk for a rollback"),
             Obstacle::Abstains(None) => write!(f, "it abstains: its damaged disk waits for a leader"),
             Obstacle::Abstains(Some(through)) => {

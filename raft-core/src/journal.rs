@@ -80,7 +80,6 @@ pub(crate) use scrub::{Cursor, LogFile};
 pub use scrub::{DamagedFile, ScrubJob, Scrubbed, repair_copies};
 pub(crate) use snapshot::can_hold;
 pub use snapshot::{RestorePlan, SnapshotPlan, SnapshotSource, SnapshotWriteError, WrittenSnapshot};
-pub(crate) use stop_marker::NEXT_STEPS;
 pub use stop_marker::StopMarker;
 pub use unfinished::Unfinished;
 

@@ -105,6 +105,7 @@ mod shape;
 #[doc(hidden)]
 pub mod shared;
 pub mod snapshot;
+mod stop;
 mod types;
 pub mod wire;
 mod write;
@@ -118,7 +119,8 @@ pub use load::{LoadRequest, Loaded, Wanted};
 pub use membership::{Configuration, MemberSet, Target};
 #[doc(hidden)]
 pub use raft::Standing;
-pub use raft::{Advice, HostError, LeadershipEnd, LeaveReason, Memory, Raft, StopCause};
+pub use raft::{Advice, LeadershipEnd, LeaveReason, Memory, Raft};
+pub use stop::HostError;
 pub use types::{
     Boot, ChangeId, ClusterId, Epoch, FeatureLevel, Incarnation, Index, Instant, LogId, Member, NodeId,
     Nonce, ReadId, Round, Span, Term,

@@ -68,10 +68,10 @@ pub use self::room::DiskUse;
 pub use self::scrub::Scrubber;
 pub use self::snapshots::{LoadJob, LoadOutcome, RestoreJob, RestoredState, SnapshotJob};
 pub use self::state_machine::StateMachine;
-pub use self::stop::StopReason;
 pub use self::stored_state::read_state;
 pub use self::time::{Now, Time};
 pub use self::work::{Work, Worked};
+pub use crate::stop::StopReason;
 
 use self::admission::Admission;
 use self::applier::Glance;

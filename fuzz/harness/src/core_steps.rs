@@ -21,7 +21,8 @@ mod snapshots;
 
 use std::collections::BTreeSet;
 
-use raft_core::{Config, Span, StopCause};
+use raft_core::replica::StopReason;
+use raft_core::{Config, Span};
 
 use forge::{Forge, Step};
 use host::Host;
@@ -63,14 +64,14 @@ pub fn situations(input: &[u8]) -> BTreeSet<Situation> {
         let is_deceived = matches!(
             host.raft.stopped(),
             Some(
-                StopCause::SetBack { .. }
-                    | StopCause::Contradicted { .. }
-                    | StopCause::EpochOver { .. }
-                    | StopCause::OldVersion { .. }
+                StopReason::SetBack { .. }
+                    | StopReason::Contradicted { .. }
+                    | StopReason::EpochOver { .. }
+                    | StopReason::OldVersion { .. }
             )
         );
         // A leader without a state stops if nobody succeeds it.
-        let has_given_up = host.raft.stopped() == Some(StopCause::Damaged) && host.contract.is_damaged();
+        let has_given_up = host.raft.stopped() == Some(&StopReason::Damaged) && host.contract.is_damaged();
         if is_deceived || has_given_up || !perform(&mut host, &mut forge, Step(step)) {
             break;
         }

@@ -6,12 +6,13 @@ use alloc::vec::Vec;
 
 use raft_core::journal::Batch;
 use raft_core::message::Envelope;
+use raft_core::replica::StopReason;
 use raft_core::replica::{OutcomeOf, StateMachine, Ticket};
 use raft_core::shared::SharedStart;
 use raft_core::{ChangeId, ChangeOutcome, ClusterId, Member, RoleChange, Violation};
 use raft_node::{Call, Page, Unfed};
 
-use crate::error::{EnterRefusal, Stop};
+use crate::error::EnterRefusal;
 use crate::job::Job;
 
 /// The id of a group, chosen at random when the group is created. Each group is a Raft cluster of its own.
@@ -85,7 +86,7 @@ pub enum Event {
     /// replica.
     Damaged(String),
     /// The replica has stopped.
-    Stopped(Box<Stop>),
+    Stopped(Box<StopReason>),
     /// The replica has been permanently deleted, with its files and its store.
     Removed,
     /// A call of [`enter`](crate::Groups::enter) has ended without making the replica a voter.

@@ -2,7 +2,6 @@
 
 use alloc::boxed::Box;
 use alloc::string::String;
-use core::fmt;
 
 use raft_core::replica::StopReason;
 use raft_core::{ConfigError, NodeId, Refused};
@@ -79,9 +78,11 @@ pub enum GroupError {
     /// The replica is being removed.
     #[error("the replica of the group {0} is being removed; ask another node")]
     Removing(GroupId),
-    /// The replica has stopped, or could not be restored. A failed restore leaves no replica behind.
+    /// The replica has stopped, or could not be restored. A failed restore leaves no replica behind. A replica remains
+    /// stopped until it is restarted or removed, or until its node restarts. A stop that
+    /// [needs an operator](StopReason::needs_operator) survives restarts, as [`StopReason::Recorded`].
     #[error("the replica of the group {0} has stopped: {1}")]
-    Stopped(GroupId, Box<Stop>),
+    Stopped(GroupId, #[source] Box<StopReason>),
     /// The replica may still be a member of its group.
     #[error("the replica may be a member of the group {0}; change the members first, or force the removal")]
     StillMember(GroupId),
@@ -134,42 +135,4 @@ pub enum EnterRefusal {
     /// The host has called [`cancel_enter`](crate::Groups::cancel_enter), or the replica has stopped.
     #[error("the call was cancelled")]
     Cancelled,
-}
-
-/// Why a replica has stopped. It remains stopped until it is restarted or removed, or until its node restarts. A stop
-/// that [needs an operator](StopReason::needs_operator) survives restarts, as [`Stop::Recorded`].
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Stop {
-    /// The replica stopped itself.
-    Replica(StopReason),
-    /// The replica does not start, because it stopped earlier for a reason that needs an operator. Its log, its
-    /// snapshot and its store are kept. To start it again, remove the file and [restart](crate::Groups::restart) it.
-    Recorded {
-        /// The file in the log's directory that records the stop.
-        file: String,
-        /// Why the replica stopped, and what to do.
-        reason: String,
-    },
-    /// The replica's log or snapshot is damaged, and the group has no other voter to repair it. The remaining data
-    /// stays on the disk.
-    SoleVoterDamaged,
-    /// The replica can't start or can't read its log, or one of its jobs has [failed](crate::Job::fail). The text gives
-    /// the cause, and says what to do next.
-    Failed(String),
-    /// A crash or a failure has interrupted its [forced bootstrap](crate::Groups::force_bootstrap).
-    UnfinishedBootstrap,
-}
-
-impl fmt::Display for Stop {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Stop::Replica(StopReason::EpochOver { .. }) => f.write_str("another replica of its group has had a forced bootstrap; replace this one with a new replica, unless it has lost writes that you still need"),
-            Stop::Replica(reason) => reason.fmt(f),
-            Stop::SoleVoterDamaged => f.write_str("its data is damaged, and no other voter has it; put back an intact copy of the file and restart the node, or force a bootstrap, which keeps the entries before the damage"),
-            Stop::Recorded { file, reason } => write!(f, "{file} records a stop that needs an operator: {reason}"),
-            Stop::Failed(what) => f.write_str(what),
-            Stop::UnfinishedBootstrap => f.write_str("its forced bootstrap was interrupted; repeat it, unless the group has its majority back or another survivor has had a bootstrap"),
-        }
-    }
 }

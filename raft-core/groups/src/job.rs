@@ -21,7 +21,6 @@ use raft_node::{Call, Page, PagePlan, Unfed};
 
 use self::scope::Scope;
 use crate::action::{GroupId, Seat};
-use crate::error::Stop;
 use crate::log::{Check, Reading, Slot};
 
 /// The services that a job needs from the host: access to the log's directory, and the creation and removal of state
@@ -177,7 +176,7 @@ pub(crate) enum Done<S: StateMachine> {
     Read(Option<Box<LoadRequest>>, Reading),
     Page(Call, Box<Result<Page, Unfed>>, Reading),
     /// The replica has a stop marker: a new one, or one that has prevented its start.
-    Stopped(Box<Stop>),
+    Stopped(Box<StopReason>),
     Removed,
     /// If the file did not fit, with the names in the directory, unless those could not be read.
     Reserved(Result<(), Option<Vec<String>>>),

@@ -146,7 +146,7 @@
 //! Zeros in the last batch of the table or of the log can look like a crash. That loss is undetected until another
 //! member, or a store that is ahead of the log, reveals it.
 //!
-//! A damaged sole voter [stops](Stop::SoleVoterDamaged) and keeps its files. If only its last entries may be lost, it
+//! A damaged sole voter [stops](raft_core::replica::StopReason::SoleVoterDamaged) and keeps its files. If only its last entries may be lost, it
 //! runs but abstains until a [forced bootstrap](Groups::force_bootstrap). You may instead replace the damaged file with
 //! an intact copy, but only if the node has not written to that file since the copy was made, because an older version
 //! would be a rollback. A copy does not help once a start has mistaken a damaged last batch for a crash. If a sole
@@ -174,7 +174,7 @@ mod turns;
 pub use action::{Action, Event, Figures, GroupId, Seat};
 #[doc(hidden)]
 pub use action::{Signal, Tapped};
-pub use error::{EnterRefusal, GroupError, OpenError, Stop};
+pub use error::{EnterRefusal, GroupError, OpenError};
 pub use groups::{Groups, Recovery};
 pub use job::{Guard, Host, Job, JobKind};
 #[doc(inline)]

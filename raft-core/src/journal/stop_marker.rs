@@ -12,17 +12,13 @@ use super::directory::unreadable;
 use super::sector::SECTOR;
 use super::{Directory, DiskOp, ReadFailed};
 use crate::error::RestoreError;
+use crate::stop::NEXT_STEPS;
 use crate::types::Index;
 
 /// The first line of the text is this prefix and an index.
 const COMMITTED: &str = "committed through ";
 /// No more of the file is read.
 const BYTES_MAX: u64 = 4 << 10;
-
-/// What an operator does about such a stop.
-pub(crate) const NEXT_STEPS: &str = "this member may have the only correct data, so it does not start again by itself; take a backup \
-    from its directory (raft-kv backup --data, or the library's back_up function), and compare it with a backup of the other members; if they are \
-    right, replace this member, or remove its `stopped` file to start it again; if this member is right, restore its backup";
 
 /// The content of the file that keeps a stopped member from starting again.
 ///

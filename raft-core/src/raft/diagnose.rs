@@ -48,8 +48,8 @@ impl Raft {
 
     /// What keeps a node from everything: it stopped, or must not promise anything.
     fn is_active(&self) -> Result<(), Obstacle> {
-        if let Some(cause) = self.node.stopped {
-            return Err(Obstacle::Stopped(cause));
+        if let Some(reason) = self.stopped() {
+            return Err(Obstacle::Stopped(reason.clone()));
         }
         if self.node.has_asked() { Err(Obstacle::Recall) } else { Ok(()) }
     }

@@ -10,7 +10,7 @@
 
 use super::{Raft, Sender};
 use crate::message::{Envelope, Message};
-use crate::raft::StopCause;
+use crate::stop::StopReason;
 use crate::types::Nonce;
 
 impl Raft {
@@ -26,7 +26,7 @@ impl Raft {
                 self.node.tell_heard(from, Nonce(0));
             }
         } else if is_answer && (envelope.to, envelope.to_boot) == (me, self.node.boot) {
-            self.abstain_and_stop(StopCause::EpochOver { epoch: envelope.epoch }, self.node.boot);
+            self.abstain_and_stop(StopReason::EpochOver { epoch: envelope.epoch }, self.node.boot);
         }
     }
 }

@@ -14,9 +14,10 @@
 //! lower level is in the leader's log.
 
 use super::leader::Leader;
-use super::{Node, Raft, StopCause};
+use super::{Node, Raft};
 use crate::error::{MembershipRefused, Refused, RestoreError};
 use crate::membership::{Configuration, Target};
+use crate::stop::StopReason;
 use crate::types::{ChangeId, FeatureLevel, Index, Instant, Member};
 
 impl Raft {
@@ -93,7 +94,7 @@ impl Node {
     pub(super) fn knows_level_of(&mut self, configuration: &Configuration) -> bool {
         let (needed, known) = (configuration.feature_level, self.config.feature_level);
         if needed > known {
-            self.stop(StopCause::OldVersion { needed });
+            self.stop(StopReason::OldVersion { needed });
         }
         needed <= known
     }

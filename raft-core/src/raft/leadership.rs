@@ -61,7 +61,8 @@ use serde::{Deserialize, Serialize};
 use super::fitness::Lag;
 use super::leader::Leader;
 use super::progress::Progress;
-use super::{Node, Raft, StopCause};
+use super::{Node, Raft};
+use crate::stop::StopReason;
 use crate::types::{Index, Instant, Member, Span, Term};
 
 /// The first probation, in election timeouts. Each repetition makes it four times as long.
@@ -344,7 +345,7 @@ impl Leader {
         let trouble = self.trouble(node);
         let has_waited = |timeouts| node.now.since(self.since).0 / timeouts >= node.config.election_timeout.0;
         if node.applying.is_damaged() && (node.is_sole_voter() || has_waited(DAMAGED_TIMEOUTS)) {
-            return node.stop(StopCause::Damaged);
+            return node.stop(StopReason::Damaged);
         }
         let priority = node.config.priority.into();
         let own =

@@ -9,12 +9,12 @@ use super::output::Output;
 use super::progress::{Fetched, Mode, Progress};
 use super::queue::Queue;
 use super::role::Role;
-use super::stop::{HostError, StopCause};
 use super::{Node, Raft};
 use crate::action::Action;
 use crate::entry::Entry;
 use crate::invariant::{Checked, check, is_ascending};
 use crate::load::{LoadRequest, Loaded, Wanted};
+use crate::stop::{HostError, StopReason};
 use crate::types::{Index, Instant, Member};
 
 /// Read requests under way: at most one for entries to apply, and one for each follower.
@@ -88,21 +88,21 @@ impl Raft {
         }
         let Some(purpose) = self.node.loads.end(request.number) else { return };
         match (&request.wanted, loaded) {
-            (_, Loaded::Damaged) => self.stop(StopCause::Damaged),
+            (_, Loaded::Damaged) => self.stop(StopReason::Damaged),
             (Wanted::Entries { .. }, Loaded::Chunk(_)) | (Wanted::Chunk { .. }, Loaded::Entries(_)) => {
-                self.stop(StopCause::Host(HostError::LoadedOtherKind));
+                self.stop(StopReason::Host(HostError::LoadedOtherKind));
             }
             (_, Loaded::Entries(entries)) if entries.is_empty() => {
-                self.stop(StopCause::Host(HostError::LoadedNothing));
+                self.stop(StopReason::Host(HostError::LoadedNothing));
             }
             (_, Loaded::Chunk(bytes)) if bytes.is_empty() => {
-                self.stop(StopCause::Host(HostError::LoadedNothing));
+                self.stop(StopReason::Host(HostError::LoadedNothing));
             }
             (Wanted::Entries { from, through, term_starts, .. }, Loaded::Gone) => {
                 let is_there = *from > self.node.log.base().index
                     && self.node.log.term_starts_between(*from, *through) == *term_starts;
                 if is_there {
-                    self.stop(StopCause::Damaged)
+                    self.stop(StopReason::Damaged)
                 } else {
                     self.forget_fetch(purpose, request.number)
                 }
@@ -117,7 +117,7 @@ impl Raft {
                     self.node.snapshot.as_ref().is_some_and(|current| current.same_content(snapshot));
                 // A follower may since have got the same snapshot again, in another file.
                 if is_current && self.awaited(purpose, request.number).is_some() {
-                    self.stop(StopCause::Damaged)
+                    self.stop(StopReason::Damaged)
                 } else {
                     self.restart_transfer(purpose, request.number)
                 }

@@ -31,7 +31,6 @@ use super::queue::Queue;
 use super::read::LocalReads;
 use super::recall::{Recalling, SetBack};
 use super::receive::Receiving;
-use super::stop::StopCause;
 use crate::action::{Action, RoleChange};
 use crate::config::Config;
 use crate::entry::{Entries, Entry, Payload};
@@ -40,6 +39,7 @@ use crate::heard::News;
 use crate::membership::Configuration;
 use crate::message::{Envelope, Message};
 use crate::snapshot::SnapshotMeta;
+use crate::stop::StopReason;
 use crate::types::{Boot, Index, Instant, LogId, Member, Nonce, Round, Span};
 use crate::write::{Identity, WriteNumber};
 
@@ -135,7 +135,7 @@ pub(super) struct Node {
     #[serde(skip)]
     pub(super) leads_idly: bool,
     #[serde(skip)] // A node that has stopped has no image.
-    pub(super) stopped: Option<StopCause>,
+    pub(super) stopped: Option<Box<StopReason>>,
 }
 
 impl Node {
@@ -223,7 +223,7 @@ impl Node {
             heard: self.promises.take_news(),
             grant: self.grants.stored,
         };
-        let used_boot = self.set_back.map(|set_back| set_back.boot);
+        let used_boot = self.set_back.as_ref().map(|set_back| set_back.boot);
         let persist = self.durability.next_write(self.now, *self.hard_state, &mut self.log, used_boot, news);
         Some(Action::Persist(persist))
     }

@@ -43,13 +43,13 @@ use serde::{Deserialize, Serialize};
 
 use super::follower::Follower;
 use super::role::Role;
-use super::stop::StopCause;
 use super::{Node, Raft, Sender};
 use crate::config::Config;
 use crate::heard::{FORGOTTEN_CANDIDATE, Heard};
 use crate::invariant::{Checked, check, is_unique};
 use crate::membership::Configuration;
 use crate::message::{Message, MessageClass, Recall, RecallAnswer};
+use crate::stop::StopReason;
 use crate::types::{Boot, FeatureLevel, Index, Instant, LogId, Member, Nonce, Span, Term};
 use crate::write::HardState;
 
@@ -107,10 +107,10 @@ struct Left {
 }
 
 /// The disk was set back, or its epoch is over. The node stops as soon as its disk says that it abstains.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct SetBack {
     /// Why it stops.
-    cause: StopCause,
+    reason: Box<StopReason>,
     /// The next start must take a higher boot.
     pub(super) boot: Boot,
 }
@@ -496,15 +496,16 @@ impl Raft {
     /// The disk of this node was set back, or another process runs on a copy of it.
     fn stop_set_back(&mut self, witness: Member, heard: &Heard) {
         let used = Boot(heard.boot.max(self.node.boot).0.saturating_add(SKIPPED_BOOTS));
-        self.abstain_and_stop(StopCause::SetBack { witness }, used);
+        self.abstain_and_stop(StopReason::SetBack { witness }, used);
         self.use_up_vote(heard.term);
     }
 
     /// The node writes that it abstains, and then stops. Its next start takes a higher boot than `used`.
-    pub(super) fn abstain_and_stop(&mut self, cause: StopCause, used: Boot) {
-        let known = self.node.set_back.unwrap_or(SetBack { cause, boot: self.node.boot });
-        let now = SetBack { boot: known.boot.max(used), ..known };
-        if self.node.set_back != Some(now) {
+    pub(super) fn abstain_and_stop(&mut self, reason: StopReason, used: Boot) {
+        let mut now =
+            self.node.set_back.clone().unwrap_or(SetBack { reason: Box::new(reason), boot: self.node.boot });
+        now.boot = now.boot.max(used);
+        if self.node.set_back.as_ref() != Some(&now) {
             self.become_follower(None);
             self.node.expect_anything(); // `admit` is no event of the core.
             self.node.set_back = Some(now);
@@ -516,10 +517,10 @@ impl Raft {
 
     /// Stops a node whose disk was set back, once the disk says so.
     pub(super) fn end_set_back(&mut self) {
-        if let Some(SetBack { cause, .. }) = self.node.set_back
+        if let Some(SetBack { reason, .. }) = &self.node.set_back
             && self.node.durability.hard_state_is_durable()
         {
-            self.stop(cause);
+            self.stop(StopReason::clone(reason));
         }
     }
 }

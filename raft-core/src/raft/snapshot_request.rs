@@ -46,7 +46,7 @@ impl Raft {
     ///
     /// The request stays active across leader changes, until it is fulfilled or the node restarts. If this node becomes
     /// the leader, it transfers the leadership. If no voter takes over, the node stops with
-    /// [`StopCause::Damaged`](crate::StopCause::Damaged), and a restart rebuilds the state from disk.
+    /// [`StopReason::Damaged`](crate::replica::StopReason::Damaged), and a restart rebuilds the state from disk.
     ///
     /// # Errors
     /// [`Refused::Leads`], [`Refused::SoleVoter`] or [`Refused::Stopped`]. Then nothing has changed.

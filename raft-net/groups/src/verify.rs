@@ -33,7 +33,7 @@ pub fn verify(config: &GroupsConfig) -> Result<Verified, StartError> {
 
 /// Writes a backup of one replica of a stopped node to a new file, and returns the last log entry that the backup includes.
 ///
-/// Use it for a replica with a [recorded stop](crate::Stop::Recorded), which does not start again. Shut its node down
+/// Use it for a replica with a [recorded stop](raft_core::replica::StopReason::Recorded), which does not start again. Shut its node down
 /// first, and pass the same `config` and `states` as for a start. The call blocks, and changes nothing in the directory.
 /// An on-disk store is brought up to date with the log, as it is at a start.
 ///

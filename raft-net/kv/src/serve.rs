@@ -248,6 +248,14 @@ fn exit_of(reason: &StopReason) -> Exit {
         StopReason::Shutdown
         | StopReason::Broken
         | StopReason::Replica(Replica::OldVersion { .. } | Replica::Undecodable { .. }) => Exit::Other,
+        // Only a bare core or a multi-Raft replica stops for these reasons.
+        StopReason::Replica(
+            Replica::Host(_)
+            | Replica::Recorded { .. }
+            | Replica::SoleVoterDamaged
+            | Replica::UnfinishedBootstrap
+            | Replica::Failed(_),
+        ) => Exit::Other,
     }
 }
 

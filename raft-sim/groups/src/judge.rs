@@ -12,7 +12,7 @@ use std::sync::Weak;
 use raft_core::message::{Envelope, Message, SnapshotChunk, VoteDecision};
 use raft_core::replica::{SessionId, StopReason, Ticket, Time};
 use raft_core::{Configuration, FeatureLevel, Incarnation, Index, Member, NodeId, Severity, Violation};
-use raft_groups::{EnterRefusal, Event, GroupId, Stop, Tapped};
+use raft_groups::{EnterRefusal, Event, GroupId, Tapped};
 use raft_sim_oracles::failure::Breach;
 use raft_sim_oracles::oracle::{self, Oracles};
 use raft_sim_oracles::settled::Settled;
@@ -204,14 +204,14 @@ impl Judge {
             });
         } else if let Event::Stopped(why) = event {
             env.count("seen: a replica stops");
-            let has_cause = if let Stop::Replica(StopReason::Differs { .. }) | Stop::Recorded { .. } = **why {
+            let has_cause = if let StopReason::Differs { .. } | StopReason::Recorded { .. } = **why {
                 group.diverges
-            } else if let Stop::SoleVoterDamaged = **why {
+            } else if let StopReason::SoleVoterDamaged = **why {
                 seat.hit.is_some()
                     && disk.medium.find(seat.member).is_some_and(|(_, row)| !row.knowledge.has_other_voters)
             } else {
                 (std::mem::take(&mut seat.may_stop) || seat.hit.is_some())
-                    && !matches!(**why, Stop::Replica(StopReason::Contradicted { .. }))
+                    && !matches!(**why, StopReason::Contradicted { .. })
             };
             seat.phase = if seat.phase == Phase::Removing { seat.phase } else { Phase::Stopped };
             group.demand(env, has_cause, "stopped", node, || format!("stops without a fault: {why}"));

@@ -107,9 +107,13 @@ impl Host {
         let loaded = plan.run(&mut read(&self.storage.files));
         let told = format!("{loaded:?}");
         // A liar may have stopped the node earlier in the same step.
-        let stopped_before = self.raft.stopped();
+        let stopped_before = self.raft.stopped().cloned();
         self.answer_load(request, loaded);
-        assert_eq!(self.raft.stopped(), stopped_before, "the disk is good, and yet the node stops: {told}");
+        assert_eq!(
+            self.raft.stopped(),
+            stopped_before.as_ref(),
+            "the disk is good, and yet the node stops: {told}"
+        );
         self.poll(usize::MAX);
     }
 

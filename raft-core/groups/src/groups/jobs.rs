@@ -3,6 +3,7 @@
 use alloc::boxed::Box;
 use alloc::format;
 
+use raft_core::replica::StopReason;
 use raft_core::replica::{Replica, StateMachine};
 use raft_core::{Index, Instant, LoadRequest, Loaded, LogId, Wanted};
 
@@ -11,7 +12,6 @@ use super::group::{Group, Running};
 use super::lifecycle::Phase;
 use super::node::Node;
 use crate::action::{Action, Cue, Event, Signal, Tapped};
-use crate::error::Stop;
 use crate::job::{Done, Job, JobKind, Parts, Task};
 use crate::log::Reading;
 use crate::memory::Use;
@@ -165,21 +165,23 @@ impl<S: StateMachine> Group<S> {
             (Phase::Starting, Done::StoreAhead) => {
                 if !node.log.abstain(self.slot) {
                     let what = "its store is ahead of its log, and it has no other voter";
-                    self.stop(node, Stop::Failed(what.into()));
+                    self.stop(node, StopReason::Failed(what.into()));
                 }
                 self.handle_rollback(node, "a store has applied entries that the log lacks");
             }
             (Phase::Starting, Done::SnapshotDamaged(what)) => {
                 if !node.log.lose_snapshot(self.slot) {
-                    self.stop(node, Stop::SoleVoterDamaged);
+                    self.stop(node, StopReason::SoleVoterDamaged);
                 }
                 self.handle_damage(node, what);
             }
             (Phase::Starting | Phase::Stopping, Done::Stopped(why)) => self.stop(node, *why),
-            (Phase::Starting | Phase::Running(_), Done::Failed(what)) => self.stop(node, Stop::Failed(what)),
+            (Phase::Starting | Phase::Running(_), Done::Failed(what)) => {
+                self.stop(node, StopReason::Failed(what))
+            }
             (Phase::Cleaning, Done::Failed(what)) => {
                 let what = format!("{what}; remove the cause, then repeat the removal");
-                node.tell(id, Event::Stopped(Box::new(Stop::Failed(what))))
+                node.tell(id, Event::Stopped(Box::new(StopReason::Failed(what))))
             }
             (_, Done::Page(call, page, _)) => {
                 node.out.push_back(Action::Service(id, Signal(Cue::Page(call, *page))))
@@ -222,7 +224,7 @@ impl<S: StateMachine> Group<S> {
             self.replica().map_or(0, |replica| node.memory.room(use_of_load(replica, from), self.held));
         let entries = reading.entries(from, through, bytes_max.min(room));
         if let Some((file, what)) = &reading.refused {
-            self.stop(node, Stop::Failed(format!("{file} can't be read: {what}")));
+            self.stop(node, StopReason::Failed(format!("{file} can't be read: {what}")));
         } else if entries.is_empty() {
             self.load(node, request); // Collection has moved them meanwhile, or they are discarded.
         } else if let Some(running) = self.phase.running() {

@@ -18,7 +18,7 @@ use super::group::{Group, Running};
 use super::inbox::Inbox;
 use super::node::Node;
 use crate::action::{Action, Event, GroupId, Seat, Tapped};
-use crate::error::{GroupError, Stop};
+use crate::error::GroupError;
 use crate::job::{Start, Task};
 use crate::peers::Note;
 
@@ -31,7 +31,7 @@ pub(super) enum Phase<S: StateMachine> {
     Running(Running<S>),
     /// A job records a stop that needs an operator.
     Stopping,
-    Stopped(Box<Stop>),
+    Stopped(Box<StopReason>),
     /// It waits for its row to be durable, and for its jobs.
     Removed,
     /// A job removes its files and its store, or has failed to.
@@ -149,7 +149,7 @@ impl<S: StateMachine> Groups<S> {
     }
 
     /// Starts one replica again from the disk, with a new state machine. Ends in [`Event::Started`] or [`Event::Stopped`].
-    /// A replica with a [recorded stop](Stop::Recorded) stays stopped.
+    /// A replica with a [recorded stop](StopReason::Recorded) stays stopped.
     ///
     /// # Errors
     /// [`GroupError::Unknown`] or [`GroupError::Removing`].
@@ -169,7 +169,7 @@ impl<S: StateMachine> Groups<S> {
         node.advance(now);
         node.has_failed = true;
         for group in self.groups.values_mut().filter(|group| !group.is_removed()) {
-            group.halt(node, Phase::Stopped(Box::new(Stop::Replica(StopReason::DiskFailed))));
+            group.halt(node, Phase::Stopped(Box::new(StopReason::DiskFailed)));
         }
         node.out.retain(|action| !matches!(action, Action::Disk(_) | Action::Job(_)));
     }
@@ -210,12 +210,13 @@ impl<S: StateMachine> Group<S> {
             _ if self.pending > 0 => {}
             Phase::Waiting { is_urgent } if is_urgent || node.waking.take(node.now, self.seat.group) => {
                 let Some((disk, origin)) = self.plan_start(node) else {
-                    return self.stop(node, Stop::SoleVoterDamaged);
+                    return self.stop(node, StopReason::SoleVoterDamaged);
                 };
                 if origin.is_none() && node.log.is_unfinished(self.slot) {
-                    let interrupted = Stop::Failed("its restore was interrupted".into());
+                    let interrupted = StopReason::Failed("its restore was interrupted".into());
                     let is_restore = node.log.is_removed(self.slot);
-                    return self.stop(node, if is_restore { interrupted } else { Stop::UnfinishedBootstrap });
+                    return self
+                        .stop(node, if is_restore { interrupted } else { StopReason::UnfinishedBootstrap });
                 }
                 let (config, files, seed) =
                     (node.options.replica.clone(), self.files.clone(), node.dice.draw());
@@ -256,8 +257,8 @@ impl<S: StateMachine> Group<S> {
         }
     }
 
-    pub(super) fn stop(&mut self, node: &mut Node<S>, mut why: Stop) {
-        if let Stop::Failed(what) = &mut why {
+    pub(super) fn stop(&mut self, node: &mut Node<S>, mut why: StopReason) {
+        if let StopReason::Failed(what) = &mut why {
             what.push_str(if node.log.is_removed(self.slot) {
                 "; a failed restore leaves no replica, so remove the cause, then repeat the restore"
             } else if node.log.is_unfinished(self.slot) {
@@ -312,7 +313,7 @@ impl<S: StateMachine> Group<S> {
             self.halt(node, Phase::Stopping);
             self.begin_job(node, Task::RecordStop(Box::new((marker, reason))));
         } else {
-            self.stop(node, Stop::Replica(reason));
+            self.stop(node, reason);
         }
     }
 }

@@ -7,6 +7,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use raft_core::journal::{Directory, DiskOp};
+use raft_core::replica::StopReason;
 use raft_core::replica::store::StoreError;
 use raft_core::replica::{Applier, StateMachine};
 use raft_core::shared::read_shared_state;
@@ -19,7 +20,7 @@ use super::node::Node;
 use super::upkeep::Upkeep;
 use crate::Map;
 use crate::action::{Event, GroupId, Seat};
-use crate::error::{GroupError, OpenError, Stop};
+use crate::error::{GroupError, OpenError};
 use crate::log::{Cursor, FilesOf, Log, Recovered};
 use crate::options::Options;
 
@@ -109,9 +110,9 @@ impl Recovery {
         let log = &self.found.log;
         let row = log.rows().find(|(_, identity, _, is_removed)| identity.cluster == group && !is_removed);
         let (slot, identity, tag, _) = row.ok_or(GroupError::Unknown(group))?;
-        let failed = |what: String| GroupError::Stopped(group, Box::new(Stop::Failed(what)));
+        let failed = |what: String| GroupError::Stopped(group, Box::new(StopReason::Failed(what)));
         if log.is_unfinished(slot) {
-            return Err(GroupError::Stopped(group, Box::new(Stop::UnfinishedBootstrap)));
+            return Err(GroupError::Stopped(group, Box::new(StopReason::UnfinishedBootstrap)));
         }
         if self.found.hit.contains(&slot) {
             return Err(failed("its log is damaged; take the backup from another node".into()));

@@ -4,13 +4,13 @@ use alloc::boxed::Box;
 use core::mem;
 
 use raft_core::message::Message;
+use raft_core::replica::StopReason;
 use raft_core::replica::{ActionOf, Replica, ReplicaAction, StateMachine};
 use raft_core::{Span, Wanted};
 
 use super::group::Group;
 use super::node::Node;
 use crate::action::{Action, Cue, Event, Signal};
-use crate::error::Stop;
 use crate::job::{Guard, Task};
 use crate::memory::Use;
 
@@ -65,7 +65,7 @@ impl<S: StateMachine> Group<S> {
             has_applied = true;
         });
         if let Err(what) = guarded {
-            self.stop(node, Stop::Failed(what));
+            self.stop(node, StopReason::Failed(what));
             return false;
         }
         has_applied

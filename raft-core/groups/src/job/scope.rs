@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 
 use raft_core::journal::read::snapshot_name;
 use raft_core::journal::{Directory, DiskOp, ReadFailed, SnapshotWriteError, StopMarker};
+use raft_core::replica::StopReason;
 use raft_core::replica::store::Misfit;
 use raft_core::replica::{DetachError, Replica, ReplicaConfig, StateMachine};
 use raft_core::shared::{SharedStart, bootstrap_shared, restore_shared, snapshot_serial};
@@ -14,7 +15,6 @@ use raft_core::{Index, Instant, RestoreError};
 
 use super::{Done, Effects, Host, Origin, Start, Task};
 use crate::action::Seat;
-use crate::error::Stop;
 use crate::log::{FilesOf, Slot, group_file};
 
 /// The directory as one replica sees it.
@@ -64,7 +64,7 @@ impl<S: StateMachine> Scope<'_, S> {
             Task::RecordStop(stop) => {
                 let (marker, reason) = *stop;
                 self.write_stop_marker(&marker)?;
-                Done::Stopped(Box::new(Stop::Replica(reason)))
+                Done::Stopped(Box::new(reason))
             }
             Task::Remove(files) => {
                 self.remove_stop_marker()?;
@@ -92,7 +92,7 @@ impl<S: StateMachine> Scope<'_, S> {
         let marker = StopMarker::read(self).map_err(|error| group_file(self.slot, &error.to_string()))?;
         if let Some(StopMarker { reason, .. }) = marker {
             let file = group_file(self.slot, StopMarker::FILE);
-            return Ok(Done::Stopped(Box::new(Stop::Recorded { file, reason })));
+            return Ok(Done::Stopped(Box::new(StopReason::Recorded { file, reason })));
         }
         let (journal, disk) = match disk.open(self, last_serial) {
             Ok(opened) => opened,

@@ -1,8 +1,9 @@
 //! Moves, removals, limits and damage, one story each.
 
 use raft_core::replica::Outcome;
+use raft_core::replica::StopReason;
 use raft_core::{ClusterId, Incarnation, Limit, Member, NodeId, Refused, Target};
-use raft_groups::{Event, GroupError, GroupId, Options, Stop};
+use raft_groups::{Event, GroupError, GroupId, Options};
 
 use crate::cluster::{Cluster, MS};
 
@@ -163,7 +164,7 @@ fn a_damaged_sole_voter_stays_down_alone_and_keeps_its_data() {
     rot(&mut cluster, 0, b'a');
     cluster.start(0);
     cluster.commit(0, &ids[1..], "b");
-    let stopped = GroupError::Stopped(ids[0], Stop::SoleVoterDamaged.into());
+    let stopped = GroupError::Stopped(ids[0], StopReason::SoleVoterDamaged.into());
     assert_eq!(cluster.call(0, |groups, now| groups.query(now, ids[0], ())), Err(stopped));
     cluster.pass(1_000 * MS);
     cluster.machines[0].disk.files.extend(copy.into_iter().filter(|(name, _)| name.starts_with("log-")));

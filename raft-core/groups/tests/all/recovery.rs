@@ -5,7 +5,7 @@ use std::sync::mpsc;
 use raft_core::Incarnation;
 use raft_core::replica::StopReason;
 use raft_core::snapshot::{Sink, Source, SourceError};
-use raft_groups::{Event, GroupError, GroupId, Recovery, Stop};
+use raft_groups::{Event, GroupError, GroupId, Recovery};
 
 use crate::calls::{rot, small};
 use crate::cluster::{Cluster, MS, TODAY, owner};
@@ -26,7 +26,7 @@ impl Source for Pipe {
     }
 }
 
-fn stop_of(cluster: &mut Cluster, at: usize) -> Stop {
+fn stop_of(cluster: &mut Cluster, at: usize) -> StopReason {
     let Event::Stopped(why) = cluster.event(at, |event| matches!(event, Event::Stopped(_))) else {
         unreachable!()
     };
@@ -59,7 +59,7 @@ fn a_survivor_keeps_its_whole_log_and_the_old_members_stop() {
     cluster.event(3, |event| *event == Event::Entered);
     (0..4).for_each(|at| cluster.start(at));
     for at in others {
-        assert!(matches!(stop_of(&mut cluster, at), Stop::Replica(StopReason::EpochOver { .. })));
+        assert!(matches!(stop_of(&mut cluster, at), StopReason::EpochOver { .. }));
     }
     assert_eq!(cluster.commit(3, &[id], "")[0].0, 9_018);
 }
@@ -99,7 +99,7 @@ fn a_bootstrap_that_fails_discards_nothing() {
     cluster.pass(1_000 * MS);
     cluster.machines[0].disk.files.insert(first, bytes);
     cluster.start(0);
-    assert_eq!(stop_of(&mut cluster, 0), Stop::UnfinishedBootstrap);
+    assert_eq!(stop_of(&mut cluster, 0), StopReason::UnfinishedBootstrap);
     cluster.pass(3_000 * MS);
     cluster.bootstrap(0, id).unwrap();
     assert_eq!(cluster.commit(0, &[id], "")[0].0, 90);
@@ -117,7 +117,7 @@ fn an_interrupted_bootstrap_does_not_run_until_it_is_repeated() {
     cluster.pass(100 * MS);
     cluster.machines[0].hung.clear();
     cluster.start(0);
-    assert_eq!(stop_of(&mut cluster, 0), Stop::UnfinishedBootstrap);
+    assert_eq!(stop_of(&mut cluster, 0), StopReason::UnfinishedBootstrap);
     cluster.pass(3_000 * MS);
     cluster.bootstrap(0, id).unwrap();
     assert_eq!(cluster.commit(0, &[id], "")[0].0, 3);
@@ -131,7 +131,7 @@ fn a_damaged_only_voter_keeps_the_entries_before_the_damage() {
     cluster.rest();
     rot(&mut cluster, 0, b'b');
     cluster.start(0);
-    assert_eq!(stop_of(&mut cluster, 0), Stop::SoleVoterDamaged);
+    assert_eq!(stop_of(&mut cluster, 0), StopReason::SoleVoterDamaged);
     cluster.pass(3_000 * MS);
     cluster.bootstrap(0, id).unwrap();
     assert_eq!(cluster.commit(0, &[id], "")[0].0, 2_000);
@@ -251,7 +251,9 @@ fn an_interrupted_bootstrap_is_not_repeated_beside_a_majority_that_has_returned(
     (0..3).for_each(|at| cluster.start(at));
     assert_eq!(cluster.commit(1, &[id], "abc")[0].0, 3);
     cluster.pass(5_000 * MS);
-    assert!(cluster.machines[0].events.contains(&(id, Event::Stopped(Box::new(Stop::UnfinishedBootstrap)))));
+    assert!(
+        cluster.machines[0].events.contains(&(id, Event::Stopped(Box::new(StopReason::UnfinishedBootstrap))))
+    );
     let repeated = cluster.bootstrap(0, id);
     cluster.pass(5_000 * MS);
     assert_eq!(repeated, Err(GroupError::HasMajority(id)), "{:?}", cluster.machines[1].events);

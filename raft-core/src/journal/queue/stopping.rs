@@ -18,7 +18,7 @@ impl Journal {
     /// Drops all queued writes, and makes this marker the last batch. Recovery refuses the directory from then on.
     ///
     /// A [`Replica`](crate::replica::Replica) does this by itself. A host of [`Raft`](crate::Raft) calls it after
-    /// [`StopCause::Contradicted`](crate::StopCause::Contradicted), and performs batches while the journal
+    /// [`StopReason::Contradicted`](crate::replica::StopReason::Contradicted), and performs batches while the journal
     /// [is recording the stop](Journal::is_recording_stop).
     pub fn record_stop(&mut self, marker: StopMarker) {
         // The host of a shared log writes the marker itself.

@@ -32,7 +32,7 @@ use crate::membership::{Configuration, MemberSet, Target};
 use crate::message::{Envelope, Message, MessageClass};
 use crate::raft::Raft;
 use crate::raft::role::Role;
-use crate::raft::stop::StopCause;
+use crate::stop::StopReason;
 use crate::types::{Boot, Incarnation, Instant, LogId, Member, Span, Term};
 use crate::write::{HardState, Identity, Restored, WriteNumber};
 
@@ -191,7 +191,7 @@ impl Search {
                 after.start(member, node.disk.clone(), founding.clone());
                 next.push(after);
             }
-            if let Some(StopCause::SetBack { .. }) = raft.stopped() {
+            if let Some(StopReason::SetBack { .. }) = raft.stopped() {
                 let mut after = state.clone();
                 after.start_asking(member, node.disk.clone(), founding, self)?;
                 next.push(after);
@@ -431,7 +431,7 @@ fn hash(raft: &Raft, may_ask: bool) -> u64 {
     let mut out = Vec::with_capacity(1 << 10);
     let asking = may_ask.then_some((
         &node.recall,
-        node.set_back,
+        &node.set_back,
         node.stopped.is_some(),
         node.nonce,
         node.promises.all(),

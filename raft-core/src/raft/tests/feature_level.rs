@@ -8,8 +8,9 @@ use crate::action::{Action, ChangeOutcome};
 use crate::config::Config;
 use crate::error::{MembershipRefused, Refused, RestoreError};
 use crate::membership::{Configuration, Target};
-use crate::raft::{Configurations, Raft, StopCause};
+use crate::raft::{Configurations, Raft};
 use crate::snapshot::SnapshotMeta;
+use crate::stop::StopReason;
 use crate::types::{FeatureLevel, Index, LogId, Span};
 
 const OLD: FeatureLevel = FeatureLevel(0);
@@ -84,7 +85,7 @@ fn an_older_version_stops_when_it_hears_of_a_new_level() {
     cluster.config.feature_level = OLD;
     cluster.restart(3);
     cluster.run(Span::from_millis(500));
-    assert_eq!(cluster.raft(3).stopped(), Some(StopCause::OldVersion { needed: NEW }));
+    assert_eq!(cluster.raft(3).stopped(), Some(&StopReason::OldVersion { needed: NEW }));
     cluster.config.feature_level = NEW;
     cluster.restart(3);
     cluster.run(Span::from_millis(500));
@@ -110,7 +111,7 @@ fn a_level_that_is_not_committed_stops_nobody() {
     cluster.run(Span::from_millis(100));
     let leader = cluster.elect();
     cluster.run(Span::from_millis(1_000));
-    assert_eq!([1, 2, 3].map(|id| cluster.raft(id).stopped()), [None; 3]);
+    assert!((1..=3).all(|id| cluster.raft(id).stopped().is_none()));
     assert_ne!(leader, 1, "the log of 1 is longer, and of an older term");
     assert_eq!(cluster.raft(1).needed_feature_level(), OLD);
 }
@@ -166,7 +167,7 @@ fn a_damaged_older_version_stops_when_its_log_begins_with_a_newer_level() {
     cluster.elect_node(1);
     cluster.run(Span::from_millis(500));
     lose_log(&mut cluster);
-    assert_eq!(cluster.raft(3).stopped(), Some(StopCause::OldVersion { needed: NEW }));
+    assert_eq!(cluster.raft(3).stopped(), Some(&StopReason::OldVersion { needed: NEW }));
 }
 
 /// Since it was founded, the cluster has lowered the level, and its log begins later.
@@ -180,7 +181,7 @@ fn a_damaged_node_keeps_the_settings_that_it_runs_with() {
     cluster.run(Span::from_millis(500));
     assert!(cluster.snapshot(1));
     lose_log(&mut cluster);
-    assert_eq!((cluster.raft(3).stopped(), cluster.raft(3).feature_level()), (None, OLD));
+    assert_eq!((cluster.raft(3).stopped().cloned(), cluster.raft(3).feature_level()), (None, OLD));
     let (now, config) = (cluster.now, cluster.config.clone());
     assert_eq!(cluster.raft(3).reconfigure(now, config), Ok(()));
 }

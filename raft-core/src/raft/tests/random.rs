@@ -12,7 +12,7 @@ use super::cluster::Cluster;
 use crate::action::Action;
 use crate::config::Config;
 use crate::entry::Entry;
-use crate::raft::StopCause;
+use crate::stop::StopReason;
 use crate::types::{Index, LogId, ReadId, Span, Term};
 
 /// One step: what, to whom, and how much. All numbers mean something for every cluster, so that cases shrink well.
@@ -368,7 +368,7 @@ impl World {
             self.check();
             // A leader without a state stops if it finds no successor.
             for id in 1..=self.size {
-                if self.cluster.raft(id).stopped() == Some(StopCause::Damaged) {
+                if self.cluster.raft(id).stopped() == Some(&StopReason::Damaged) {
                     self.crash(id, 0);
                 }
             }

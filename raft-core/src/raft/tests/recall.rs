@@ -10,7 +10,7 @@ use crate::config::Config;
 use crate::error::Violation;
 use crate::membership::Target;
 use crate::message::{Envelope, Message, ReadIndexAnswer};
-use crate::raft::StopCause;
+use crate::stop::StopReason;
 use crate::types::{Boot, Index, LogId, NodeId, Round, Span, Term};
 use crate::write::Identity;
 
@@ -38,7 +38,7 @@ fn set_back(cluster: &mut Cluster, id: u64, copy: &Disk) {
 }
 
 fn is_set_back(cluster: &mut Cluster, id: u64, witness: u64) -> bool {
-    cluster.raft(id).stopped() == Some(StopCause::SetBack { witness: member(witness) })
+    cluster.raft(id).stopped() == Some(&StopReason::SetBack { witness: member(witness) })
 }
 
 /// Once a member has answered, the others have `recall_timeout`. Before that, the links may be long: it waits two election timeouts.
@@ -197,7 +197,7 @@ fn a_server_whose_disk_was_copied_stops_when_the_copy_runs() {
             }
         }
     }
-    assert!(matches!(first.stopped(), Some(StopCause::SetBack { .. })), "{:?}", first.stopped());
+    assert!(matches!(first.stopped(), Some(StopReason::SetBack { .. })), "{:?}", first.stopped());
 }
 
 /// Of three servers, one is set back while the only other one that knew more is down. Nobody can notice that, and committed entries
@@ -216,7 +216,7 @@ fn a_server_that_returns_to_another_history_stops() {
     cluster.start(1, witness);
     assert_eq!(cluster.raft(1).status().commit.0, 6, "what was committed when it last wrote an entry");
     cluster.run(Span::from_millis(1_000));
-    assert!(matches!(cluster.raft(1).stopped(), Some(StopCause::Contradicted { .. })));
+    assert!(matches!(cluster.raft(1).stopped(), Some(StopReason::Contradicted { .. })));
 }
 
 /// Only servers 1 and 2 have the newest entries. Returns the disk of server 2 from before them.
@@ -293,7 +293,7 @@ fn a_server_does_not_follow_a_second_leader_of_the_term_of_its_committed_entries
     cluster.start(1, informed);
     cluster.run(Span::from_millis(500));
     assert!(
-        matches!(cluster.raft(1).stopped(), Some(StopCause::Contradicted { ours, theirs }) if ours == theirs)
+        matches!(cluster.raft(1).stopped(), Some(StopReason::Contradicted { ours, theirs }) if ours == theirs)
     );
 }
 
@@ -320,7 +320,7 @@ fn an_answer_counts_although_the_server_has_passed_its_term_meanwhile() {
     }
     cluster.now = now;
     answers.into_iter().for_each(|answer| cluster.deliver(answer));
-    assert!(matches!(cluster.raft(2).stopped(), Some(StopCause::SetBack { .. })));
+    assert!(matches!(cluster.raft(2).stopped(), Some(StopReason::SetBack { .. })));
 }
 
 /// A server that has committed three entries of term 2, and follows a leader of term 3.
@@ -339,7 +339,7 @@ fn a_running_server_stops_when_an_append_contradicts_its_committed_entry() {
         node.try_hear(3, append(3, id(2, 1), &[3], 0)),
         Err(Violation::CommittedConflict { ours, theirs })
     );
-    assert_eq!(node.raft.stopped(), Some(StopCause::Contradicted { ours, theirs }));
+    assert_eq!(node.raft.stopped(), Some(&StopReason::Contradicted { ours, theirs }));
 }
 
 #[test]
@@ -349,7 +349,7 @@ fn a_read_index_of_another_history_stops_a_server_before_it_answers() {
     node.drain();
     let answer = ReadIndexAnswer { term: Term(3), round: Round(1), index: Index(2) };
     assert!(node.try_hear(3, Message::ReadIndexAnswer(answer)).is_err());
-    assert_eq!(node.raft.stopped(), Some(StopCause::Contradicted { ours: id(2, 2), theirs: id(3, 2) }));
+    assert_eq!(node.raft.stopped(), Some(&StopReason::Contradicted { ours: id(2, 2), theirs: id(3, 2) }));
     assert!(!node.notices.iter().any(|notice| matches!(notice, Action::ReadReady(..))));
 }
 
@@ -368,7 +368,7 @@ fn a_server_stops_when_the_contradicted_entry_is_behind_its_snapshot() {
     let envelope =
         Envelope { cluster: name, epoch, from: member(3), from_boot, to, to_boot: Boot(0), message };
     assert!(cluster.raft(2).handle_message(now, envelope).is_err());
-    assert!(matches!(cluster.raft(2).stopped(), Some(StopCause::Contradicted { .. })));
+    assert!(matches!(cluster.raft(2).stopped(), Some(StopReason::Contradicted { .. })));
 }
 
 /// The host has found entries in its store that the log lacks. The only other member that has them is down.
@@ -480,7 +480,7 @@ fn a_leader_that_stops_has_ended_its_change_of_members() {
     let to_boot = Boot(0);
     let envelope = Envelope { cluster: name, epoch, from: member(2), from_boot, to, to_boot, message };
     let _ = cluster.raft(1).handle_message(now, envelope);
-    assert!(matches!(cluster.raft(1).stopped(), Some(StopCause::Contradicted { .. })));
+    assert!(matches!(cluster.raft(1).stopped(), Some(StopReason::Contradicted { .. })));
     assert_eq!(cluster.raft(1).take_changes(), [(change, ChangeOutcome::LeaderChanged)]);
 }
 

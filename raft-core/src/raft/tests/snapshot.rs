@@ -10,8 +10,8 @@ use crate::entry::Entry;
 use crate::error::Refused;
 use crate::load::{Loaded, Wanted};
 use crate::message::{Envelope, Message, Reception, SnapshotChunk, SnapshotChunkAnswer};
-use crate::raft::{HostError, StopCause};
 use crate::snapshot::SnapshotMeta;
+use crate::stop::{HostError, StopReason};
 use crate::types::{Index, LogId, Span, Term};
 use crate::write::Identity;
 
@@ -338,19 +338,19 @@ fn piece(envelope: Envelope) -> Option<SnapshotChunk> {
 #[test]
 fn a_damaged_disk_and_a_broken_host_stop_the_node_for_different_causes() {
     let table = [
-        (Loaded::Damaged, StopCause::Damaged),
-        (Loaded::Gone, StopCause::Damaged), // It is the current snapshot, and must be there.
-        (Loaded::Chunk(Bytes::new()), StopCause::Host(HostError::LoadedNothing)),
-        (Loaded::Entries(Vec::new()), StopCause::Host(HostError::LoadedOtherKind)),
+        (Loaded::Damaged, StopReason::Damaged),
+        (Loaded::Gone, StopReason::Damaged), // It is the current snapshot, and must be there.
+        (Loaded::Chunk(Bytes::new()), StopReason::Host(HostError::LoadedNothing)),
+        (Loaded::Entries(Vec::new()), StopReason::Host(HostError::LoadedOtherKind)),
     ];
     for (loaded, cause) in table {
         let mut cluster = one_that_reads_a_piece();
         let (now, node) = (cluster.now, cluster.nodes.get_mut(&1).expect("it exists"));
         let request = node.loads.pop_front().expect("the first piece is to be read");
         node.raft.handle_loaded(now, request, loaded);
-        assert_eq!(node.raft.stopped(), Some(cause));
+        assert_eq!(node.raft.stopped(), Some(&cause));
         node.raft.handle_disk_failed();
-        assert_eq!(node.raft.stopped(), Some(cause), "the first cause is the one that counts");
+        assert_eq!(node.raft.stopped(), Some(&cause), "the first cause is the one that counts");
         assert_eq!(node.raft.poll_action(), None);
     }
 }

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use raft_core::replica::erased::{Erased, erase_outcome};
 use raft_core::replica::{Applier, Outcome, OutcomeOf, Ticket};
 use raft_core::{Instant, Refused, Span};
-use raft_groups::{Duty, GroupError, GroupId, Groups, Services, Stop};
+use raft_groups::{Duty, GroupError, GroupId, Groups, Services};
 use raft_node::{Answer, Ask, Call, Inspection, Unanswered};
 
 use crate::error::CallError;
@@ -127,9 +127,8 @@ fn inspect<S: Machine>(
         if must_be_empty && applier.applied().0 > 0 {
             return;
         }
-        let stopped = |error: raft_core::replica::store::StoreError| {
-            GroupError::Stopped(group, Box::new(Stop::Replica(error.into())))
-        };
+        let stopped =
+            |error: raft_core::replica::store::StoreError| GroupError::Stopped(group, Box::new(error.into()));
         pending.end(inspection.run(applier).map(Ok).map_err(|error| stopped(error).into()));
     });
 }

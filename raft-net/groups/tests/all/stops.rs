@@ -4,7 +4,7 @@ use std::fs;
 
 use raft_core::replica::StopReason;
 use raft_net::{Plain, PlainMachine};
-use raft_net_groups::{CallError, GroupError, GroupId, GroupsConfig, Seat, Stop, back_up};
+use raft_net_groups::{CallError, GroupError, GroupId, GroupsConfig, Seat, back_up};
 use raft_net_support::nodes::Cluster;
 use raft_net_support::waiting::until;
 
@@ -32,7 +32,7 @@ async fn start(cluster: &Cluster, id: u64, states: fn(&Seat) -> Plain<Tokens>) -
     launch(cluster, config(cluster, id), states).await.unwrap().0
 }
 
-async fn stop_of(node: &Node, id: GroupId) -> Option<Stop> {
+async fn stop_of(node: &Node, id: GroupId) -> Option<StopReason> {
     let Err(CallError::Group(GroupError::Stopped(_, why))) = at(node, id).status().await else { return None };
     Some(*why)
 }
@@ -56,7 +56,7 @@ async fn outvoted() -> (Cluster, Vec<Node>, [GroupId; 2]) {
         stop_of(&nodes[2], ids[0]).await.is_some()
     })
     .await;
-    assert!(matches!(stop_of(&nodes[2], ids[0]).await, Some(Stop::Replica(StopReason::Differs { .. }))));
+    assert!(matches!(stop_of(&nodes[2], ids[0]).await, Some(StopReason::Differs { .. })));
     nodes[2].shutdown().await;
     nodes[2] = start(&cluster, 3, empty).await;
     (cluster, nodes, ids)
@@ -73,7 +73,9 @@ fn markers(cluster: &Cluster) -> Vec<String> {
 async fn the_stop_survives_restarts_and_the_backup_of_the_replica_restores_its_state() {
     let (cluster, mut nodes, [disputed, other]) = outvoted().await;
     assert!(at(&nodes[2], disputed).restart().await.is_err());
-    let Some(Stop::Recorded { file, reason }) = stop_of(&nodes[2], disputed).await else { panic!("it runs") };
+    let Some(StopReason::Recorded { file, reason }) = stop_of(&nodes[2], disputed).await else {
+        panic!("it runs")
+    };
     assert!(markers(&cluster) == [file] && reason.contains("the state differs"), "{reason}");
     at(&nodes[2], other).connect().propose(1).await.unwrap();
 

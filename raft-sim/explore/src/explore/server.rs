@@ -402,7 +402,7 @@ impl Server {
                 self.finish_batch();
             }
         }
-        if let Some(cause) = self.raft.stopped() {
+        if let Some(cause) = self.raft.stopped().cloned() {
             return self.handle_stop(cause, effects);
         }
         self.raft.check_invariants().map_err(|what| Broken::new("core", what))

@@ -8,8 +8,8 @@ use super::links::number;
 use crate::action::{Action, RoleName, Status, WaitsFor};
 use crate::entry::{Entry, Payload};
 use crate::membership::{Configuration, MemberSet};
-use crate::raft::StopCause;
 use crate::raft::tests::cluster::reborn;
+use crate::stop::StopReason;
 use crate::types::Member;
 
 /// A member, as `3`; after its disk was replaced, as `3'`.
@@ -77,19 +77,18 @@ pub(super) fn state(of: &Status) -> String {
 }
 
 /// Why a node stopped itself.
-pub(super) fn stop(cause: StopCause) -> String {
-    match cause {
-        StopCause::SetBack { witness } => {
+#[allow(clippy::wildcard_enum_match_arm, reason = "no scenario causes the others")]
+pub(super) fn stop(cause: &StopReason) -> String {
+    match *cause {
+        StopReason::SetBack { witness } => {
             format!("{} has heard more of it than its disk holds", member_name(witness))
         }
-        StopCause::EpochOver { epoch } => format!("the cluster goes on in epoch {} without it", epoch.0),
-        StopCause::OldVersion { needed } => format!("its version does not know feature level {}", needed.0),
-        StopCause::Contradicted { ours, theirs } => {
+        StopReason::EpochOver { epoch } => format!("the cluster goes on in epoch {} without it", epoch.0),
+        StopReason::OldVersion { needed } => format!("its version does not know feature level {}", needed.0),
+        StopReason::Contradicted { ours, theirs } => {
             format!("its committed entry {ours} is {theirs} at the leader")
         }
-        StopCause::DiskFailed | StopCause::Damaged | StopCause::Host(_) | StopCause::Replica => {
-            format!("{cause:?}")
-        }
+        _ => format!("{cause:?}"),
     }
 }
 

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use raft_core::journal::{Files, OnDamage, Recovery, SECTOR_BYTES, found_anew, perform};
 use raft_core::message::{Envelope, Message, VoteDecision};
-use raft_core::{Epoch, Span, StopCause, Target, WaitsFor};
+use raft_core::replica::StopReason;
+use raft_core::{Epoch, Span, Target, WaitsFor};
 
 use super::{Broken, Effects, Fact, HEARTBEAT, INTERVALS, JOURNAL, Server, member};
 use crate::explore::script::{Cue, Situation};
@@ -101,21 +102,15 @@ impl Server {
     }
 
     /// The core has stopped. That is right only for the faults that a script has.
-    pub(super) fn handle_stop(&mut self, cause: StopCause, effects: &mut Effects) -> Result<(), Broken> {
+    #[allow(clippy::wildcard_enum_match_arm, reason = "no other reason is expected")]
+    pub(super) fn handle_stop(&mut self, cause: StopReason, effects: &mut Effects) -> Result<(), Broken> {
         let unexpected = || Broken::new("stopped", format!("it stopped: {cause:?}"));
         let script = self.hosting.script.as_ref().ok_or_else(unexpected)?;
         let situation = match cause {
-            StopCause::SetBack { .. } if self.is_set_back => Situation::RollbackNoticed,
-            StopCause::EpochOver { .. } if self.epoch() == Epoch(0) => Situation::EpochOver,
-            StopCause::Damaged if self.lacks_state => Situation::GivesUp,
-            StopCause::SetBack { .. }
-            | StopCause::EpochOver { .. }
-            | StopCause::Damaged
-            | StopCause::DiskFailed
-            | StopCause::Host(_)
-            | StopCause::OldVersion { .. }
-            | StopCause::Contradicted { .. }
-            | StopCause::Replica => return Err(unexpected()),
+            StopReason::SetBack { .. } if self.is_set_back => Situation::RollbackNoticed,
+            StopReason::EpochOver { .. } if self.epoch() == Epoch(0) => Situation::EpochOver,
+            StopReason::Damaged if self.lacks_state => Situation::GivesUp,
+            _ => return Err(unexpected()),
         };
         effects.reached.push(situation);
         // A server of an old epoch is started again once, as by an operator who has not read why it stopped.
