@@ -1,6 +1,5 @@
 //! The actions that a node hands to its host.
 
-use alloc::vec::Vec;
 use core::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -172,7 +171,8 @@ pub struct PeerProgress {
 }
 
 /// A summary of a node's state, for operators and metrics.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Status {
     /// The node.
     pub member: Member,
@@ -189,22 +189,20 @@ pub struct Status {
     /// Whether the node has started from a copy of its files, and has not caught up with a leader since. Its vote then
     /// counts only if all voters take part in the election.
     pub copied: bool,
-    /// The condition that it waits for.
-    pub waits_for: WaitsFor,
     /// The age of its oldest write that is not durable yet. None while everything is durable.
     pub oldest_write: Option<Span>,
     /// Its last entry.
     pub last: LogId,
     /// All entries through this index are synced.
     pub durable: Index,
-    /// The commit index, as far as this node knows.
+    /// The commit index of this node's log.
     pub commit: Index,
+    /// The highest index that the node knows to be committed. A follower that catches up may not have that entry yet.
+    pub known_commit: Index,
     /// All entries through this index have been handed to the host to be applied.
     pub applying: Index,
     /// All entries through this index were confirmed by `handle_applied`.
     pub applied: Index,
-    /// A leader's view of each peer. Empty in other roles.
-    pub progress: Vec<PeerProgress>,
     /// Bytes of the log's entries in memory.
     pub log_bytes: u64,
     /// The number of terms in the log.
@@ -213,4 +211,6 @@ pub struct Status {
     pub log_start: Index,
     /// The last entry that the current snapshot covers; index 0 without one.
     pub snapshot: LogId,
+    /// The number of snapshot transfers that restarted because a newer snapshot replaced theirs.
+    pub transfers_restarted: u64,
 }

@@ -117,8 +117,6 @@ pub use error::{Limit, MembershipRefused, Refused, RestoreError, Severity, Viola
 pub use heard::{Heard, Knowledge};
 pub use load::{LoadRequest, Loaded, Wanted};
 pub use membership::{Configuration, MemberSet, Target};
-#[doc(hidden)]
-pub use raft::Standing;
 pub use raft::{Advice, LeadershipEnd, LeaveReason, Memory, Raft};
 pub use stop::HostError;
 pub use types::{

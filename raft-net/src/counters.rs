@@ -261,7 +261,6 @@ impl Counters {
         self.publish_members(&status.configuration);
         for (id, link) in &self.links {
             let matched = status
-                .raft
                 .progress
                 .iter()
                 .filter(|peer| peer.member.id == *id)

@@ -158,8 +158,8 @@ pub(crate) fn start(
     let [snapshots, incoming, reads] = jobs.activities();
     let threads = [files.activity(), restoring.activity(), snapshots, incoming, reads];
     let disk = Disk::start(files, directory::mend_while_running).map_err(no_thread)?;
-    let mut engine = Engine::new(node, network, &config, clock, threads, contacts, Arc::clone(&positions))
-        .map_err(no_thread)?;
+    let mut engine =
+        Engine::new(node, network, &config, clock, threads, contacts, &positions).map_err(no_thread)?;
     let record = config.record.map(|record| (record, build));
     let recording = Recording::start(record, engine.node.replica_mut(), &applier, clock);
     let state = State::new(applier, positions, engine.counters.of_state());

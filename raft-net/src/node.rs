@@ -486,13 +486,6 @@ where
         self.handle.positions.restored.load()
     }
 
-    /// The highest index that this node knows to be committed, even if its log lacks that entry. It serves raft-kv, and is no part of the API.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn known_commit(&self) -> Index {
-        self.handle.positions.known_commit.load()
-    }
-
     /// Returns the status that the node last published, which is at most a few milliseconds old.
     #[must_use]
     pub fn status(&self) -> NodeStatus {

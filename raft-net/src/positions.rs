@@ -10,8 +10,6 @@ pub(crate) struct Positions {
     pub(crate) applied: SharedIndex,
     /// The last entry of the snapshot that has last replaced the state. It is set as early.
     pub(crate) restored: SharedIndex,
-    /// The highest index that the node knows to be committed, as of its last status.
-    pub(crate) known_commit: SharedIndex,
 }
 
 #[derive(Debug, Default)]

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use raft_core::{
-    Boot, ClusterId, Configuration, Entry, Epoch, Index, Member, Payload, Status, Term, Violation,
+    Boot, ClusterId, Configuration, Entry, Epoch, Index, Member, Payload, PeerProgress, Status, Term,
+    Violation, WaitsFor,
 };
 
 use crate::error::StopReason;
@@ -13,8 +14,12 @@ use crate::error::StopReason;
 /// The status of a node, which is at most a few milliseconds old.
 #[derive(Clone, Debug, PartialEq)]
 pub struct NodeStatus {
-    /// Role, term, vote, leader and log; at a leader also the progress of its peers.
+    /// Role, term, vote, leader and log.
     pub raft: Status,
+    /// A leader's view of each peer. Empty in other roles.
+    pub progress: Vec<PeerProgress>,
+    /// The condition that the node waits for.
+    pub waits_for: WaitsFor,
     /// The members in the latest configuration, whether or not it is committed. Their addresses are
     /// [`Contact`](crate::Contact)s in text form. The cluster's initial configuration has no addresses.
     pub configuration: Arc<Configuration>,

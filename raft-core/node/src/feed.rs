@@ -101,7 +101,7 @@ impl Fed {
     /// None while no entry from this index on is applied.
     pub(crate) fn of(view: &View<'_>, from: Index) -> Option<Fed> {
         let (&View { raft, applied, skipped, .. }, from) = (view, from.max(Index(1)));
-        let log_start = raft.standing().log_start;
+        let log_start = raft.status().log_start;
         // Until the snapshot is restored, it is not known from which index on this member will have all commands.
         if applied < raft.snapshot_last().index && from < log_start {
             return None;

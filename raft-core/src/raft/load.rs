@@ -207,13 +207,6 @@ impl Raft {
         self.node.next_output = if request.is_some() { Output::Load } else { Output::Nothing };
         request.map(Action::Load)
     }
-
-    /// How many transfers restarted because a newer snapshot replaced theirs.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn transfers_restarted(&self) -> u64 {
-        self.node.transfers_restarted
-    }
 }
 
 impl Node {

@@ -120,12 +120,6 @@ impl Raft {
         self.node.log.last().index
     }
 
-    /// How many terms the log has. Each takes a little memory until a snapshot replaces its entries.
-    #[doc(hidden)]
-    pub fn term_count(&self) -> usize {
-        self.node.log.term_count()
-    }
-
     /// The term and index of the log entry at `index`, or `None` if the index is outside the log.
     #[must_use]
     #[inline]

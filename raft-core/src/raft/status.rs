@@ -5,90 +5,51 @@ use alloc::vec::Vec;
 use super::Raft;
 use super::progress::Progress;
 use super::role::Role;
-use crate::action::{PeerProgress, RoleName, Status, WaitsFor};
+use crate::action::{PeerProgress, Status, WaitsFor};
 use crate::entry::Entry;
 use crate::membership::Configuration;
-use crate::types::{Boot, Index, LogId, Member, Term};
+use crate::types::{Boot, Index, Member, Term};
 use crate::write::Identity;
 
-/// The fields of a [`Status`] that need no search and no allocation, for hosts that read them after each event.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
-pub struct Standing {
-    pub member: Member,
-    pub role: RoleName,
-    pub term: Term,
-    pub vote: Option<Member>,
-    pub abstaining: bool,
-    pub copied: bool,
-    pub last: LogId,
-    pub durable: Index,
-    pub commit: Index,
-    pub terms: usize,
-    pub log_start: Index,
-    pub snapshot: LogId,
-}
-
 impl Raft {
-    #[doc(hidden)]
+    /// A summary of the node's state. It takes constant time, so a host may ask after each event.
     #[must_use]
     #[inline]
-    pub fn standing(&self) -> Standing {
-        Standing {
-            member: self.node.identity.member,
+    pub fn status(&self) -> Status {
+        let node = &self.node;
+        Status {
+            member: node.identity.member,
             role: self.role.name(),
-            term: self.node.hard_state.term,
-            vote: self.node.hard_state.vote,
-            abstaining: self.node.hard_state.abstaining,
-            copied: self.node.hard_state.copied,
-            last: self.node.log.last(),
-            durable: self.node.durability.log_durable(),
-            commit: self.node.commit,
-            terms: self.node.log.term_count(),
-            log_start: self.node.log.base().index.next(),
+            term: node.hard_state.term,
+            vote: node.hard_state.vote,
+            leader: self.leader(),
+            abstaining: node.hard_state.abstaining,
+            copied: node.hard_state.copied,
+            oldest_write: node.oldest_write(),
+            last: node.log.last(),
+            durable: node.durability.log_durable(),
+            commit: node.commit,
+            known_commit: self.known_commit(),
+            applying: node.applying.handed_out,
+            applied: node.applying.applied,
+            log_bytes: node.log.bytes(),
+            terms: node.log.term_count(),
+            log_start: node.log.base().index.next(),
             snapshot: self.snapshot_last(),
+            transfers_restarted: node.transfers_restarted,
         }
     }
 
-    /// The highest index that this node knows to be committed. A follower that catches up may not have that entry yet.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn known_commit(&self) -> Index {
+    fn known_commit(&self) -> Index {
         let Role::Follower(follower) = &self.role else { return self.node.commit };
         let incoming = self.node.receiving.iter().map(|receiving| receiving.snapshot.last.index);
         let of_leader = incoming.fold(follower.leader_commit, Index::max);
         if follower.leader.is_some() { of_leader.max(self.node.commit) } else { self.node.commit }
     }
 
-    /// A summary of the node's state.
+    /// A leader's view of each peer. It is empty in other roles.
     #[must_use]
-    pub fn status(&self) -> Status {
-        let standing = self.standing();
-        Status {
-            member: standing.member,
-            role: standing.role,
-            term: standing.term,
-            vote: standing.vote,
-            leader: self.leader(),
-            abstaining: standing.abstaining,
-            copied: standing.copied,
-            waits_for: self.waits_for(),
-            oldest_write: self.node.oldest_write(),
-            last: standing.last,
-            durable: standing.durable,
-            commit: standing.commit,
-            applying: self.node.applying.handed_out,
-            applied: self.node.applying.applied,
-            progress: self.progress(),
-            log_bytes: self.node.log.bytes(),
-            terms: standing.terms,
-            log_start: standing.log_start,
-            snapshot: standing.snapshot,
-        }
-    }
-
-    fn progress(&self) -> Vec<PeerProgress> {
+    pub fn progress(&self) -> Vec<PeerProgress> {
         let Role::Leader(leader) = &self.role else { return Vec::new() };
         let of_peer = |(member, peer): &(Member, Progress)| PeerProgress {
             member: *member,
@@ -98,7 +59,9 @@ impl Raft {
         leader.peers.iter().map(of_peer).collect()
     }
 
-    fn waits_for(&self) -> WaitsFor {
+    /// The condition that the node waits for.
+    #[must_use]
+    pub fn waits_for(&self) -> WaitsFor {
         if self.node.has_asked() {
             return WaitsFor::Recall;
         }
@@ -160,8 +123,7 @@ impl Raft {
         matches!(self.role, Role::Leader(_))
     }
 
-    /// Whether this node is no member. One that has lost a part of its log can't tell.
-    #[doc(hidden)]
+    /// Whether this node knows that it is not a member. A node that has lost a part of its log can't tell.
     #[must_use]
     pub fn is_outside(&self) -> bool {
         self.node.is_outside() && !self.node.hard_state.abstaining

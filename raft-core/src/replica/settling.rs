@@ -117,6 +117,6 @@ impl<S: StateMachine> Replica<S> {
     /// its restart is not committed yet. The follower repeats its request.
     pub(super) fn is_read_early(&mut self, request: &Envelope) -> bool {
         let earlier = self.dedup.note_boot(self.raft.term(), request.from, request.from_boot);
-        earlier > self.raft.standing().commit
+        earlier > self.raft.status().commit
     }
 }

@@ -177,7 +177,7 @@ impl<S: StateMachine> Replica<S> {
             return None;
         }
         let grown = self.applied_bytes() >= self.snapshot_threshold()
-            || self.raft.term_count() > self.config.snapshot_after_terms;
+            || self.raft.status().terms > self.config.snapshot_after_terms;
         // A snapshot that covers less than the follower has applied is of no use to it.
         let is_requested = self.raft.requested_snapshot().is_some_and(|least| self.applied >= least);
         let is_futile = self.too_long().is_some_and(|refused| self.applied_bytes() < refused.again_at);

@@ -28,7 +28,7 @@ impl<S: StateMachine> Replica<S> {
     pub fn stop_marker(&self, reason: &StopReason) -> Option<StopMarker> {
         reason
             .needs_operator()
-            .then(|| StopMarker { commit: self.raft.standing().commit, reason: reason.to_string() })
+            .then(|| StopMarker { commit: self.raft.status().commit, reason: reason.to_string() })
     }
 
     /// Stops the node. From here on, it sends nothing, and writes at most a stop marker; open requests still get their replies.

@@ -7,7 +7,8 @@ use std::time::Duration;
 use raft_core::replica::erased::{AnyQuery, Erased};
 use raft_core::replica::{Outcome, OutcomeOf, SessionId, SessionRequest, Ticket};
 use raft_core::{
-    ChangeId, ChangeOutcome, Configuration, Instant, MembershipRefused, NodeId, Refused, Status, Target,
+    ChangeId, ChangeOutcome, Configuration, Instant, MembershipRefused, NodeId, PeerProgress, Refused,
+    Status, Target,
 };
 use raft_groups::{Event, GroupError, GroupId, Groups};
 use raft_net::Consistency;
@@ -48,8 +49,10 @@ pub struct Group<S: Machine> {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct GroupStatus {
-    /// The role, term, leader and log. At a leader, it also has the followers' progress.
+    /// The role, term, leader and log.
     pub raft: Status,
+    /// A leader's view of each peer. Empty in other roles.
+    pub progress: Vec<PeerProgress>,
     /// The members in the latest configuration, whether or not it is committed.
     pub configuration: Configuration,
     /// Whether the replica is idle, and so sends no heartbeats and runs no election timer.
@@ -170,7 +173,13 @@ impl<S: Machine> Group<S> {
             let (replica, has_left) = (engine.groups.replica(id)?, check_member(&engine.groups, id).is_err());
             let (configuration, is_quiet) =
                 (replica.raft().configuration().clone(), replica.raft().is_quiet());
-            Ok(GroupStatus { raft: replica.status(), configuration, is_quiet, has_left })
+            Ok(GroupStatus {
+                raft: replica.status(),
+                progress: replica.raft().progress(),
+                configuration,
+                is_quiet,
+                has_left,
+            })
         });
         status.await
     }

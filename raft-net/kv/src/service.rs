@@ -147,7 +147,7 @@ impl Service {
         (
             Arc::new(Service {
                 reader: node.client().with_timeout(settings.links.read_timeout(settings.election_timeout_ms)),
-                due_index: AtomicU64::new(node.known_commit().0),
+                due_index: AtomicU64::new(node.status().raft.known_commit.0),
                 is_draining: AtomicBool::new(false),
                 requests: RwLock::default(),
                 is_stopping: flag::Sender::new(false),

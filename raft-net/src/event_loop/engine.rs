@@ -14,7 +14,7 @@ use std::time::Duration;
 use raft_core::replica::erased::Erased;
 use raft_core::replica::{ActionOf, Outcome, ReplicaAction, Ticket};
 use raft_core::{FeatureLevel, Index, Instant, Member, RoleChange, RoleName, Span, Term};
-use raft_node::{Action, Call, ChangeError, Node, Readings, Served, Space, Unanswered, outcome_name};
+use raft_node::{Action, Call, Node, Readings, Served, Space, Unanswered, outcome_name};
 use tokio::sync::{OwnedSemaphorePermit, watch};
 
 use self::publishing::end_office;
@@ -53,7 +53,6 @@ pub(crate) struct Engine {
     disk_timeouts: DiskConfig,
     /// What the peers say of themselves.
     contacts: watch::Sender<BTreeMap<Member, Contact>>,
-    positions: Arc<Positions>,
     waiters: BTreeMap<Ticket, Waiter>,
     callers: BTreeMap<Call, Caller>,
     /// Feeds may wait for ever, so they do not count as open requests.
@@ -94,7 +93,7 @@ impl Engine {
         clock: Clock,
         threads: [Activity; 5],
         contacts: watch::Sender<BTreeMap<Member, Contact>>,
-        positions: Arc<Positions>,
+        positions: &Positions,
     ) -> io::Result<Engine> {
         let has_reserve = config.disk.reserve_bytes > 0;
         let space = has_reserve.then(|| room::watch(config.directory.clone())).transpose()?;
@@ -103,14 +102,15 @@ impl Engine {
         let identity = replica.raft().identity();
         let durable = raft.durable;
         positions.applied.store(replica.applied());
-        positions.known_commit.store(replica.raft().known_commit());
         let counters = Counters::new(identity.cluster, identity.member.id);
-        if replica.raft().standing().abstaining {
+        if raft.abstaining {
             counters.damaged_at_start();
         }
         let configuration = Arc::new(replica.raft().configuration().clone());
         let status = watch::Sender::new(NodeStatus {
             raft,
+            progress: replica.raft().progress(),
+            waits_for: replica.raft().waits_for(),
             configuration,
             cluster: identity.cluster,
             epoch: identity.epoch,
@@ -134,7 +134,6 @@ impl Engine {
             space,
             disk_timeouts: config.disk.clone(),
             contacts,
-            positions,
             waiters: BTreeMap::new(),
             callers: BTreeMap::new(),
             feeds: BTreeMap::new(),

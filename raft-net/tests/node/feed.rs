@@ -96,8 +96,7 @@ async fn a_feed_ends_at_a_member_that_was_down_during_its_removal() {
     cluster.nodes.remove(&leaving).unwrap().shutdown().await;
     cluster.nodes[&leader].remove_member(leaving).await.unwrap();
     // By then the leader has stopped sending it the log, so only the answers to its pre-votes tell it.
-    until("the leader has dropped it", async || cluster.nodes[&leader].status().raft.progress.len() < 2)
-        .await;
+    until("the leader has dropped it", async || cluster.nodes[&leader].status().progress.len() < 2).await;
     cluster.start(leaving).await;
     let mut feed = cluster.nodes[&leaving].feed(Index(1));
     assert_eq!(next(&mut feed).await, Err(FeedError::Removed));

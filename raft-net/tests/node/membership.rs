@@ -189,7 +189,7 @@ async fn a_wrong_change_is_refused_and_changes_nothing(over: Over) {
     };
     let error = cluster.nodes[&leader].change_membership(with_wrong_key).await.unwrap_err();
     assert!(error.to_string().contains("same public key"), "{error}");
-    assert_eq!(cluster.nodes[&leader].status().raft.progress.len(), 2);
+    assert_eq!(cluster.nodes[&leader].status().progress.len(), 2);
 }
 
 async fn the_leadership_is_handed_to_the_node_that_is_named(over: Over) {

@@ -292,7 +292,7 @@ impl Run<'_> {
     fn standing(&self, group: usize) -> Standing {
         let rafts = (0..self.cluster.plan.nodes()).filter_map(|node| self.cluster.raft(node, group));
         rafts
-            .map(|raft| (raft.boot().0, raft.term(), raft.standing().last.index, raft.snapshot_last().index))
+            .map(|raft| (raft.boot().0, raft.term(), raft.status().last.index, raft.snapshot_last().index))
             .collect()
     }
 

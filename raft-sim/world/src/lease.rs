@@ -11,7 +11,7 @@ pub fn would_vote(follower: &Raft, leader: &Raft, now: Instant, later: Instant) 
     copy.handle_leader_gone(now, from);
     copy.tick(later);
     let term = copy.term().max(leader.term()).next();
-    let message = Message::RequestVote(RequestVote { term, last: copy.standing().last, transfer: false });
+    let message = Message::RequestVote(RequestVote { term, last: copy.status().last, transfer: false });
     let (from_boot, to, to_boot) = (leader.boot(), copy.identity().member, Boot(0));
     _ = copy.handle_message(later, Envelope { cluster, epoch, from, from_boot, to, to_boot, message });
     copy.term() == term

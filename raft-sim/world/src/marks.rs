@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use raft_core::message::{
     Append, AppendRejection, Envelope, Message, Reception, RequestVote, SnapshotChunk, VoteDecision,
 };
-use raft_core::{Boot, Index, LogId, Member, Raft, RoleName, Standing, Status, Term};
+use raft_core::{Boot, Index, LogId, Member, Raft, RoleName, Status, Term};
 use raft_sim_oracles::sorted::Map;
 use serde::{Deserialize, Serialize};
 
@@ -280,12 +280,12 @@ impl Watch {
     }
 
     /// A node handled a message. `before` is its status before the message, `raft` its state after the message.
-    pub(crate) fn took(&mut self, node: usize, envelope: &Envelope, before: &Standing, raft: &Raft) {
+    pub(crate) fn took(&mut self, node: usize, envelope: &Envelope, before: &Status, raft: &Raft) {
         if envelope.message.is_answer() {
             self.marks.see(Mark::AnswerToEarlierBoot, envelope.to_boot != raft.boot());
         }
         let known = self.nodes[node].boots.insert(envelope.from, envelope.from_boot);
-        let after = &raft.standing();
+        let after = &raft.status();
         self.marks.see(Mark::TermJumped, after.term.0 > before.term.0 + 1);
         if before.role == RoleName::Leader {
             self.marks.see(Mark::PeerRestarted, known.is_some_and(|known| known < envelope.from_boot));
@@ -351,7 +351,7 @@ impl Watch {
         }
     }
 
-    fn committed(&mut self, before: &Standing, after: &Standing, raft: &Raft) {
+    fn committed(&mut self, before: &Status, after: &Status, raft: &Raft) {
         if after.role == RoleName::Leader {
             self.marks.see(Mark::CommitBeforeOwnDisk, after.commit > after.durable);
             let first = raft.id_at(before.commit.next());
@@ -361,7 +361,7 @@ impl Watch {
         }
     }
 
-    fn took_append(&mut self, append: &Append, before: &Standing, after: &Standing) {
+    fn took_append(&mut self, append: &Append, before: &Status, after: &Status) {
         let Append { term, previous, entries, commit, .. } = append;
         self.marks.see(Mark::AppendOfOldTerm, *term < before.term);
         if *term < before.term {
@@ -386,19 +386,13 @@ impl Watch {
         self.marks.see(Mark::AppendKnown, last.index <= before.last.index && after.last == before.last);
     }
 
-    fn took_commit(&mut self, commit: Index, before: &Standing, after: &Standing) {
+    fn took_commit(&mut self, commit: Index, before: &Status, after: &Status) {
         if before.role == RoleName::Follower {
             self.marks.see(Mark::CommitClamped, commit > after.commit && commit > before.commit);
         }
     }
 
-    fn took_vote_request(
-        &mut self,
-        from: Member,
-        request: &RequestVote,
-        before: &Standing,
-        after: &Standing,
-    ) {
+    fn took_vote_request(&mut self, from: Member, request: &RequestVote, before: &Status, after: &Status) {
         let RequestVote { term, last, .. } = request;
         if before.abstaining {
             self.marks.see(Mark::AbstainerAskedForVote, *term >= before.term);
@@ -419,14 +413,14 @@ impl Watch {
         }
     }
 
-    fn took_vote(&mut self, node: usize, from: Member, term: Term, before: &Standing) {
+    fn took_vote(&mut self, node: usize, from: Member, term: Term, before: &Status) {
         let is_new = self.nodes[node].votes.insert((term, from));
         self.marks.see(Mark::VoteAnswerDoubled, !is_new);
         let is_late = term < before.term || before.role != RoleName::Candidate;
         self.marks.see(Mark::VoteAnswerLate, is_new && is_late);
     }
 
-    fn took_chunk(&mut self, node: usize, chunk: &SnapshotChunk, before: &Standing, after: &Standing) {
+    fn took_chunk(&mut self, node: usize, chunk: &SnapshotChunk, before: &Status, after: &Status) {
         if chunk.term < before.term {
             return;
         }
@@ -452,7 +446,7 @@ impl Watch {
     }
 
     /// A node's disk or a message may have completed an incoming snapshot.
-    pub(crate) fn installed(&mut self, node: usize, before: &Standing, after: &Standing) {
+    pub(crate) fn installed(&mut self, node: usize, before: &Status, after: &Status) {
         if after.snapshot.index > before.snapshot.index {
             let memory = &mut self.nodes[node];
             memory.transfer = None;
@@ -468,14 +462,14 @@ impl Watch {
     }
 
     /// A node's disk finished a batch.
-    pub(crate) fn batch_done(&mut self, before: &Standing, after: &Standing) {
+    pub(crate) fn batch_done(&mut self, before: &Status, after: &Status) {
         if before.role == RoleName::Candidate {
             self.marks.see(Mark::ElectedByOwnDisk, after.role == RoleName::Leader);
         }
     }
 
     /// A node handled a tick.
-    pub(crate) fn ticked(&mut self, before: &Standing, after: &Standing) {
+    pub(crate) fn ticked(&mut self, before: &Status, after: &Status) {
         match before.role {
             RoleName::Leader => {
                 self.marks.see(Mark::LeaderLostQuorum, after.role != RoleName::Leader);
@@ -488,10 +482,11 @@ impl Watch {
     }
 
     /// A node became the leader of its term. `older` is true if another node still leads an older term.
-    pub(crate) fn elected(&mut self, status: &Status, older: bool) {
+    pub(crate) fn elected(&mut self, raft: &Raft, older: bool) {
+        let status = raft.status();
         self.marks.see(Mark::TwoLeaders, older);
         // The leader's own first entry comes after the entries that it found.
         let has_more = status.last.index.0 > status.commit.0 + 1;
-        self.marks.see(Mark::ElectedWithUncommitted, has_more && !status.progress.is_empty());
+        self.marks.see(Mark::ElectedWithUncommitted, has_more && !raft.progress().is_empty());
     }
 }

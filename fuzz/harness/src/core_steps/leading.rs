@@ -2,7 +2,7 @@
 //! and the single events with which a follower helps or hinders from there on.
 
 use raft_core::message::{AppendRejection, Message, Reception, SnapshotChunkAnswer, StaleTerm};
-use raft_core::{Boot, Index, LogId, Member, NodeId, Raft, Round, Span, Status};
+use raft_core::{Boot, Index, LogId, Member, NodeId, Raft, Round, Span};
 
 use super::followers::{Follower, acknowledgement, heartbeat_answer};
 use super::forge::{Forge, ME, Step, log_id, near_index};
@@ -196,7 +196,7 @@ fn answer_about_log(host: &mut Host, forge: &Forge, step: Step) {
     let raft = &host.raft;
     let (term, status) = (raft.term(), raft.status());
     let round = Round(u64::from(e));
-    let next = status.progress.iter().find(|peer| peer.member == from).map_or(Index(1), |peer| peer.next);
+    let next = raft.progress().iter().find(|peer| peer.member == from).map_or(Index(1), |peer| peer.next);
     let before_log = status.log_start.previous();
     let acknowledges = |matched: Index| acknowledgement(term, round, matched);
     let rejects = |refused: Index, hint: Index| {
@@ -242,7 +242,7 @@ fn bring_up(host: &mut Host, forge: &mut Forge, who: Member) {
             return;
         }
         assert!(host.raft.is_leader(), "everyone follows, and yet it leads no more");
-        let Status { last, progress, .. } = host.raft.status();
+        let (last, progress) = (host.raft.status().last, host.raft.progress());
         if progress.iter().any(|peer| peer.member == who && peer.matched == last.index) {
             let follower = forge.followers.get(&who);
             assert!(

@@ -211,7 +211,7 @@ impl Sending {
 
     /// A piece was not on the disk any more, or was damaged, when the node wanted to send it.
     pub(super) fn note_unread(&mut self, restarts_before: u64, raft: &Raft) {
-        self.reach(Situation::FindsGone, raft.transfers_restarted() > restarts_before);
+        self.reach(Situation::FindsGone, raft.status().transfers_restarted > restarts_before);
         self.reach(Situation::StopsOnDamage, raft.stopped().is_some() && self.count() > 0);
     }
 

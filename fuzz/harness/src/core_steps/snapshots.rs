@@ -132,7 +132,7 @@ impl Host {
     }
 
     fn answer_load(&mut self, request: LoadRequest, loaded: Loaded) {
-        let restarts = self.raft.transfers_restarted();
+        let restarts = self.raft.status().transfers_restarted;
         self.raft.handle_loaded(self.now, request, loaded);
         self.sending.note_unread(restarts, &self.raft);
     }

@@ -187,7 +187,7 @@ impl Entering {
     pub(super) fn review_call<S: StateMachine>(&mut self, node: &mut Node<S>, raft: &Raft) {
         let has_entered = |call: &mut Box<Call>| {
             let is_voter = |live: &Configuration| !live.is_joint() && live.is_voter(raft.identity().member);
-            call.commit.is_some_and(|told| told <= raft.standing().commit)
+            call.commit.is_some_and(|told| told <= raft.status().commit)
                 && raft.live_configurations().all(is_voter)
         };
         if self.call.take_if(has_entered).is_some() {
@@ -280,7 +280,7 @@ impl<S: StateMachine> Group<S> {
                 entering.requests.extend((raft.is_leader() && now < until).then_some(request));
                 continue;
             }
-            let basis = Basis { commit: raft.standing().commit, term: raft.term(), issued: now };
+            let basis = Basis { commit: raft.status().commit, term: raft.term(), issued: now };
             let (verdict, patience) = (entering.judge(raft, &request), SILENT_TIMEOUTS * node.timeout().0);
             if verdict == Ok(true) && (is_of_old_release || basis.renews(ask.basis, patience)) {
                 let target = target(raft.configuration(), from, ask.instead_of);

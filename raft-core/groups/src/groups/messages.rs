@@ -133,7 +133,7 @@ impl<S: StateMachine> Group<S> {
             Message::SnapshotChunk(m) => {
                 // A voter that has lost its snapshot abstains, and knows no members.
                 let is_for_voter = self.replica().map(|replica| replica.raft()).is_some_and(|raft| {
-                    raft.configuration().is_voter(envelope.to) || raft.standing().abstaining
+                    raft.configuration().is_voter(envelope.to) || raft.status().abstaining
                 });
                 // An empty piece only asks what has arrived. If that renewed the turn, a transfer that stands still would keep it for ever.
                 let ask = |turns: &mut Turns| {

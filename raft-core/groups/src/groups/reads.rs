@@ -43,8 +43,8 @@ impl Reads {
     #[inline]
     pub(super) fn review(&mut self, now: Instant, timeout: Span, raft: &Raft, applied: Index) -> bool {
         if self.under_way > 0 {
-            let standing = raft.standing();
-            let waits = mem::take(&mut self.has_command) || standing.commit < standing.last.index;
+            let status = raft.status();
+            let waits = mem::take(&mut self.has_command) || status.commit < status.last.index;
             let known = self.waiting.filter(|(_, index)| *index == applied);
             self.waiting = known.or(waits.then_some((now, applied))).filter(|_| raft.is_leader());
             let since = self.waiting.map_or(now, |(since, _)| since);

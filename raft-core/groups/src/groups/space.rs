@@ -108,7 +108,7 @@ impl<S: StateMachine> Group<S> {
         let raft = replica.raft();
         let done = if replica.is_taking_snapshot() { raft.snapshot_last().index } else { replica.applied() };
         let share = node.options.log_bytes_max / node.memory.groups as u64;
-        !node.log.has_more_bytes(self.slot, done.next()..=raft.standing().commit, share)
+        !node.log.has_more_bytes(self.slot, done.next()..=raft.status().commit, share)
     }
 
     /// Whether one job or snapshot has kept the group from appending for an election timeout. Each leader has unapplied entries for a moment,

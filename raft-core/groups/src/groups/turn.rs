@@ -60,7 +60,7 @@ impl<S: StateMachine> Group<S> {
         let (replica, Some(applier)) = (&mut running.replica, &mut running.applier) else { return false };
         let mut has_applied = false;
         let guarded = guard(self.seat.group, &mut || {
-            let log_start = replica.raft().standing().log_start;
+            let log_start = replica.raft().status().log_start;
             replica.apply_in_place(applier, &mut |index| running.skipped.push(index, log_start));
             has_applied = true;
         });
@@ -187,7 +187,7 @@ impl<S: StateMachine> Group<S> {
         };
         node.waking.end_if(id, || {
             raft.is_quiet()
-                || (is_led() && replica.applied() == raft.standing().last.index)
+                || (is_led() && replica.applied() == raft.status().last.index)
                 || raft.is_outside()
         });
         // Until it is quiet, its heartbeats are a part of the load.

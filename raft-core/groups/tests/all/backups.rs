@@ -27,8 +27,8 @@ fn ended(cluster: &mut Cluster, at: usize) -> Vec<(Call, bool)> {
 fn marks(cluster: &mut Cluster, at: usize, id: GroupId) -> (u64, u64, u64) {
     cluster.call(at, |groups, _| {
         groups.replica(id).map_or((0, 0, 0), |replica| {
-            let standing = replica.raft().standing();
-            (standing.commit.0, standing.durable.0, replica.applied().0)
+            let status = replica.raft().status();
+            (status.commit.0, status.durable.0, replica.applied().0)
         })
     })
 }

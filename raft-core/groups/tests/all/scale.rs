@@ -74,7 +74,7 @@ fn long_quiet_groups_cost_nothing_and_outlive_a_node() {
     cluster.until(&|cluster| {
         cluster.running().any(|groups| {
             ids.iter().filter_map(|id| groups.replica(*id).ok()).any(|replica| {
-                let status = replica.raft().standing();
+                let status = replica.raft().status();
                 replica.raft().is_leader() && replica.applied() == status.last.index
             })
         })

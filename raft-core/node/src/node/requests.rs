@@ -38,12 +38,12 @@ impl Node {
         command: &AnyCommand,
     ) -> Result<Ticket, Refused> {
         let raft = self.replica.raft();
-        let last = raft.standing().last;
+        let last = raft.status().last;
         let goes_on = raft.is_leader() && sequence.goes_on_in(raft.term());
         let checked =
             if goes_on { self.serve(now, |_, door| door.check_room()) } else { Err(Refused::LeaderChanged) };
         let ticket = checked.map(|()| self.replica.propose_at_once(now, request, command));
-        if self.replica.raft().standing().last == last {
+        if self.replica.raft().status().last == last {
             *sequence = Sequence::Ended;
         }
         ticket

@@ -195,7 +195,7 @@ impl Service {
     /// Ends the calls whose change this replica shows.
     pub(super) fn end_amendments(&mut self, now: Instant, view: Option<&View<'_>>) {
         self.amendments.done.retain(|call, (index, until)| {
-            let is_shown = view.is_some_and(|view| view.raft.standing().commit >= *index || view.is_removed);
+            let is_shown = view.is_some_and(|view| view.raft.status().commit >= *index || view.is_removed);
             let is_over = is_shown || *until <= now;
             self.out.extend(is_over.then_some(Served::Ended(*call, Ok(Answer::Amended))));
             !is_over
@@ -278,7 +278,7 @@ impl Service {
     ) {
         let progress = match result {
             Ok(ChangeOutcome::Done) => {
-                server.view().ok().map(|view| Progress::Done(view.raft.standing().commit))
+                server.view().ok().map(|view| Progress::Done(view.raft.status().commit))
             }
             Ok(ChangeOutcome::LeaderChanged) | Err(ChangeError::Stopped) => None,
             Ok(ChangeOutcome::Cancelled) => Some(Progress::Failed(MemberError::Cancelled)),

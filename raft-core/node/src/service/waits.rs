@@ -82,7 +82,7 @@ impl Waits {
             (Err(_), _) => return None,
             (Ok(view), Purpose::Feed) => page(&view, call, index)?,
             // Its log was cut, so its state may lack any number of commands that it had acknowledged.
-            (Ok(view), Purpose::Backup) if view.raft.standing().abstaining => {
+            (Ok(view), Purpose::Backup) if view.raft.status().abstaining => {
                 Served::Ended(call, Err(Unanswered::NoState))
             }
             (Ok(view), Purpose::Backup) if index == Index(0) => {
@@ -107,13 +107,13 @@ pub(super) fn can_replay(server: &dyn Server, index: Index) -> bool {
 
 /// The last entry that the replica has on its disk and knows to be committed.
 fn replayable(view: &View<'_>) -> Index {
-    let standing = view.raft.standing();
-    standing.commit.min(standing.durable)
+    let status = view.raft.status();
+    status.commit.min(status.durable)
 }
 
 /// None while the replica may still apply an entry from this index on.
 fn page(view: &View<'_>, call: Call, from: Index) -> Option<Served> {
-    let applies = || view.applied < view.raft.standing().commit && !view.is_damaged;
+    let applies = || view.applied < view.raft.status().commit && !view.is_damaged;
     let page = match Fed::of(view, from) {
         Some(Fed::Now(page)) => page,
         Some(Fed::Load(plan)) => return Some(Served::Load(call, plan)),

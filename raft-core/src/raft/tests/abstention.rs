@@ -135,7 +135,7 @@ fn a_damaged_node_asks_its_leader_for_the_target() {
     let first = question(&mut node).expect("it asks");
     node.wait(Span::from_millis(50));
     assert_eq!(question(&mut node), None);
-    assert_eq!(node.raft.status().waits_for, WaitsFor::Repair(None));
+    assert_eq!(node.raft.waits_for(), WaitsFor::Repair(None));
     node.wait(Span::from_millis(50));
     let second = question(&mut node).expect("it asks again");
     node.hear(2, append(2, id(1, 1), &[2], 0));
@@ -161,7 +161,7 @@ fn abstention_ends_when_the_durable_log_reaches_the_target() {
     node.stalled = true;
     node.hear(2, append(2, id(1, 1), &[2], 0));
     assert!(abstains(&node), "one is missing");
-    assert_eq!(node.raft.status().waits_for, WaitsFor::Repair(Some(Index(3))));
+    assert_eq!(node.raft.waits_for(), WaitsFor::Repair(Some(Index(3))));
     node.hear(2, append(2, id(2, 2), &[2], 0));
     assert!(!abstains(&node), "all were on disk before");
     let mut node = damaged(&[1]);

@@ -90,7 +90,7 @@ fn a_server_that_slept_through_its_removal_learns_of_it() {
     cluster.cut.clear();
     cluster.run(SECOND);
     let status = cluster.raft(gone).status();
-    assert_eq!(status.waits_for, crate::WaitsFor::Membership, "{status:?}");
+    assert_eq!(cluster.raft(gone).waits_for(), crate::WaitsFor::Membership, "{status:?}");
     assert_eq!(status.role, crate::RoleName::Follower);
     assert_eq!(cluster.leader(), Some(leader));
 }

@@ -54,7 +54,7 @@ fn a_server_promises_nothing_before_the_others_have_answered() {
         assert_eq!(cluster.raft(2).leader(), None, "it hears its leader, and does not follow yet");
         cluster.run(Span::from_millis(60));
         assert_eq!(cluster.raft(2).leader(), Some(member(1)), "the others may be down for long");
-        assert_ne!(cluster.raft(2).status().waits_for, WaitsFor::Recall);
+        assert_ne!(cluster.raft(2).waits_for(), WaitsFor::Recall);
     }
 }
 
@@ -76,7 +76,7 @@ fn answers_to_another_start_do_not_end_the_waiting() {
     }
     for (envelope, waits) in [(late, true), (answer, false)] {
         cluster.raft(2).handle_message(now, envelope).expect("the message is lawful");
-        assert_eq!(cluster.raft(2).status().waits_for == WaitsFor::Recall, waits);
+        assert_eq!(cluster.raft(2).waits_for() == WaitsFor::Recall, waits);
     }
 }
 
@@ -97,11 +97,7 @@ fn a_witness_counts_although_its_own_disk_is_old() {
     answer.from_boot = Boot(answer.from_boot.0 - 1);
     let refused = cluster.raft(2).handle_message(now, answer.clone());
     assert!(matches!(refused, Err(Violation::BootWentBack { .. })), "{refused:?}");
-    assert_eq!(
-        cluster.raft(2).status().waits_for,
-        WaitsFor::Recall,
-        "that it has heard no more proves nothing"
-    );
+    assert_eq!(cluster.raft(2).waits_for(), WaitsFor::Recall, "that it has heard no more proves nothing");
 
     if let Message::RecallAnswer(m) = &mut answer.message {
         m.heard.nonce.0 = m.nonce.0 ^ 2;
@@ -255,7 +251,7 @@ fn a_server_without_a_leader_waits_for_a_member_that_speaks_late_but_only_once()
     let mut waited_ms = 0;
     for _ in 0..1_000 {
         cluster.run(Span::from_millis(5));
-        waited_ms += 5 * u64::from(cluster.raft(2).status().waits_for == WaitsFor::Recall);
+        waited_ms += 5 * u64::from(cluster.raft(2).waits_for() == WaitsFor::Recall);
     }
     assert_eq!(waited_ms, 600, "its questions do not arrive, and server 1 campaigns again and again");
 }

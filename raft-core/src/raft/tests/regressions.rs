@@ -22,7 +22,7 @@ fn a_follower_that_asked_for_an_election_in_vain_still_learns_the_commit() {
     // The append reaches 2, and its acknowledgement 1; what tells 2 of the commit is lost.
     while let Some(envelope) = cluster.network.pop_front() {
         cluster.deliver(envelope);
-        let progress = cluster.raft(1).status().progress;
+        let progress = cluster.raft(1).progress();
         if progress.iter().any(|peer| peer.member == member(2) && peer.matched == id.index) {
             break;
         }

@@ -191,14 +191,13 @@ fn figure_8_to_c() -> Script {
     script.heading("(c) S5 crashes; S1 restarts, leads term 4 and replicates index 2 to S3");
     script.cluster.restart(1);
     assert!(script.campaign(1, &[2, 3, 4]));
-    script.replicate(1, 3, |cluster| cluster.raft(1).status().progress[1].matched >= Index(2));
+    script.replicate(1, 3, |cluster| cluster.raft(1).progress()[1].matched >= Index(2));
     // S2 confirms index 2 as well, but loses power before index 3 is on its disk.
     script.cluster.slow_disks.push(2);
     script.replicate(1, 2, |_| false);
     script.cluster.slow_disks.clear();
     script.cluster.restart(2);
-    let matched: Vec<Index> =
-        script.cluster.raft(1).status().progress.iter().map(|peer| peer.matched).collect();
+    let matched: Vec<Index> = script.cluster.raft(1).progress().iter().map(|peer| peer.matched).collect();
     assert_eq!(matched, [2, 2, 0, 0].map(Index));
     let logs = [2, 3, 5].map(|id| script.cluster.terms(id));
     assert_eq!(logs, [[1, 2], [1, 2], [1, 3]].map(Vec::from));

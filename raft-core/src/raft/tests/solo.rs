@@ -309,7 +309,7 @@ impl Solo {
 
     /// What the leader knows of a peer: (next, match).
     pub(super) fn progress(&self, peer: u64) -> (u64, u64) {
-        let progress = self.raft.status().progress;
+        let progress = self.raft.progress();
         let found = progress.iter().find(|of| of.member == member(peer)).expect("the peer is a member");
         (found.next.0, found.matched.0)
     }

@@ -9,7 +9,7 @@ use crate::error::{Limit, Refused};
 use crate::types::{Index, Span};
 
 fn waits_for(node: &Solo) -> WaitsFor {
-    node.raft.status().waits_for
+    node.raft.waits_for()
 }
 
 #[test]

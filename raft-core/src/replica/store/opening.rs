@@ -91,7 +91,7 @@ impl<S: StateMachine> Replica<S> {
                 .filter(|sessions| sessions.last_use() <= last.index)
                 // A log that has lost its end does not tell at which feature level the store was written.
                 .filter(|sessions| {
-                    last.index > self.raft.standing().last.index
+                    last.index > self.raft.status().last.index
                         || sessions.is_usable_at(self.raft.needed_feature_level())
                 })
                 .ok_or_else(|| {

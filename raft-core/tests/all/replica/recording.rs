@@ -151,11 +151,11 @@ fn commands_that_were_not_held_are_not_held_in_a_replay() {
     recorder.handle_link(now, member(2), Some(1 << 20));
     recorder.tick(now);
     for commands in [0, 30_000] {
-        let (before, command) = (recorder.raft().standing().last.index, Command::Add(u64::MAX));
+        let (before, command) = (recorder.raft().status().last.index, Command::Add(u64::MAX));
         for _ in 0..commands {
             _ = recorder.propose_at_once(now, None, &AnyCommand::new::<Counter>(command.clone()));
         }
-        assert_eq!(recorder.raft().standing().last.index.0, before.0 + commands);
+        assert_eq!(recorder.raft().status().last.index.0, before.0 + commands);
         while let Some(action) = recorder.poll_action() {
             if let ReplicaAction::Disk(_) = action {
                 recorder.handle_batch_done(now);

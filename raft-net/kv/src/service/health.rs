@@ -82,9 +82,13 @@ impl Service {
         Some(TroubleReport { kind, what, hint })
     }
 
+    fn known_commit(&self) -> u64 {
+        self.node.watch_status().borrow().raft.known_commit.0
+    }
+
     /// The entry that this node must have applied to serve. If it has lacked the log, that is all that is committed when the log arrives.
     fn due(&self, lacks_log: bool) -> u64 {
-        let known = self.node.known_commit().0;
+        let known = self.known_commit();
         if lacks_log {
             self.due_index.store(UNKNOWN, Relaxed);
         } else {
@@ -143,7 +147,7 @@ impl Service {
             }
             Ok(read) => read.map(drop).map_err(|error| unready(error.to_string())),
             Err(_) => {
-                let (applied, commit) = (self.node.applied().0, self.node.known_commit().0);
+                let (applied, commit) = (self.node.applied().0, self.known_commit());
                 Err(unready(format!(
                     "a read had no answer within {patience:?}; {applied} of {commit} entries are applied"
                 )))
@@ -174,14 +178,14 @@ impl Service {
     /// Until the node stops, notes how far it should have applied, and logs an outage that lasts.
     pub(crate) async fn review_health(self: Arc<Service>) {
         let patience = self.settings.timeouts(LEADERLESS.0, LEADERLESS.1);
-        let (mut known, mut complain_at) = (self.node.known_commit().0, Some(Instant::now() + patience));
+        let (mut known, mut complain_at) = (self.known_commit(), Some(Instant::now() + patience));
         let mut has_told_of_silence = false;
         while self.why_stopped().is_none() {
             // Without a request, nothing else would notice that the log is lacking.
             self.trouble();
             sleep(REVIEW_EVERY).await;
             // The index falls if the leader that has told it is gone.
-            let before = std::mem::replace(&mut known, self.node.known_commit().0);
+            let before = std::mem::replace(&mut known, self.known_commit());
             let next = |due| (due != UNKNOWN).then(|| before.max(due).min(known));
             let _ = self.due_index.fetch_update(Relaxed, Relaxed, next);
             self.drop_unused_states();

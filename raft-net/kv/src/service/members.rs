@@ -116,7 +116,7 @@ impl Service {
                 (false, true) => "leaves",
                 (false, false) => "learner",
             };
-            let progress = status.raft.progress.iter().find(|peer| peer.member == member);
+            let progress = status.progress.iter().find(|peer| peer.member == member);
             MemberReport {
                 role: String::from(role),
                 leads: status.raft.leader == Some(member),

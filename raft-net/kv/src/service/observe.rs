@@ -45,7 +45,7 @@ impl Service {
             (None, RoleName::Candidate) => "candidate",
             (None, RoleName::Leader) => "leader",
         };
-        let peers = raft.progress.iter().map(|peer| PeerReport {
+        let peers = node.progress.iter().map(|peer| PeerReport {
             id: peer.member.id.0,
             next_index: peer.next.0,
             match_index: peer.matched.0,
@@ -70,7 +70,7 @@ impl Service {
             abstaining: raft.abstaining,
             waits_for: match trouble.as_ref().filter(|_| node.is_removed) {
                 Some(removal) => format!("nothing: {}; {}", removal.what, removal.hint),
-                None => raft.waits_for.to_string(),
+                None => node.waits_for.to_string(),
             },
             trouble,
             epoch: Some(node.epoch.0),

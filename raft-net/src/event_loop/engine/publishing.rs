@@ -20,7 +20,6 @@ impl Engine {
         self.is_published = true;
         let mut raft = self.node.replica().status();
         raft.applied = self.node.replica().applied();
-        self.positions.known_commit.store(self.node.replica().raft().known_commit());
         self.disk.entries += raft.durable.0.saturating_sub(self.durable.0);
         self.durable = raft.durable;
         let Figures { datagrams_in, datagrams_out, datagrams_unsent, dropped } = self.figures();
@@ -46,6 +45,8 @@ impl Engine {
                 status.configuration = Arc::new(present.clone());
             }
             status.raft = raft;
+            status.progress = self.node.replica().raft().progress();
+            status.waits_for = self.node.replica().raft().waits_for();
             status.votes_for = votes(&self.votes.granted);
             status.votes_against = votes(&self.votes.refused);
             status.elections = self.elections;
@@ -77,5 +78,5 @@ impl Drop for Engine {
 /// A node that has stopped does not lead, and knows no leader.
 pub(super) fn end_office(status: &mut NodeStatus) {
     (status.raft.role, status.raft.leader) = (RoleName::Follower, None);
-    status.raft.progress.clear();
+    status.progress.clear();
 }

@@ -85,9 +85,9 @@ impl Calm {
         if epochs.len() > 1 {
             return Err(Broken::new("epoch", "two clusters keep running, and both commit".to_owned()));
         }
-        let waits = self.up().map(|number| {
-            format!("n{} waits for {}", number + 1, self.servers[number].raft().status().waits_for)
-        });
+        let waits = self
+            .up()
+            .map(|number| format!("n{} waits for {}", number + 1, self.servers[number].raft().waits_for()));
         let waits = waits.collect::<Vec<_>>().join(", ");
         let what = format!("the cluster has not recovered after {TIMEOUTS_MAX} election timeouts: {waits}");
         Err(Broken::new("liveness", what))

@@ -26,7 +26,7 @@ impl Cluster<'_> {
                 let group = self.judge.numbers[&start.identity.cluster];
                 self.watch.seen.entry(group).or_insert_with(|| Trace::new(true)).forget(node);
                 if let Some(raft) = self.raft(node, group) {
-                    let (boot, term, last) = (raft.boot().0, raft.term().0, raft.standing().last.index.0);
+                    let (boot, term, last) = (raft.boot().0, raft.term().0, raft.status().last.index.0);
                     self.env.record(group, node, || What::Recovered { boot, term, last });
                 }
                 self.record_changes(node, group);

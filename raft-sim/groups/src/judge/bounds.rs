@@ -41,13 +41,13 @@ impl Judge {
             // Voters and newcomers have separate turns.
             let is_voter = |member| usize::from(raft.configuration().is_voter(member));
             // A voter that has lost its snapshot abstains, and knows no members.
-            let kind = is_voter(seat.member).max(usize::from(raft.standing().abstaining));
+            let kind = is_voter(seat.member).max(usize::from(raft.status().abstaining));
             copies[1 + kind] += usize::from(takes && raft.is_receiving_snapshot());
             if let Some(to) = receiver {
                 copies[3 + is_voter(to)] += usize::from(sends);
             }
             if raft.is_leader() && raft.configuration().members().nth(1).is_none() {
-                group.ask(env, node, |oracles| oracles.claims_commit(node, raft.standing().commit));
+                group.ask(env, node, |oracles| oracles.claims_commit(node, raft.status().commit));
             }
         }
         let own = OWN_ENTRIES_BYTES * self.seats_at(node).count() as u64;

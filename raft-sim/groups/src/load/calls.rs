@@ -27,7 +27,7 @@ pub(super) fn request(cluster: &mut Cluster<'_>, group: usize, node: usize, numb
 
 /// Begins a bounded read, a backup or a page of a feed. These are in no history.
 pub(crate) fn read(cluster: &mut Cluster<'_>, group: usize, node: usize) {
-    let standing = cluster.replica(node, group).map(|replica| replica.raft().standing());
+    let status = cluster.replica(node, group).map(|replica| replica.raft().status());
     let (record, dice, now) = (&cluster.judge.groups[group], &mut cluster.env.dice, cluster.env.now);
     let age = dice.pick(&[TIMEOUT / 10, 3 * TIMEOUT, 8 * TIMEOUT]);
     let (latest, older) = (record.applied_before(now), record.applied_before(now.saturating_sub(age)));
@@ -40,11 +40,11 @@ pub(crate) fn read(cluster: &mut Cluster<'_>, group: usize, node: usize) {
         3 if age < TIMEOUT => (Ask::Read(query, Bound::Index(latest)), Purpose::Fresh(latest)),
         3 => {
             // One of the writes that follow may get this index, while the read is under way.
-            let ahead = Index(standing.map_or(latest, |it| it.last.index.max(latest)).0 + 1);
+            let ahead = Index(status.map_or(latest, |it| it.last.index.max(latest)).0 + 1);
             (Ask::Read(query, Bound::Index(ahead)), Purpose::Ahead(ahead))
         }
         4 => (Ask::LinearizableBackup, Purpose::Fresh(latest)),
-        5 => (Ask::StaleBackup, Purpose::Fresh(standing.map_or(Index(0), |it| it.commit.min(it.durable)))),
+        5 => (Ask::StaleBackup, Purpose::Fresh(status.map_or(Index(0), |it| it.commit.min(it.durable)))),
         _ => (Ask::Feed(older.next()), Purpose::Feed(older.next())),
     };
     cluster.begin_call(node, group, ask, purpose);

@@ -24,7 +24,7 @@ mod tests;
 use std::sync::Arc;
 
 use raft_core::message::{Envelope, Message as CoreMessage};
-use raft_core::{Configuration, Index, LogId, Member, MemberSet, Payload, Raft, RoleName, Standing, Term};
+use raft_core::{Configuration, Index, LogId, Member, MemberSet, Payload, Raft, RoleName, Status, Term};
 use xxhash_rust::xxh3::xxh3_64;
 
 use self::comparison::Comparison;
@@ -51,7 +51,7 @@ impl Oracles {
     pub fn handled(&mut self, node: usize, raft: &Raft) {
         let paper = &mut self.papers[node];
         // Between two messages, only the log can change: a new leader takes the commands that waited.
-        let status = raft.standing();
+        let status = raft.status();
         if paper.compared == Some(status.last) {
             return;
         }
@@ -107,7 +107,7 @@ impl Paper {
 }
 
 /// The server of the paper for a node that has just started. What the node has read from its disk is taken as it is.
-fn started(raft: &Raft, status: &Standing, state: &State) -> Server {
+fn started(raft: &Raft, status: &Status, state: &State) -> Server {
     let first = status.log_start;
     let included = raft.id_at(first.previous()).map_or(Place::default(), place);
     let terms = (first.0..=status.last.index.0).filter_map(|index| Some(raft.id_at(Index(index))?.term.0));
@@ -125,7 +125,7 @@ fn started(raft: &Raft, status: &Standing, state: &State) -> Server {
     }
 }
 
-fn state(status: &Standing) -> State {
+fn state(status: &Status) -> State {
     State {
         role: match status.role {
             // The paper has no pre-votes: a server that only asks for them follows.

@@ -133,7 +133,7 @@ impl Scene<'_> {
                         status.last,
                         status.commit,
                         running.replica.applied(),
-                        status.waits_for,
+                        running.replica.raft().waits_for(),
                     )
                 }
             };

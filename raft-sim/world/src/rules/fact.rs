@@ -8,7 +8,7 @@ use raft_core::replica::{DetachError, StopReason, Ticket};
 use raft_core::wire::WireError;
 use raft_core::{
     Boot, ChangeOutcome, Config, Epoch, FeatureLevel, Index, Loaded, LogId, Member, NodeId, Nonce, Refused,
-    RestoreError, Restored, RoleChange, Standing, Target, Term, Violation,
+    RestoreError, Restored, RoleChange, Status, Target, Term, Violation,
 };
 use raft_sim_oracles::failure::Act;
 
@@ -100,7 +100,7 @@ facts! {
         /// After that, the host has read its configurations. `has_told`: one of the actions told another node to wake.
         Rests { node, has_told: bool },
         /// A process has handled something that is no message. Its actions are not performed yet.
-        Moved { node, by: Input, before: &'a Standing },
+        Moved { node, by: Input, before: &'a Status },
         /// A process has fallen quiet.
         FellQuiet { node },
         /// A quiet process has woken by itself.
@@ -134,7 +134,7 @@ facts! {
         /// That message is of a present member of the cluster.
         Arrives { node, from: usize, envelope: &'a Envelope },
         /// A process has handled any message. Its actions are not performed yet.
-        Took { node, from: usize, envelope: &'a Envelope, result: &'a Result<(), Violation>, before: &'a Standing },
+        Took { node, from: usize, envelope: &'a Envelope, result: &'a Result<(), Violation>, before: &'a Status },
         /// A datagram has reached a node, and all actions are performed.
         Handled { node },
         /// A link has come up, or was given up.

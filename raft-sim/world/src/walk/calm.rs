@@ -99,7 +99,7 @@ impl Cluster<'_> {
             self.flow(u64::MAX)?;
             let segments = self.nodes[node].disk.names().filter(|it| it.starts_with(SEGMENTS)).count();
             let is_small = |raft: &Raft| {
-                let entries = raft.standing().last.index.next().0 - raft.standing().log_start.0;
+                let entries = raft.status().last.index.next().0 - raft.status().log_start.0;
                 entries <= limits.trailing_entries
                     && (entries > 0 || segments <= 1)
                     && cached(raft) <= limits.cache_bytes_max
@@ -190,25 +190,24 @@ impl Cluster<'_> {
     /// A node that is not at rest, and what it lacks.
     fn unsettled(&mut self) -> Option<(usize, &'static str)> {
         let Some(leader) = self.leader() else { return Some((self.member_from(0), "has no leader")) };
-        let (led, members) = (self.replica(leader)?.raft().standing(), self.rules.members());
+        let (led, members) = (self.replica(leader)?.raft().status(), self.rules.members());
         for (node, Node { process, member, disk, .. }) in self.nodes.iter_mut().enumerate() {
             let Some(process) = process else { return Some((node, "does not run")) };
             let (replica, ledger) = (&process.replica, Ledger::of(&mut process.applier));
-            let (raft, standing, memory) =
-                (replica.raft(), replica.raft().standing(), replica.raft().memory());
+            let (raft, status, memory) = (replica.raft(), replica.raft().status(), replica.raft().memory());
             let of_all = [
                 (self.rules.requests.has_open(node), "has not ended a request"),
                 (self.rules.change_of(node).is_some(), "has not ended a change"),
                 (raft.is_leader() && (node != leader || !members.is_voter(*member)), "still leads"),
                 (!replica.is_disk_idle() || memory.unsynced > 0, "has not written all"),
             ];
-            let follows = (standing.term, raft.leader()) == (led.term, Some(led.member));
+            let follows = (status.term, raft.leader()) == (led.term, Some(led.member));
             let is_snapshot_due = raft.applied_since_snapshot()
                 >= self.settings.snapshot_threshold(replica.disk_use().snapshot);
             let of_members = [
                 (!follows, "does not follow the leader"),
-                (standing.last != led.last, "has another log than the leader"),
-                (standing.abstaining, "abstains"),
+                (status.last != led.last, "has another log than the leader"),
+                (status.abstaining, "abstains"),
                 (replica.is_damaged() || ledger.is_damaged, "has a damaged state"),
                 (replica.applied() != led.last.index, "has not applied all"),
                 (replica.is_joining(), "has not compared its state since it joined"),

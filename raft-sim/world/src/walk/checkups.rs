@@ -113,7 +113,7 @@ impl Cluster<'_> {
         self.ask(Move::Query, node)?;
         let is_open = self.rules.requests.has_open(node);
         let replica = self.at(node);
-        let (term, index) = (replica.raft().term().next(), replica.raft().standing().commit);
+        let (term, index) = (replica.raft().term().next(), replica.raft().status().commit);
         let previous = LogId { term, index };
         let append =
             Append { term, round: Round(1), previous, entries: Vec::new().into(), commit: previous.index };
@@ -136,7 +136,7 @@ impl Cluster<'_> {
         self.ask(Move::Commands, leader)?;
         self.flow(u64::MAX)?;
         self.wait(1 + self.settings.replica.raft.recall_timeout.0.div_ceil(HEARTBEAT))?;
-        let [has, led] = [node, leader].map(|it| self.at(it).raft().standing());
+        let [has, led] = [node, leader].map(|it| self.at(it).raft().status());
         // The pieces of a snapshot still arrive in any order, and only a timer repairs that.
         let needs_snapshot = has.last.index.next() < led.log_start;
         let is_in_time = has.last == led.last || needs_snapshot;
@@ -154,7 +154,7 @@ impl Cluster<'_> {
             return Ok(());
         }
         self.restore_copy(leader)?;
-        let has = self.at(leader).raft().standing();
+        let has = self.at(leader).raft().status();
         demand(has.abstaining || has.last.index >= committed, "set-back", leader, "misses its rollback")
     }
 
@@ -215,7 +215,7 @@ impl Cluster<'_> {
         self.leave_behind(leader, node, Chunks::Lost)?;
         self.wait(2)?;
         let (before, next) =
-            (self.at(leader).raft().standing(), self.at(node).raft().standing().last.index.next());
+            (self.at(leader).raft().status(), self.at(node).raft().status().last.index.next());
         let is_roomy =
             self.nodes[leader].process.as_ref().is_some_and(|it| it.config.pinned_bytes_max >= 1 << 20);
         if before.log_start <= next || !is_roomy || self.settings.padding > 0 {
@@ -230,9 +230,9 @@ impl Cluster<'_> {
     /// A faulty leader names too low a last entry for its snapshot, which the snapshot's digest does not cover. The snapshot has later
     /// sessions, so the follower must refuse it. No other rule holds after such a lie, which is why a checkup is the last step of a walk.
     fn check_forged_snapshot(&mut self, leader: usize, node: usize) -> Verdict {
-        let next = self.at(node).raft().standing().last.index.next();
+        let next = self.at(node).raft().status().last.index.next();
         self.leave_behind(leader, node, Chunks::Forged(next))?;
-        let led = self.at(leader).raft().standing();
+        let led = self.at(leader).raft().status();
         let is_a_lie = led.snapshot == led.last && led.last.index > Index(next.0 + 1);
         self.nodes.iter_mut().flat_map(|it| &mut it.process).for_each(|it| it.recordings = None);
         _ = self.wait(2);
@@ -295,9 +295,9 @@ impl Cluster<'_> {
         demand(is_removed, "membership-change", leader, "needs a timer to remove a follower")?;
         self.wait(2)?;
         let raft = self.at(node).raft();
-        let is_told = raft.configuration_at(raft.standing().commit).is_some_and(|it| !it.names(member));
+        let is_told = raft.configuration_at(raft.status().commit).is_some_and(|it| !it.names(member));
         demand(is_told, "membership-change", node, "is not told that its removal is committed")?;
-        let is_dropped = self.at(leader).raft().status().progress.iter().all(|it| it.member != member);
+        let is_dropped = self.at(leader).raft().progress().iter().all(|it| it.member != member);
         demand(is_dropped, "waste", leader, "still replicates to a server that knows of its removal")
     }
 

@@ -10,7 +10,7 @@ use raft_core::replica::{ActionOf, DetachError, Plain, ReplicaAction, Scrubber, 
 use raft_core::wire::{Links, WireConfig};
 use raft_core::{
     ClusterId, Config, Configuration, FeatureLevel, Identity, Incarnation, Index, Instant, LogId, Member,
-    NodeId, Raft, Standing,
+    NodeId, Raft, Status,
 };
 use raft_sim_oracles::oracle::Oracles;
 
@@ -107,7 +107,7 @@ pub(super) fn place_of(member: Member) -> usize {
 
 /// The sum of the indexes through which a leader takes its followers' logs for equal to its own.
 fn matched_sum(raft: &Raft) -> u64 {
-    raft.status().progress.iter().map(|peer| peer.matched.0).sum()
+    raft.progress().iter().map(|peer| peer.matched.0).sum()
 }
 
 impl Cluster<'_> {
@@ -189,7 +189,7 @@ impl Cluster<'_> {
                 self.oracles.tell(|oracles| oracles.delivered(node, &envelope));
                 let matched =
                     (envelope.message.term() < replica.raft().term()).then(|| matched_sum(replica.raft()));
-                let vote = replica.raft().standing().vote.map(|vote| (replica.raft().term(), vote));
+                let vote = replica.raft().status().vote.map(|vote| (replica.raft().term(), vote));
                 match replica.handle_message(now, envelope.clone()) {
                     Ok(()) => self.rules.handled(node, &envelope, vote, replica.raft(), self.log.now)?,
                     Err(violation) => self.rules.violated(node, &violation)?,
@@ -201,7 +201,7 @@ impl Cluster<'_> {
             Input::Datagram(from, bytes) => return self.receive(node, from, &bytes),
             Input::Tick => {
                 process.awaits_tick = false;
-                let before = replica.raft().standing().role;
+                let before = replica.raft().status().role;
                 replica.tick(now);
                 self.rules.ticked(node, before, replica.raft(), self.log.now)?;
             }
@@ -244,7 +244,7 @@ impl Cluster<'_> {
                 return self.report(node, Input::Written(has_room.then_some(written)));
             }
             Input::Written(Some(written)) => {
-                let before = replica.raft().standing();
+                let before = replica.raft().status();
                 replica.handle_snapshot_written(now, &written);
                 super::rules::logs::check_cut(node, &before, replica.raft(), &process.config)?;
             }
@@ -470,7 +470,7 @@ impl Cluster<'_> {
             Ok((replica, applier)) => (Recorder::new(replica), applier),
             Err(error) => return self.rules.refused(node, &error),
         };
-        let (boot, Standing { term, last, .. }) = (replica.raft().boot().0, replica.raft().standing());
+        let (boot, Status { term, last, .. }) = (replica.raft().boot().0, replica.raft().status());
         self.log.record(Some(node), &|| What::Recovered { boot, term: term.0, last: last.index.0 });
         let stored = self.nodes[node].store.as_ref().map(|it| it.stored.index()).unwrap_or_default();
         self.rules.started(node, &replica, stored)?;

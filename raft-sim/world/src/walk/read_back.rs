@@ -44,15 +44,15 @@ impl Cluster<'_> {
         if process.applier.session_count() > self.settings.replica.sessions_max {
             return broken("session-table", node, "has more sessions than its limit");
         }
-        let (start, covered) = (replica.raft().standing().log_start, replica.raft().snapshot_last().index);
+        let (start, covered) = (replica.raft().status().log_start, replica.raft().snapshot_last().index);
         let from = start.max(Index(through.0.saturating_sub(ENTRIES)));
         if from > through || !self.rules.is_whole() {
             return Ok(());
         }
         let is_replayed = self.settings.store.is_none() && self.log.inputs.is_multiple_of(REPLAY_ODDS);
         if is_replayed
-            && self.rules.is_committed(replica.raft().standing().last)
-            && let Some((due, _)) = self.rules.requests.state_at(replica.raft().standing().last.index)
+            && self.rules.is_committed(replica.raft().status().last)
+            && let Some((due, _)) = self.rules.requests.state_at(replica.raft().status().last.index)
             && replay_directory(disk, Plain(self.settings.ledger.clone()), &self.settings.replica)
                 .is_ok_and(|replayed| replayed.state.0.balance() != due)
         {

@@ -1,7 +1,7 @@
 //! Steps come between the inputs, and hardly ever meet a window of one or two of them. So a *reflex* makes a move right after a rare
 //! thing has happened to a node. The more often that thing has happened in the walk, the less likely this is.
 
-use raft_core::{Index, Standing};
+use raft_core::{Index, Status};
 
 use super::host::Cluster;
 use super::inputs::{Input, KINDS};
@@ -96,8 +96,8 @@ impl Cluster<'_> {
     }
 
     /// With the index of its latest configuration.
-    fn look_at(&self, node: usize) -> Option<(Standing, Index)> {
+    fn look_at(&self, node: usize) -> Option<(Status, Index)> {
         let raft = self.replica(node)?.raft();
-        Some((raft.standing(), raft.configurations().last()?.0))
+        Some((raft.status(), raft.configurations().last()?.0))
     }
 }

@@ -14,7 +14,7 @@ use raft_core::replica::Replica;
 use raft_core::replica::erased::Erased;
 use raft_core::{
     Boot, Configuration, FeatureLevel, Identity, Index, Instant, Knowledge, LogId, Member, MemberSet, Raft,
-    RoleChange, Round, Standing, Term, Violation,
+    RoleChange, Round, Status, Term, Violation,
 };
 use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_oracles::sorted::Map;
@@ -231,7 +231,7 @@ impl Rules {
         }
         // Before a late poll, a tick may have ended its time as a follower.
         process.unanswered.take_if(|(term, _)| *term != raft.term() || raft.leader().is_none());
-        let Standing { commit, last, abstaining, .. } = raft.standing();
+        let Status { commit, last, abstaining, .. } = raft.status();
         if process.abstains_in.take_if(|_| !abstaining).is_some() {
             // A deposed leader may repair it. The node has never been in a later term, so no commit of such a term has counted on it.
             let known = self.commits.range(..=raft.term()).map(|(_, id)| *id).max().unwrap_or_default();
@@ -260,7 +260,7 @@ impl Rules {
                 self.configurations.extend(self.proposed.iter().find(|(of, _)| *of == id).cloned());
                 self.proposed.retain(|(of, _)| *of > id);
                 if self.members().feature_level >= FeatureLevel::DURABLE_COMMITS
-                    && raft.standing().durable < id.index
+                    && raft.status().durable < id.index
                 {
                     let what = format!("commits {id} before its own disk has it");
                     return broken("commit-quorum", node, &what);
@@ -343,16 +343,16 @@ impl Rules {
         }
         status::check(node, replica, reading)?;
         self.check_patience(node, raft, reading, now)?;
-        let standing = raft.standing();
+        let status = raft.status();
         let is_told =
-            |it: &RoleChange| (it.role, it.term, it.leader) == (standing.role, standing.term, raft.leader());
+            |it: &RoleChange| (it.role, it.term, it.leader) == (status.role, status.term, raft.leader());
         if self.records[node].process.announced.as_ref().is_some_and(|it| !is_told(it)) {
             return broken("core", node, "has not announced its role, term or leader");
         }
-        let due = self.configurations.iter().rfind(|(id, _)| id.index <= standing.commit);
+        let due = self.configurations.iter().rfind(|(id, _)| id.index <= status.commit);
         let due = due.filter(|(id, _)| id.index > Index(0));
-        if due.is_some_and(|(_, due)| raft.configuration_at(standing.commit) != Some(due)) {
-            let what = format!("has other members at index {} than the log", standing.commit);
+        if due.is_some_and(|(_, due)| raft.configuration_at(status.commit) != Some(due)) {
+            let what = format!("has other members at index {} than the log", status.commit);
             return broken("configuration", node, &what);
         }
         replica
@@ -475,7 +475,7 @@ impl Rules {
             Message::RequestVote(it)
                 if patience.is_some_and(|(.., until)| now < until)
                     && vote != Some((it.term, from))
-                    && raft.standing().vote == Some(from) =>
+                    && raft.status().vote == Some(from) =>
             {
                 return broken("lease", node, "votes within an election timeout of a heartbeat");
             }

@@ -180,7 +180,7 @@ impl Node for Ours {
     /// An inspection is a job, and its result comes one look late. So it only serves to start a replica ahead of its turn.
     fn has_replayed(&mut self, group: usize, commands: u64) -> Result<bool> {
         match self.groups.replica(self.ids[group]) {
-            Ok(replica) => Ok(replica.applied().0 >= replica.raft().standing().commit.0.max(commands)),
+            Ok(replica) => Ok(replica.applied().0 >= replica.raft().status().commit.0.max(commands)),
             Err(_) => self.poll_state(group).map(|_| false),
         }
     }

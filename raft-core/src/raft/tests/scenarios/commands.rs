@@ -363,7 +363,7 @@ impl Stage {
         for id in ids {
             let raft = self.cluster.raft(id);
             let answer = match question {
-                "state" => words::state(&raft.status()) + if raft.is_quiet() { "  quiet" } else { "" },
+                "state" => words::state(raft) + if raft.is_quiet() { "  quiet" } else { "" },
                 "members" => words::configuration(raft.configuration()),
                 _ => raft.entries(Index(1)).map(words::entry).collect::<Vec<_>>().join(" "),
             };

@@ -5,9 +5,10 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use super::links::number;
-use crate::action::{Action, RoleName, Status, WaitsFor};
+use crate::action::{Action, RoleName, WaitsFor};
 use crate::entry::{Entry, Payload};
 use crate::membership::{Configuration, MemberSet};
+use crate::raft::Raft;
 use crate::raft::tests::cluster::reborn;
 use crate::stop::StopReason;
 use crate::types::Member;
@@ -52,7 +53,8 @@ pub(super) fn entry(entry: &Entry) -> String {
     }
 }
 
-pub(super) fn state(of: &Status) -> String {
+pub(super) fn state(raft: &Raft) -> String {
+    let (of, waits_for) = (raft.status(), raft.waits_for());
     let role = match (of.role, of.leader) {
         (RoleName::Follower, Some(leader)) => format!("follower of {}", member_name(leader)),
         (RoleName::Follower, None) => "follower".to_string(),
@@ -60,9 +62,9 @@ pub(super) fn state(of: &Status) -> String {
         (RoleName::Candidate, _) => "candidate".to_string(),
         (RoleName::Leader, _) => "leader".to_string(),
     };
-    let waits = match of.waits_for {
+    let waits = match waits_for {
         WaitsFor::Nothing => String::new(),
-        WaitsFor::Membership => format!("  waits {}", of.waits_for),
+        WaitsFor::Membership => format!("  waits {waits_for}"),
         WaitsFor::Recall
         | WaitsFor::Leader
         | WaitsFor::Votes
@@ -70,7 +72,7 @@ pub(super) fn state(of: &Status) -> String {
         | WaitsFor::Acknowledgements
         | WaitsFor::Repair(_)
         | WaitsFor::StateMachine
-        | WaitsFor::Snapshot => format!("  waits for {}", of.waits_for),
+        | WaitsFor::Snapshot => format!("  waits for {waits_for}"),
     };
     let (term, last, commit) = (of.term.0, of.last.index.0, of.commit.0);
     format!("{role:<13}  term {term}  last {last}  commit {commit}{waits}")

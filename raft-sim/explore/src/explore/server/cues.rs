@@ -78,7 +78,7 @@ impl Server {
     }
 
     fn is_recalling(&self) -> bool {
-        self.raft.status().waits_for == WaitsFor::Recall
+        self.raft.waits_for() == WaitsFor::Recall
     }
 
     fn wait(&mut self, intervals: u64) {

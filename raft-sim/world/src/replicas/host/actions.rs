@@ -161,7 +161,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     pub(in crate::replicas) fn read_clock(&mut self, node: usize) {
         let shown = self.scene().reading(node);
         let Some(running) = self.cluster.nodes[node].running_mut() else { return };
-        let before = running.replica.raft().standing();
+        let before = running.replica.raft().status();
         running.replica.tick(shown);
         self.note(Fact::Moved { node, by: Input::Tick, before: &before });
     }

@@ -111,7 +111,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             self.tell_often(Fact::Arrives { node, from, envelope })?;
         }
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(false) };
-        let before = running.replica.raft().standing();
+        let before = running.replica.raft().status();
         let result = running.replica.handle_message(now, envelope.clone());
         self.tell_often(Fact::Took { node, from, envelope, result: &result, before: &before })?;
         let is_piece = matches!(envelope.message, Message::SnapshotChunk(_));

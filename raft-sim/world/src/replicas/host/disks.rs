@@ -81,7 +81,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             Process::Down => Ok(()),
             Process::Recovering(_) => self.recovered(node),
             Process::Running(running) => {
-                let before = running.replica.raft().standing();
+                let before = running.replica.raft().status();
                 running.seal_from = Some(self.env.now);
                 running.replica.handle_batch_done(now);
                 self.tell_often(Fact::Moved { node, by: Input::BatchDone, before: &before })

@@ -60,7 +60,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             running.receiving = Some(job);
             return Ok(());
         }
-        let before = running.replica.raft().standing();
+        let before = running.replica.raft().status();
         running.replica.handle_receive_done(now);
         self.tell(Fact::Moved { node, by: Input::ReceiveDone, before: &before })?;
         self.drain(node)

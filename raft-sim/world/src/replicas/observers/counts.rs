@@ -2,7 +2,7 @@
 
 use raft_core::journal::{DiskOp, RecoveryReport};
 use raft_core::message::{Envelope, Message};
-use raft_core::{ChangeOutcome, Index, Loaded, Raft, RoleName, Standing, Term};
+use raft_core::{ChangeOutcome, Index, Loaded, Raft, RoleName, Status, Term};
 
 use super::Audit;
 use crate::cluster::node::{Process, Running};
@@ -164,7 +164,7 @@ impl<'s> Audit<'_, 's> {
         counts.tally_many(Tally::EarlierBoot, is_old.into());
     }
 
-    fn count_message(&mut self, node: usize, envelope: &Envelope, is_taken: bool, before: &Standing) {
+    fn count_message(&mut self, node: usize, envelope: &Envelope, is_taken: bool, before: &Status) {
         self.env.counts.tally(Tally::Messages);
         self.count_if(Tally::OtherClusters, self.scene().is_foreign(envelope));
         match &envelope.message {
@@ -176,7 +176,7 @@ impl<'s> Audit<'_, 's> {
         }
     }
 
-    fn count_installation(&mut self, node: usize, before: &Standing) {
+    fn count_installation(&mut self, node: usize, before: &Status) {
         let is_newer = self.is(node, |it| it.replica.raft().snapshot_last().index > before.snapshot.index);
         self.count_if(Tally::Installs, is_newer);
     }

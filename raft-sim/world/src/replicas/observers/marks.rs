@@ -2,7 +2,7 @@
 
 use raft_core::message::{Envelope, Message};
 use raft_core::replica::Outcome;
-use raft_core::{ChangeOutcome, Raft, ReadBasis, RoleChange, RoleName, Standing};
+use raft_core::{ChangeOutcome, Raft, ReadBasis, RoleChange, RoleName, Status};
 
 use super::Audit;
 use crate::cluster::node::Node;
@@ -75,9 +75,9 @@ impl Audit<'_, '_> {
         }
     }
 
-    fn mark_move(&mut self, node: usize, by: Input, before: &Standing) {
+    fn mark_move(&mut self, node: usize, by: Input, before: &Status) {
         let Some(running) = self.cluster.nodes[node].running() else { return };
-        let after = &running.replica.raft().standing();
+        let after = &running.replica.raft().status();
         match by {
             Input::Tick => self.watch.ticked(before, after),
             Input::BatchDone => self.watch.batch_done(before, after),
@@ -97,7 +97,7 @@ impl Audit<'_, '_> {
         self.watch.marks.see(Mark::GaveWay, is_above);
     }
 
-    fn mark_message(&mut self, node: usize, envelope: &Envelope, before: &Standing) {
+    fn mark_message(&mut self, node: usize, envelope: &Envelope, before: &Status) {
         let Some(raft) = self.cluster.nodes[node].running().map(|it| it.replica.raft()) else { return };
         self.watch.took(node, envelope, before, raft);
     }
@@ -127,7 +127,7 @@ impl Audit<'_, '_> {
         let configuration = elected.replica.raft().configuration();
         self.watch.marks.see(Mark::ElectedInJoint, configuration.is_joint());
         self.watch.marks.see(Mark::ElectedOutside, !configuration.is_voter(self.cluster.members[node]));
-        self.watch.elected(&elected.replica.status(), has_older);
+        self.watch.elected(elected.replica.raft(), has_older);
     }
 
     fn mark_configurations(&mut self, node: usize) {

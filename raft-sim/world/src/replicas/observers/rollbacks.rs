@@ -268,7 +268,7 @@ impl Audit<'_, '_> {
             && let Some(raft) = self.cluster.nodes[node].running().map(|running| running.replica.raft())
             && raft.term() == set_back.start.term
         {
-            set_back.start.index = raft.standing().last.index;
+            set_back.start.index = raft.status().last.index;
         }
     }
 

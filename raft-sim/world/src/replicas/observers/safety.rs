@@ -60,7 +60,7 @@ impl Audit<'_, '_> {
             }
             Fact::Elected { node, term } => {
                 if let Some(running) = self.cluster.nodes[node].running() {
-                    let index = running.replica.raft().standing().log_start.previous();
+                    let index = running.replica.raft().status().log_start.previous();
                     self.rollbacks.elected_with[node] = LogId { term, index };
                 }
             }

@@ -211,7 +211,7 @@ impl Elections {
         let took = scene.reading(node).since(self.nodes[node].asked_at).0;
         let is_late = self.nodes[node].asked == Some(round)
             && 3 * took > 2 * scene.cluster.nodes[node].election_timeout
-            && running.replica.raft().standing().role == RoleName::PreCandidate;
+            && running.replica.raft().status().role == RoleName::PreCandidate;
         if ((is_far && is_first) || is_late)
             && is_recent
             && !running.lost_time

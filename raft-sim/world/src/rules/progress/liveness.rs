@@ -47,7 +47,7 @@ pub(crate) fn converged(scene: Scene<'_>, core: u16) -> Option<Leadership> {
 /// the leader waits for `retransmit_after`, and a write that needs the acknowledgement waits as long.
 fn knows_its_followers(scene: Scene<'_>, leader: usize, core: u16) -> bool {
     let Some(running) = scene.running(leader) else { return false };
-    let progress = running.replica.status().progress;
+    let progress = running.replica.raft().progress();
     let has_all = |node: usize| {
         progress
             .iter()

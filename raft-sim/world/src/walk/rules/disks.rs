@@ -61,7 +61,7 @@ impl Rules {
 
     /// A disk without work has what its process has.
     pub(in crate::walk) fn check_at_rest(&mut self, node: usize, found: &Restored, raft: &Raft) -> Verdict {
-        let (stored, has) = (found.hard_state(), raft.standing());
+        let (stored, has) = (found.hard_state(), raft.status());
         let has_hard_state =
             (stored.term, stored.vote, stored.abstaining) == (has.term, has.vote, has.abstaining);
         let has_end = found.last() == has.last

@@ -1,6 +1,6 @@
 //! The log stays bounded. A node that takes no snapshot, or cuts no log after it, goes on working, so no other rule would notice.
 
-use raft_core::{Config, Index, Raft, Standing};
+use raft_core::{Config, Index, Raft, Status};
 
 use super::{Verdict, broken};
 use crate::walk::host::Cluster;
@@ -9,8 +9,8 @@ use crate::walk::host::Cluster;
 const SESSION_BYTES_MAX: u64 = 256;
 
 /// A node has written its own snapshot. Unless it leads, it keeps only the trailing entries before that, and those that are not durable.
-pub(in crate::walk) fn check_cut(node: usize, before: &Standing, raft: &Raft, config: &Config) -> Verdict {
-    let Standing { snapshot, log_start, .. } = raft.standing();
+pub(in crate::walk) fn check_cut(node: usize, before: &Status, raft: &Raft, config: &Config) -> Verdict {
+    let Status { snapshot, log_start, .. } = raft.status();
     let needless = Index(snapshot.index.0.saturating_sub(config.trailing_entries)).min(before.durable);
     if snapshot == before.snapshot || raft.is_leader() || log_start > needless {
         return Ok(());

@@ -22,11 +22,11 @@ impl Rules {
         self.records[node].process.committed_at_start = self.last_committed();
         let record = &mut self.records[node];
         record.has_unread_rot = false;
-        let abstains = replica.raft().standing().abstaining;
+        let abstains = replica.raft().status().abstaining;
         if record.losses.is_empty() && (abstains || replica.misfit().is_some()) {
             return broken("damaged-start", node, "treats an intact disk or store as damaged");
         }
-        if stored > replica.raft().standing().last.index && !abstains {
+        if stored > replica.raft().status().last.index && !abstains {
             return broken("set-back", node, "does not abstain, although its store is ahead of its log");
         }
         record.process.must_ask = super::others(replica.raft().configuration(), node);
@@ -46,7 +46,7 @@ impl Rules {
         }
         if (raft.term() == entry.term || self.is_committed(entry))
             && !holds(raft, entry)
-            && !raft.standing().abstaining
+            && !raft.status().abstaining
         {
             return broken("ack-durable", node, &format!("has lost {entry}, which it has acknowledged"));
         }
@@ -138,7 +138,7 @@ impl Rules {
 
     pub(in crate::walk) fn copied(&mut self, node: usize, raft: &Raft) {
         let is_settled = |(at, it): &(Index, Configuration)| {
-            *at <= raft.standing().durable && it.voters == self.members().voters
+            *at <= raft.status().durable && it.voters == self.members().voters
         };
         let knows_all = !raft.is_leader() && raft.configurations().iter().all(is_settled);
         self.records[node].copied_at = knows_all.then_some(self.configurations.len());

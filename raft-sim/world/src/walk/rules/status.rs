@@ -11,7 +11,7 @@ pub(super) fn check(node: usize, replica: &Replica<Erased>, now: Instant) -> Ver
     let status = replica.raft().status();
     let (leads, is_committed) = (status.role == RoleName::Leader, status.commit >= status.last.index);
     let is_alone = status.role == RoleName::Follower && status.leader.is_none();
-    let is_true = match status.waits_for {
+    let is_true = match replica.raft().waits_for() {
         WaitsFor::Nothing => {
             status.leader.is_some()
                 && (is_committed || !leads)
@@ -24,14 +24,20 @@ pub(super) fn check(node: usize, replica: &Replica<Erased>, now: Instant) -> Ver
         WaitsFor::Votes => matches!(status.role, RoleName::PreCandidate | RoleName::Candidate),
         WaitsFor::Disk => !replica.is_disk_idle(),
         WaitsFor::Acknowledgements => {
-            leads && !is_committed && status.progress.iter().any(|it| it.matched < status.last.index)
+            leads
+                && !is_committed
+                && replica.raft().progress().iter().any(|it| it.matched < status.last.index)
         }
         WaitsFor::Repair(_) => status.abstaining,
         WaitsFor::StateMachine => status.applied < status.commit.min(status.durable) || replica.is_damaged(),
         WaitsFor::Snapshot => replica.is_damaged(),
     };
     if !is_true {
-        return broken("diagnosis", node, &format!("wrongly says that it waits for {}", status.waits_for));
+        return broken(
+            "diagnosis",
+            node,
+            &format!("wrongly says that it waits for {}", replica.raft().waits_for()),
+        );
     }
     let said = replica.raft().diagnose(now);
     if (said.leads.is_ok(), said.commits.is_ok()) != (leads, is_committed) {

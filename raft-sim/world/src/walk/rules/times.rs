@@ -26,7 +26,7 @@ impl Rules {
         let is_stalled = process.stalls_since.is_some_and(|since| since + ELECTION_TIMEOUT < now);
         if is_stalled
             && !process.has_bad_clock
-            && (before, raft.standing().role) == (RoleName::Follower, RoleName::PreCandidate)
+            && (before, raft.status().role) == (RoleName::Follower, RoleName::PreCandidate)
         {
             return broken("stalled-disk", node, "campaigns, while its disk stands still");
         }
@@ -78,10 +78,10 @@ impl Rules {
             self.records[node].patience.filter(|(.., until)| now < *until && raft.leader().is_none());
         let Some((from, from_boot, _)) = patience else { return Ok(()) };
         let term = raft.term().next();
-        let message = Message::RequestVote(RequestVote { term, last: raft.standing().last, transfer: false });
+        let message = Message::RequestVote(RequestVote { term, last: raft.status().last, transfer: false });
         let mut copy = raft.clone();
         _ = copy.handle_message(reading, forged(raft, from, from_boot, message));
-        if (copy.term(), copy.standing().vote) == (term, Some(from)) {
+        if (copy.term(), copy.status().vote) == (term, Some(from)) {
             return broken("lease", node, "would vote within an election timeout of a heartbeat");
         }
         Ok(())
@@ -98,8 +98,7 @@ impl Rules {
         let raft = replica.raft();
         let is_removed =
             |at: &Configuration| !at.is_voter(raft.identity().member) && at == raft.configuration();
-        let is_out =
-            raft.is_leader() && raft.configuration_at(raft.standing().commit).is_some_and(is_removed);
+        let is_out = raft.is_leader() && raft.configuration_at(raft.status().commit).is_some_and(is_removed);
         let process = &mut self.records[node].process;
         process.removed_since = is_out.then(|| process.removed_since.unwrap_or(now));
         let Configuration { voters, outgoing, .. } = raft.configuration();
@@ -113,8 +112,7 @@ impl Rules {
             let is_awaited = peer != node && awaited >> peer & 1 == 1;
             *heard = if is_awaited { now.min(*heard) } else { u64::MAX };
         }
-        let writes =
-            raft.standing().durable < raft.standing().last.index && !needs(raft.configuration(), node);
+        let writes = raft.status().durable < raft.status().last.index && !needs(raft.configuration(), node);
         process.stalls_since = writes.then(|| process.stalls_since.unwrap_or(now));
         let ticked = std::mem::take(&mut process.ticked);
         // A late poll may start a timer that is due at once.
@@ -122,7 +120,7 @@ impl Rules {
             return Ok(());
         }
         // A command that is committed waits for its response, however long the state machine takes.
-        let has_applied_all = replica.applied() >= raft.standing().commit;
+        let has_applied_all = replica.applied() >= raft.status().commit;
         if let Some(late) = self.requests.overdue(node, ticked, has_applied_all) {
             return broken("deadline", node, &format!("keeps request {} open after its time", late.0));
         }
