@@ -168,7 +168,7 @@ impl Boot {
     pub const AHEAD_MAX: u64 = 1 << 26;
     /// The highest boot number that is accepted from a member whose boot number is not known yet. This allows one
     /// restart a second for a century.
-    pub const FIRST_HEARD_MAX: Boot = Boot(1 << 32);
+    pub(crate) const FIRST_HEARD_MAX: Boot = Boot(1 << 32);
 }
 
 impl Term {

@@ -58,13 +58,12 @@ pub use config::{
     DATAGRAM_BYTES_LIMIT, DATAGRAM_BYTES_MIN, PEERS_MAX, Peer, SecureConfig, SecureError, SessionLimits,
 };
 pub use connection::{Connection, ConnectionState};
-pub use datagram::SEAL_BYTES;
+pub(crate) use datagram::SEAL_BYTES;
 pub use dropped::Dropped;
 pub(crate) use jobs::{Computed, Job};
 pub use keys::{ClusterSecret, ClusterSecrets, KeyError, PrivateKey, PublicKey};
 pub use peer::Traffic;
 pub use randomness::Randomness;
-pub use window::WINDOW_COUNTERS;
 
 /// The maximum number of outgoing datagrams that wait to be polled. Further datagrams are dropped, and counted as
 /// `unsent`.

@@ -138,14 +138,14 @@ impl Log {
     }
 
     /// Makes a replica abstain from its next start on, if others can repair it. Returns whether they can.
-    pub fn abstain(&mut self, slot: Slot) -> bool {
+    pub(crate) fn abstain(&mut self, slot: Slot) -> bool {
         let row = &mut self.change(slot, Unsaved::Row).0.row;
         row.hard_state.abstaining |= row.head.knowledge.has_other_voters;
         row.head.knowledge.has_other_voters
     }
 
     /// Gives up the damaged snapshot of a replica that does not run, if others can repair it. Returns whether they can.
-    pub fn lose_snapshot(&mut self, slot: Slot) -> bool {
+    pub(crate) fn lose_snapshot(&mut self, slot: Slot) -> bool {
         let can_be_repaired = self.abstain(slot);
         if can_be_repaired {
             let row = self.clear(slot, LogId::default());
@@ -336,7 +336,7 @@ impl Log {
     }
 
     /// Frees the spare capacity of a group's index.
-    pub fn shrink_to_fit(&mut self, slot: Slot) {
+    pub(crate) fn shrink_to_fit(&mut self, slot: Slot) {
         self.streams.get_mut(&slot).expect("the slot has a row").extents.shrink_to_fit();
     }
 
@@ -348,7 +348,7 @@ impl Log {
 
     /// The same for one group.
     #[must_use]
-    pub fn live_bytes_of(&self, slot: Slot) -> u64 {
+    pub(crate) fn live_bytes_of(&self, slot: Slot) -> u64 {
         self.streams[&slot].extents.iter().map(|extent| u64::from(extent.place.bytes)).sum()
     }
 

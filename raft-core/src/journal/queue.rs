@@ -610,7 +610,7 @@ impl Journal {
 
     /// Whether an operation failed.
     #[must_use]
-    pub fn is_poisoned(&self) -> bool {
+    pub(crate) fn is_poisoned(&self) -> bool {
         self.is_poisoned
     }
 

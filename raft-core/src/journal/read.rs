@@ -38,19 +38,6 @@ pub fn hard_state_of(a: Option<&[u8]>, b: Option<&[u8]>) -> Option<HardStateReco
     hard_state::newest(a, b)
 }
 
-/// Returns the newest hard-state record, given a record `known` that was the newest earlier.
-///
-/// This reads only the slots after `known`, which suits a checker that calls it often. Records are written in sequence,
-/// so none is skipped.
-#[must_use]
-pub fn hard_state_since(known: HardStateRecord, a: Option<&[u8]>, b: Option<&[u8]>) -> HardStateRecord {
-    let mut newest = known;
-    while let Some(record) = hard_state::find(a, b, newest.sequence.wrapping_add(1)) {
-        newest = record;
-    }
-    newest
-}
-
 /// Reads one segment as it grows, each batch once.
 #[derive(Clone, Debug)]
 pub struct SegmentReader {

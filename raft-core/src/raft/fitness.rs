@@ -72,13 +72,6 @@ impl Raft {
         matches!(&self.role, Role::Leader(leader) if leader.has_silent_voter(&self.node))
     }
 
-    /// Whether this node leads, and a member acknowledges its entries within an election timeout beside their round trip.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_prompt(&self, member: Member) -> bool {
-        matches!(&self.role, Role::Leader(leader) if leader.is_prompt(&self.node, member))
-    }
-
     /// Whether this node leads, and a member can help it to commit: the member answers, is fit, and has a quick disk.
     #[doc(hidden)]
     #[must_use]

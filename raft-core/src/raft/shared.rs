@@ -73,12 +73,6 @@ impl Raft {
         self.node.configurations.names(self.node.identity.member)
     }
 
-    /// Whether this node leads, and could hand over to a voter at once.
-    #[must_use]
-    pub fn can_hand_over_to(&self, voter: Member) -> bool {
-        self.successor_for(&|id| (id == voter.id).then_some(0), true) == Some(voter)
-    }
-
     /// The voter that the leadership policy picks for a host that wishes to move this leadership. `load` returns none for a node that
     /// should not get it, and the lowest load wins among equally good voters. Only a leader that `is_leaving` interrupts a membership change.
     #[must_use]

@@ -219,7 +219,7 @@ impl<'a> ReplicaCommand<'a> {
 
     /// Whether this command only marks a position in the log.
     #[must_use]
-    pub fn is_barrier(&self) -> bool {
+    pub(crate) fn is_barrier(&self) -> bool {
         matches!(self, ReplicaCommand::Close { session: SessionId(0), .. })
     }
 

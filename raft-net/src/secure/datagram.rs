@@ -44,7 +44,7 @@ pub(crate) const INITIATION_BYTES: usize = INITIATION_AT + INITIATION_NOISE_BYTE
 pub(crate) const RESPONSE_BYTES: usize = RESPONSE_AT + RESPONSE_NOISE_BYTES + MAC_BYTES;
 pub(crate) const TRANSPORT_AT: usize = 16;
 /// Bytes that sealing adds to a payload.
-pub const SEAL_BYTES: usize = TRANSPORT_AT + TAG_BYTES;
+pub(crate) const SEAL_BYTES: usize = TRANSPORT_AT + TAG_BYTES;
 
 // No forged source address makes a member send more bytes than it received.
 const _: () = assert!(RESPONSE_BYTES < INITIATION_BYTES);

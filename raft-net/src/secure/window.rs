@@ -4,7 +4,7 @@ use super::dropped::Dropped;
 
 /// The size of the replay window: how far a datagram's counter may be below the highest accepted counter and still be
 /// accepted. For comparison, a leader sends bursts of a few hundred datagrams to a lagging follower.
-pub const WINDOW_COUNTERS: u64 = 2_048;
+pub(crate) const WINDOW_COUNTERS: u64 = 2_048;
 
 const WORD_BITS: u64 = 64;
 /// One word more than the window, so that clearing the next word never clears a counter that is still inside the window.

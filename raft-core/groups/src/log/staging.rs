@@ -44,7 +44,7 @@ impl Log {
 
     /// Whether no batch is under way, and the next one takes more writes.
     #[must_use]
-    pub fn has_room(&self) -> bool {
+    pub(crate) fn has_room(&self) -> bool {
         self.under_way.is_none() && self.batch_bytes() < self.batch_bytes_max
     }
 
@@ -88,7 +88,7 @@ impl Log {
     }
 
     /// Stores the longest lease grant of a replica with the next batch.
-    pub fn stage_grant(&mut self, slot: Slot, grant: Span) {
+    pub(crate) fn stage_grant(&mut self, slot: Slot, grant: Span) {
         self.change(slot, Unsaved::Row).0.row.grant = grant;
     }
 

@@ -165,7 +165,6 @@ fn a_reader_follows_a_segment_as_it_grows() {
 #[test]
 fn the_newest_hard_state_is_found_around_the_ring_and_past_damage() {
     let mut node = Node::start(Disk::initialised());
-    let mut followed = None;
     for term in 1..200 {
         node.submit(Write { hard_state: Some(voted(term)), ..Write::default() });
         node.settle();
@@ -173,9 +172,6 @@ fn the_newest_hard_state_is_found_around_the_ring_and_past_damage() {
         let copy = |name| files.get(name).copied();
         let newest = read::hard_state_of(copy("hard-state-a"), copy("hard-state-b")).expect("some");
         assert_eq!(newest.hard_state, voted(term));
-        let known = followed.unwrap_or(newest);
-        followed = Some(read::hard_state_since(known, copy("hard-state-a"), copy("hard-state-b")));
-        assert_eq!(followed, Some(newest));
     }
     let mut file = node.disk.cache["hard-state-a"].clone();
     let newest = read::hard_state_of(Some(&file), None).expect("some");
