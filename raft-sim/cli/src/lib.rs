@@ -97,7 +97,6 @@ enum Shared {
     /// Shows the first event in which two runs differ.
     Diff(diff::DiffArguments),
     /// Prints the plan of a seed (its settings, load and faults) as JSON to edit and replay.
-    #[command(visible_alias = "plan")]
     Setup(setup::SetupArguments),
 }
 

@@ -51,9 +51,7 @@ fn no_folder_imports_itself_by_way_of_others() {
         ("fuzz/harness/src", "crate::"),
     ] {
         let source = root().join(source);
-        // What a release had in another place is re-exported by way of `compat`.
-        let modules =
-            children(&source).into_iter().filter(|name| !["lib", "main", "compat"].contains(&&**name));
+        let modules = children(&source).into_iter().filter(|name| !["lib", "main"].contains(&&**name));
         let imports: BTreeMap<String, BTreeSet<String>> =
             modules.map(|name| (name.clone(), imports(&source, &name, prefix))).collect();
         let reached = |from: &String| {

@@ -41,7 +41,7 @@ fn the_program_tells_a_failure_and_refuses_wrong_input() {
         (&["run", "--seeds", "3..3"], 2, "holds no seed"),
         (&["shrink", "../bugs/regressions/outside/leader-with-a-hung-store.json"], 2, "nothing to shrink"),
         (&["replay", "0", "--messages", "9..9"], 2, "give a range"),
-        (&["plan", "7"], 0, "\"seed\": 7"),
+        (&["setup", "7"], 0, "\"seed\": 7"),
     ] {
         let (found, out, err) = outside(arguments);
         let text = out + &err;
