@@ -390,3 +390,18 @@ fn no_command_sends_control_characters_to_a_terminal() {
         "a script gets the value"
     );
 }
+
+#[test]
+fn a_signed_write_creates_the_cluster_of_a_lone_node() {
+    let mut cluster = Cluster::unfounded(1);
+    cluster.http = cluster.raft.clone();
+    let token = cluster.directory.write("token", TOKEN).display().to_string();
+    let mut command = Command::new(PROGRAM);
+    command.current_dir(cluster.directory.path()).env("HTTP_PORT", cluster.http[0].to_string());
+    command.args(["serve", "--token-file", &token]);
+    cluster.launch_command(1, command);
+    cluster.wait_ready(1);
+    let access = ["--node", &cluster.address(1).to_string(), "--token-file", &token];
+    said(&[&["put", "k", "v"], &access[..]].concat());
+    assert_eq!(said(&[&["get", "k"], &access[..]].concat()).trim(), "v");
+}

@@ -26,6 +26,11 @@ pub(crate) struct Access {
     pub(crate) nodes: Box<dyn Fn() -> Vec<NodeAddresses> + Send + Sync>,
 }
 
+/// Marks a request that has passed. A node that creates its cluster hands the request on to the cluster's routes, whose own guard must
+/// not redeem the nonce of a signature a second time.
+#[derive(Clone)]
+struct Admitted;
+
 /// The paths without access control: the page contains no data, and probes have no token.
 pub(super) const OPEN: [&str; 3] = ["/", "/livez", "/readyz"];
 /// The route at which the status page exchanges the token for [its pass](auth::page_pass).
@@ -42,6 +47,7 @@ pub(crate) async fn guard(State(access): State<Arc<Access>>, mut request: Reques
         Ok(room) => room,
         Err(failure) => return failure.into_response(),
     };
+    request.extensions_mut().insert(Admitted);
     let mut response = if is_preflight {
         StatusCode::NO_CONTENT.into_response()
     } else if request.method().is_safe() {
@@ -75,7 +81,8 @@ async fn admit(access: &Access, request: &mut Request) -> Result<Room, Failure> 
     let is_open = OPEN.contains(&path) || path == PROOF_PATH || request.method() == Method::OPTIONS;
     let is_for_page = request.method() == Method::GET && OF_PAGE.contains(&path);
     let is_pass = |pass| tokens.any(|token| auth::is_same(pass, &auth::page_pass(token)));
-    if is_open || (is_for_page && shown(headers, "Pass").is_some_and(is_pass)) {
+    let is_admitted = request.extensions().get::<Admitted>().is_some();
+    if is_open || is_admitted || (is_for_page && shown(headers, "Pass").is_some_and(is_pass)) {
         return Ok(None);
     }
     let length = request.body().size_hint().exact().map_or(long::SHORT_BYTES_MAX, |bytes| bytes as usize);
