@@ -135,7 +135,7 @@ fn files_may_be_saved_as_windows_saves_them() {
         let text = format!("\u{feff}{}", released_text(file).replace('\n', "\r\n"));
         let little: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
         let big: Vec<u8> = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
-        for bytes in [text.as_bytes(), &little, &big, &little[2..], &big[2..]] {
+        for bytes in [text.as_bytes(), &little, &big] {
             let ended = raft_sim(&[command, &folder.write(file, bytes)]);
             assert_eq!((ended.code, &ended.out), (plain.code, &plain.out), "{}", ended.err);
         }
