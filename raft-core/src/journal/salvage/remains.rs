@@ -90,7 +90,7 @@ impl Chain {
             // No header links to this segment. If an earlier start has set it aside, its batch numbers have been used again. A start always
             // assumes that. A bootstrap would lose entries by a wrong guess, so it needs a missing segment or an overlap as evidence.
             let is_reused = purpose == Purpose::Start
-                || !found.segments.contains_key(&through)
+                || (through != u64::MAX && !found.segments.contains_key(&through))
                 || intact.last().is_some_and(|(batch, _)| *batch >= below);
             if number != through && is_reused && found.hard_state.hard_state.abstaining {
                 chain.breaks.push(below);

@@ -15,7 +15,7 @@ use crate::journal::{Directory, DiskOp, Files, OnDamage, ReadFailed, Recovery, f
 use crate::load::{LoadRequest, Loaded, Wanted};
 use crate::snapshot::Discard;
 use crate::types::Index;
-use crate::write::{Restored, Write};
+use crate::write::{HardState, Restored, Write};
 
 const COVERED: usize = 4;
 
@@ -151,6 +151,24 @@ fn a_segment_without_headers_is_kept_after_an_interrupted_start_of_a_damaged_log
                 "{name} after {op:?}"
             );
         }
+    }
+}
+
+/// Entries of different terms count as one log only if nothing is missing between their batches.
+#[test]
+fn a_lost_header_costs_an_abstaining_member_no_entry_after_a_change_of_the_term() {
+    let mut node = Node::start(Disk::initialised());
+    node.submit(Write { hard_state: Some(HardState { abstaining: true, ..voted(8) }), ..Write::default() });
+    for term in 1..=8 {
+        node.append(term, 600);
+        node.settle();
+    }
+    let segments: Vec<_> = node.disk.cache.keys().filter(|name| name.starts_with("segment-")).collect();
+    assert!(segments.len() > 2);
+    for name in segments {
+        let mut files = node.disk.cache.clone();
+        files.get_mut(name).expect("it is listed")[..2 * SECTOR].fill(0);
+        assert_eq!(commands(&bootstrapped(Disk::of(&files))), node.log, "{name}");
     }
 }
 
