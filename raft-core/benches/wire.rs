@@ -3,16 +3,16 @@
 use bytes::Bytes;
 use divan::{Bencher, black_box};
 use raft_core::message::{Append, Envelope, Heartbeat, Message};
-use raft_core::wire::{Decoder, Encoder, WireConfig};
+use raft_core::wire::{from_bytes, to_bytes};
 use raft_core::*;
 
 fn main() {
     divan::main();
 }
 
-const SAMPLES: [&str; 4] = ["heartbeat", "append 1x16", "append 64x256", "append 64x256, 64 KiB datagrams"];
+const SAMPLES: [&str; 3] = ["heartbeat", "append 1x16", "append 64x256"];
 
-fn sample(name: &str) -> (WireConfig, Envelope) {
+fn sample(name: &str) -> Envelope {
     let member = |id| Member { id: NodeId(id), incarnation: Incarnation(0x1234_5678_9ABC_DEF0 + id) };
     let (term, round, commit) = (Term(3), Round(1_000), Index(70_000));
     let append = |entries: u64, bytes: usize| {
@@ -21,17 +21,12 @@ fn sample(name: &str) -> (WireConfig, Envelope) {
         let previous = LogId { term, index: commit };
         Message::Append(Append { term, round, previous, entries: (1..=entries).map(entry).collect(), commit })
     };
-    let mut config = WireConfig::default();
     let message = match name {
         "heartbeat" => Message::Heartbeat(Heartbeat { term, round, commit }),
         "append 1x16" => append(1, 16),
-        "append 64x256" => append(64, 256),
-        _ => {
-            config.datagram_bytes_max = 64 << 10;
-            append(64, 256)
-        }
+        _ => append(64, 256),
     };
-    let envelope = Envelope {
+    Envelope {
         cluster: ClusterId(77),
         epoch: Epoch(0),
         from: member(1),
@@ -39,34 +34,17 @@ fn sample(name: &str) -> (WireConfig, Envelope) {
         to: member(2),
         to_boot: Boot(0),
         message,
-    };
-    (config, envelope)
+    }
 }
 
 #[divan::bench(args = SAMPLES)]
 fn encode(bencher: Bencher<'_, '_>, name: &str) {
-    let (config, envelope) = sample(name);
-    let mut encoder = Encoder::new(config);
-    bencher.bench_local(|| {
-        encoder.encode(black_box(&envelope), &mut |datagram| {
-            black_box(datagram);
-        })
-    });
+    let envelope = sample(name);
+    bencher.bench_local(|| to_bytes(black_box(&envelope)));
 }
 
 #[divan::bench(args = SAMPLES)]
 fn decode(bencher: Bencher<'_, '_>, name: &str) {
-    let (config, envelope) = sample(name);
-    let mut sent = Vec::new();
-    let kept = Encoder::new(config.clone()).encode(&envelope, &mut |datagram| sent.push(datagram.to_vec()));
-    assert_eq!(kept, Ok(()));
-    let mut decoder = Decoder::new(config);
-    bencher.bench_local(|| {
-        let mut message = None;
-        for datagram in &sent {
-            message = decoder.handle_datagram(Instant(0), black_box(datagram)).ok().flatten();
-        }
-        assert!(message.is_some());
-        message
-    });
+    let bytes = to_bytes(&sample(name));
+    bencher.bench_local(|| from_bytes(black_box(&bytes)).expect("these are the bytes of a message"));
 }

@@ -203,8 +203,7 @@ pub struct AppendRejection {
     pub term: Term,
     /// The round of the rejected append.
     pub round: Round,
-    /// The entry that the follower lacks: the append's previous entry or, if the reorder buffer has later entries, the last
-    /// one missing before them.
+    /// The entry that the follower lacks: the append's previous entry.
     pub refused: LogId,
     /// Where the leader should probe next: the follower's last entry with a lower index than the refused entry and at most
     /// its term. Each divergent term costs one round trip.

@@ -152,7 +152,7 @@ impl FeatureLevel {
     /// From this level on, raft-net's nodes relay connectivity probes (*echoes*), and a leader transfers its leadership
     /// to a voter that can reach more members.
     pub const ECHOES: FeatureLevel = FeatureLevel(3);
-    /// From this level on, [`Links`](crate::wire::Links) offers each peer a link.
+    /// The lowest level at which a group of multi-Raft runs. [`Links`](crate::wire::Links) works at every level.
     pub const LINKS: FeatureLevel = FeatureLevel(3);
     /// From this level on, followers tell their leader for how long they will not vote for another node. Below this
     /// level, a leader has no [lease](crate::Config::lease_drift_ppm), and confirms each read with a quorum.

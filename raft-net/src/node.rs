@@ -396,7 +396,7 @@ where
     }
 
     /// Tells the node to expect `percent` % of random packet loss. The setting lasts until the node stops. It matters
-    /// only for a loss above 15 %, and for peers of an earlier release: see
+    /// only for a loss above 15 %: see
     /// [`Links::expect_loss`](raft_core::wire::Links::expect_loss). Call it on each node. It has no effect on a node
     /// that has stopped.
     ///

@@ -7,9 +7,9 @@
 
 mod common;
 
-use common::{rate, run, setup};
+use common::{rate, run, setup, with_links};
 use raft_sim::counts::Tally;
-use raft_sim::run::{RunOptions, RunReport, run_seed};
+use raft_sim::run::{RunOptions, RunReport, run_plan};
 use raft_sim::swarm::{NetworkSetup, Setup};
 use raft_sim::trace::What;
 
@@ -68,7 +68,7 @@ fn print(voters: u8, rows: &[(String, Setup)]) {
 /// the load, in a shorter run: a trace is long.
 fn longest_gap(setup: &Setup) -> u64 {
     let setup = Setup { horizon: HORIZON_TRACED, ..setup.clone() };
-    let report = run_seed(0, &RunOptions { setup: Some(setup), trace: true, ..RunOptions::default() });
+    let report = run_plan(&with_links(setup), &RunOptions { trace: true, ..RunOptions::default() });
     let (mut newest, mut at, mut longest) = (0, None, 0);
     for record in &report.trace.records {
         let (What::Applied { index, .. }, time) = (&record.what, record.time) else { continue };
@@ -81,11 +81,9 @@ fn longest_gap(setup: &Setup) -> u64 {
     longest
 }
 
-/// Long commands, narrow links without random losses, and no room for what came early: what is lost is what does not
-/// fit, and a follower keeps nothing of what follows it.
+/// Long commands on narrow links without random losses: only what does not fit into a queue is lost.
 fn narrow(voters: u8, bytes_per_second: u64) -> Setup {
     let mut setup = lossy(voters, 0);
-    setup.settings.reorder_bytes_max = 0;
     setup.load.padding = 4_096;
     let network = NetworkSetup {
         bytes_per_second,

@@ -84,11 +84,12 @@ pub fn situations(input: &[u8]) -> BTreeSet<Situation> {
 
 /// Bounds that are met often, the usual ones, or the smallest that are valid.
 fn config(kind: u8, sending: u8) -> Config {
+    let chunk_bytes_max = [64, 300, 1, 5_000][usize::from(kind / 16 % 4)];
     let base = Config {
         cache_bytes_max: [16 << 20, 0, 200, 16 << 20][usize::from(kind / 4 % 4)],
-        chunk_bytes_max: [64, 300, 1, 5_000][usize::from(kind / 16 % 4)],
+        chunk_bytes_max,
         trailing_entries: [0, 2, 0, 1_024][usize::from(kind / 64 % 4)],
-        chunks_in_flight_max: [8, 1, 2, 3][usize::from(sending % 4)],
+        window_bytes_max: chunk_bytes_max * [8, 1, 2, 3][usize::from(sending % 4)],
         pinned_bytes_max: [64 << 20, 0, 200, 2_000][usize::from(sending / 4 % 4)],
         recall_timeout: Span::from_millis([0, 0, 0, 100][usize::from(sending / 16 % 4)]),
         quiescence: sending / 64 == 3,
@@ -100,8 +101,6 @@ fn config(kind: u8, sending: u8) -> Config {
     match kind % 4 {
         0 | 1 => Config {
             append_bytes_max: 100,
-            window_appends_max: 3,
-            reorder_bytes_max: 200,
             uncommitted_bytes_max: 1_000,
             unsynced_bytes_max: 1_000,
             apply_bytes_max: 100,
@@ -113,11 +112,9 @@ fn config(kind: u8, sending: u8) -> Config {
         _ => Config {
             append_bytes_max: 1,
             window_bytes_max: 1,
-            window_appends_max: 1,
             uncommitted_bytes_max: 1,
             unsynced_bytes_max: 1,
             apply_bytes_max: 1,
-            reorder_bytes_max: 0,
             reads_max: 1,
             proposals_max: 1,
             ..base

@@ -9,8 +9,8 @@
 //! # What the targets check
 //! No target may panic. In addition:
 //!
-//! - `wire_decode`: A decoded message encodes to the same bytes, and has no other encoding. A message that is split, shuffled with another
-//!   one, duplicated and joined is unchanged. Lost or damaged pieces give no message. Half-joined messages stay within their limits.
+//! - `wire_decode`: A decoded message encodes to the same bytes, and has no other encoding. Forged packets keep a link's invariants
+//!   and its limits on memory.
 //! - `link`: There is no busy loop, and memory is bounded. No more bytes are sent than messages, timers and packets account for. An honest
 //!   path delivers only what was sent, with entries in order. On a good path, the link carries messages again, and then falls silent.
 //! - `core_steps`: The core's invariants hold. Terms never fall, and a node votes once in a term over all its starts. No message promises

@@ -89,11 +89,11 @@ struct Pair {
     reached: Reached,
 }
 
-fn member(side: usize) -> Member {
+pub(crate) fn member(side: usize) -> Member {
     Member { id: NodeId(side as u64 + 1), incarnation: Incarnation(9) }
 }
 
-fn links(config: &WireConfig, side: usize, boot: Boot) -> Links {
+pub(crate) fn links(config: &WireConfig, side: usize, boot: Boot) -> Links {
     let identity = Identity { cluster: ClusterId(1), epoch: Epoch(0), member: member(side) };
     let mut files = Files::new();
     perform(&mut files, &initialise(identity, &Configuration::of_voters([member(0), member(1)])));
@@ -135,11 +135,7 @@ fn number_of(message: &Message) -> Option<u64> {
 
 impl Pair {
     fn new(datagram_bytes_max: usize) -> Pair {
-        let config = WireConfig {
-            datagram_bytes_max,
-            message_bytes_max: MESSAGE_BYTES_MAX,
-            joining_bytes_max: MESSAGE_BYTES_MAX,
-        };
+        let config = WireConfig { datagram_bytes_max, message_bytes_max: MESSAGE_BYTES_MAX };
         let nodes = [0, 1].map(|side| Node {
             links: links(&config, side, Boot(1)),
             boot: Boot(1),
@@ -219,7 +215,7 @@ impl Pair {
     fn forge(&mut self, side: usize, place: usize, [byte, how]: [u8; 2]) {
         let Some(mut datagram) = self.nodes[side].path.pop_front() else { return };
         datagram.truncate(datagram.len() - 8);
-        let place = 3 + place % (datagram.len() - 3);
+        let place = 2 + place % (datagram.len() - 2);
         match how % 4 {
             0 => datagram.insert(place, byte),
             1 => drop(datagram.splice(place..=place, [0xff; 8].into_iter().chain([byte % 64]))),
@@ -278,7 +274,7 @@ impl Pair {
         self.reached.lost += newly_lost;
         node.allowance += 2 * newly_lost as usize * self.config.datagram_bytes_max; // A repair may be split.
         node.allowance = node.allowance.checked_sub(sent_bytes).expect("it sends more than was asked for");
-        assert!(node.links.joining_bytes() <= 16 * node.received_bytes, "it holds more than has arrived");
+        assert!(node.links.reassembly_bytes() <= 16 * node.received_bytes, "it holds more than has arrived");
         self.take_rooms(side);
         assert!(self.nodes[side].links.next_tick().is_none_or(|at| at > now), "a host would never sleep");
     }
@@ -324,10 +320,6 @@ impl Pair {
         assert!(self.carry(SETTLES_WITHIN), "the link never rests");
         if !self.is_honest {
             return; // A peer that lies about its numbers can keep its own messages from arriving.
-        }
-        // If all offers of a link were lost, the next one goes with a later message.
-        if !self.nodes.iter().any(|node| node.links.figures().any(|(_, it)| it.is_up)) {
-            self.wait(SETTLES_WITHIN);
         }
         for side in [0, 1, 0, 1] {
             self.send(side, 1, 0);

@@ -41,12 +41,10 @@ fn member(node: usize) -> Member {
 
 impl Cluster {
     /// A cluster with a leader. Its paths lose nothing yet.
-    pub(crate) fn new(path: Path, has_links: bool, seed: u64) -> Cluster {
+    pub(crate) fn new(path: Path, seed: u64) -> Cluster {
         let founding = Configuration::of_voters((0..NODES).map(member));
         let mut cluster = Cluster {
-            hosts: (0..NODES)
-                .map(|node| Host::start(member(node), &founding, has_links, seed << 8))
-                .collect(),
+            hosts: (0..NODES).map(|node| Host::start(member(node), &founding, seed << 8)).collect(),
             path,
             lines: (0..NODES * NODES).map(|_| Line::default()).collect(),
             distances: (0..NODES * NODES).map(|pair| Distance::new(seed << 8 | pair as u64)).collect(),

@@ -8,7 +8,7 @@ use raft_core::journal::{Directory, Files, JournalConfig, OnDamage, Recovery, in
 use raft_core::replica::{Outcome, Replica, ReplicaAction, ReplicaConfig, StateMachine, Ticket};
 use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
 use raft_core::wire::{Links, WireConfig};
-use raft_core::{ClusterId, Configuration, Epoch, FeatureLevel, Identity, Index, Instant, Member};
+use raft_core::{ClusterId, Configuration, Epoch, Identity, Index, Instant, Member};
 
 /// The bytes of all commands so far.
 #[derive(Clone, Copy, Debug, Default)]
@@ -53,7 +53,7 @@ pub(crate) struct Host {
 }
 
 impl Host {
-    pub(crate) fn start(member: Member, founding: &Configuration, has_links: bool, seed: u64) -> Host {
+    pub(crate) fn start(member: Member, founding: &Configuration, seed: u64) -> Host {
         let mut files = Files::new();
         perform(
             &mut files,
@@ -66,8 +66,7 @@ impl Host {
         let config = ReplicaConfig { snapshot_after_bytes: 1 << 40, ..ReplicaConfig::default() };
         let replica = Replica::new(config, journal, disk, Length(0), Instant(0), seed ^ member.id.0);
         let replica = replica.expect("the settings are valid");
-        let mut links = Links::new(WireConfig::default(), replica.raft());
-        links.handle_feature_level(if has_links { FeatureLevel::LINKS } else { FeatureLevel(0) });
+        let links = Links::new(WireConfig::default(), replica.raft());
         Host { replica, open: BTreeMap::new(), took: Vec::new(), is_refusing: false, files, links }
     }
 

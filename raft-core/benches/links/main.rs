@@ -2,7 +2,7 @@
 //! defaults. The time is virtual, so the figures are the same on every machine.
 //!
 //! `cargo bench --profile release -p raft-core --bench links`. Nothing is asserted. After `--`, a text picks the rows that
-//! contain it, and a further word `unlinked` runs them without links.
+//! contain it.
 //!
 //! Three replicas run with commands of 1,000 bytes and disks that take no time. The time of a follower that catches up begins when its paths
 //! are repaired. The congestion control was tuned on the first eleven paths, on the jitter at 30 ms and on the first six paths with TCP, and
@@ -28,7 +28,7 @@ const PATIENCE: u64 = 300 * SECOND;
 
 fn main() {
     let mut words = std::env::args().skip(1).filter(|word| word != "--bench");
-    let (only, has_links) = (words.next().unwrap_or_default(), words.next().is_none());
+    let only = words.next().unwrap_or_default();
     let table = |head: &str, paths: Vec<Path>, cells: &dyn Fn(Path) -> String| {
         println!("\n| path | {head} |\n|---|{}", "---|".repeat(head.split('|').count()));
         for path in paths.into_iter().filter(|path| words_of(*path).contains(&only)) {
@@ -39,18 +39,16 @@ fn main() {
         "Bytes of commands, in percent of what the path delivers: the median of {SEEDS} seeds, and their range."
     );
     let head = "new commands | catching up by the log | by a snapshot | bytes sent for one of the snapshot | elections";
-    table(head, paths(), &|path| shares(path, has_links));
+    table(head, paths(), &shares);
     let lossy = [1, 5].map(|loss_percent| Path::new(200, 200, loss_percent));
     table("p99 of a commit in round trips, at 1 a second | at 100 | at 1,000", lossy.into(), &|path| {
-        [1, 100, 1_000].map(|per_second| latency(Cluster::new(path, has_links, 0), per_second)).join(" | ")
+        [1, 100, 1_000].map(|per_second| latency(Cluster::new(path, 0), per_second)).join(" | ")
     });
     let queues = [(50, 12), (50, 50), (50, 200), (200, 50), (200, 200), (200, 800), (10, 30), (100, 150)];
     let shared = queues
         .map(|(round_trip_ms, queue_ms)| Path { megabits: 20, ..Path::new(round_trip_ms, queue_ms, 0) });
     table("commands and TCP, if they begin first | if TCP does", shared.into(), &|path| {
-        [false, true]
-            .map(|is_tcp_first| beside_tcp(Cluster::new(path, has_links, 0), is_tcp_first))
-            .join(" | ")
+        [false, true].map(|is_tcp_first| beside_tcp(Cluster::new(path, 0), is_tcp_first)).join(" | ")
     });
 }
 
@@ -92,12 +90,12 @@ struct Share {
     elections: u64,
 }
 
-fn shares(path: Path, has_links: bool) -> String {
+fn shares(path: Path) -> String {
     let measures: [&dyn Fn(Cluster) -> Share; 3] =
         [&throughput, &|cluster| catching_up(cluster, false), &|cluster| catching_up(cluster, true)];
     let (mut elections, mut sent) = (0, 0);
     let cells = measures.map(|measure| {
-        let runs: Vec<Share> = (0..SEEDS).map(|seed| measure(Cluster::new(path, has_links, seed))).collect();
+        let runs: Vec<Share> = (0..SEEDS).map(|seed| measure(Cluster::new(path, seed))).collect();
         elections += runs.iter().map(|run| run.elections).sum::<u64>();
         sent = runs.iter().map(|run| run.sent_percent).max().unwrap_or(0);
         let mut all: Vec<u64> =

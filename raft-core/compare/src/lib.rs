@@ -51,7 +51,7 @@ pub mod tally;
 pub const COMPACT_EVERY: u64 = 4_096;
 /// Bytes of entries in one append, at most.
 pub const APPEND_BYTES_MAX: u64 = 64 << 10;
-/// Appends under way to one follower, at most.
+/// The most appends that raft-rs has under way to one follower. This library limits only their bytes.
 pub const WINDOW_APPENDS_MAX: usize = 64;
 /// A tick is a fifth of a heartbeat interval and a thirtieth of an election timeout, on both sides.
 pub const HEARTBEAT_TICKS: u64 = 5;

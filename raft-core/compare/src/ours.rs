@@ -13,7 +13,7 @@ use raft_core::{
 };
 
 use crate::cluster::Node;
-use crate::{APPEND_BYTES_MAX, COMPACT_EVERY, WINDOW_APPENDS_MAX};
+use crate::{APPEND_BYTES_MAX, COMPACT_EVERY};
 
 /// XXH3-64 of no bytes.
 const EMPTY_DIGEST: u64 = 0x2D06_8005_38D3_94C2;
@@ -148,7 +148,6 @@ pub fn config(heartbeat_ticks: u64, election_ticks: u64) -> Config {
         // A tick is a leap in time: what is under way then is not late.
         retransmit_min: Config::default().retransmit_after,
         append_bytes_max: APPEND_BYTES_MAX,
-        window_appends_max: WINDOW_APPENDS_MAX,
         trailing_entries: COMPACT_EVERY,
         // Nobody starts again here, so there is nobody to ask about earlier starts.
         recall_timeout: Span(0),

@@ -54,6 +54,8 @@ pub enum Notice {
     LeaderGone(Member),
     /// A peer sends messages above this node's `message_bytes_max`, so their limits differ. Told once a minute at most.
     MessageTooLong(Member),
+    /// A peer speaks this other version of the protocol, so all that it sends is dropped. Told every ten seconds at most.
+    OtherVersion(Member, u16),
     /// A peer has told how it is reached.
     Introduced(Member, Contact),
     /// The disk is nearly full, with a next snapshot of so many bytes.

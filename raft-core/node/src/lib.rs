@@ -38,6 +38,7 @@ pub use config::{COMMAND_BYTES_MAX, Config, Limits, SEGMENT_BYTES, patience};
 pub use contact::{Contact, Peer, ReadKey, Record};
 pub use feed::{FeedJob, Page, PagePlan, Skipped, Unfed};
 pub use node::{Node, Readings, Received};
+pub use peers::PEERS_MAX;
 pub use room::{Space, has_room_for_snapshot, room_to_grow};
 pub use sequence::Sequence;
 pub use service::{

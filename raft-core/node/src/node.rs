@@ -75,6 +75,8 @@ pub struct Node {
     introduce_at: Instant,
     /// When it may next tell of a message that is too long.
     complain_at: Instant,
+    /// The earliest time for the next [`Notice::OtherVersion`](crate::Notice::OtherVersion).
+    report_version_at: Instant,
     is_removed: bool,
     is_stalled: bool,
     /// The last poll found no action, so the members may have changed since.
@@ -106,6 +108,7 @@ impl Node {
             seal_from: None,
             introduce_at: Instant(0),
             complain_at: Instant(0),
+            report_version_at: Instant(0),
             is_removed: false,
             is_stalled: false,
             is_drained: true,

@@ -7,7 +7,7 @@
 use core::panic::PanicInfo;
 
 use linked_list_allocator::LockedHeap;
-use raft_core::wire::{Decoder, Encoder, WireConfig};
+use raft_core::wire::WireConfig;
 
 #[global_allocator]
 static HEAP: LockedHeap = LockedHeap::empty();
@@ -21,6 +21,6 @@ fn panic(_: &PanicInfo<'_>) -> ! {
 
 /// Keeps both linked.
 #[must_use]
-pub fn used() -> (Encoder, Decoder, raft_node::Limits) {
-    (Encoder::new(WireConfig::default()), Decoder::new(WireConfig::default()), raft_node::Limits::default())
+pub fn used() -> (WireConfig, raft_node::Limits) {
+    (WireConfig::default(), raft_node::Limits::default())
 }

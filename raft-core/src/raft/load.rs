@@ -246,8 +246,8 @@ impl Leader {
         }
     }
 
-    /// The next load request for a follower. It has one at a time, so each is for a whole window or piece, however short losses have
-    /// made the messages: otherwise the follower would get one short message in the time of a read.
+    /// The next load request for a follower. It has one at a time, so each is for a whole window or piece: otherwise the follower
+    /// would get one append in the time of a read.
     fn poll_load(&mut self, node: &mut Node) -> Option<LoadRequest> {
         let end = node.log.last().index;
         let peers = self.peers.iter_mut().map(|(member, peer)| (Purpose::Peer(*member), peer));
@@ -262,15 +262,12 @@ impl Leader {
                 continue;
             }
             let wanted = match &peer.mode {
-                Mode::Snapshot(transfer) => {
-                    let bytes_max = node.config.chunk_bytes_max;
-                    match peer.wants_piece(&node.config, bytes_max) {
-                        Some((offset, bytes_max)) if bytes_max > 0 => {
-                            Wanted::Chunk { snapshot: transfer.snapshot.clone(), offset, bytes_max }
-                        }
-                        Some(_) | None => continue,
+                Mode::Snapshot(transfer) => match peer.wants_piece(&node.config) {
+                    Some((offset, bytes_max)) if bytes_max > 0 => {
+                        Wanted::Chunk { snapshot: transfer.snapshot.clone(), offset, bytes_max }
                     }
-                }
+                    Some(_) | None => continue,
+                },
                 Mode::Probe { .. } | Mode::Pipeline(_) => match peer.wants(&node.config, end) {
                     Some(want)
                         if want.first < node.log.cached_from() && want.first > node.log.base().index =>

@@ -9,6 +9,10 @@ use crate::action::RoleName;
 
 /// A node's role.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[allow(
+    clippy::large_enum_variant,
+    reason = "a node has one role, and a box would slow each message to a leader"
+)]
 pub(super) enum Role {
     Follower(Follower),
     PreCandidate(PreCandidate),

@@ -218,6 +218,10 @@ impl<S: Machine> Engine<S> {
                     self.counted.datagrams_dropped += u64::from(result.is_err());
                     if result == Err(WireError::TooLarge) {
                         self.report_low_limit("command_bytes_max, append_bytes_max and chunk_bytes_max");
+                    } else if let Err(error @ WireError::Version(_)) = result
+                        && self.may_report()
+                    {
+                        tracing::error!(peer = %from, "a peer's messages are dropped: {error}");
                     }
                 }
             }
@@ -240,10 +244,18 @@ impl<S: Machine> Engine<S> {
         }
     }
 
-    /// A peer sends more than a limit of this node allows. It will do so again and again, so this is logged once a minute.
-    fn report_low_limit(&mut self, settings: &str) {
-        if self.report_at <= self.now() {
+    /// Whether to log a fault of a peer. It will occur again and again, so it is logged once a minute.
+    fn may_report(&mut self) -> bool {
+        let is_due = self.report_at <= self.now();
+        if is_due {
             self.report_at = self.now().plus(Span::from_millis(60_000));
+        }
+        is_due
+    }
+
+    /// A peer sends more than a limit of this node allows.
+    fn report_low_limit(&mut self, settings: &str) {
+        if self.may_report() {
             tracing::error!("a replica can't catch up; raise {settings} to the values of the other nodes");
         }
     }

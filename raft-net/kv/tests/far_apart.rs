@@ -148,31 +148,3 @@ fn long_a_voter_is_added_over_long_lossy_links_under_steady_writes() {
         assert_eq!((&state["digest"], number(&state["keys"])), (&states[0]["digest"], keys + CLIENTS));
     }
 }
-
-#[test]
-fn nodes_without_links_send_parity_if_they_expect_losses() {
-    let mut cluster = Cluster::init(2);
-    cluster.newer.fill(vec![String::from("--loss-percent=25")]);
-    let relay = Relay::between(&cluster, 1);
-    cluster.launch_all();
-    // No link is offered below its feature level, and those that are up end with their processes.
-    let lowered = run(&["feature-level", "2", "--node", &cluster.address(cluster.settled()).to_string()]);
-    assert!(lowered.status.success(), "{lowered:?}");
-    for id in 1..=2 {
-        let level = || cluster.ask(id, "GET", "/feature-level", "").json();
-        eventually("each node has the level", || (level()["level"] == 2).then_some(()));
-    }
-    (1..=2).for_each(|id| cluster.kill(id));
-    cluster.launch_all();
-    let leader = cluster.settled();
-    let bytes = || relay.bytes_to(1) + relay.bytes_to(2);
-    let long = format!("SET k {}", "x".repeat(30_000));
-    // A repeat has as many bytes as the parity, but not each write is repeated.
-    for _ in 0..5 {
-        let before = bytes();
-        eventually("a write succeeds", || (cluster.command(leader, &long).status == 200).then_some(()));
-        // Heartbeats would need far longer than this to make up for the parity, which is about 25,000 bytes.
-        std::thread::sleep(Duration::from_millis(500));
-        assert!(bytes() - before > 50_000, "{} bytes", bytes() - before);
-    }
-}

@@ -4,10 +4,10 @@ use std::net::{SocketAddr, UdpSocket};
 use std::time::Duration;
 
 use raft_core::message::{Envelope, Heartbeat, Message};
-use raft_core::wire::{Encoder, WireConfig};
 use raft_core::{Boot, Index, Instant, Member, Round, Term};
 use raft_net::directory::{self, FoundingRecord};
 use raft_net::secure::{ClusterSecret, Peer, PrivateKey, Secure, SecureConfig, SessionLimits};
+use raft_net_support::packets::packet;
 
 use crate::support::cluster::Cluster;
 
@@ -17,7 +17,6 @@ pub(crate) struct Impostor {
     pub(crate) target: Member,
     founding: FoundingRecord,
     secure: Secure,
-    encoder: Encoder,
     socket: UdpSocket,
     address: SocketAddr,
     began: std::time::Instant,
@@ -46,10 +45,9 @@ impl Impostor {
         };
         let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
         socket.set_read_timeout(Some(Duration::from_millis(5))).unwrap();
-        let (secure, encoder) =
-            (Secure::new(config, Instant(0)).unwrap(), Encoder::new(WireConfig::default()));
+        let secure = Secure::new(config, Instant(0)).unwrap();
         let began = std::time::Instant::now();
-        Impostor { own, target, founding, secure, encoder, socket, address, began, round: 0 }
+        Impostor { own, target, founding, secure, socket, address, began, round: 0 }
     }
 
     /// Says that it leads a term, in a message that names a receiver.
@@ -73,7 +71,7 @@ impl Impostor {
         };
         let (secure, target) = (&mut self.secure, self.target);
         secure.tick(now);
-        self.encoder.encode(&envelope, &mut |payload| secure.seal(now, target, payload).unwrap()).unwrap();
+        secure.seal(now, target, &packet(self.own, target, &envelope)).unwrap();
         let mut datagram = [0; 2_048];
         loop {
             while let Some(transmit) = self.secure.poll_transmit() {

@@ -1,4 +1,5 @@
-//! A cluster of a release is stopped while clients write, and this version starts on its directories.
+//! This version starts on the directories of a release: after all nodes have stopped, as the manual says, and by mistake one
+//! node at a time.
 //!
 //! `RAFT_KV_RELEASE` is the path of the release's `raft-kv`. `.ci/release` builds that of the newest release, or
 //! of the one whose commit it is given, and prints the path:
@@ -11,6 +12,7 @@
 
 use std::path::Path;
 use std::process::Command;
+use std::time::Instant;
 
 use raft_net_support::form::{is_full, short_or_full};
 
@@ -81,5 +83,47 @@ fn long_a_cluster_of_a_release_is_stopped_under_load_and_upgraded() {
         let old = Command::new(release()).args(["journal", "verify"]).arg(cluster.data(1)).output().unwrap();
         let said = String::from_utf8_lossy(&old.stderr);
         assert!(!old.status.success() && said.contains("start the version that wrote it"), "{said}");
+    }
+}
+
+/// The two versions cannot talk, so first the old nodes are a majority, and then the new ones.
+#[test]
+fn long_a_rolling_upgrade_by_mistake_loses_nothing_and_the_log_says_what_to_do() {
+    const ADVICE: &str =
+        "runs release 0.1, which cannot talk to this release; stop all nodes, upgrade all of them";
+    let mut cluster = Cluster::init_by(&release(), NODES).for_long_test();
+    cluster.launch_all();
+    let leader = cluster.leader();
+    let order = [leader % NODES + 1, (leader + 1) % NODES + 1, leader];
+    let (began, mut keys) = (Instant::now(), Vec::new());
+    let mut write = |cluster: &Cluster, id: usize| {
+        for _ in 0..20 {
+            let set = format!("SET key-{0} {0}", keys.len());
+            eventually("a write succeeds", || (cluster.command(id, &set).status == 200).then_some(()));
+            keys.push(keys.len());
+        }
+    };
+    write(&cluster, leader);
+
+    cluster.program = String::from(PROGRAM);
+    for (step, id) in order.into_iter().enumerate() {
+        cluster.stop(id);
+        cluster.launch(id);
+        if release() != PROGRAM && id != leader {
+            eventually("the new node says what to do", || cluster.log(id).contains(ADVICE).then_some(()));
+        }
+        eventually("the new node listens", || cluster.try_ask(id, "GET", "/state"));
+        write(&cluster, if step == 0 { leader } else { id });
+    }
+
+    for id in 1..=NODES {
+        for key in &keys {
+            let answer = eventually("a read succeeds", || {
+                Some(cluster.command(id, &format!("GET key-{key}"))).filter(|answer| answer.status < 500)
+            });
+            assert_eq!(answer.json()["value"], key.to_string(), "node {id}");
+        }
+        let reports = cluster.log(id).matches(ADVICE).count() as u64;
+        assert!(reports <= 1 + began.elapsed().as_secs() / 10, "node {id} has said it {reports} times");
     }
 }

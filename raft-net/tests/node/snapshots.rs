@@ -152,7 +152,6 @@ async fn a_transfer_goes_on_in_the_same_file_after_a_restart(over: Over) {
     };
     let mut config = frugal(&cluster, away);
     config.replica.raft.unsynced_bytes_max = 8 << 10;
-    config.replica.raft.reorder_bytes_max = 0;
     faults.delay_syncs(Duration::from_millis(100));
     let node = cluster.launch(config, List::default()).await.unwrap();
     let begun = async {

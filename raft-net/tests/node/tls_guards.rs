@@ -6,12 +6,12 @@ use std::sync::mpsc;
 
 use raft_core::message::{Envelope, Heartbeat, Message};
 use raft_core::replica::StopReason as Reason;
-use raft_core::wire::{Encoder, WireConfig};
 use raft_core::{Boot, ClusterId, Epoch, Incarnation, Index, Member, NodeId, Round, Term};
 use raft_net::transport::{Endpoint, Inbox, Opening, Transport, tls};
 use raft_net::{Node, StartError, StopReason, directory};
 use raft_net_support::certificates::{Authority, Issued, date_time_ymd, name_of};
 use raft_net_support::nodes::{Cluster, List, dropped};
+use raft_net_support::packets::packet;
 use raft_net_support::tls_caller::{Callee, Caller, frame};
 use raft_net_support::transports::Over;
 use raft_net_support::waiting::until;
@@ -49,7 +49,7 @@ async fn call_as_two(cluster: &Cluster, payloads: &[&[u8]]) -> Caller {
     callee(cluster).call(Some(&issued_to_two(cluster)), cluster.member(TWO), payloads).await.unwrap()
 }
 
-/// The payload of a message to node 1.
+/// The payload of a message to node 1, on its link from node 2.
 fn heartbeat(cluster: &Cluster, from: Member, from_boot: Boot) -> Vec<u8> {
     let envelope = Envelope {
         cluster: number(cluster),
@@ -60,9 +60,7 @@ fn heartbeat(cluster: &Cluster, from: Member, from_boot: Boot) -> Vec<u8> {
         to_boot: Boot(0),
         message: Message::Heartbeat(Heartbeat { term: Term(1), round: Round(1), commit: Index(0) }),
     };
-    let mut payload = Vec::new();
-    Encoder::new(WireConfig::default()).encode(&envelope, &mut |whole| payload.extend(whole)).unwrap();
-    payload
+    packet(cluster.member(TWO), envelope.to, &envelope)
 }
 
 async fn until_dropped(node: &Node<List>, reason: &str, count: u64) {

@@ -1,8 +1,9 @@
 //! What the benchmarks of the simulated cluster share.
 
+use raft_sim::Plan;
 use raft_sim::choices::Choices;
 use raft_sim::counts::Tally;
-use raft_sim::run::{RunOptions, RunReport, run_seed};
+use raft_sim::run::{RunOptions, RunReport, run_plan};
 use raft_sim::swarm::{self, CrashSetup, DiskSetup, LoadSetup, Mode, NetworkSetup, Setup};
 
 /// Answered operations in a virtual second.
@@ -10,10 +11,16 @@ pub(crate) fn rate(report: &RunReport) -> u64 {
     report.counts.tallied(Tally::OpsOk) * 1_000_000 / report.virtual_time.max(1)
 }
 
+/// The plan in which the hosts of this setup have links, as those of raft-net do.
+pub(crate) fn with_links(setup: Setup) -> Plan {
+    let mut plan = Plan::from(setup);
+    plan.deployment.linked = 1;
+    plan
+}
+
 /// A run of this setup. A failure is printed.
 pub(crate) fn run(seed: u64, setup: &Setup) -> RunReport {
-    let setup = Setup { seed, ..setup.clone() };
-    let report = run_seed(seed, &RunOptions { setup: Some(setup), ..RunOptions::default() });
+    let report = run_plan(&with_links(Setup { seed, ..setup.clone() }), &RunOptions::default());
     if let Some(line) = report.failure_line() {
         eprintln!("{line}");
     }
@@ -30,12 +37,10 @@ pub(crate) fn setup(voters: u8, horizon: u64) -> Setup {
     settings.retransmit_min = 5_000;
     settings.append_bytes_max = 64 << 10;
     settings.window_bytes_max = 1 << 20;
-    settings.window_appends_max = 64;
     settings.uncommitted_bytes_max = 16 << 20;
     settings.command_bytes_max = 1 << 20;
     settings.unsynced_bytes_max = 16 << 20;
     settings.apply_bytes_max = 4 << 20;
-    settings.reorder_bytes_max = 256 << 10;
     settings.proposal_timeout = 10_000_000;
     settings.proposals_max = 65_536;
     settings.sessions_max = 65_536;
@@ -48,7 +53,6 @@ pub(crate) fn setup(voters: u8, horizon: u64) -> Setup {
     settings.batch_bytes_max = 1 << 20;
     settings.datagram_bytes_max = 1_200;
     settings.message_bytes_max = 4 << 20;
-    settings.joining_bytes_max = 16 << 20;
     settings.cache_bytes_max = 16 << 20;
     settings.snapshot_after_bytes = 16 << 20;
     settings.snapshot_after_terms = 1_024;

@@ -97,7 +97,7 @@ fn a_run_says_the_same_with_any_number_of_jobs_and_in_shards() {
 
 #[test]
 fn a_file_of_another_world_is_refused_with_the_command_for_it() {
-    let plan = concat!(env!("CARGO_MANIFEST_DIR"), "/../bugs/defects/outside/no-link.json");
+    let plan = concat!(env!("CARGO_MANIFEST_DIR"), "/../bugs/defects/outside/slow-leader.json");
     let shard = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/released/b0c71e6/shard-0.jsonl");
     for (command, file, other) in [("replay", plan, "`cargo outside`"), ("merge", shard, "`cargo sim`")] {
         let (code, said) = groups(&[command, file]);

@@ -1,8 +1,7 @@
 //! What a seed means. No range here depends on what the subject can bear. Two limit what a run costs: the size of the state, and
 //! the bytes that clients write.
 //!
-//! - cluster: 1 to 5 voters, or 7 in two of the combinations of `coincidences.rs`. In an eighth of the seeds, some machines run a
-//!   release without links.
+//! - cluster: 1 to 5 voters, or 7 in two of the combinations of `coincidences.rs`.
 //! - settings: Even seeds use the defaults. Odd seeds draw priorities, quiescence and leases. In half of the odd seeds,
 //!   each node has its own settings.
 //! - network: Each machine sends through one line of 10 Mbit/s to 10 Gbit/s, with a queue of 10 ms to 2 s. Round trips
@@ -148,7 +147,6 @@ impl Plan {
             clock_ppm: Vec::new(),
             is_bare: false,
             byte_weight,
-            without_links: 0,
             signs: Signs::None,
             has_readers: false,
             network,
@@ -164,11 +162,6 @@ impl Plan {
         }
         if draw.below(8) == 0 {
             plan.faults.push(narrow_disk(draw, plan.load.steady));
-        }
-        // A rolling upgrade, or hosts that never get links.
-        if draw.below(8) == 0 {
-            let some = draw.below(1 << 16) as u16;
-            plan.without_links = pick(draw, &[some, u16::MAX]);
         }
         plan
     }

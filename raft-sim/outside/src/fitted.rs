@@ -67,7 +67,7 @@ impl Plan {
 
     fn fitted(self, wishes: &Wishes, without: &[Hardship]) -> Plan {
         let has = |hardship| !without.contains(&hardship);
-        let mut plan = Plan { byte_weight: 1, without_links: 0, seconds: USUAL_LENGTH.0, ..self };
+        let mut plan = Plan { byte_weight: 1, seconds: USUAL_LENGTH.0, ..self };
         (plan.voters, plan.hardware.state_bytes) = (wishes.voters.unwrap_or(plan.voters), 0);
         if wishes.mode == Some(Mode::Everything) {
             plan.faults.extend(each_fault(plan.seed));

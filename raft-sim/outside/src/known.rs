@@ -23,7 +23,6 @@ pub struct KnownDefect {
 pub const KNOWN_DEFECTS: &[KnownDefect] = &[
     KnownDefect { name: "slow-leader", needs: &[without_slow_disks, without_newcomers], stops_all: true },
     KnownDefect { name: "out-of-reach", needs: &[without_faults_of_single_links], stops_all: false },
-    KnownDefect { name: "no-link", needs: &[|plan| plan.without_links = 0], stops_all: true },
 ];
 
 fn without_slow_disks(plan: &mut Plan) {

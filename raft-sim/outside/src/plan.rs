@@ -10,6 +10,7 @@
 //!
 //! `has_mixed_settings` needs `"has_default_settings": false`.
 
+use raft_sim_world::retired_keys::read_without;
 use serde::{Deserialize, Serialize};
 
 /// The most machines of a run, with those that the operator adds.
@@ -44,9 +45,6 @@ pub struct Plan {
     /// messages weigh so many times too much.
     #[serde(default = "one")]
     pub byte_weight: u64,
-    /// The machines, as bits, that run a release without links.
-    #[serde(default)]
-    pub without_links: u16,
     /// Whether the network tells that no process listens at a machine.
     #[serde(default)]
     pub signs: Signs,
@@ -316,7 +314,10 @@ impl Plan {
     /// # Errors
     /// What is wrong, and where.
     pub fn from_json(text: &str) -> Result<Plan, String> {
-        let plan: Plan = serde_json::from_str(text).map_err(|error| error.to_string())?;
+        let mut json = serde_json::Deserializer::from_str(text);
+        // In files of 0.1, this key names the machines that run a release without links.
+        let plan = read_without(&["without_links"], &mut json).and_then(|plan| json.end().map(|()| plan));
+        let plan: Plan = plan.map_err(|error| error.to_string())?;
         plan.check().map(|()| plan)
     }
 
@@ -329,15 +330,14 @@ impl Plan {
         fn list(items: &[impl Serialize]) -> String {
             items.iter().map(|item| format!("\n    {}", line(item))).collect::<Vec<_>>().join(",")
         }
-        let Plan { seed, voters, seconds, has_default_settings, is_bare, byte_weight, without_links, .. } =
-            self;
+        let Plan { seed, voters, seconds, has_default_settings, is_bare, byte_weight, .. } = self;
         let (network, hardware, load) = (line(&self.network), line(&self.hardware), line(&self.load));
         let (signs, has_readers) = (line(&self.signs), self.has_readers);
         let (mixed, clocks) = (self.has_mixed_settings, line(&self.clock_ppm));
         let (faults, tasks) = (list(&self.faults), list(&self.tasks));
         format!(
             "{{\n  \"seed\": {seed}, \"voters\": {voters}, \"seconds\": {seconds}, \"has_default_settings\": {has_default_settings},\n  \
-             \"is_bare\": {is_bare}, \"byte_weight\": {byte_weight}, \"without_links\": {without_links}, \"signs\": {signs}, \"has_readers\": {has_readers},\n  \
+             \"is_bare\": {is_bare}, \"byte_weight\": {byte_weight}, \"signs\": {signs}, \"has_readers\": {has_readers},\n  \
              \"has_mixed_settings\": {mixed}, \"clock_ppm\": {clocks},\n  \
              \"network\": {network},\n  \"hardware\": {hardware},\n  \"load\": {load},\n  \
              \"faults\": [{faults}],\n  \"tasks\": [{tasks}]\n}}"

@@ -24,7 +24,6 @@ const SIMPLER: &[fn(&mut Plan)] = &[
     |plan| plan.clock_ppm.clear(),
     |plan| (plan.network.duplicate_ppm, plan.network.old_ppm) = (0, 0),
     |plan| plan.load.idle_ms = None,
-    |plan| plan.without_links = 0,
     |plan| plan.signs = Signs::None,
     |plan| plan.has_readers = false,
     |plan| plan.voters = plan.voters.min(3),

@@ -218,12 +218,10 @@ impl<'s> WholeNode<'s> {
 
     fn transmit(&mut self, io: &mut Io<'_>, now: Instant) {
         while let Some((to, payload)) = self.node.poll_transmit(now) {
-            if is_known(io, payload) {
-                let first = self.handed.iter().position(|(member, _)| *member == to);
-                let about =
-                    first.map_or(Facts { name: UNTRACED, ..Facts::default() }, |at| self.handed.remove(at).1);
-                send(io, &self.peers, to, payload, about);
-            }
+            let first = self.handed.iter().position(|(member, _)| *member == to);
+            let about =
+                first.map_or(Facts { name: UNTRACED, ..Facts::default() }, |at| self.handed.remove(at).1);
+            send(io, &self.peers, to, payload, about);
         }
         self.handed.clear();
         let links_up = self.node.links().filter(|(_, link)| link.is_up).count();
@@ -348,12 +346,6 @@ fn space(io: &mut Io<'_>) -> Space {
     Space { free, without_snapshots: free + snapshots.map(|bytes| bytes.len() as u64).sum::<u64>() }
 }
 
-/// A release without links neither sends nor reads their packets, which are datagrams of kind 4.
-fn is_known(io: &mut Io<'_>, payload: &[u8]) -> bool {
-    let at = io.id() - 1;
-    rig(io).plan.without_links >> at & 1 == 0 || !payload.starts_with(&[1, 0, 4])
-}
-
 fn send(io: &mut Io<'_>, peers: &Peers, to: Member, payload: &[u8], about: Facts) {
     // The key of a member opens no session at another machine.
     if peers.get(&to) == Some(&to.incarnation.0) {
@@ -364,7 +356,7 @@ fn send(io: &mut Io<'_>, peers: &Peers, to: Member, payload: &[u8], about: Facts
 impl Subject for WholeNode<'_> {
     fn handle_datagram(&mut self, io: &mut Io<'_>, bytes: &[u8]) {
         let from = member(io, bytes[0].into());
-        if self.peers.contains_key(&from) && is_known(io, &bytes[1..]) {
+        if self.peers.contains_key(&from) {
             let now = Instant(io.now());
             self.node.handle_payload(now, from, &bytes[1..]);
             while self.node.take_message(now, from, None).is_some() {}

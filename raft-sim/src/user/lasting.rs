@@ -32,7 +32,7 @@ type Planner<'s> = dyn Fn(u64, &Wishes, &[Hardship]) -> Plan + Sync + 's;
 /// A store's disk loses power with its machine, but never fails or fills up. An invariant also receives the last state of
 /// a crashed node.
 ///
-/// The known issues `slow-leader`, `out-of-reach` and `no-link` end a run and are counted, but do not fail the test. Another
+/// The known issues `slow-leader` and `out-of-reach` end a run and are counted, but do not fail the test. Another
 /// known issue of the node can fail a correct state machine with the rule `availability`.
 ///
 /// # With a `Hunt`

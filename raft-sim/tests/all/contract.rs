@@ -14,6 +14,7 @@ use crate::program::{
     Ended, Folder, SIMULATOR, erase_coverage, failed_hunt, failing_run, json, raft_sim, released,
     released_text, short_run,
 };
+use crate::released::without_retired_settings;
 
 /// A counter of that release which is gone, because it had become 0 in every run.
 const NEVER_COUNTED: &str = "membership changes left out because of damaged disks";
@@ -156,12 +157,16 @@ fn a_replay_takes_its_flags_and_writes_its_fields() {
 #[test]
 fn a_setup_keeps_its_fields_and_its_faults() {
     let printed = json(&raft_sim(&["setup", "2"]).exits(0).out);
-    assert_has_fields(&printed, &json(&released_text("contract/setup-always.json")), "setup");
+    assert_has_fields(
+        &printed,
+        &without_retired_settings(&released_text("contract/setup-always.json")),
+        "setup",
+    );
 
     let old = json(&released_text("contract/setup-all.json"));
     let setup: Setup = serde_json::from_value(old.clone()).expect("every field and fault is still known");
     let new = serde_json::json!(setup);
-    assert_has_fields(&new, &old, "setup");
+    assert_has_fields(&new, &without_retired_settings(&old.to_string()), "setup");
     assert_eq!(new["faults"], old["faults"]);
     for mode in ["swarm", "jam", "losses", "everything", "control"] {
         let mut old = old.clone();

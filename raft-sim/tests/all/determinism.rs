@@ -15,18 +15,18 @@ use crate::length::short_or_full;
 /// fingerprints change and why, since seeds in old reports then show other runs. A change that is not meant to (a
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
-    (0, 0xfc1f_3b9f_dc2a_e982, 0xc19b_bc34_67e2_557d),
-    (1, 0xa3db_65f2_bfe8_d9c5, 0x350d_2bc3_f54d_9176),
-    (2, 0x988c_b127_0aba_9b89, 0x5098_0261_70b3_d0ae),
-    (3, 0xe535_305a_0031_f717, 0xcb2b_344b_252b_2e16),
-    (4, 0x6abc_e4d8_f542_bb73, 0x9e03_7195_19a9_cace),
-    (5, 0x1937_bbb8_0d5f_7bc1, 0x615b_e8d3_e40b_2bbd),
-    (6, 0xa509_f10d_3f9c_30d9, 0x57b2_42cd_9abc_c09f),
-    (7, 0x5e90_63c6_3d9b_6302, 0x0b2c_9cdc_44a5_b250),
-    (8, 0x4c0c_7bcd_c91e_7d9b, 0xa6d7_631f_6174_9685),
-    (9, 0xe831_8139_68d5_e238, 0x380e_f555_89b4_6852),
-    (1_000_003, 0x60ae_b0d1_fba4_1ec1, 0x9238_f039_778f_6633),
-    (u64::MAX, 0xbf08_11c8_b4e3_6cac, 0xb0b0_71eb_9253_fe66),
+    (0, 0x63aa_3f85_c30f_706b, 0x544d_0fa8_307d_cb44),
+    (1, 0xcb16_028c_4bd8_6fc0, 0x99e5_2655_1d16_c988),
+    (2, 0xb4b1_8c65_886d_8c97, 0x98b3_b120_f469_4964),
+    (3, 0x65a8_b52d_53a0_3a65, 0xfcdd_868a_5dd0_a39a),
+    (4, 0xe5a0_1f84_f8dc_613f, 0x16b4_a317_d1d6_47a2),
+    (5, 0xb63b_4115_d9d0_3c7f, 0x4751_c838_8f98_2524),
+    (6, 0x2219_4178_06db_a64a, 0x485c_1f13_b40e_c9be),
+    (7, 0x30e4_765c_e6f9_8df1, 0x83e7_8113_fc36_917f),
+    (8, 0x0740_368e_9820_cb05, 0x9a20_b05d_1315_49f6),
+    (9, 0x754e_237a_9ec0_7675, 0xe18c_9d82_31d1_90fa),
+    (1_000_003, 0x7c1a_f38f_d50d_61e8, 0x0fdc_cca5_7953_8241),
+    (u64::MAX, 0x5b54_d51b_6fe9_4677, 0xecda_a3d5_26a6_4cf0),
 ];
 
 #[test]

@@ -19,7 +19,7 @@ const EXCEPTIONS: [&str; 8] = [
     "handle_voters_low",
     // The state machine's `write` gives different bytes for one image: no state machine here does.
     "handle_snapshot_failed",
-    // For the pipelined writes of raft-kv. It is what `propose` does at a replica without links.
+    // For the pipelined writes of raft-kv. It is `propose` without the wait in the queue.
     "propose_at_once",
 ];
 

@@ -7,11 +7,20 @@ use serde_json::json;
 
 use crate::program::{Ended, Folder, json, raft_sim, released, released_by, released_text, text_released_by};
 
+/// A plan file without the settings that this release skips, because their mechanism is gone.
+pub(crate) fn without_retired_settings(text: &str) -> serde_json::Value {
+    let retired = ["window_appends_max", "reorder_bytes_max", "chunks_in_flight_max", "joining_bytes_max"];
+    let mut plan = json(text);
+    let settings = plan["settings"].as_object_mut().expect("a plan has settings");
+    settings.retain(|name, _| !retired.contains(&name.as_str()));
+    plan
+}
+
 #[test]
 fn a_setup_is_read_whole_and_runs() {
     let text = released_text("setup.json");
     let setup: Setup = serde_json::from_str(&text).expect("it is a setup");
-    assert_eq!(json!(setup), json(&text));
+    assert_eq!(json!(setup), without_retired_settings(&text));
     let ended = raft_sim(&["replay", &released("setup.json")]).exits(0);
     ended.assert_says(&["seed 141: 3 voters, Swarm, 354 faults planned"]);
 }
@@ -21,7 +30,7 @@ fn shrunk_runs_are_read_whole_and_run() {
     for file in ["shrunk-lease.json", "shrunk-planted.json"] {
         let text = released_text(file);
         let setup: Setup = serde_json::from_str(&text).expect("it is a setup");
-        assert_eq!(json(&setup.to_text()), json(&text), "{file}");
+        assert_eq!(json(&setup.to_text()), without_retired_settings(&text), "{file}");
     }
     // The bug that it shows is not in the core.
     raft_sim(&["replay", &released("shrunk-planted.json")]).exits(0);
@@ -38,7 +47,7 @@ fn a_plan_is_read_whole_and_runs() {
     ] {
         let text = text_released_by(commit, file);
         let plan: Plan = serde_json::from_str(&text).expect("it is a plan");
-        let mut saved = json(&text);
+        let mut saved = without_retired_settings(&text);
         let additions = saved["deployment"].as_object_mut().expect("the plan has additions");
         additions.retain(|key, _| !["aimed_ppm", "makes_trials", "recorded"].contains(&&**key));
         assert_eq!(json!(plan), saved, "{commit}/{file}");
@@ -51,7 +60,7 @@ fn a_plan_is_read_whole_and_runs() {
 fn a_shrunk_plan_is_read_whole_and_runs() {
     let text = text_released_by("d62c3969", "shrunk-far.json");
     let plan: Plan = serde_json::from_str(&text).expect("it is a plan");
-    assert_eq!(json(&plan.to_text()), json(&text));
+    assert_eq!(json(&plan.to_text()), without_retired_settings(&text));
     let ended = raft_sim(&["replay", &released_by("d62c3969", "shrunk-far.json")]);
     ended.assert_says(&["seed 17: 3 voters, Swarm, 1 fault planned", "far nodes", "\nfingerprint "]);
 }

@@ -243,12 +243,10 @@ fn every_bound_is_drawn_from_its_minimum_up() {
     let bounds: [Bound; 17] = [
         ("append_bytes_max", |s| s.append_bytes_max, 1, 32 << 10),
         ("window_bytes_max", |s| s.window_bytes_max, 1, 512 << 10),
-        ("window_appends_max", |s| s.window_appends_max, 1, 48),
         ("uncommitted_bytes_max", |s| s.uncommitted_bytes_max, 64, 512 << 10),
         ("command_bytes_max", |s| s.command_bytes_max, 160, 512 << 10),
         ("unsynced_bytes_max", |s| s.unsynced_bytes_max, 64, 512 << 10),
         ("apply_bytes_max", |s| s.apply_bytes_max, 1, 512 << 10),
-        ("reorder_bytes_max", |s| s.reorder_bytes_max, 0, 128 << 10),
         ("reads_max", |s| s.reads_max, 1, 512),
         ("proposals_max", |s| s.proposals_max, 1, 512),
         ("sessions_max", |s| s.sessions_max, 2, 48),

@@ -202,17 +202,4 @@ impl Env {
         let network = &self.setup.network;
         2 * ((network.latency + network.jitter) * network.asymmetry.max(1) + self.setup.longest_distance())
     }
-
-    /// How many times the longest command fills the queue of a link. A host without links sends a message at once, so it needs as many tries.
-    pub(crate) fn queuefuls(&self) -> u64 {
-        let (network, longest) = (&self.setup.network, self.setup.load.padding);
-        let queuefuls =
-            if network.bytes_per_second == 0 { 1 } else { longest.div_ceil(network.queue_bytes.max(1)) };
-        if queuefuls > 1 && !self.is_always_linked() { queuefuls } else { 1 }
-    }
-
-    fn is_always_linked(&self) -> bool {
-        let downgrades = self.setup.faults.iter().any(|fault| matches!(fault.what, FaultKind::Downgrade));
-        self.setup.linked == u16::MAX && !self.setup.old_version && !downgrades
-    }
 }

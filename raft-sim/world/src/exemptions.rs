@@ -34,7 +34,6 @@ macro_rules! exemptions {
 // - After `wrong-answers`, the run ends if the wrong state makes other sessions expire.
 // - `short-timeout` needs a node's advice to raise the timeout. If only the sum of a round trip and the syncs is too long, progress is
 //   still required, and only a priority may have no effect.
-// - `long-command` raises the bounds on time and on dropped bytes.
 // - In `lost-state`, an only voter must refuse to start. The run then ends, as it does in `refused-founding`.
 exemptions! {
     ClocksBeyondBound "clocks-beyond-bound" 200
@@ -57,8 +56,6 @@ exemptions! {
         "A timeout is too short for the network or the disks. Progress is not required if a node reports the short timeout.",
     SlowTransfer "slow-transfer" 10
         "A leadership transfer times out before its election ends. The final transfer of the run is allowed to fail.",
-    LongCommand "long-command" 40
-        "A command is longer than a network queue. It must still arrive, but may take longer.",
     LostState "lost-state" 30
         "No reachable voter has the on-disk state. Progress is not required.",
     RefusedFounding "refused-founding" 40
@@ -117,7 +114,6 @@ Exemptions could hide bugs, so `cargo sim run` fails if the share of exempt runs
             "not deterministic",
             "too short",
             "leadership transfer",
-            "long commands",
             "no voter has",
             "4 kib",
         ];

@@ -67,7 +67,6 @@ macro_rules! marks {
 marks! {
     ConflictTruncated Peers "an append replaced a conflicting tail",
     ConflictTruncatedTerms Peers "an append replaced a tail of more than one term",
-    BufferedJoined Network "an append that filled a gap brought in what was in the reorder buffer",
     AppendKnown Peers "an append came whose entries were all there",
     AppendOfOldTerm Peers "an append of an old term came",
     RejectionSkipsTerm Peers "a rejection let a leader skip a whole term",
@@ -381,8 +380,6 @@ impl Watch {
         self.marks.see(Mark::ConflictTruncated, is_conflict);
         // A replacement removes the terms above the common part, and adds at least one term.
         self.marks.see(Mark::ConflictTruncatedTerms, is_conflict && after.terms < before.terms);
-        let is_joined = first.index == before.last.index.next() && after.last.index > last.index;
-        self.marks.see(Mark::BufferedJoined, is_joined);
         self.marks.see(Mark::AppendKnown, last.index <= before.last.index && after.last == before.last);
     }
 
@@ -428,17 +425,20 @@ impl Watch {
         let (offset, end) = (chunk.offset, chunk.offset + chunk.bytes.len() as u64);
         self.marks.see(Mark::SnapshotUseless, last.index <= before.commit);
         let memory = &mut self.nodes[node];
-        if let Some((which, seen, seen_end)) = memory.transfer
-            && which == last
-        {
-            self.marks.see(Mark::ChunkOutOfOrder, offset > seen_end);
-            self.marks.see(Mark::ChunkDoubled, offset == seen && end > offset);
-        } else {
-            self.marks.see(Mark::ChunkOutOfOrder, offset > 0);
-            memory.is_long = end > offset && length / (end - offset) >= 10 && last != before.snapshot;
-            self.transfers.begun += u64::from(memory.is_long);
+        // An empty piece only asks what the node has.
+        if end > offset {
+            if let Some((which, seen, seen_end)) = memory.transfer
+                && which == last
+            {
+                self.marks.see(Mark::ChunkOutOfOrder, offset > seen_end);
+                self.marks.see(Mark::ChunkDoubled, offset == seen);
+            } else {
+                self.marks.see(Mark::ChunkOutOfOrder, offset > 0);
+                memory.is_long = length / (end - offset) >= 10 && last != before.snapshot;
+                self.transfers.begun += u64::from(memory.is_long);
+            }
+            memory.transfer = Some((last, offset, end));
         }
-        memory.transfer = Some((last, offset, end));
         if last.index > before.commit {
             self.overlaps.begin(Situation::Installation, node);
         }

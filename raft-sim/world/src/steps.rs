@@ -207,7 +207,7 @@ const SEQUELS: [Phrase; 6] = [
 ];
 
 /// The moves that mean something to a pair of links.
-const OF_PAIRS: [Move; 10] = [Beat, Wait, Release, Isolate, CutLink, Mend, Link, Commands, Level, Crash];
+const OF_PAIRS: [Move; 9] = [Beat, Wait, Release, Isolate, CutLink, Mend, Link, Commands, Crash];
 
 fn draw(is_of_pair: bool, d: &mut Dice) -> Vec<Step> {
     let mut steps = Vec::new();

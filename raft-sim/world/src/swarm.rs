@@ -341,7 +341,6 @@ fn draw_transfers(setup: &mut Spec, choices: &mut Choices) {
         let more = 4_096u64.saturating_sub(settings.command_bytes_max);
         settings.command_bytes_max += more;
         settings.message_bytes_max += more;
-        settings.joining_bytes_max += 8 * more;
     }
 }
 
@@ -395,10 +394,8 @@ fn draw_speed(setup: &mut Spec, choices: &mut Choices) {
             // The answer to the first message arrives long before a full queue is sent.
             (network.latency, network.jitter) = (network.latency.min(60), network.jitter.min(20));
             let settings = &mut setup.settings;
-            settings.reorder_bytes_max = 0;
             settings.append_bytes_max = settings.append_bytes_max.min(padding + 256);
             settings.chunk_bytes_max = settings.chunk_bytes_max.min(padding + 256);
-            settings.window_appends_max = settings.window_appends_max.max(32);
             settings.window_bytes_max = 32 * command;
             setup.load.clients = setup.load.clients.max(8);
             setup.load.think = setup.load.think.min(timeout / 20);
@@ -454,7 +451,6 @@ fn draw_noise(setup: &mut Spec, choices: &mut Choices) {
         }
         settings.datagram_bytes_max = datagram;
         settings.message_bytes_max += more;
-        settings.joining_bytes_max += 8 * more;
         // There is data to send, and a node that lacks it.
         setup.load.padding = setup.load.padding.max(1_024);
         setup.laggard = setup.voters >= 3;

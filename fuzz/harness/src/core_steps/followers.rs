@@ -61,7 +61,6 @@ pub(super) struct Follower {
 struct Incoming {
     snapshot: SnapshotMeta,
     received: u64,
-    lacks_beginning: bool,
 }
 
 impl Follower {
@@ -157,21 +156,21 @@ impl Follower {
             return installed;
         }
         let is_same = |incoming: &Incoming| incoming.snapshot.same_content(&m.snapshot);
-        let mut incoming = self.incoming.take().filter(is_same).unwrap_or_else(|| Incoming {
-            snapshot: (*m.snapshot).clone(),
-            received: 0,
-            lacks_beginning: m.offset > 0,
-        });
-        if m.offset <= incoming.received {
+        let mut incoming = self
+            .incoming
+            .take()
+            .filter(is_same)
+            .unwrap_or_else(|| Incoming { snapshot: (*m.snapshot).clone(), received: 0 });
+        let lacks_beginning = m.offset > incoming.received;
+        if !lacks_beginning {
             incoming.received = incoming.received.max(m.offset + m.bytes.len() as u64);
-            incoming.lacks_beginning = false;
         }
         if incoming.received == m.snapshot.length && !holds_back {
             (self.base, self.log) = (last, Vec::new());
             return installed;
         }
         let received = incoming.received;
-        let reception = if incoming.lacks_beginning { Reception::LacksBeginning } else { Reception::GoesOn };
+        let reception = if lacks_beginning { Reception::LacksBeginning } else { Reception::GoesOn };
         self.incoming = Some(incoming);
         let digest = m.snapshot.digest;
         Message::SnapshotChunkAnswer(SnapshotChunkAnswer {

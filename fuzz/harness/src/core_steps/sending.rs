@@ -16,8 +16,6 @@ struct Receiver {
     held: u64,
     /// All before this was sent.
     sent: u64,
-    /// Pieces without an answer: where they start and end.
-    under_way: BTreeMap<u64, u64>,
     /// The follower said that it lost its part.
     lost_its_part: bool,
     /// The highest index that it acknowledged meanwhile.
@@ -52,7 +50,6 @@ impl Receiver {
             snapshot,
             held: 0,
             sent: 0,
-            under_way: BTreeMap::new(),
             lost_its_part: false,
             acknowledged: Index(0),
             boot: None,
@@ -92,7 +89,6 @@ impl Sending {
         let bytes = m.bytes.len() as u64;
         let end = m.offset + bytes;
         assert!(bytes <= config.chunk_bytes_max, "{m:?} is longer than pieces may be");
-        assert!(bytes > 0 || m.offset == m.snapshot.length, "{m:?} holds nothing");
         assert!(m.snapshot.last.index <= raft.snapshot_last().index, "{m:?} is of no snapshot of its own");
         let known = self.receivers.get(&to);
         let newest = known.map_or(Index(0), |known| known.snapshot.last.index);
@@ -111,21 +107,24 @@ impl Sending {
         }
         let was_sent_before = self.earlier.get(&to).is_some_and(|earlier| earlier.same_content(&m.snapshot));
         let receiver = self.receivers.get_mut(&to).expect("made just now, if not before");
-        let window = config.chunk_bytes_max.saturating_mul(config.chunks_in_flight_max as u64);
-        assert!(end <= receiver.held.saturating_add(window), "{m:?} is outside of the window");
+        let window = config.window_bytes_max.min(config.unsynced_bytes_max);
+        let is_inside = bytes == 0 || m.offset < receiver.held.saturating_add(window);
+        assert!(is_inside, "{m:?} is outside of the window");
         let before = receiver.sent;
         receiver.sent = before.max(end);
-        receiver.under_way.insert(m.offset, end);
-        let is_full = receiver.under_way.len() >= config.chunks_in_flight_max;
+        let is_full = end >= receiver.held.saturating_add(window);
         let is_anew = m.offset == 0 && std::mem::take(&mut receiver.lost_its_part);
         let held = receiver.held;
-        self.reach(Situation::FillsWindow, is_full && config.chunks_in_flight_max > 1);
+        self.reach(Situation::FillsWindow, is_full && bytes > 0 && window > bytes);
         self.reach(Situation::Advances, m.offset == before && held > 0);
         self.reach(Situation::Repeats, m.offset < before && bytes > 0);
         self.reach(Situation::SkipsAhead, m.offset > before);
         self.reach(Situation::ResumesInLaterTerm, m.offset > before && was_sent_before);
         self.reach(Situation::BeginsAnew, is_anew && held > 0);
-        self.reach(Situation::AsksForInstallation, bytes == 0 && m.offset > 0);
+        self.reach(
+            Situation::AsksForInstallation,
+            bytes == 0 && m.offset > 0 && m.offset == m.snapshot.length,
+        );
         self.reach(Situation::SendsEmpty, m.snapshot.length == 0);
         self.reach(Situation::TwoAtOnce, self.count() > 1);
     }
@@ -189,10 +188,8 @@ impl Sending {
         };
         if is_about && !is_too_much {
             receiver.held = receiver.held.max(m.received);
-            receiver.under_way.retain(|_, end| *end > m.received);
             if begins_anew {
                 (receiver.sent, receiver.held, receiver.lost_its_part) = (0, m.received, true);
-                receiver.under_way.clear();
             }
         }
         self.reach(Situation::AnswersAboutAnother, !is_about);

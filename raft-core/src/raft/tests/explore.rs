@@ -414,7 +414,7 @@ fn hash(raft: &Raft, may_ask: bool) -> u64 {
             (leader.heartbeat_due, leader.quorum_heard, leader.since) = (NOW, NOW, NOW);
             leader.timed = Default::default();
             for (_, peer) in &mut leader.peers {
-                (peer.round_trip, peer.unlinked, peer.advanced) = Default::default();
+                (peer.round_trip, peer.advanced) = Default::default();
                 peer.heard = NOW;
             }
         }

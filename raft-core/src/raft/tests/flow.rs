@@ -1,4 +1,4 @@
-//! Windows, retransmission, the reorder buffer, restarted followers, and the bounds.
+//! Windows, retransmission, restarted followers, and the bounds.
 
 use alloc::vec::Vec;
 
@@ -10,19 +10,18 @@ use crate::error::{Limit, Refused};
 use crate::message::{Append, Message, ReadIndex};
 use crate::types::{Index, Round, Span, Term};
 
-/// The window counts appends: a follower that acknowledges nothing gets so many and no more.
+/// The window counts appends: a follower that acknowledges nothing gets 1,024 and no more.
 #[test]
 fn a_window_of_appends_fills_and_empties() {
-    let config = Config { window_appends_max: 3, ..steady() };
-    let mut node = pipelining_leader(config);
-    for _ in 0..10 {
+    let mut node = pipelining_leader(steady());
+    for _ in 0..1_030 {
         node.propose("x").expect("the leader accepts");
     }
-    assert_eq!(lasts(&node.appends_to(2)), [3, 4, 5], "three single entries, then silence");
+    assert_eq!(lasts(&node.appends_to(2)), Vec::from_iter(3..1_027), "single entries, then silence");
     node.hear(2, acknowledgement(2, 1, 4));
     let appends = node.appends_to(2);
-    assert_eq!(lasts(&appends), [12], "the rest waited and now goes as one");
-    assert_eq!(appends[0].previous, id(2, 5));
+    assert_eq!(lasts(&appends), [1_032], "the rest waited and now goes as one");
+    assert_eq!(appends[0].previous, id(2, 1_026));
 }
 
 /// The window counts bytes.
@@ -63,7 +62,7 @@ fn an_append_is_cut_to_its_bound() {
 /// Heartbeats never queue behind a full window.
 #[test]
 fn heartbeats_pass_a_full_window() {
-    let config = Config { window_appends_max: 1, ..steady() };
+    let config = Config { window_bytes_max: 1, ..steady() };
     let mut node = pipelining_leader(config);
     node.propose("x").expect("the leader accepts");
     node.propose("y").expect("the leader accepts");
@@ -72,25 +71,22 @@ fn heartbeats_pass_a_full_window() {
     assert_eq!(node.names_to(2), ["Heartbeat"]);
 }
 
-/// A window whose appends were all lost does not stay closed: the oldest is overdue and comes again. When that does
-/// not help either, a probe starts from what is known to match.
+/// A window whose appends were all lost does not stay closed. The leader asks what the follower has until it gets an
+/// answer, and then goes back.
 #[test]
 fn a_lost_window_is_probed_and_flows_again() {
-    let config = Config { window_appends_max: 2, ..steady() };
-    let mut node = pipelining_leader(config);
+    let mut node = pipelining_leader(Config { window_bytes_max: 66, ..steady() });
     for _ in 0..6 {
         node.propose("x").expect("the leader accepts");
     }
     assert_eq!(lasts(&node.appends_to(2)), [3, 4], "and both are lost");
-    for wait in [100, 100, 100] {
-        node.hear(3, heartbeat_answer(2, 1));
-        node.wait(Span::from_millis(wait));
+    for _ in 0..3 {
+        [2, 3].into_iter().for_each(|peer| node.hear(peer, heartbeat_answer(2, 1)));
+        node.wait(Span::from_millis(100));
         let appends = node.appends_to(2);
-        assert_eq!((appends[0].previous, lasts(&appends)), (id(2, 2), alloc::vec![3]), "the oldest, again");
+        assert_eq!((appends.len(), appends[0].previous, appends[0].entries.len()), (1, id(2, 4), 0));
     }
-    node.hear(3, heartbeat_answer(2, 1));
-    node.hear(2, heartbeat_answer(2, 1));
-    node.wait(Span::from_millis(100));
+    node.hear(2, rejection(2, id(2, 4), id(2, 2)));
     let appends = node.appends_to(2);
     assert_eq!(
         (appends[0].previous, lasts(&appends)),
@@ -126,7 +122,7 @@ fn the_first_answer_of_a_peer_repeats_no_probe() {
     assert_eq!(node.appends_to(2).len(), 0);
 }
 
-/// A gap in the stream is refused, and the gap comes again, and nothing else.
+/// A gap in the stream is refused, and everything from the gap on comes again, once.
 #[test]
 fn a_gap_is_rejected_and_filled() {
     let mut node = pipelining_leader(steady());
@@ -137,49 +133,23 @@ fn a_gap_is_rejected_and_filled() {
     node.sent();
     node.hear(2, rejection(2, id(2, 3), id(2, 2))); // The append after 3 came; the one after 2 did not.
     let appends = node.appends_to(2);
-    assert_eq!((appends[0].previous, lasts(&appends)), (id(2, 2), alloc::vec![3]));
-    node.hear(2, rejection(2, id(2, 3), id(2, 2))); // So did the one after 4: no news.
+    assert_eq!((appends[0].previous, lasts(&appends)), (id(2, 2), alloc::vec![5]));
+    node.hear(2, rejection(2, id(2, 4), id(2, 2))); // So did the one after 4: no news.
     assert_eq!(node.appends_to(2).len(), 0);
     node.hear(2, acknowledgement(2, 1, 5));
     assert_eq!(node.progress(2), (6, 5));
 }
 
-/// Reordered appends wait in the reorder buffer for their predecessor: nothing is sent twice.
+/// A follower keeps nothing of an append that overtakes its predecessor.
 #[test]
-fn a_reordered_append_is_buffered_and_taken_in_order() {
+fn an_early_append_is_rejected_and_accepted_when_it_comes_again() {
     let mut node = Solo::new(3, 3, &[1]);
-    node.hear(2, append(3, id(3, 4), &[3, 3], 0));
     node.hear(2, append(3, id(3, 2), &[3, 3], 0));
-    assert_eq!(node.log(), [1]);
-    assert!(!node.names_to(2).contains(&"AppendAcknowledgement"));
-    node.hear(2, append(3, id(1, 1), &[3], 6));
-    assert_eq!(node.log(), [1, 3, 3, 3, 3, 3]);
-    assert_eq!(node.acknowledged_to(2), Some(6));
-    assert_eq!(node.commit(), 6);
-}
-
-/// The reorder buffer is bounded in bytes, and 0 keeps nothing; what it had no room for is sent again.
-#[test]
-fn the_reorder_buffer_is_bounded() {
-    // A command of term 3 has 3 bytes here, and 32 of allowance.
-    for (reorder_bytes_max, log) in [(0, 2), (34, 2), (35, 3), (70, 4), (1000, 5)] {
-        let config = Config { reorder_bytes_max, ..steady() };
-        let mut node = Solo::with_config(3, 3, &[1], config);
-        for previous in 2..5 {
-            node.hear(2, append(3, id(3, previous), &[3], 0));
-        }
-        node.hear(2, append(3, id(1, 1), &[3], 0));
-        assert_eq!(node.log().len(), log, "{reorder_bytes_max} bytes");
-    }
-}
-
-/// What lies in the reorder buffer belongs to one leader and one term.
-#[test]
-fn the_reorder_buffer_dies_with_the_term() {
-    let mut node = Solo::new(3, 3, &[1]);
-    node.hear(2, append(3, id(3, 2), &[3], 0));
-    node.hear(3, append(4, id(1, 1), &[3], 0));
-    assert_eq!(node.log(), [1, 3], "entry 3 came from the leader of term 3");
+    assert_eq!(node.names_to(2), ["AppendRejection"]);
+    node.hear(2, append(3, id(1, 1), &[3], 4));
+    assert_eq!((node.log(), node.commit()), (alloc::vec![1, 3], 2));
+    node.hear(2, append(3, id(3, 2), &[3, 3], 4));
+    assert_eq!((node.acknowledged_to(2), node.commit()), (Some(4), 4));
 }
 
 /// A follower that restarted may have lost what it had not acknowledged durably, or may have been repaired: its
@@ -319,11 +289,9 @@ fn no_bound_refuses_a_no_op_or_a_followers_append() {
     let tight = Config {
         append_bytes_max: 1,
         window_bytes_max: 1,
-        window_appends_max: 1,
         uncommitted_bytes_max: 1,
         unsynced_bytes_max: 1,
         apply_bytes_max: 1,
-        reorder_bytes_max: 0,
         reads_max: 1,
         proposals_max: 1,
         ..steady()

@@ -262,15 +262,6 @@ fn a_leader_that_contradicts_itself_is_reported() {
     assert_eq!((node.log(), node.commit()), (vec![1, 2, 2, 2], 0));
 }
 
-/// What lay in the reorder buffer is checked like what comes off the network: the log has grown meanwhile.
-#[test]
-fn a_buffered_append_that_contradicts_later_ones_is_dropped() {
-    let mut node = Solo::new(3, 4, &[1]);
-    node.hear(2, append(4, id(3, 2), &[3], 0)); // Kept: entry 3, of term 3.
-    node.hear(2, append(4, id(1, 1), &[3, 4, 4], 4)); // Entries 2 to 4, committed.
-    assert_eq!((node.log(), node.commit()), (vec![1, 3, 4, 4], 4));
-}
-
 #[test]
 fn an_acknowledgement_beyond_the_log_is_reported() {
     let mut node = Solo::leader(3, 2, &[1]);

@@ -58,14 +58,14 @@ fn a_log_without_a_known_commit_index_is_bounded() {
 
 /// Each part is counted where it is.
 #[test]
-fn what_comes_early_and_what_is_not_durable_is_counted() {
+fn what_is_not_durable_is_counted_and_an_early_append_is_not_kept() {
     let mut node = Solo::new(3, 3, &[]);
     node.stalled = true;
     node.hear(2, append(3, id(0, 0), &[3, 3], 0));
     node.hear(2, append(3, id(3, 3), &[3], 0));
     let memory = node.raft.memory();
-    assert_eq!((memory.log, memory.unsynced, memory.early), (70, 70, 35));
-    assert_eq!(memory.total(), 175);
+    assert_eq!((memory.log, memory.unsynced), (70, 70));
+    assert_eq!(memory.total(), 140);
     node.sync();
     assert_eq!(node.raft.memory().unsynced, 0);
 }

@@ -55,13 +55,11 @@ impl World {
     fn new(size: u64) -> World {
         let config = Config {
             append_bytes_max: 100,
-            window_appends_max: 3,
-            reorder_bytes_max: 200,
+            window_bytes_max: 200,
             uncommitted_bytes_max: 1_000,
             apply_bytes_max: 100,
             cache_bytes_max: 150,
             chunk_bytes_max: 60,
-            chunks_in_flight_max: 3,
             trailing_entries: 0,
             pinned_bytes_max: 300,
             proposal_timeout: Span::from_millis(2_000),

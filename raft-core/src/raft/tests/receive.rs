@@ -165,26 +165,6 @@ fn a_wrong_digest_begins_the_transfer_anew() {
     assert_eq!(node.raft.status().last, id(2, 50));
 }
 
-/// An append came early, and a snapshot covers the gap before it: what is refused after that is what is missing then. A
-/// gap that is no more would tell the leader nothing, for ever.
-#[test]
-fn a_snapshot_empties_the_reorder_buffer_of_what_it_covers() {
-    let mut node = Solo::with_config(3, 2, &[1], config());
-    node.hear(2, append(2, id(2, 38), &[2], 0));
-    assert_eq!(node.sent().len(), 1, "the gap is named");
-    let snapshot = snapshot_of(id(2, 50), b"state");
-    node.hear(2, chunk(2, &snapshot, 0, b"state"));
-    assert_eq!(node.raft.status().last, id(2, 50));
-    node.sent();
-    node.hear(2, append(2, id(2, 54), &[2], 0));
-    let answers = node.sent();
-    let refused = answers.iter().find_map(|(_, message)| match message {
-        Message::AppendRejection(m) => Some((m.refused, m.hint, m.last)),
-        _ => None,
-    });
-    assert_eq!(refused, Some((id(2, 54), id(2, 50), Index(50))), "{answers:?}");
-}
-
 /// A snapshot that comes in is written beside everything else: what does not follow from it waits for none of it.
 #[test]
 fn nothing_waits_for_an_incoming_snapshot_but_its_installation() {
@@ -213,7 +193,7 @@ fn a_leader_that_asks_learns_of_the_installation() {
     let question = || chunk(2, &snapshot, 5, b"");
     node.hear(2, question());
     let sent = node.sent();
-    assert!(answers(&sent).all(|answer| answer.received == 5 && answer.reception == Reception::GoesOn));
+    assert!(answers(&sent).all(|answer| answer.received == 0 && answer.reception == Reception::GoesOn));
     node.receive_all();
     node.drain();
     node.sync();
@@ -276,13 +256,13 @@ fn a_snapshot_without_room_is_refused_and_may_come_later() {
     assert_eq!(node.raft.status().snapshot, id(2, 50));
 }
 
-/// A leader makes its pieces smaller after a loss, so pieces may overlap.
+/// Leaders may cut their pieces differently, so pieces may overlap.
 #[test]
-fn pieces_that_came_early_need_not_come_again() {
+fn a_piece_behind_a_gap_is_dropped_and_of_one_that_overlaps_the_rest_is_taken() {
     let mut node = Solo::with_config(3, 1, &[1], config());
     let content = b"0123456789abcdefghij";
     let snapshot = snapshot_of(id(2, 50), content);
-    for (bytes, held) in [(0..4, 4), (5..7, 4), (8..14, 4), (14..18, 4), (4..10, 18)] {
+    for (bytes, held) in [(0..4, 4), (5..7, 4), (2..10, 10), (4..8, 10), (8..18, 18)] {
         node.hear(2, chunk(2, &snapshot, bytes.start as u64, &content[bytes]));
         assert_eq!(received(&node.sent()), Some(held));
     }
@@ -324,7 +304,8 @@ fn a_piece_that_arrives_twice_is_written_once() {
 fn a_transfer_that_the_log_has_overtaken_frees_its_pieces() {
     let mut node = Solo::with_config(3, 2, &[1], config());
     let snapshot = snapshot_of(id(2, 3), b"state");
-    node.hear(2, chunk(2, &snapshot, 2, b"ate"));
+    node.stalled = true;
+    node.hear(2, chunk(2, &snapshot, 0, b"sta"));
     node.hear(2, chunk(2, &snapshot_of(id(1, 1), b"old"), 0, b"old"));
     assert_eq!(node.raft.memory().incoming, 3, "a late piece of an older snapshot ends nothing");
     node.hear(2, append(2, id(1, 1), &[2, 2], 3));
@@ -343,9 +324,9 @@ fn a_server_that_joins_learns_the_members_from_the_snapshot_that_replaces_its_st
     assert_eq!((node.raft.configuration(), node.raft.status().last), (&snapshot.configuration, id(1, 6)));
 }
 
-/// A leader with a link repeats a piece only if the follower says that it lacks one.
+/// A leader repeats a piece only if the follower says that it lacks one.
 #[test]
-fn a_follower_without_a_link_answers_an_empty_piece_with_what_it_lacks() {
+fn a_follower_answers_an_empty_piece_with_what_it_lacks() {
     let mut node = Solo::with_config(3, 1, &[1], config());
     let snapshot = snapshot_of(id(2, 50), &[7; 30]);
     node.hear(2, chunk(2, &snapshot, 0, &[7; 10]));

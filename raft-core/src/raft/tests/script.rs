@@ -162,7 +162,7 @@ fn figure_7_every_follower_ends_with_the_leaders_log() {
     for (number, (name, _, rejections_max)) in (2..).zip(followers) {
         script.heading(&format!("({name}) is n{number}"));
         let before = script.text.len();
-        let its = |probe: &&Envelope| probe.to.id.0 == number;
+        let its = |it: &&Envelope| it.to.id.0 == number && matches!(it.message, Message::Append(_));
         script.cluster.network = probes.iter().filter(its).cloned().collect();
         let pair = [1, number];
         script.pump(|it| pair.contains(&it.from.id.0) && pair.contains(&it.to.id.0), |_| false);
@@ -178,11 +178,10 @@ fn figure_7_every_follower_ends_with_the_leaders_log() {
 /// Figure 8 through state (c): an entry of term 2 is on a majority, under a leader of term 4, and not committed.
 fn figure_8_to_c() -> Script {
     let logs: Vec<_> = (0..5).map(|_| (1, log_of(&[1]))).collect();
-    // One entry an append and no reorder buffer, so that (c) can stop between entries 2 and 3.
-    let mut script = Script::new(
-        &logs,
-        Config { append_bytes_max: 1, reorder_bytes_max: 0, recall_timeout: Span(0), ..Config::default() },
-    );
+    // One entry at a time, so that (c) can stop between entries 2 and 3.
+    let config =
+        Config { append_bytes_max: 1, window_bytes_max: 1, recall_timeout: Span(0), ..Config::default() };
+    let mut script = Script::new(&logs, config);
     script.heading("(a) S1 leads term 2 and replicates index 2 partially");
     assert!(script.campaign(1, &[2, 3, 4, 5]));
     script.replicate(1, 2, |_| false);

@@ -10,13 +10,15 @@ use crate::entry::Entry;
 use crate::error::Refused;
 use crate::load::{Loaded, Wanted};
 use crate::message::{Envelope, Message, Reception, SnapshotChunk, SnapshotChunkAnswer};
+use crate::raft::Sender;
+use crate::raft::role::Role;
 use crate::snapshot::SnapshotMeta;
 use crate::stop::{HostError, StopReason};
-use crate::types::{Index, LogId, Span, Term};
+use crate::types::{Boot, Index, LogId, Span, Term};
 use crate::write::Identity;
 
 pub(super) fn config() -> Config {
-    Config { trailing_entries: 0, chunk_bytes_max: 10, chunks_in_flight_max: 3, ..steady() }
+    Config { trailing_entries: 0, chunk_bytes_max: 10, window_bytes_max: 30, ..steady() }
 }
 
 /// A follower is silent for so long that its leader keeps no entries for it.
@@ -104,7 +106,7 @@ fn lost_doubled_and_reordered_pieces_do_no_harm() {
 fn a_transfer_survives_the_followers_restart() {
     let mut cluster = one_behind();
     cluster.cut.clear();
-    catch(&mut cluster, |envelope| matches!(envelope.message, Message::SnapshotChunkAnswer(_)));
+    catch(&mut cluster, |it| matches!(&it.message, Message::SnapshotChunkAnswer(m) if m.received > 0));
     assert!(cluster.raft(3).node.receiving.as_ref().is_some_and(|receiving| receiving.is_under_way()));
     cluster.restart(3);
     cluster.run(Span::from_millis(1_000));
@@ -239,17 +241,17 @@ fn a_copy_does_not_wait_for_a_pinned_checkpoint_and_cuts_nothing() {
     assert_eq!(offer(100), (false, Index(2), true), "a second copy waits");
 }
 
-/// A restart of node 3 takes it out of its transfer for a round trip. A checkpoint meanwhile would cost a second copy of the state.
+/// A restart of node 3 takes it out of its transfer until its rollback check is over. A checkpoint meanwhile would cost a second copy of the state.
 #[test]
 fn a_copy_is_kept_while_its_restarted_follower_is_probed() {
     let mut cluster = one_behind();
     cluster.raft(1).use_checkpoints();
     cluster.cut.clear();
     catch(&mut cluster, |envelope| matches!(envelope.message, Message::SnapshotChunkAnswer(_)));
-    cluster.restart(3);
-    catch(&mut cluster, |envelope| {
-        envelope.to == member(3) && matches!(envelope.message, Message::Append(_))
-    });
+    let boot = Boot(cluster.raft(3).boot().0 + 1);
+    let Role::Leader(leader) = &mut cluster.raft(1).role else { panic!("it leads") };
+    leader.note_restart(Sender { member: member(3), boot });
+    cluster.drain(1);
     let (now, leader) = (cluster.now, cluster.raft(1));
     assert!(!leader.is_snapshot_pinned() && leader.is_snapshot_awaited());
     let copy = leader.node.snapshot.as_deref().expect("it has one").clone();

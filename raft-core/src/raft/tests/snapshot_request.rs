@@ -11,7 +11,9 @@ use crate::config::Config;
 use crate::entry::last_id;
 use crate::error::Refused;
 use crate::membership::Configuration;
-use crate::message::{Envelope, HeartbeatAnswer, Message, SnapshotChunk, SnapshotRequest};
+use crate::message::{
+    Envelope, HeartbeatAnswer, Message, Reception, SnapshotChunk, SnapshotChunkAnswer, SnapshotRequest,
+};
 use crate::snapshot::SnapshotMeta;
 use crate::types::{Boot, FeatureLevel, Index, Round, Span, Term};
 use crate::write::Identity;
@@ -149,6 +151,12 @@ fn pieces_of_two_snapshots_are_not_mixed() {
     cluster.slow_disks = alloc::vec![1];
     ask(&mut cluster, old);
     cluster.drain(1);
+    let SnapshotMeta { last, digest, .. } = *cluster.raft(1).node.snapshot.clone().expect("it has one");
+    let (term, boot) = (cluster.raft(1).term(), cluster.raft(3).boot());
+    let answer =
+        SnapshotChunkAnswer { term, snapshot: last, digest, received: 0, reception: Reception::GoesOn };
+    say(&mut cluster, boot, Message::SnapshotChunkAnswer(answer));
+    cluster.drain(1);
     let (now, leader) = (cluster.now, cluster.nodes.get_mut(&1).expect("it leads"));
     let request = leader.loads.pop_front().expect("a piece of the old snapshot is to be read");
     let loaded = leader.disk.load(&request);
@@ -158,7 +166,7 @@ fn pieces_of_two_snapshots_are_not_mixed() {
     cluster.network.clear();
     cluster.drain(1);
     assert!(cluster.raft(1).status().snapshot.index > old, "the host took one that is new enough");
-    let is_piece = |envelope: &Envelope| matches!(envelope.message, Message::SnapshotChunk(_));
+    let is_piece = |it: &Envelope| matches!(&it.message, Message::SnapshotChunk(m) if !m.bytes.is_empty());
     assert!(!cluster.network.iter().any(is_piece), "nothing of the new snapshot is read yet");
 }
 

@@ -44,6 +44,14 @@ pub(in crate::wire) enum Delivery {
     InLane(Lane),
 }
 
+impl Delivery {
+    /// A message that is too long for one packet needs a lane, however urgent it is.
+    pub(super) fn for_length(self, length: usize, packet_bytes_max: usize) -> Delivery {
+        let fits = length + WHOLE_OVERHEAD_BYTES <= packet_bytes_max;
+        if fits || matches!(self, Delivery::InLane(_)) { self } else { Delivery::InLane(Lane::Others) }
+    }
+}
+
 /// What a packet has carried, as far as that is sent again after a loss.
 #[derive(Clone, Debug)]
 pub(super) enum Piece {
@@ -101,17 +109,10 @@ impl Outgoing {
         Outgoing { bytes_max, ..Outgoing::default() }
     }
 
-    /// Takes a message for packets of `packet_bytes_max`. Returns false if there is no room for it.
-    pub(in crate::wire) fn push(
-        &mut self,
-        bytes: Vec<u8>,
-        delivery: Delivery,
-        name: Option<u64>,
-        packet_bytes_max: usize,
-    ) -> bool {
+    /// Queues a message, or drops it if there is no room for it. A message outside of a lane must fit one packet.
+    pub(super) fn push(&mut self, bytes: Vec<u8>, delivery: Delivery, name: Option<u64>) {
         let lane = match delivery {
             Delivery::InLane(lane) => lane,
-            _ if bytes.len() + WHOLE_OVERHEAD_BYTES > packet_bytes_max => Lane::Others,
             Delivery::Urgent => return self.push_urgent(bytes, 0),
             Delivery::Heartbeat => {
                 let is_busy = self.bytes >= COPY_FROM_BYTES;
@@ -121,21 +122,17 @@ impl Outgoing {
             Delivery::Repaired => return self.push_urgent(bytes, REPAIRS_MAX),
         };
         let (queue, cost) = (&mut self.lanes[lane as usize], bytes.len() + MESSAGE_OVERHEAD_BYTES);
-        let has_room = self.bytes + cost <= self.bytes_max;
-        if has_room {
+        if self.bytes + cost <= self.bytes_max {
             (self.bytes, queue.highest_name) = (self.bytes + cost, queue.highest_name.max(name));
             queue.messages.push_back(Message { unacknowledged: bytes.len(), bytes, name });
         }
-        has_room
     }
 
-    fn push_urgent(&mut self, bytes: Vec<u8>, repairs: u8) -> bool {
-        let has_room = self.urgent_bytes + bytes.len() <= URGENT_BYTES_MAX;
-        if has_room {
+    fn push_urgent(&mut self, bytes: Vec<u8>, repairs: u8) {
+        if self.urgent_bytes + bytes.len() <= URGENT_BYTES_MAX {
             self.urgent_bytes += bytes.len();
             self.urgent.push_back((bytes, repairs));
         }
-        has_room
     }
 
     /// Whether a message of this name is on its way. New messages mostly have higher names than all before, which takes no search.
@@ -248,7 +245,7 @@ impl Outgoing {
     pub(super) fn handle_loss(&mut self, pieces: Vec<Piece>, is_recent: bool) {
         for piece in pieces {
             match piece {
-                Piece::Whole(message, repairs) if is_recent => _ = self.push_urgent(message, repairs),
+                Piece::Whole(message, repairs) if is_recent => self.push_urgent(message, repairs),
                 Piece::Part(place) if place.message >= self.lanes[place.lane].oldest => {
                     self.repairs.push_back(place)
                 }

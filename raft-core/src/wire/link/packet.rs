@@ -5,13 +5,12 @@
 //!
 //! # Link ids
 //! Each direction has an id, which is new at each start. Its lowest 16 bits are those of the XXH3-64 over its upper 48 bits and the id and
-//! incarnation of sender and receiver, each as a u64. A packet whose id fails that check is `Inconsistent`.
+//! incarnation of sender and receiver, each as a u64. A packet whose id fails that check changes no link. Its complete
+//! messages are delivered if they name the right node ids, and otherwise it is `Inconsistent`.
 //!
 //! A packet with another id resets the link. To keep late packets from doing so, there are two exceptions while the present id was heard
 //! within the last half second: a packet with the previous id, and a packet whose sender has forgotten its packet 0. Such a packet resets
 //! the link only if it acknowledges a packet that was sent after the id last changed.
-//!
-//! A node that offers a link sends empty packets at growing intervals. A plain `Decoder` ignores them.
 
 use alloc::vec::Vec;
 use core::ops::Range;
@@ -86,12 +85,6 @@ pub(super) enum Frame<'a> {
     Part(Part, &'a [u8]),
 }
 
-impl<'a> Frame<'a> {
-    pub(super) fn whole(self) -> Option<&'a [u8]> {
-        if let Frame::Whole(message) = self { Some(message) } else { None }
-    }
-}
-
 /// A packet of which each byte was checked.
 pub(in crate::wire) struct Packet<'a> {
     pub(super) header: Header,
@@ -124,6 +117,11 @@ impl<'a> Packet<'a> {
     /// The sender's id of the link.
     pub(in crate::wire) fn link(&self) -> u64 {
         self.header.link
+    }
+
+    /// The messages that are complete in this packet.
+    pub(in crate::wire) fn whole_messages(&self) -> impl Iterator<Item = &'a [u8]> {
+        self.frames().filter_map(|frame| if let Frame::Whole(message) = frame { Some(message) } else { None })
     }
 
     pub(super) fn frames(&self) -> impl Iterator<Item = Frame<'a>> {

@@ -11,7 +11,7 @@ use raft_core::message::Envelope;
 use raft_core::replica::{
     ActionOf, Outcome, OutcomeOf, Replica, ReplicaAction, ReplicaConfig, SessionRequest, Ticket,
 };
-use raft_core::wire::{Decoder, Encoder, Links, WireConfig};
+use raft_core::wire::{Links, WireConfig, from_bytes, to_bytes};
 use raft_core::{
     ChangeOutcome, ClusterId, Config, Configuration, Epoch, Identity, Incarnation, Instant, Member, NodeId,
     Refused, RestoreError, Restored, Span, Target, Violation,
@@ -63,9 +63,7 @@ pub(super) struct Process {
     batch: Option<(Instant, Vec<DiskOp>)>,
     /// The snapshot under way, and when it is durable.
     snapshot: Option<(Instant, WrittenSnapshot)>,
-    encoder: Encoder,
-    decoder: Decoder,
-    /// If it has them, they take the place of the two.
+    /// Without them, each message travels whole.
     pub(super) links: Option<Links>,
 }
 
@@ -79,7 +77,7 @@ pub(super) struct Deployment {
     /// The settings of servers that start from now on.
     pub(super) config: ReplicaConfig,
     /// Whether they have links.
-    pub(super) has_links: bool,
+    has_links: bool,
     /// The seed of the last start.
     pub(super) seed: u64,
     pub(super) disks: BTreeMap<u64, Files>,
@@ -89,7 +87,7 @@ pub(super) struct Deployment {
     pub(super) snapshots_take: Span,
     /// Whether a message is lost.
     pub(super) loses: fn(&Envelope) -> bool,
-    /// If set, messages travel as datagrams, of which so many percent are lost.
+    /// If set, so many percent of the datagrams are lost. Without links, each message is one datagram.
     pub(super) datagram_loss_percent: Option<u64>,
     /// If set, each link carries so many bytes of datagrams in a millisecond, and queues so many.
     pub(super) rate_and_queue: Option<(u64, u64)>,
@@ -99,6 +97,8 @@ pub(super) struct Deployment {
     pub(super) narrow: Option<(u64, u64)>,
     /// Each datagram takes up to so much longer, and waits for those before it.
     pub(super) jitter: Span,
+    /// So many percent of the datagrams arrive twice, and as many are up to 5 ms late, so that others overtake them.
+    pub(super) disorder_percent: u64,
     /// The messages from this server and to it take so much longer.
     pub(super) far: Option<(u64, Span)>,
     /// Bytes of all datagrams, also of the lost ones.
@@ -139,6 +139,7 @@ impl Deployment {
             now: Instant(1_000_000),
             config,
             has_links: false,
+            disorder_percent: 0,
             seed: 0,
             disks: BTreeMap::new(),
             processes: BTreeMap::new(),
@@ -215,8 +216,6 @@ impl Deployment {
             loads: 0,
             batch: None,
             snapshot: None,
-            encoder: Encoder::new(WireConfig::default()),
-            decoder: Decoder::new(WireConfig::default()),
         };
         self.processes.insert(id, process);
         Ok(())
@@ -432,9 +431,7 @@ impl Deployment {
         let Some(process) = self.processes.get_mut(&to) else { return };
         let envelopes: Vec<Envelope> = match (packet, &mut process.links) {
             (Packet::Whole(envelope), _) => vec![*envelope],
-            (Packet::Datagram(_, bytes), None) => {
-                process.decoder.handle_datagram(self.now, &bytes).unwrap().into_iter().collect()
-            }
+            (Packet::Datagram(_, bytes), None) => vec![from_bytes(&bytes).unwrap()],
             (Packet::Datagram(from, bytes), Some(links)) => {
                 links.handle_datagram(self.now, from, &bytes).unwrap();
                 while let Some((peer, room)) = links.poll_room() {
@@ -531,9 +528,7 @@ impl Deployment {
         if self.datagram_loss_percent.is_none() {
             return self.depart(self.now, from, to, Packet::Whole(Box::new(envelope)));
         }
-        let mut datagrams = Vec::new();
-        process.encoder.encode(&envelope, &mut |datagram| datagrams.push(datagram.to_vec())).unwrap();
-        datagrams.into_iter().for_each(|datagram| self.transmit(from, to, datagram));
+        self.transmit(from, to, to_bytes(&envelope));
     }
 
     fn transmit(&mut self, from: u64, to: u64, datagram: Vec<u8>) {
@@ -550,6 +545,14 @@ impl Deployment {
                 let last = self.departures.entry((from, to)).or_default();
                 left = left.plus(Span(self.dice.roll(self.jitter.0))).max(*last);
                 *last = left;
+            }
+            if self.disorder_percent > 0 {
+                let (fate, late) = (self.dice.roll(100), left.plus(Span(self.dice.roll(5_000))));
+                if fate < self.disorder_percent {
+                    self.depart(late, from, to, Packet::Datagram(sender, datagram.clone()));
+                } else if fate < 2 * self.disorder_percent {
+                    left = late;
+                }
             }
             self.depart(left, from, to, Packet::Datagram(sender, datagram));
         }

@@ -460,21 +460,20 @@ fn what_a_reset_of_the_followers_links_has_lost_is_sent_again() {
 
 /// A snapshot is under way at each of the restarts.
 #[test]
-fn a_follower_may_start_again_with_and_without_links() {
+fn a_follower_may_start_again_during_a_transfer() {
     let mut cluster = Deployment::linked(3, 20);
     cluster.rate_and_queue = Some((10_000, 1 << 20));
-    for has_links in [false, true, true, false, false, true] {
+    for _ in 0..3 {
         cluster.crash(3);
         cluster.pad_and_compact(512);
         cluster.start(3);
         cluster.run(120);
-        cluster.has_links = has_links;
         cluster.start(3);
         let start = cluster.now;
         wait_for_all(&mut cluster);
         assert!(cluster.now.since(start) < Span::from_millis(1_500), "{:?}", cluster.now.since(start));
         cluster.write(3, "b");
-        assert_eq!((is_up(&cluster, 1, 3), cluster.leader()), (has_links, Some(1)));
+        assert_eq!((is_up(&cluster, 1, 3), cluster.leader()), (true, Some(1)));
     }
 }
 

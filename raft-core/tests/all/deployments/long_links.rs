@@ -114,7 +114,7 @@ fn links_that_are_too_long_for_elections_name_the_timeout_that_works() {
     assert_eq!([1, 2, 3].map(|id| cluster.at(id).advice()), [None; 3]);
 }
 
-/// Eight pieces of 64 KiB are under way at a time, so the state needs eight round trips at least.
+/// One MiB is under way at a time, so the state needs four round trips at least.
 #[test]
 fn a_voter_is_added_while_clients_write() {
     for round_trip_ms in ROUND_TRIPS_MS {
@@ -150,7 +150,6 @@ fn backlog_after(cluster: &mut Deployment, millis: u64) -> u64 {
     write_until(cluster, |cluster| cluster.now >= end) - writes_done(cluster)
 }
 
-/// An append that is repeated too early measures no round trip, and counts as a loss.
 #[test]
 fn appends_keep_up_on_links_that_are_longer_than_the_first_timeout() {
     for round_trip_ms in [104, 120, 240] {
@@ -215,51 +214,43 @@ fn a_follower_that_clients_overtake_names_the_setting() {
     write_until(&mut cluster, |cluster| has_caught_up(cluster) && cluster.at(1).advice().is_none());
 }
 
-/// The command has some 800 datagrams. Of ten million copies, about one would arrive whole.
+/// These hosts carry the messages themselves, so the core meets each loss, duplicate and reordering.
 #[test]
-fn the_longest_command_crosses_a_lossy_link() {
-    for (round_trip_ms, proposer) in [(2, 1), (120, 1), (120, 2)] {
-        let mut cluster = Deployment::led(3, round_trip_ms, ReplicaConfig::default());
-        cluster.datagram_loss_percent = Some(2);
-        let ticket = cluster.propose(proposer, filler((1 << 20) - 100));
-        assert_eq!(cluster.outcome(proposer, ticket), Outcome::Done(String::new()));
-        let applied = cluster.at(proposer).applied();
-        cluster.run_until(|cluster| (1..=3).all(|id| cluster.at(id).applied() == applied));
-        assert!(cluster.datagram_bytes < 12 << 20, "{} bytes were sent", cluster.datagram_bytes);
-    }
-}
-
-#[test]
-fn a_snapshot_crosses_a_lossy_link() {
-    for round_trip_ms in [2, 120] {
+fn commands_and_a_snapshot_cross_a_transport_that_loses_duplicates_and_reorders() {
+    for (round_trip_ms, percent) in [(2, 1), (2, 10), (120, 1), (120, 5)] {
         let mut cluster = Deployment::led(3, round_trip_ms, ReplicaConfig::default());
         cluster.crash(3);
         cluster.pad_and_compact(2 << 10);
-        cluster.datagram_loss_percent = Some(2);
+        (cluster.datagram_loss_percent, cluster.disorder_percent) = (Some(percent), percent);
         cluster.start(3);
         let took_ms = cluster.run_until(|cluster| cluster.processes[&3].restores == 1);
-        assert!(took_ms < 200 + 60 * round_trip_ms, "{took_ms} ms");
-        assert!(cluster.datagram_bytes < 6 << 20, "{} bytes were sent", cluster.datagram_bytes);
-        assert_eq!(cluster.read(3), ["a"]);
+        assert!(took_ms < 1_000 + 30 * round_trip_ms, "{took_ms} ms at {percent} %");
+
+        let backlog = backlog_after(&mut cluster, 2_000);
+        assert!(backlog < 200 + 8 * round_trip_ms, "{backlog} writes wait at {percent} %");
+        let ticket = cluster.propose(2, filler((1 << 20) - 100));
+        assert_eq!(cluster.outcome(2, ticket), Outcome::Done(String::new()));
+        cluster.write(3, "b");
+        assert_eq!((cluster.read(3), cluster.leader()), (vec!["a".into(), "b".into()], Some(1)));
     }
 }
 
-/// The queue holds one piece of the eight that are sent at once. So the link carries 64 KiB in a round trip at least, and the state in
-/// 48 of them.
+/// The queue holds one piece of the sixteen that are sent at once. Each of the 48 pieces then takes a round trip, an unanswered wait for
+/// the rest of its window, and a round trip to ask for that rest.
 #[test]
 fn a_snapshot_crosses_a_long_link_with_a_small_queue() {
     let mut cluster = Deployment::led(3, 200, ReplicaConfig::default());
     cluster.crash(3);
     cluster.pad_and_compact(3 << 10);
-    (cluster.datagram_loss_percent, cluster.rate_and_queue) = (Some(0), Some((2_500, 64 << 10)));
+    (cluster.datagram_loss_percent, cluster.rate_and_queue) = (Some(0), Some((2_500, 100 << 10)));
     cluster.start(3);
     let took_ms = cluster.run_until(|cluster| cluster.processes[&3].restores == 1);
-    assert!(took_ms < 2 * 48 * 200, "{took_ms} ms");
+    assert!(took_ms < 3 * 48 * 200, "{took_ms} ms");
 }
 
 #[test]
-fn without_a_reorder_buffer_entries_are_sent_once_when_the_losses_are_over() {
-    let mut cluster = Deployment::led(3, 10, settings(Config { reorder_bytes_max: 0, ..Config::default() }));
+fn entries_are_sent_once_when_the_losses_are_over() {
+    let mut cluster = Deployment::led(3, 10, ReplicaConfig::default());
     let mut bytes_of_a_second = |loss_percent| {
         (cluster.datagram_loss_percent, cluster.datagram_bytes) = (Some(loss_percent), 0);
         let end = cluster.now.plus(Span::from_millis(1_000));
@@ -356,9 +347,9 @@ fn a_removed_server_that_is_further_than_an_election_timeout_stops_campaigning()
     assert_eq!(cluster.datagram_bytes, 0);
 }
 
-/// A leader has one read under way for each follower. If it read one short append at a time, the reads would set the pace.
+/// A leader has one read under way for each follower. If it read one append at a time, the reads would set the pace.
 #[test]
-fn losses_make_appends_short_and_reads_stay_long() {
+fn reads_stay_long_despite_losses() {
     let mut cluster = Deployment::led(3, 2, settings(Config { cache_bytes_max: 0, ..Config::default() }));
     cluster.crash(3);
     backlog_after(&mut cluster, 3_000);

@@ -134,7 +134,7 @@ fn a_state_that_changes_by_itself_is_found() {
     assert!(results.iter().any(Result::is_err), "{results:?}");
 }
 
-/// The burst is longer than a replica with links admits.
+/// The burst is longer than a replica admits.
 #[test]
 fn commands_that_were_not_held_are_not_held_in_a_replay() {
     let (mut disk, files, now) = (Disk::default(), Files::default(), Instant(1_000_000));

@@ -8,7 +8,7 @@ use raft_core::message::{Envelope, Forward, Message};
 use raft_core::replica::erased::{AnyApplier, AnyCommand, AnyMachine};
 use raft_core::replica::recording::Recorder;
 use raft_core::replica::{Outcome, ReplicaAction, ReplicaConfig, Ticket};
-use raft_core::wire::{Encoder, WireConfig};
+use raft_core::wire::{WireConfig, to_bytes};
 use raft_core::{Boot, Configuration, Epoch, Index, Instant, NodeId, Span, Target, Term};
 use raft_node::{
     Action, Amendment, Ask, Call, Contact, Limits, Node, Notice, Peer, Readings, Record, Served, Space,
@@ -311,15 +311,33 @@ fn a_node_tells_once_a_minute_that_the_messages_of_a_peer_are_above_its_limit() 
         to_boot: Boot(0),
         message: Message::Forward(Forward { term: Term(1), request: 1, command }),
     };
-    let mut encoder = Encoder::new(WireConfig { message_bytes_max: 2 * usual.message_bytes_max, ..usual });
+    let packet = crate::wire::packet(member(2), member(1), &[&[0x80], &to_bytes(&envelope)[..]].concat());
     let node = &mut cluster.at(1).node;
     let told = [0, 59, 60].map(|seconds| {
         let now = Instant(seconds * 1_000_000);
-        encoder.encode(&envelope, &mut |piece| assert!(!node.handle_payload(now, member(2), piece))).unwrap();
+        assert!(!node.handle_payload(now, member(2), &packet));
         let is_notice = |action: &Action| matches!(action, Action::Notice(Notice::MessageTooLong(peer)) if *peer == member(2));
         std::iter::from_fn(|| node.poll_action(now)).filter(is_notice).count()
     });
     assert_eq!(told, [1, 0, 1]);
+}
+
+#[test]
+fn a_node_drops_the_datagrams_and_notes_of_release_0_1_and_tells_so_every_ten_seconds() {
+    let mut cluster = Cluster::default();
+    cluster.start(1);
+    let node = &mut cluster.at(1).node;
+    let (datagram, note) = (&[1, 0, 4, 0, 0, 0, 0, 0, 0, 0, 0][..], &b"\xFFwho?"[..]);
+    let told = [(0, datagram), (9, note), (10, note), (19, datagram)].map(|(seconds, payload)| {
+        let now = Instant(seconds * 1_000_000);
+        while node.poll_action(now).is_some() {}
+        assert!(!node.handle_payload(now, member(2), payload));
+        let actions: Vec<_> = std::iter::from_fn(|| node.poll_action(now)).collect();
+        let is_notice = |action: &Action| matches!(action, Action::Notice(Notice::OtherVersion(peer, 1)) if *peer == member(2));
+        assert!(actions.iter().all(is_notice), "the question gets no answer");
+        actions.len()
+    });
+    assert_eq!(told, [1, 0, 1, 0]);
 }
 
 /// The log keeps entries from before the snapshot, but a restarted member can't tell which of their commands were applied.

@@ -3,12 +3,11 @@
 use allocation_counter::measure;
 use proptest::prelude::*;
 use raft_core::message::{Append, Message};
-use raft_core::wire::{Decoder, JOINING_MESSAGES_MAX, JOINING_PEERS_MAX, WireConfig, from_bytes, to_bytes};
+use raft_core::wire::{from_bytes, to_bytes};
 use raft_core::*;
 
-use super::canonical::framed;
-use super::pieces::piece;
-use super::{any, smallest};
+use super::links::{links, member};
+use super::{any, packet};
 
 /// Bytes in memory for each byte that arrived, at most: an empty entry is 3 bytes on the wire and about 120 in
 /// memory, in a vector that doubles (the old one is there while the new one is filled).
@@ -62,56 +61,58 @@ fn many_small_entries_cost_in_proportion() {
     assert!(used.bytes_max <= START + FACTOR * bytes.len() as u64, "{used:?} for {}", bytes.len());
 }
 
+/// The links of a node that has heard its peer, so that the memory of the link itself is not measured.
+fn receiver() -> wire::Links {
+    let mut links = links(1, 1);
+    assert_eq!(links.handle_datagram(Instant(0), member(0), &packet(member(0), member(1), &[])), Ok(()));
+    links
+}
+
+/// A packet with a part of the first message of the lane of entries.
+fn part(total: usize, offset: usize, content: &[u8]) -> Vec<u8> {
+    let place = postcard::to_allocvec(&(0x81u8, 0u64, 0u64, total, offset)).expect("these are numbers");
+    packet(member(0), member(1), &[&place, content].concat())
+}
+
 proptest! {
     #[test]
-    fn any_bytes_cost_in_proportion(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
-        let datagram = framed(1, &bytes);
-        let mut decoder = Decoder::new(WireConfig::default());
-        let used = measure(|| drop(decoder.handle_datagram(Instant(0), &datagram)));
+    fn any_bytes_cost_in_proportion(bytes in prop::collection::vec(any::<u8>(), 0..300), first in 0x80..0x84u8) {
+        let (mut links, datagram) = (receiver(), packet(member(0), member(1), &[&[first], &bytes[..]].concat()));
+        let used = measure(|| _ = links.handle_datagram(Instant(0), member(0), &datagram));
         prop_assert!(used.bytes_max <= START + FACTOR * bytes.len() as u64, "{:?}", used);
     }
 }
 
 #[test]
-fn a_piece_costs_what_it_brings() {
-    let config = WireConfig::default();
-    let claimed = config.message_bytes_max as u32;
-    let mut decoder = Decoder::new(config);
-    let content = [7; 1_024];
-    let datagram = piece(1, 1, 1, 0, claimed / 1_024, claimed, &content);
-    let used = measure(|| assert_eq!(decoder.handle_datagram(Instant(0), &datagram), Ok(None)));
-    assert!(used.bytes_max < 16 * 1_024, "{used:?}");
-    assert_eq!(decoder.joining_bytes(), 1_024);
+fn a_part_costs_what_it_brings() {
+    for offset in [0, 1 << 20] {
+        let (mut links, datagram) = (receiver(), part(2 << 20, offset, &[7; 1_024]));
+        let used = measure(|| assert_eq!(links.handle_datagram(Instant(0), member(0), &datagram), Ok(())));
+        assert!(used.bytes_max < START, "{used:?}");
+        assert!((1_024..1_200).contains(&links.reassembly_bytes()), "{}", links.reassembly_bytes());
+    }
 }
 
 #[test]
-fn the_smallest_pieces_cost_a_small_multiple_of_what_is_counted() {
-    let config = smallest();
-    let mut decoder = Decoder::new(config.clone());
+fn the_smallest_parts_cost_a_small_multiple_of_what_is_counted() {
+    let mut links = receiver();
     let used = measure(|| {
-        for number in 0..10_000u64 {
-            // The first of two pieces of 32 bytes, the least that is taken.
-            let datagram = piece(1, 1, number, 0, 2, 64, &[1; 32]);
-            assert_eq!(decoder.handle_datagram(Instant(0), &datagram), Ok(None));
+        for number in 1..=10_000 {
+            assert_eq!(
+                links.handle_datagram(Instant(0), member(0), &part(1 << 20, 2 * number, &[1])),
+                Ok(())
+            );
         }
     });
-    assert_eq!(decoder.joining_messages(), JOINING_MESSAGES_MAX);
-    assert!(used.bytes_current <= 256 << 10, "{used:?}");
+    assert!(used.bytes_current as usize <= 2 * links.reassembly_bytes(), "{used:?}");
 }
 
 #[test]
-fn the_bounds_hold_whatever_arrives() {
-    let config = smallest();
-    let mut decoder = Decoder::new(config.clone());
-    let mut sent = 0;
-    for turn in 0..40u64 {
-        for id in 0..100 {
-            let datagram = piece(id, turn, id ^ turn, 0, 2, 60_000, &[1; 30_000]);
-            assert_eq!(decoder.handle_datagram(Instant(turn), &datagram), Ok(None));
-            sent += 1;
-            assert!(decoder.joining_messages() <= JOINING_PEERS_MAX * JOINING_MESSAGES_MAX);
-            assert!(decoder.joining_bytes() <= JOINING_PEERS_MAX * config.joining_bytes_max);
-        }
+fn the_bound_holds_whatever_arrives() {
+    let mut links = receiver();
+    for offset in 1..1_000 {
+        let datagram = part(2 << 20, offset, &[1; 60_000]);
+        assert_eq!(links.handle_datagram(Instant(0), member(0), &datagram), Ok(()));
     }
-    assert_eq!(decoder.joining_messages() as u64 + decoder.abandoned(), sent);
+    assert!((39 << 20..=40 << 20).contains(&links.reassembly_bytes()), "{}", links.reassembly_bytes());
 }

@@ -1,23 +1,13 @@
 //! Each message has one spelling. These change the bytes under a correct checksum.
 
 use raft_core::message::{Append, Envelope, Message};
-use raft_core::wire::{Decoder, WireError, from_bytes, to_bytes};
+use raft_core::wire::{WireError, from_bytes, to_bytes};
 use raft_core::*;
-use xxhash_rust::xxh3::xxh3_64;
 
-use super::{any, smallest};
-
-/// A datagram around any content, with the checksum that belongs to it.
-pub(crate) fn framed(kind: u8, content: &[u8]) -> Vec<u8> {
-    let mut datagram = vec![1, 0, kind];
-    datagram.extend_from_slice(content);
-    let checksum = xxh3_64(&datagram);
-    datagram.extend_from_slice(&checksum.to_le_bytes());
-    datagram
-}
+use super::{any, datagram_with};
 
 fn decode(content: &[u8]) -> Result<Option<Envelope>, WireError> {
-    let result = Decoder::new(smallest()).handle_datagram(Instant(0), &framed(1, content));
+    let result = super::decode(&datagram_with(content));
     assert_eq!(result, from_bytes(content).map(Some));
     result
 }
@@ -98,14 +88,6 @@ fn a_kind_of_message_payload_or_datagram_that_is_unknown_is_refused() {
     let mut unknown = configuration.clone();
     unknown[payload_at] = 5;
     assert_eq!(decode(&unknown), Err(WireError::Malformed));
-
-    for kind in [0, 4, 255] {
-        let datagram = framed(kind, &heartbeat);
-        assert_eq!(
-            Decoder::new(smallest()).handle_datagram(Instant(0), &datagram),
-            Err(WireError::Malformed)
-        );
-    }
 }
 
 #[test]

@@ -1,23 +1,11 @@
 //! A datagram that is not exactly what was sent is refused.
 
-use raft_core::Instant;
-use raft_core::message::Envelope;
-use raft_core::wire::{Decoder, WireConfig, WireError};
+use raft_core::wire::WireError;
 
-use super::{any, datagrams, smallest};
+use super::{any, datagram, decode};
 
-/// A whole message, and a piece of each kind: a first one and a shorter last one.
 fn samples() -> Vec<Vec<u8>> {
-    let mut samples: Vec<Vec<u8>> =
-        any::one_of_each().iter().flat_map(|envelope| datagrams(&WireConfig::default(), envelope)).collect();
-    let pieces = datagrams(&smallest(), &any::append(2, 70));
-    assert!(pieces.len() > 2);
-    samples.extend([pieces[0].clone(), pieces[pieces.len() - 1].clone()]);
-    samples
-}
-
-fn decode(datagram: &[u8]) -> Result<Option<Envelope>, WireError> {
-    Decoder::new(smallest()).handle_datagram(Instant(0), datagram)
+    any::one_of_each().iter().map(datagram).collect()
 }
 
 #[test]
@@ -55,7 +43,7 @@ fn every_other_value_of_every_byte_is_noticed() {
 fn every_truncation_and_extension_is_noticed() {
     for datagram in samples() {
         for length in 0..datagram.len() {
-            let expected = if length < 11 { WireError::Length } else { WireError::Checksum };
+            let expected = if length < 10 { WireError::Length } else { WireError::Checksum };
             assert_eq!(decode(&datagram[..length]), Err(expected), "{length} of {datagram:02x?}");
         }
         for added in [0, 1, 0xFF] {
@@ -71,7 +59,7 @@ fn every_truncation_and_extension_is_noticed() {
 
 #[test]
 fn another_version_is_named_whatever_follows() {
-    for version in [0u16, 2, 0x0100, u16::MAX] {
+    for version in [0u16, 1, 3, 0x0200, u16::MAX] {
         assert_eq!(decode(&version.to_le_bytes()), Err(WireError::Version(version)));
         let mut datagram = version.to_le_bytes().to_vec();
         datagram.extend_from_slice(&[0xAB; 50]);
@@ -84,7 +72,8 @@ fn errors_say_what_is_wrong_and_what_to_do() {
     let errors = [
         WireError::Checksum,
         WireError::Length,
-        WireError::Version(2),
+        WireError::Version(1),
+        WireError::Version(3),
         WireError::Malformed,
         WireError::TooLarge,
         WireError::Inconsistent,
@@ -92,10 +81,11 @@ fn errors_say_what_is_wrong_and_what_to_do() {
     let lines: Vec<String> = errors.iter().map(ToString::to_string).collect();
     insta::assert_snapshot!(lines.join("\n"), @r"
     a datagram's checksum does not match: it is damaged, or not ours; drop and count it
-    a datagram is shorter or longer than its header says; drop and count it
-    a datagram of format version 2, and this node understands only 1; drop and count it, and upgrade this node if the sender is a newer one
+    a datagram is shorter than its frame; drop and count it
+    the sender runs release 0.1, which cannot talk to this release; stop all nodes, upgrade all of them, and only then start them again
+    a datagram of format version 3, and this node understands only 2; drop and count it, and upgrade this node if the sender is a newer one
     a datagram's content is not the canonical encoding of a message; drop and count it
     a message above message_bytes_max; drop and count it, and compare both nodes' settings
-    a piece contradicts other pieces of its message, or a packet is for another link; drop and count it
+    a packet belongs to the link between two other members; drop and count it
     ");
 }

@@ -1,12 +1,10 @@
-//! The bytes of version 1. They never change: a changed line here is another version.
+//! The bytes of version 2. Once it is released they never change: a changed line here is another version.
 
-use raft_core::Instant;
 use raft_core::message::{Envelope, Message};
-use raft_core::wire::{Decoder, Encoder, WireConfig};
 
-use super::{any, datagrams, encode, smallest};
+use super::{any, datagram, decode};
 
-const GOLDEN: &str = include_str!("snapshots/all__wire__golden__datagrams_of_version_1.snap");
+const GOLDEN: &str = include_str!("snapshots/all__wire__golden__datagrams_of_version_2.snap");
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
@@ -14,20 +12,6 @@ fn hex(bytes: &[u8]) -> String {
 
 fn unhex(text: &str) -> Vec<u8> {
     (0..text.len()).step_by(2).map(|at| u8::from_str_radix(&text[at..at + 2], 16).expect("hex")).collect()
-}
-
-/// One of each kind, whole; then a split one, from an encoder that has split another one before.
-fn samples() -> Vec<(String, Envelope, Vec<Vec<u8>>)> {
-    let name = |envelope: &Envelope| envelope.message.name().to_owned();
-    let mut samples: Vec<_> = any::one_of_each()
-        .into_iter()
-        .map(|envelope| (name(&envelope), envelope.clone(), datagrams(&WireConfig::default(), &envelope)))
-        .collect();
-    let mut encoder = Encoder::new(smallest());
-    let split = any::append(1, 150);
-    let _ = encode(&mut encoder, &any::append(1, 151));
-    samples.push(("Append, in pieces".into(), split.clone(), encode(&mut encoder, &split)));
-    samples
 }
 
 #[test]
@@ -69,21 +53,16 @@ fn every_kind_of_message_is_among_the_samples() {
 }
 
 #[test]
-fn datagrams_of_version_1() {
-    let lines: Vec<String> = samples()
-        .iter()
-        .flat_map(|(name, _, sent)| sent.iter().map(move |datagram| format!("{name}: {}", hex(datagram))))
-        .collect();
+fn datagrams_of_version_2() {
+    let line = |envelope: &Envelope| format!("{}: {}", envelope.message.name(), hex(&datagram(envelope)));
+    let lines: Vec<String> = any::one_of_each().iter().map(line).collect();
     insta::assert_snapshot!(lines.join("\n"));
 }
 
 #[test]
 fn golden_datagrams_are_understood() {
     let golden = GOLDEN.lines().filter_map(|line| line.split_once(": ").map(|(_, hex)| hex));
-    let golden = golden.filter(|hex| hex.starts_with("0100"));
-    let mut decoder = Decoder::new(WireConfig::default());
-    let read: Vec<Envelope> =
-        golden.filter_map(|hex| decoder.handle_datagram(Instant(0), &unhex(hex)).unwrap()).collect();
-    let expected: Vec<Envelope> = samples().into_iter().map(|(_, envelope, _)| envelope).collect();
-    assert_eq!(read, expected);
+    let golden = golden.filter(|hex| hex.starts_with("0200"));
+    let read: Vec<Envelope> = golden.filter_map(|hex| decode(&unhex(hex)).unwrap()).collect();
+    assert_eq!(read, any::one_of_each());
 }

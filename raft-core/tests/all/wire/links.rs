@@ -4,24 +4,23 @@
 #![allow(clippy::unwrap_used)]
 
 mod late;
-mod unlinked;
 
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 use raft_core::journal::{Files, JournalConfig, OnDamage, Recovery, initialise, perform};
 use raft_core::message::{Envelope, Forward, Heartbeat, Message};
-use raft_core::wire::{Decoder, LINKS_MAX, LinkFigures, Links, WireConfig, WireError};
+use raft_core::wire::{LINKS_MAX, LinkFigures, Links, WireConfig, WireError, to_bytes};
 use raft_core::*;
 
 use super::any;
 use crate::replica::Dice;
 
-fn member(side: usize) -> Member {
+pub(super) fn member(side: usize) -> Member {
     Member { id: NodeId(side as u64 + 1), incarnation: Incarnation(9) }
 }
 
-fn links(side: usize, seed: u64) -> Links {
+pub(super) fn links(side: usize, seed: u64) -> Links {
     links_with(WireConfig::default(), side, seed)
 }
 
@@ -181,10 +180,15 @@ proptest! {
     }
 
     #[test]
-    fn any_message_arrives_as_it_was_sent(envelope in any::envelope()) {
+    fn any_message_arrives_as_it_was_sent(envelope in any::envelope(), datagram_bytes_max in 128..1_500usize) {
         let (mut pair, envelope) = (Pair::new(2), Envelope { to: member(1), ..envelope });
-        pair.send(&envelope);
+        pair.links[0] = links_with(WireConfig { datagram_bytes_max, ..WireConfig::default() }, 0, 3);
+        pair.mtu = datagram_bytes_max;
+        pair.send(&heartbeat(1));
         pair.run(50);
+        pair.arrived.clear();
+        pair.send(&envelope);
+        pair.run_until(|pair| !pair.arrived.is_empty());
         prop_assert_eq!(pair.arrived, [envelope]);
     }
 }
@@ -428,10 +432,23 @@ fn transmitted(links: &mut Links, now: Instant, envelope: &Envelope) -> Vec<Vec<
 
 #[test]
 fn a_packet_for_another_node_is_refused() {
-    let offer = &transmitted(&mut links(0, 1), Instant(0), &heartbeat(1))[0];
-    assert_eq!(links(2, 1).handle_datagram(Instant(0), member(0), offer), Err(WireError::Inconsistent));
-    assert_eq!(links(1, 1).handle_datagram(Instant(0), member(2), offer), Err(WireError::Inconsistent));
-    assert_eq!(links(1, 1).handle_datagram(Instant(0), member(0), offer), Ok(()));
+    let packet = &transmitted(&mut links(0, 1), Instant(0), &heartbeat(1))[0];
+    assert_eq!(links(2, 1).handle_datagram(Instant(0), member(0), packet), Err(WireError::Inconsistent));
+    assert_eq!(links(1, 1).handle_datagram(Instant(0), member(2), packet), Err(WireError::Inconsistent));
+    assert_eq!(links(1, 1).handle_datagram(Instant(0), member(0), packet), Ok(()));
+}
+
+#[test]
+fn a_message_to_an_earlier_disk_of_this_node_arrives_and_resets_no_link() {
+    let mut pair = Pair::new(20);
+    let sent = pair.send_appends(10);
+    pair.run(30);
+    let stray = Envelope { to: Member { incarnation: Incarnation(8), ..member(1) }, ..heartbeat(1) };
+    pair.send(&stray);
+    pair.run(500);
+    let place = pair.arrived.iter().position(|it| *it == stray).unwrap();
+    pair.arrived.remove(place);
+    assert!(pair.arrived == sent && pair.errors.is_empty());
 }
 
 #[test]
@@ -439,21 +456,61 @@ fn the_number_of_links_is_bounded() {
     let mut links = links(0, 1);
     for peer in 1..2 * LINKS_MAX {
         let sent = transmitted(&mut links, Instant(0), &Envelope { to: member(peer), ..heartbeat(1) });
-        assert!(sent.iter().any(|datagram| datagram[2] == 1));
+        assert_eq!(sent.len(), 1);
     }
     assert_eq!(links.figures().count(), LINKS_MAX);
     links.retain_peers(&|peer| peer == member(2 * LINKS_MAX - 1));
     assert_eq!(links.figures().count(), 1);
 }
 
-/// The bytes of kind 4 never change: an offer, its answer, a whole message with a part, the rest, and an acknowledgement with a gap.
 #[test]
-fn packets_of_version_1() {
+fn a_new_peer_takes_the_place_of_the_one_that_has_been_silent_longest() {
+    let mut links = links(0, 1);
+    for peer in 1..=LINKS_MAX {
+        let packet = super::packet(member(peer), member(0), &[]);
+        links.handle_datagram(Instant(peer as u64), member(peer), &packet).unwrap();
+    }
+    assert_eq!(std::iter::from_fn(|| links.poll_room()).count(), LINKS_MAX);
+    let (now, envelope) = (Instant(1_000), Envelope { to: member(LINKS_MAX + 1), ..heartbeat(1) });
+    assert_eq!(transmitted(&mut links, now, &envelope).len(), 0);
+    assert_eq!([links.poll_room(), links.poll_room()], [Some((member(1), None)), None]);
+    assert_eq!(transmitted(&mut links, now, &envelope).len(), 1);
+    assert!(links.figures().all(|(peer, _)| peer != member(1)));
+}
+
+#[test]
+fn a_new_link_carries_a_heartbeat_at_once_and_entries_after_the_first_reply() {
+    for (first, arrives) in [(heartbeat(1), true), (append(0, 10), false)] {
+        let mut pair = Pair::new(20);
+        pair.links = [links(0, 3), links(1, 4)];
+        pair.send(&first);
+        pair.run(12);
+        assert_eq!((pair.arrived.contains(&first), pair.figures().is_up), (arrives, false));
+        pair.run(12);
+        pair.send(&append(0, 10));
+        pair.run(12);
+        assert_eq!(pair.arrived.last(), Some(&append(0, 10)));
+    }
+}
+
+#[test]
+fn a_message_of_exactly_the_bound_arrives_and_a_byte_more_is_not_sent() {
+    let mut pair = Pair::new(2);
+    let bytes = (2 << 20) - (to_bytes(&forward(1, 2_000_000)).len() - 2_000_000);
+    assert_eq!(pair.links[0].send(pair.now, &forward(1, bytes + 1)), Err(WireError::TooLarge));
+    pair.send(&forward(1, bytes));
+    pair.run_until(|pair| !pair.arrived.is_empty());
+    assert!(pair.arrived == [forward(1, bytes)] && pair.errors.is_empty());
+}
+
+/// Once released, the bytes of a packet never change: a first message, its acknowledgement, a whole message with a part, the rest, and an acknowledgement with a gap.
+#[test]
+fn packets_of_version_2() {
     let (mut links, mut lines) = ([links(0, 1), links(1, 2)], Vec::new());
     let mut pass = |links: &mut [Links; 2], side: usize, millis: u64, lost: Option<usize>| {
         let now = Instant(millis * 1_000);
         let sent: Vec<_> = std::iter::from_fn(|| Some(links[side].poll_transmit(now)?.1.to_vec())).collect();
-        for (place, datagram) in sent.iter().enumerate().filter(|(_, datagram)| datagram[2] == 4) {
+        for (place, datagram) in sent.iter().enumerate() {
             let (start, checksum) = datagram.split_at(datagram.len() - 8);
             let hex =
                 |bytes: &[u8]| bytes.iter().take(100).map(|byte| format!("{byte:02x}")).collect::<String>();
@@ -473,7 +530,6 @@ fn packets_of_version_1() {
     insta::assert_snapshot!(lines.join("\n"));
 }
 
-/// Both ends are in doubt after it, and their copies without a link may overtake their packets.
 #[test]
 fn a_short_outage_resets_no_link() {
     for seed in 1..=40 {

@@ -25,7 +25,7 @@ Times in raft-core have the type `Span`, as in `Span::from_millis(1_000)`. The s
 `raft-kv serve --help` lists.
 
 A *link* is the connection to one peer that `wire::Links` provides over UDP, with retransmission, flow control and
-congestion control. A `Node` uses links from feature level 3 on.
+congestion control.
 ";
 
 /// Only a program that uses `Secure` without a node sets this struct, so it is left to the rustdoc.

@@ -66,12 +66,10 @@ pub(crate) struct FileConfig {
     /// Largest datagram that the node sends: at most the network's MTU minus 48. Default: 1200.
     #[arg(long, value_name = "BYTES")]
     pub(crate) datagram_bytes_max: Option<u64>,
-    /// Minimum send window of a leader for each follower. Congestion control finds the window by itself, so set this only for distant
-    /// nodes of release 0.1.1 or earlier.
+    /// Minimum send window of a leader for each follower. Congestion control finds the window by itself, so this is rarely needed.
     #[arg(long, value_name = "KIB")]
     pub(crate) window_kib: Option<u64>,
-    /// Expected random packet loss, at most 25. Set it on all nodes if the loss is above 15 %, or if a lossy network has nodes of
-    /// release 0.1.1 or earlier. Default: 0.
+    /// Expected random packet loss, at most 25. Set it on all nodes if the loss is above 15 %. Default: 0.
     #[arg(long, value_name = "PERCENT")]
     pub(crate) loss_percent: Option<u64>,
     /// A write whose outcome is not known after this time gets a 504. Default: 10000, or 3 election timeouts if that is longer.

@@ -1,7 +1,7 @@
 //! `status --links`: the link of each node to each other member.
 //!
-//! A link is `none` if the peer is unreachable, runs release 0.1.1 or earlier, or has not been contacted yet, or if the
-//! feature level is below 3. Links between followers are idle, and show their last known values.
+//! A link is `none` if the peer is unreachable or has not been contacted yet. Links between followers are idle, and
+//! show their last known values.
 
 use std::time::Duration;
 

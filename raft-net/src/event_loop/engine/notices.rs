@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use raft_core::wire::WireError;
 use raft_node::Notice;
 
 use super::Engine;
@@ -22,6 +23,9 @@ impl Engine {
             }
             Notice::MessageTooLong(peer) => {
                 tracing::error!(%peer, "a peer's messages are too long for this node, which can't catch up; raise message_bytes_max to the peer's value");
+            }
+            Notice::OtherVersion(peer, version) => {
+                tracing::error!(%peer, "a peer's messages are dropped: {}", WireError::Version(version));
             }
             Notice::LeaderGone(leader) => {
                 tracing::info!(%leader, "the port of the leader is closed, and it answers no ping")

@@ -6,6 +6,7 @@ pub mod certificates;
 pub mod connection;
 pub mod form;
 pub mod nodes;
+pub mod packets;
 pub mod pages;
 pub mod ports;
 pub mod secure_world;

@@ -35,7 +35,6 @@ pub(super) fn of(io: &mut Io<'_>) -> (ReplicaConfig, JournalConfig, Limits) {
         &mut raft.command_bytes_max,
         &mut raft.unsynced_bytes_max,
         &mut raft.apply_bytes_max,
-        &mut raft.reorder_bytes_max,
         &mut raft.cache_bytes_max,
         &mut raft.chunk_bytes_max,
         &mut raft.snapshot_bytes_max,

@@ -18,11 +18,11 @@ fn outside(arguments: &[&str]) -> (Option<i32>, String, String) {
 fn the_program_prints_a_shrunk_plan_that_fails_alike_and_has_a_page() {
     let [plan, page] =
         ["json", "html"].map(|it| format!("{}/outside-shrunk.{it}", env!("CARGO_TARGET_TMPDIR")));
-    let (code, small, said) = outside(&["shrink", "../bugs/defects/outside/no-link.json", "--for", "2s"]);
+    let (code, small, said) = outside(&["shrink", "../bugs/defects/outside/slow-leader.json", "--for", "2s"]);
     assert!(code == Some(0) && said.contains("now: ") && said.contains("[liveness] availability"), "{said}");
     std::fs::write(&plan, small).unwrap();
     let (code, said, _) = outside(&["replay", &plan, "--html", &page]);
-    assert!(code == Some(5) && said.contains(" has the known defect no-link at "), "{said}");
+    assert!(code == Some(5) && said.contains(" has the known defect slow-leader at "), "{said}");
     assert!(said.lines().last().is_some_and(|line| line.starts_with("fingerprint ")), "{said}");
     assert!(std::fs::read_to_string(page).unwrap().contains("</html>"));
 }
@@ -30,7 +30,7 @@ fn the_program_prints_a_shrunk_plan_that_fails_alike_and_has_a_page() {
 #[test]
 fn the_program_tells_a_failure_and_refuses_wrong_input() {
     for (arguments, code, told) in [
-        (&["replay", "../bugs/defects/outside/no-link.json"][..], 5, "must serve: n1 n2 n3"),
+        (&["replay", "../bugs/defects/outside/slow-leader.json"][..], 5, "must serve: n1 n2 n3"),
         (
             &["replay", "../bugs/regressions/outside/leader-with-a-hung-store.json", "--messages", "0..900"],
             0,

@@ -21,7 +21,6 @@ use crate::choices::{Draw, Stream};
 use crate::counts::Tally;
 use crate::env::{Env, Event, Period};
 use crate::erased::{AnswerOf, AskOf};
-use crate::exemptions::Exemption;
 use crate::swarm::USUAL_PADDING;
 use crate::trace::OperationEnd;
 use crate::workload::{Answer, Ask, At};
@@ -197,9 +196,6 @@ impl<'s> Turn<'_, 's> {
             let length =
                 if is_first { longest } else { self.env.choices.between(stream, longest / 2, longest) };
             self.env.long_commands += 1;
-            if self.env.queuefuls() > 1 && length > self.env.setup.network.queue_bytes {
-                self.env.counts.exempt(Exemption::LongCommand);
-            }
             return Bytes::from(vec![0xa5; length as usize]);
         }
         let most = if long_ppm > 0 { longest.min(USUAL_PADDING) } else { longest };

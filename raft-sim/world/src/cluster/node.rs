@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use raft_core::journal::{DiskOp, Recovery, ScrubJob, WrittenSnapshot};
 use raft_core::replica::{LoadJob, RestoreJob, Scrubber, Ticket};
-use raft_core::wire::{Decoder, Encoder, Links};
+use raft_core::wire::Links;
 use raft_core::{ClusterId, Configuration, Epoch, Identity, Index, Member, RoleChange, Term, journal};
 use raft_sim_oracles::sorted::Map;
 
@@ -67,9 +67,7 @@ pub(crate) enum Process<'s> {
 #[derive(Clone, Debug)]
 pub(crate) struct Running<'s> {
     pub(crate) replica: Remembered<'s>,
-    pub(crate) encoder: Encoder,
-    pub(crate) decoder: Decoder,
-    /// If it has links, they take the place of those two.
+    /// None if its host carries whole messages.
     pub(crate) linked: Option<Box<Linked>>,
     /// When the earliest tick event is due.
     pub(crate) tick_at: Option<u64>,

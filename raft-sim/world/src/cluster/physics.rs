@@ -11,10 +11,6 @@ const SYNCS: u64 = 20;
 /// fifteen in one run of a hundred.
 const TIMEOUTS_MAX: u64 = 100;
 
-/// A lossy link needs so many times the tries. Each datagram of a long command then crosses it six times, and at 5 % one of 900 is lost
-/// that often in one run of 70,000.
-const LOSSY_TRIES: u64 = 3;
-
 impl Scene<'_> {
     /// The time in which an append, or a piece of a snapshot, is read, sent, written and answered, if nothing is lost.
     pub(crate) fn cycle(&self) -> u64 {
@@ -47,21 +43,22 @@ impl Scene<'_> {
 
     /// The round trips that the settings demand for one transfer of the longest snapshot.
     pub(crate) fn snapshot_span(&self) -> u64 {
-        let settings = &self.env.setup.settings;
         let longest =
             (0..self.cluster.nodes.len()).map(|node| self.cluster.oracles.snapshot_bytes(node)).max();
-        let window = settings.chunk_bytes_max.saturating_mul(settings.chunks_in_flight_max).max(1);
-        longest.unwrap_or(0) / window * self.env.round_trip()
+        longest.unwrap_or(0) / self.snapshot_window() * self.env.round_trip()
+    }
+
+    /// The bytes of a snapshot that a leader may have under way, whatever its link allows.
+    pub(crate) fn snapshot_window(&self) -> u64 {
+        let settings = &self.env.setup.settings;
+        settings.window_bytes_max.min(settings.unsynced_bytes_max).max(settings.chunk_bytes_max)
     }
 
     /// What the longest command takes beyond another entry.
     fn long_command_span(&self) -> u64 {
         let (network, settings) = (&self.env.setup.network, &self.env.setup.settings);
         let longer = self.env.setup.load.padding.saturating_sub(settings.append_bytes_max);
-        let further_tries =
-            (self.env.queuefuls() - 1) * if network.noise.loss_ppm > 0 { LOSSY_TRIES } else { 1 };
         takes(longer, network.bytes_per_second)
-            + further_tries * 4 * settings.retransmit_after.max(self.env.round_trip())
     }
 
     /// The longest election timeout that a member may have.

@@ -14,9 +14,6 @@ use kept::{Kept, KeptDatagram, PIECES_KEPT, keep};
 /// The number in the trace of a packet of a link. Its loss is not that of a message.
 pub(crate) const NO_MESSAGE: u32 = u32::MAX;
 
-/// How such a packet begins.
-pub(crate) const PACKET: [u8; 3] = [1, 0, 4];
-
 /// A datagram on its way.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Packet {

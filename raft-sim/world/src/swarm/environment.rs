@@ -17,6 +17,9 @@ use crate::schedule::{self, Change, FaultKind, Target};
 
 /// The longest round trip, in microseconds: between continents.
 const ROUND_TRIP_MAX: u64 = 300_000;
+/// In one seed of so many, the hosts have no links and carry whole messages. The core then meets each loss, duplicate and
+/// reordering, most of which a link would hide.
+const WHOLE_MESSAGES_ONE_IN: u64 = 4;
 
 /// Where the environment of a seed comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,7 +57,7 @@ pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, origin: Origin, wish
     setup.shares_sessions = one_in(d, 3) && !wishes.is_users;
     setup.polls_late = !one_in(d, 4) && !wishes.is_users;
     setup.has_racing_snapshots = !wishes.is_users && one_in(d, 4);
-    setup.linked = draw_hosts(setup, &mut choices.open("links", 0));
+    setup.linked = u16::from(!one_in(&mut choices.open("links", 0), WHOLE_MESSAGES_ONE_IN));
     let d = &mut choices.open("environment", 1);
     let options = (setup.settings.quiescence, setup.settings.lease_drift_ppm, setup.excuses_stale_reads);
     if origin == Origin::Defaults {
@@ -127,18 +130,9 @@ pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, origin: Origin, wish
     setup.further.sort_by_key(|fault| fault.at);
 }
 
-/// In half of the seeds no host has links, and in an eighth only some have.
-fn draw_hosts(setup: &Spec, d: &mut Draw<'_>) -> u16 {
-    match d.below(8) {
-        0..4 => 0,
-        4 => d.below(1 << setup.nodes()) as u16,
-        _ => u16::MAX,
-    }
-}
-
 /// A link hides losses from the core. So half of the runs with links lose what those hold, again and again.
 fn draw_resets(setup: &mut Spec, d: &mut Draw<'_>) {
-    for _ in 0..if setup.linked != 0 && one_in(d, 2) { d.log_uniform(2, 32) } else { 0 } {
+    for _ in 0..if setup.has_links() && one_in(d, 2) { d.log_uniform(2, 32) } else { 0 } {
         let at = d.log_uniform(setup.settings.election_timeout, 100 * setup.settings.election_timeout);
         let what = Further::ResetLinks(d.below(setup.nodes().into()) as u8);
         setup.further.push(FurtherFault { at, what });
@@ -200,8 +194,7 @@ fn draw_sizes(setup: &mut Spec, d: &mut Draw<'_>) {
         // A few of them in each run.
         setup.long_ppm = ((1 << 30) / setup.load.padding) as u32;
         if one_in(d, 3) && setup.mode != Mode::Control {
-            // The longest command, on a path that hardly ever carries it whole. A link would hide that.
-            setup.linked *= u16::from(one_in(d, 4));
+            // The longest command, on a lossy path.
             (setup.load.padding, setup.long_ppm) = (setup.settings.command_bytes_max - 1_024, 100);
             setup.network.noise.loss_ppm = d.between(20_000, 50_000) as u32;
             if !one_in(d, 3) {
@@ -252,8 +245,7 @@ fn draw_long_transfers(setup: &mut Spec, d: &mut Draw<'_>) {
     if setup.crash.transfer_ppm > 0 && setup.catch_up_bytes + setup.state_bytes == 0 && one_in(d, 2) {
         let settings = &mut setup.settings;
         setup.state_bytes = d.between(48 << 10, 96 << 10);
-        (settings.chunk_bytes_max, settings.chunks_in_flight_max) =
-            (d.between(2 << 10, 4 << 10), d.between(1, 4));
+        settings.chunk_bytes_max = d.between(2 << 10, 4 << 10);
         (settings.snapshot_after_bytes, settings.trailing_entries) = (d.log_uniform(2 << 10, 16 << 10), 0);
         setup.crash.transfer_ppm = d.between(20_000, 60_000) as u32;
     }

@@ -50,9 +50,9 @@ pub(crate) struct Spec {
     pub(crate) snapshot_bytes_max: Option<u64>,
     /// The nodes that have other settings than the setup, and new ones at each start.
     pub(crate) varied: u16,
-    /// The nodes whose hosts have links.
+    /// See [`Spec::has_links`].
     pub(crate) linked: u16,
-    /// Hosts add parity to long messages, for a loss of so many percent.
+    /// Hosts tell their links to expect a loss of this many percent.
     pub(crate) loss_percent: u8,
     /// Hosts scrub their files, with this pause between two rounds.
     pub(crate) scrub_pause: Option<u64>,
@@ -140,6 +140,11 @@ pub(crate) struct Spec {
 }
 
 impl Spec {
+    /// Whether the hosts have links. Otherwise they carry whole messages. Plans of 0.1 name the hosts as bits, and any bit counts for all.
+    pub(crate) fn has_links(&self) -> bool {
+        self.linked != 0
+    }
+
     /// Founders and spares.
     pub(crate) fn nodes(&self) -> u8 {
         self.voters + self.spares

@@ -213,7 +213,7 @@ impl Cluster<'_> {
                 (replica.is_joining(), "has not compared its state since it joined"),
                 (raft.configuration() != members || members.is_joint(), "has not the final members"),
                 (ledger.alarm.is_some(), "has not woken its state machine"),
-                (memory.early + memory.incoming + memory.read_back > 0, "buffers unneeded entries or chunks"),
+                (memory.incoming + memory.read_back > 0, "buffers unneeded entries or chunks"),
                 (raft.is_snapshot_pinned(), "pins a snapshot that no follower needs"),
                 (disk.names().filter(|it| it.starts_with(SNAPSHOTS)).count() > 1, "keeps two snapshots"),
                 (is_snapshot_due, "takes no snapshot"),

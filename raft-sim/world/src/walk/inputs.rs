@@ -165,7 +165,8 @@ pub(super) struct Inputs {
     /// The weather has no effect.
     is_calm: bool,
     is_shuffled: bool,
-    /// Only a delay reorders appends. In a lasting random order, followers need a reorder buffer that holds a window, as its setting says.
+    /// Appends are short, so a calm does not shuffle them. A follower accepts only the first few of a shuffled window, and a backlog of
+    /// hundreds would outlast the calm.
     keeps_append_order: bool,
     /// Other files often take the room that a snapshot needs.
     pub(super) is_cramped: bool,
@@ -189,7 +190,7 @@ impl Inputs {
             kept: Vec::new(),
             chunks: Chunks::Intact,
             is_shuffled,
-            keeps_append_order: config.reorder_bytes_max < config.window_bytes_max,
+            keeps_append_order: config.append_bytes_max < raft_core::Config::default().append_bytes_max,
             is_cramped,
             focus,
             cuts,
@@ -304,8 +305,8 @@ impl Inputs {
             let place = if self.is_shuffled { d.place(self.due.len()) } else { 0 };
             let (_, drawn) = self.due.get(place)?;
             let is_append = matches!(drawn, Input::Message(Envelope { message: Message::Append(_), .. }));
-            let (node, input) =
-                self.due.remove(if is_append && self.keeps_append_order { 0 } else { place })?;
+            let is_in_order = is_append && self.is_calm && self.keeps_append_order;
+            let (node, input) = self.due.remove(if is_in_order { 0 } else { place })?;
             if self.pauses[node] <= self.turn {
                 self.turn += 1;
                 return Some((node, input));

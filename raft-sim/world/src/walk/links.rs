@@ -3,9 +3,9 @@
 //! With links, the faults strike datagrams, and the replica hears how much room each link has. The clocks of a walk move in large
 //! steps, so a link's timers are late, and its round trips are either zero or long.
 
+use raft_core::Member;
 use raft_core::message::Envelope;
 use raft_core::wire::Links;
-use raft_core::{FeatureLevel, Member};
 
 use super::host::{Cluster, place_of};
 use super::inputs::Input;
@@ -13,18 +13,16 @@ use super::rules::{Verdict, broken};
 use crate::counts::Tally;
 
 impl Cluster<'_> {
-    fn links(&mut self, node: usize) -> Option<(&mut Links, FeatureLevel)> {
-        let process = self.nodes[node].process.as_mut()?;
-        Some((process.links.as_mut()?, process.replica.raft().feature_level()))
+    fn links(&mut self, node: usize) -> Option<&mut Links> {
+        self.nodes[node].process.as_mut()?.links.as_deref_mut()
     }
 
     pub(super) fn send(&mut self, node: usize, envelope: Envelope) -> Verdict {
         let now = self.reading(node);
-        let Some((links, level)) = self.links(node) else {
+        let Some(links) = self.links(node) else {
             self.inputs.send(node, place_of(envelope.to), Input::Message(envelope), &mut self.dice);
             return Ok(());
         };
-        links.handle_feature_level(level);
         if let Err(error) = links.send(now, &envelope) {
             return broken("message-size", node, &format!("can't send {}: {error}", envelope.message.name()));
         }
@@ -35,7 +33,7 @@ impl Cluster<'_> {
     pub(super) fn receive(&mut self, node: usize, from: Member, datagram: &[u8]) -> Verdict {
         let now = self.reading(node);
         // A packet may be for a link that has ended.
-        _ = self.links(node).map(|(links, _)| links.handle_datagram(now, from, datagram));
+        _ = self.links(node).map(|links| links.handle_datagram(now, from, datagram));
         self.poll_links(node)
     }
 
@@ -61,7 +59,7 @@ impl Cluster<'_> {
 
     fn transmit(&mut self, node: usize) {
         let (now, from) = (self.reading(node), self.nodes[node].member);
-        while let Some((to, datagram)) = self.links(node).and_then(|(links, _)| links.poll_transmit(now)) {
+        while let Some((to, datagram)) = self.links(node).and_then(|links| links.poll_transmit(now)) {
             let input = Input::Datagram(from, datagram.into());
             self.inputs.send(node, place_of(to), input, &mut self.dice);
         }

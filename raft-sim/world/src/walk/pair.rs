@@ -1,6 +1,6 @@
 //! A walk of two hosts without replicas. In a cluster, Raft repeats whatever a link loses or holds back, and so hides its mistakes.
 //!
-//! Here any messages go both ways, while datagrams are lost, doubled and kept for long, and hosts start again with or without links.
+//! Here any messages go both ways, while datagrams are lost, doubled and kept for long, and hosts start again.
 //! Only what was sent may arrive. After a calm, each lane must deliver all, once and in order.
 //!
 //! A loss must be repaired only on a round trip below 200 ms. A calm allows 100 election timeouts, so it finds a link that is stuck, and
@@ -9,10 +9,10 @@
 use raft_core::journal::{self, Files, JournalConfig, OnDamage, Recovery};
 use raft_core::message::{Append, Envelope, Forward, Heartbeat, Message, ReadIndex, SnapshotChunk};
 use raft_core::snapshot::SnapshotMeta;
-use raft_core::wire::{DATAGRAM_BYTES_MIN, Decoder, Encoder, Links, WireConfig, WireError};
+use raft_core::wire::{DATAGRAM_BYTES_MIN, Links, WireConfig};
 use raft_core::{
-    Boot, ClusterId, Config, Configuration, Entry, Epoch, FeatureLevel, Identity, Index, Instant, LogId,
-    Payload, Raft, Round, Term,
+    Boot, ClusterId, Config, Configuration, Entry, Epoch, Identity, Index, Instant, LogId, Payload, Raft,
+    Round, Term,
 };
 
 use super::host::member;
@@ -65,11 +65,7 @@ struct Host {
     files: Files,
     boot: Boot,
     config: WireConfig,
-    /// Without them, it has only the next two.
-    links: Option<Links>,
-    encoder: Encoder,
-    decoder: Decoder,
-    is_offering: bool,
+    links: Links,
     /// What its core would know.
     has_link: bool,
 }
@@ -86,16 +82,10 @@ impl Host {
         let raft = Raft::new(Config::default(), recovery.finish().1, Instant(0), d.roll())
             .expect("the defaults are valid");
         let datagram_bytes_max = DATAGRAM_BYTES_MIN + d.octaves(10) as usize - 1;
-        let config = WireConfig {
-            datagram_bytes_max,
-            message_bytes_max: 40 << 10,
-            joining_bytes_max: 40 << (10 + d.below(4)),
-        };
-        let (mut encoder, decoder) = (Encoder::new(config.clone()), Decoder::new(config.clone()));
-        let (mut links, loss) = (Links::new(config.clone(), &raft), d.pick(&[0, 0, 10, 25]));
-        encoder.expect_loss(loss).and(links.expect_loss(loss)).expect("that loss is allowed");
-        let links = (!d.one_in(8)).then_some(links);
-        Host { files, boot: raft.boot(), config, links, encoder, decoder, is_offering: true, has_link: false }
+        let config = WireConfig { datagram_bytes_max, message_bytes_max: 40 << 10 };
+        let mut links = Links::new(config.clone(), &raft);
+        links.expect_loss(d.pick(&[0, 0, 10, 25])).expect("that loss is allowed");
+        Host { files, boot: raft.boot(), config, links, has_link: false }
     }
 }
 
@@ -130,12 +120,7 @@ impl Pair<'_> {
             Move::Isolate => self.path.is_cut = [true; 2],
             Move::CutLink => self.path.is_cut[node] = true,
             Move::Mend => self.path.is_cut = [false; 2],
-            Move::Link => host.links.iter_mut().for_each(|links| links.retain_peers(&|_| false)),
-            Move::Level => {
-                host.is_offering = d.one_in(3);
-                let level = if host.is_offering { FeatureLevel::LINKS } else { FeatureLevel(0) };
-                host.links.iter_mut().for_each(|links| links.handle_feature_level(level));
-            }
+            Move::Link => host.links.retain_peers(&|_| false),
             Move::Crash => *host = Host::start(node, std::mem::take(&mut host.files), d),
             Move::Commands => {
                 let octaves = if d.one_in(16) { 15 } else { 10 };
@@ -163,16 +148,11 @@ impl Pair<'_> {
         (self.path.lost, self.path.jitter, self.path.is_cut) = Default::default();
         self.pass(self.under_way.first().map_or(0, |(at, ..)| at - self.log.now))?;
         (0..CALM_BEATS / 4).try_for_each(|_| self.beat(4 * (HEARTBEAT + self.path.latency)))?;
-        let may_link = self.hosts.iter().all(|host| host.links.is_some() && host.is_offering);
-        self.wait_for(node, "has no link to a peer that offers one", &|pair| {
-            !may_link || pair.hosts[node].has_link
-        })?;
-        let is_dead = |pair: &Pair<'_>| pair.hosts[node].has_link && pair.hosts[1 - node].links.is_none();
-        self.wait_for(node, "keeps a link to a peer that has none", &|pair| !is_dead(pair))?;
+        self.wait_for(node, "has no link to its peer", &|pair| pair.hosts[node].has_link)?;
         self.wait_for(node, "keeps messages for ever", &|pair| pair.queue_bytes() == 0)?;
         self.arrived.clear();
         // A link repairs the loss of a burst. On a long path, that may take longer than it waits.
-        self.path.lost = if may_link && self.path.latency < HEARTBEAT { 16 } else { 0 };
+        self.path.lost = if self.path.latency < HEARTBEAT { 16 } else { 0 };
         let first = self.sent.len();
         for bursts in (0..self.dice.pick(&[1, 1, 1, STREAM_BURSTS])).rev() {
             for kind in (0..2 * LANES).map(|number| number % LANES) {
@@ -194,7 +174,7 @@ impl Pair<'_> {
         self.arrived.retain(|number| asked.contains(number));
         let is_in_order =
             |lane| self.arrived.iter().filter(|it| *it % LANES == lane).is_sorted_by(|one, next| one < next);
-        if may_link && !(0..LANES).all(is_in_order) {
+        if !(0..LANES).all(is_in_order) {
             return broken("link", 1 - node, "gets a message of a lane twice, or too early");
         }
         self.log.counts.tally(Tally::WalkLinkCalms);
@@ -212,7 +192,7 @@ impl Pair<'_> {
     }
 
     fn queue_bytes(&self) -> u64 {
-        let links = self.hosts.iter().flat_map(|host| &host.links);
+        let links = self.hosts.iter().map(|host| &host.links);
         links.flat_map(Links::figures).map(|(_, it)| it.queue_bytes).sum()
     }
 
@@ -224,7 +204,7 @@ impl Pair<'_> {
     fn pass(&mut self, span: u64) -> Verdict {
         let end = self.log.now + span;
         for _ in 0..EVENTS_MAX {
-            let tick = |node: usize| Some((self.hosts[node].links.as_ref()?.next_tick()?.0, node));
+            let tick = |node: usize| Some((self.hosts[node].links.next_tick()?.0, node));
             let (due, node) = (0..2).filter_map(tick).min().unwrap_or((u64::MAX, 0));
             if let Some((at, to, datagram)) = self.under_way.pop_if(|(at, ..)| *at <= due.min(end)) {
                 self.log.now = at;
@@ -235,8 +215,7 @@ impl Pair<'_> {
             } else {
                 self.log.now = end;
                 return self.hosts.iter().enumerate().try_for_each(|(node, host)| {
-                    let checked =
-                        host.links.as_ref().map_or(host.decoder.check_invariants(), Links::check_invariants);
+                    let checked = host.links.check_invariants();
                     checked.or_else(|what| broken("core", node, &format!("breaks an invariant: {what}")))
                 });
             }
@@ -249,17 +228,11 @@ impl Pair<'_> {
         let (from, to, message) = (member(node), member(1 - node), message(kind, number, bytes));
         let (from_boot, to_boot) = (host.boot, Boot(number));
         let envelope = Envelope { cluster: CLUSTER, epoch: Epoch(0), from, from_boot, to, to_boot, message };
-        let mut datagrams = Vec::new();
-        let result = match &mut host.links {
-            Some(links) => links.send(Instant(self.log.now), &envelope),
-            None => host.encoder.encode(&envelope, &mut |datagram| datagrams.push(datagram.to_vec())),
-        };
+        let result = host.links.send(Instant(self.log.now), &envelope);
         self.log
             .note(node, &|| format!("sends message {number}: {} of {bytes} bytes", envelope.message.name()));
         self.sent.push(envelope);
-        result
-            .or_else(|error| broken("message-size", node, &format!("can't send {bytes} bytes: {error}")))?;
-        datagrams.into_iter().try_for_each(|datagram| self.transmit(node, datagram))
+        result.or_else(|error| broken("message-size", node, &format!("can't send {bytes} bytes: {error}")))
     }
 
     fn transmit(&mut self, node: usize, datagram: Vec<u8>) -> Verdict {
@@ -281,17 +254,8 @@ impl Pair<'_> {
     fn receive(&mut self, node: usize, datagram: &[u8]) -> Verdict {
         self.log.inputs += 1;
         let (now, host) = (Instant(self.log.now), &mut self.hosts[node]);
-        let result = match &mut host.links {
-            Some(links) => links.handle_datagram(now, member(1 - node), datagram).map(|()| None),
-            None => host.decoder.handle_datagram(now, datagram),
-        };
-        match result {
-            Ok(envelope) => envelope.map_or(Ok(()), |envelope| self.deliver(node, &envelope))?,
-            // An offer of a link.
-            Err(WireError::Malformed) if host.links.is_none() => {}
-            Err(error) => {
-                return broken("intact-datagram", node, &format!("refuses a datagram: {error}"));
-            }
+        if let Err(error) = host.links.handle_datagram(now, member(1 - node), datagram) {
+            return broken("intact-datagram", node, &format!("refuses a datagram: {error}"));
         }
         self.poll(node)
     }
@@ -309,7 +273,7 @@ impl Pair<'_> {
 
     fn poll(&mut self, node: usize) -> Verdict {
         for _ in 0..EVENTS_MAX {
-            let Host { links: Some(links), has_link, .. } = &mut self.hosts[node] else { return Ok(()) };
+            let Host { links, has_link, .. } = &mut self.hosts[node];
             if let Some((_, room)) = links.poll_room() {
                 *has_link = room.is_some();
                 self.log.note(node, &|| format!("has {} link", if room.is_some() { "a" } else { "no" }));

@@ -30,13 +30,13 @@ pub(super) struct Settings {
     pub(super) replica: ReplicaConfig,
     pub(super) journal: JournalConfig,
     pub(super) priorities: [u8; MACHINES_MAX],
-    /// Hosts say that they have links. Messages are lost and reordered all the same, as the contract allows.
+    /// Hosts say that they have links, which widens the windows. Messages are lost and reordered all the same, as the contract allows.
     pub(super) has_links: bool,
     /// Hosts have real [`Links`](raft_core::wire::Links) instead, and the faults strike their datagrams.
     pub(super) has_wires: bool,
     /// If there is such a machine, it keeps flight recordings.
     pub(super) recorded: usize,
-    /// Some commands have at least so many bytes. In few walks that is enough to be held by a replica with links.
+    /// Some commands have at least so many bytes. In few walks that is enough to be held by admission control.
     pub(super) padding: u64,
     /// Each snapshot has at least so many bytes.
     pub(super) ballast: u64,
@@ -134,19 +134,22 @@ pub(super) fn with_limits(config: Config, d: &mut Dice) -> Config {
     Config {
         append_bytes_max: limit(d, 3, 9, usual.append_bytes_max),
         window_bytes_max: limit(d, 4, 10, usual.window_bytes_max),
-        window_appends_max: limit(d, 4, 3, usual.window_appends_max as u64) as usize,
-        uncommitted_bytes_max: limit(d, 8, 11, usual.uncommitted_bytes_max),
+        uncommitted_bytes_max: limit(skip_limit(d, 4, 3), 8, 11, usual.uncommitted_bytes_max),
         unsynced_bytes_max: limit(d, 8, 11, usual.unsynced_bytes_max),
         apply_bytes_max: limit(d, 3, 9, usual.apply_bytes_max),
-        reorder_bytes_max: limit(d, 3, 9, usual.reorder_bytes_max) - 1,
-        cache_bytes_max: limit(d, 2, 9, usual.cache_bytes_max) - 1,
-        chunks_in_flight_max: limit(d, 2, 2, usual.chunks_in_flight_max as u64) as usize,
-        trailing_entries: d.pick(&[0, 0, 0, 0, 1, 3, 8, usual.trailing_entries]),
+        cache_bytes_max: limit(skip_limit(d, 3, 9), 2, 9, usual.cache_bytes_max) - 1,
+        trailing_entries: skip_limit(d, 2, 2).pick(&[0, 0, 0, 0, 1, 3, 8, usual.trailing_entries]),
         pinned_bytes_max: limit(d, 2, 8, usual.pinned_bytes_max) - 1,
         reads_max: limit(d, 6, 2, usual.reads_max as u64) as usize,
         proposals_max: limit(d, 12, 3, usual.proposals_max as u64) as usize,
         ..config
     }
+}
+
+/// Discards the draws for a limit that only 0.1 had, so that saved walks keep their other settings.
+fn skip_limit(d: &mut Dice, cases: u64, octaves: u64) -> &mut Dice {
+    limit(d, cases, octaves, 0);
+    d
 }
 
 /// In one case of so many, a limit is below 2 to this power.

@@ -411,14 +411,9 @@ fn set(config: &mut Config, name: &str, value: u64) -> Result<(), String> {
     let field = match name {
         "append_bytes_max" => &mut config.append_bytes_max,
         "window_bytes_max" => &mut config.window_bytes_max,
-        "reorder_bytes_max" => &mut config.reorder_bytes_max,
         "apply_bytes_max" => &mut config.apply_bytes_max,
         "chunk_bytes_max" => &mut config.chunk_bytes_max,
         "trailing_entries" => &mut config.trailing_entries,
-        "window_appends_max" => {
-            config.window_appends_max = usize::try_from(value).unwrap_or(usize::MAX);
-            return Ok(());
-        }
         "feature_level" => {
             config.feature_level = FeatureLevel(u32::try_from(value).unwrap_or(u32::MAX));
             return Ok(());

@@ -1,26 +1,23 @@
 //! Very late datagrams do no lasting harm to a link.
 
 use super::*;
-use crate::wire::datagrams;
 
-/// After a late message of an earlier boot, the next message without a link looks like a restart.
+/// Each of those packets looks like a new start of its sender.
 #[test]
-fn two_ends_that_both_take_their_link_for_ended_link_again() {
+fn two_ends_that_both_get_a_late_first_packet_link_again() {
     let mut pair = Pair::new(2);
-    let (earlier, present) = (heartbeat(1).from_boot, Boot(heartbeat(1).from_boot.0 + 1));
-    let of =
-        |side, from_boot| Envelope { from: member(side), to: member(1 - side), from_boot, ..heartbeat(1) };
-    let are_up = |pair: &Pair| pair.links.each_ref().map(|links| links.figures().all(|(_, it)| it.is_up));
-    for (side, boot) in [(0, earlier), (0, present), (1, earlier), (1, present)] {
-        let unlinked = datagrams(&WireConfig::default(), &of(side, boot));
-        pair.links[1 - side].handle_datagram(pair.now, member(side), &unlinked[0]).unwrap();
+    let of = |side| Envelope { from: member(side), to: member(1 - side), ..heartbeat(1) };
+    for side in 0..2 {
+        let late = transmitted(&mut links(side, 7), pair.now, &of(side)).remove(0);
+        pair.links[1 - side].handle_datagram(pair.now, member(side), &late).unwrap();
     }
-    assert_eq!(are_up(&pair), [false; 2]);
-    for _ in 0..40 {
-        (0..2).for_each(|side| pair.links[side].send(pair.now, &of(side, present)).unwrap());
+    for _ in 0..20 {
+        (0..2).for_each(|side| pair.links[side].send(pair.now, &of(side)).unwrap());
         pair.run(50);
     }
-    assert_eq!(are_up(&pair), [true; 2]);
+    pair.send(&append(0, 100));
+    pair.run(5);
+    assert_eq!(pair.arrived.last(), Some(&append(0, 100)));
 }
 
 #[test]

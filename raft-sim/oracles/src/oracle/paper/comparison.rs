@@ -4,7 +4,6 @@
 //! The paper leaves some things open, and the node decides them:
 //! - when it campaigns, and when a candidate or leader gives up;
 //! - whether it handles a message at all, since a network may lose any message;
-//! - whether it handles an append later that came too early, since a network may hold messages back;
 //! - how many entries it sends, and when it tells its commit index.
 
 use std::collections::BTreeSet;
@@ -22,13 +21,6 @@ pub(crate) const ELECTION: &str = "paper-election";
 const LOG: &str = "paper-log";
 const COMMIT: &str = "paper-commit";
 
-/// An append that came before its previous entry.
-#[derive(Clone, Debug)]
-struct Early {
-    previous: Place,
-    entries: Vec<Entry>,
-}
-
 /// A node, and the server of the paper beside it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Comparison {
@@ -38,8 +30,6 @@ pub(crate) struct Comparison {
     leader_commit: u64,
     /// The highest index that other servers have said to be committed with the entry that is there.
     committed: u64,
-    /// The appends of this term that came too early.
-    early: Vec<Early>,
     /// The candidates to which the paper refuses the vote of this term.
     pub(crate) refused: BTreeSet<Name>,
     /// The servers that asked in this term whether they would get the vote, while their logs were up-to-date or this one was damaged.
@@ -116,7 +106,6 @@ impl Comparison {
             self.server.start_election();
         }
         self.leader_commit = 0;
-        self.early.clear();
         self.refused.clear();
         self.would_vote_for.clear();
         Ok(())
@@ -290,8 +279,6 @@ impl Comparison {
         }
         let Message::AppendEntries { previous, entries, leader_commit, .. } = message else { return None };
         if !server.log.has(*previous) {
-            self.early.retain(|early| server.first_news(early.previous, &early.entries).is_some());
-            self.early.push(Early { previous: *previous, entries: entries.clone() });
             return None;
         }
         let news = server.first_news(*previous, entries);
@@ -303,27 +290,15 @@ impl Comparison {
         Some((news?, (*leader_commit).min(previous.index + entries.len() as u64)))
     }
 
-    /// The node handled something now that had come before: a snapshot or an append that leads to this last entry. Returns the first index
-    /// at which that changes the log.
+    /// The node has installed a snapshot that had come before. Returns the first index at which that changes the log.
     fn catch_up(&mut self, node: &State) -> Option<u64> {
         let (server, last) = (&mut self.server, node.last);
         let is_due = |(included, _): &&(Place, Arc<Members>)| {
             included.index <= last.index && included.index < node.first && !server.log.has(*included)
         };
-        if let Some((included, members)) = self.snapshots.iter().rfind(is_due) {
-            server.install_snapshot(*included, members);
-            return Some(included.index + 1);
-        }
-        let news = |early: &Early| {
-            let end = early.previous.index + early.entries.len() as u64;
-            let fits = server.log.has(early.previous) && end <= last.index;
-            server.first_news(early.previous, &early.entries).filter(|_| fits)
-        };
-        let (place, from) =
-            self.early.iter().enumerate().find_map(|(place, early)| Some((place, news(early)?)))?;
-        let Early { previous, entries } = self.early.remove(place);
-        server.append_entries(previous, &entries);
-        Some(from)
+        let (included, members) = self.snapshots.iter().rfind(is_due)?;
+        server.install_snapshot(*included, members);
+        Some(included.index + 1)
     }
 }
 

@@ -270,14 +270,14 @@ fn an_append_removes_what_conflicts_and_nothing_else() {
 }
 
 #[test]
-fn an_append_that_came_too_early_may_be_handled_later() {
+fn an_append_that_came_too_early_counts_only_when_it_comes_again() {
     let mut node = Node::following(3, &[1], &voters(&[1, 2, 3], &[]));
     node.must(append(3, place(3, 2), &[3, 3], 0), |_| {});
     node.must_not_say("paper-message", Message::Success { term: 3, matched: 4 });
     node.says(Message::Failure { term: 3, previous: place(3, 2) });
-    node.clone().must(append(3, place(1, 1), &[3], 0), |node| node.keep(2, &[3]));
-    node.must_not("paper-log", append(3, place(1, 1), &[3], 0), |node| node.keep(2, &[3, 3, 3, 3]));
-    node.must(append(3, place(1, 1), &[3], 0), |node| node.keep(2, &[3, 3, 3]));
+    node.must_not("paper-log", append(3, place(1, 1), &[3], 0), |node| node.keep(2, &[3, 3, 3]));
+    node.must(append(3, place(1, 1), &[3], 0), |node| node.keep(2, &[3]));
+    node.must(append(3, place(3, 2), &[3, 3], 0), |node| node.keep(3, &[3, 3]));
     node.says(Message::Success { term: 3, matched: 4 });
     node.must_not_say("paper-message", Message::Success { term: 3, matched: 5 });
     node.must_not_say("paper-message", Message::Failure { term: 3, previous: place(3, 2) });

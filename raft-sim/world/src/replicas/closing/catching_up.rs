@@ -50,7 +50,7 @@ pub(super) fn begin_catching_up(
     let is_due = scene.env.setup.catch_up_bytes > 0 && !own.is_begun;
     let Some(follower) = nodes_of(members).find(is_spared).filter(|_| is_due) else { return Ok(false) };
     let (cycle, settings) = (scene.cycle().max(1), &scene.env.setup.settings);
-    let pieces = carried(scene, settings.chunk_bytes_max.saturating_mul(settings.chunks_in_flight_max));
+    let pieces = carried(scene, scene.snapshot_window());
     let offer = (carried(scene, settings.window_bytes_max) / SHARE)
         .min(OFFER_BYTES_MAX / scene.env.setup.catch_up_bytes.div_ceil(pieces))
         .min(OFFER_BYTES_MAX * cycle / PPM);

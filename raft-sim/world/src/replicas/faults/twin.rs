@@ -5,7 +5,6 @@
 //! used.
 
 use raft_core::message::Message;
-use raft_core::wire::Encoder;
 use raft_core::{Action, Boot, Nonce, Raft};
 use raft_sim_oracles::failure::Breach;
 
@@ -24,14 +23,14 @@ pub(super) fn start_twin(host: &mut Host<'_, '_>, node: usize) -> Result<Option<
     let (boot, now) = (restored.boot(), host.scene().reading(node));
     let seed = host.env.choices.below(host.env.fault_stream, u64::MAX);
     let mut raft = Raft::new(settings.replica().raft, restored, now, seed).expect("the settings are valid");
-    let mut encoder = Encoder::new(settings.wire());
+    let mut links = host.new_links(&raft);
     let mut nonce = None;
     while let Some(action) = raft.poll_action() {
         if let Action::Send(envelope) = action {
             if let Message::Recall(question) = &envelope.message {
                 nonce = Some(question.nonce);
             }
-            host.send_by(node, Some(&mut encoder), &envelope);
+            host.send_by(node, links.as_mut(), &envelope);
         }
     }
     // Without the answers to the clone and the first answers to itself, the node must notice when it asks again.

@@ -1,7 +1,7 @@
-//! Nodes send and receive datagrams.
+//! Nodes send and receive messages: as the packets of links, or whole, as a host with a transport of its own does.
 
 use raft_core::message::{Envelope, Message};
-use raft_core::wire::Encoder;
+use raft_core::wire::{Links, from_bytes, to_bytes};
 use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Fact, Hooks, Host};
@@ -22,11 +22,11 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.send_by(node, None, envelope);
     }
 
-    /// Sends a message of a node's process, or of another process that has an encoder of its own.
+    /// Sends a message of a node's process, or of its twin, which has links of its own if the hosts have any.
     pub(in crate::replicas) fn send_by(
         &mut self,
         node: usize,
-        encoder: Option<&mut Encoder>,
+        twin: Option<&mut Links>,
         envelope: &Envelope,
     ) {
         // A message to an earlier incarnation reaches the present one, at the same address.
@@ -39,24 +39,14 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         if F::loses_message(self, node, &envelope.message) {
             return self.note(Fact::Lost { node, number: message, why: Tally::DroppedLoss });
         }
-        if encoder.is_none() && self.has_links(node) {
-            return self.send_on_link(node, envelope, message);
+        if self.env.setup.has_links() {
+            return self.send_on_link(node, twin, envelope);
         }
-        let mut lost = None;
-        let kind = message_kind(&envelope.message);
-        let generation = self.env.machines[node].generation;
-        let own = self.cluster.nodes[node].running_mut().map(|running| &mut running.encoder);
-        let Some(encoder) = encoder.or(own) else { return };
+        let (kind, generation) = (message_kind(&envelope.message), self.env.machines[node].generation);
         let round = envelope.message.confirmed_round().map_or(0, |round| round.0);
-        let sent = encoder.encode(envelope, &mut |bytes| {
-            let out = Outgoing { from: node, to, kind, generation, round, message, bytes };
-            lost = lost.or(self.env.send(&out));
-        });
-        if let Some(why) = lost {
+        let out = Outgoing { from: node, to, kind, generation, round, message, bytes: &to_bytes(envelope) };
+        if let Some(why) = self.env.send(&out) {
             self.note(Fact::Lost { node, number: message, why });
-        }
-        if let Err(error) = sent {
-            self.note(Fact::Unencodable { node, message: &envelope.message, error: &error });
         }
     }
 
@@ -81,7 +71,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         if self.drain_or_defer(node)? { self.tell_often(Fact::Handled { node }) } else { Ok(()) }
     }
 
-    /// A process receives a datagram. Without links, that may complete a message.
+    /// A process receives a datagram. Without links, that is a whole message.
     fn decode(&mut self, node: usize, id: u32) -> Result<Option<Envelope>, Breach> {
         let (packet, now) = (self.env.network.packet(id), self.scene().reading(node));
         let Some(running) = self.cluster.nodes[node].running_mut() else {
@@ -90,7 +80,13 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let sender = self.cluster.members[usize::from(packet.from)];
         let decoded = match &mut running.linked {
             Some(linked) => linked.links.handle_datagram(now, sender, &packet.bytes).map(|()| None),
-            None => running.decoder.handle_datagram(now, &packet.bytes),
+            // The host's own transport has a checksum.
+            None if packet.corrupted => {
+                return self
+                    .tell(Fact::Dropped { node, packet: id, why: Tally::CorruptRefused })
+                    .map(|()| None);
+            }
+            None => from_bytes(&packet.bytes).map(Some),
         };
         let (is_corrupted, error) = (packet.corrupted, decoded.as_ref().err());
         self.tell_often(Fact::Decoded { node, packet: id, is_corrupted, error })?;

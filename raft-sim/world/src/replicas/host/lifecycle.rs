@@ -3,13 +3,12 @@
 use raft_core::journal::{OnDamage, Recovery, StopMarker};
 use raft_core::replica::DetachError;
 use raft_core::replica::store::Misfit;
-use raft_core::wire::{Decoder, Encoder};
 use raft_core::{Configuration, Incarnation, Index, Member, RestoreError};
 use raft_sim_oracles::failure::Breach;
 use raft_sim_oracles::sorted::Map;
 
 use super::{Cue, Hooks, Host};
-use crate::cluster::node::{Job, Process, Running, initialised};
+use crate::cluster::node::{Job, Linked, Process, Running, initialised};
 use crate::disk::VirtualDisk;
 use crate::disk_ops::Unreadable;
 use crate::env::Crash;
@@ -136,14 +135,10 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             Err(error) => return self.start_again(node, &error),
         };
         self.env.machines[node].false_starts = 0;
-        let wire = self.env.setup.settings.wire();
-        let mut encoder = Encoder::new(wire.clone());
-        encoder.expect_loss(self.env.setup.loss_percent).expect("the setup is valid");
+        let links = self.new_links(replica.raft());
         self.cluster.nodes[node].process = Process::Running(Box::new(Running {
-            linked: self.new_links(node, replica.raft()),
+            linked: links.map(|links| Box::new(Linked { links, tick_at: None, up: Vec::new() })),
             replica: Remembered::new(replica),
-            encoder,
-            decoder: Decoder::new(wire),
             tick_at: None,
             is_set_back: false,
             has_deferred: false,

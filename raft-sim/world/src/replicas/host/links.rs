@@ -2,25 +2,25 @@
 
 use raft_core::message::Envelope;
 use raft_core::wire::Links;
-use raft_core::{Member, Raft};
+use raft_core::{Instant, Member, Raft};
 use raft_sim_oracles::failure::Breach;
 
 use super::{Fact, Hooks, Host};
 use crate::cluster::node::Linked;
-use crate::cluster::versions::EARLIER;
-use crate::env::Event;
-use crate::env::network::{NO_MESSAGE, Outgoing, PACKET};
+use crate::env::network::{NO_MESSAGE, Outgoing};
+use crate::env::{Env, Event};
 use crate::schedule::message_kind;
 
 /// The kind of a packet that follows no message. Only a cut of all kinds is sure to drop it.
 const NO_KIND: u8 = 31;
 
 impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
-    pub(super) fn new_links(&self, node: usize, raft: &Raft) -> Option<Box<Linked>> {
-        (self.env.setup.linked >> node & 1 == 1 && self.cluster.versions.of(node) != EARLIER).then(|| {
+    /// The links of a process that has just started, if the hosts of this run have links.
+    pub(in crate::replicas) fn new_links(&self, raft: &Raft) -> Option<Links> {
+        self.env.setup.has_links().then(|| {
             let mut links = Links::new(self.env.setup.settings.wire(), raft);
             links.expect_loss(self.env.setup.loss_percent).expect("the setup is valid");
-            Box::new(Linked { links, tick_at: None, up: Vec::new() })
+            links
         })
     }
 
@@ -30,49 +30,30 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         running.linked.as_deref_mut().filter(|_| running.replica.stopping().is_none())
     }
 
-    pub(super) fn has_links(&self, node: usize) -> bool {
-        self.cluster.nodes[node].running().is_some_and(|running| running.linked.is_some())
-    }
-
-    /// Sends a message, which has this number in the trace.
-    pub(super) fn send_on_link(&mut self, node: usize, envelope: &Envelope, message: u32) {
+    /// Sends a message through the links of a node's process, or through those of its twin.
+    pub(super) fn send_on_link(&mut self, node: usize, twin: Option<&mut Links>, envelope: &Envelope) {
         let now = self.scene().reading(node);
-        let Some(running) = self.cluster.nodes[node].running_mut() else { return };
-        let Some(linked) = &mut running.linked else { return };
-        linked.links.handle_feature_level(running.replica.raft().feature_level());
-        if let Err(error) = linked.links.send(now, envelope) {
+        let own = self.cluster.nodes[node].running_mut().and_then(|it| it.linked.as_deref_mut());
+        let Some(links) = twin.or(own.map(|linked| &mut linked.links)) else { return };
+        let result = links.send(now, envelope);
+        transmit(self.env, &self.cluster.members, (node, now), links, Some(envelope));
+        self.plan_links_tick(node);
+        if let Err(error) = result {
             self.note(Fact::Unencodable { node, message: &envelope.message, error: &error });
         }
-        self.transmit(node, Some((envelope, message)));
     }
 
-    fn transmit(&mut self, node: usize, after: Option<(&Envelope, u32)>) {
-        let (now, from) = (self.scene().reading(node), node);
+    fn plan_links_tick(&mut self, node: usize) {
         let (clock, generation) = (self.env.machines[node].clock, self.env.machines[node].generation);
         let Some(linked) = self.cluster.nodes[node].running_mut().and_then(|it| it.linked.as_deref_mut())
         else {
             return;
         };
-        let mut lost = Vec::new();
-        while let Some((member, bytes)) = linked.links.poll_transmit(now) {
-            let Some(to) = self.cluster.members.iter().position(|present| present.id == member.id) else {
-                continue;
-            };
-            let after = after.filter(|(envelope, _)| envelope.to == member);
-            let kind = after.map_or(NO_KIND, |(envelope, _)| message_kind(&envelope.message));
-            let round =
-                after.and_then(|(envelope, _)| envelope.message.confirmed_round()).unwrap_or_default().0;
-            let message =
-                after.filter(|_| !bytes.starts_with(&PACKET)).map_or(NO_MESSAGE, |(_, message)| message);
-            let why = self.env.send(&Outgoing { from, to, kind, generation, round, message, bytes });
-            lost.extend(why.filter(|_| message != NO_MESSAGE).map(|why| (message, why)));
-        }
         let at = linked.links.next_tick().map(|due| clock.when(due.0).max(self.env.now));
         if let Some(at) = at.filter(|at| linked.tick_at.is_none_or(|planned| *at < planned)) {
             linked.tick_at = Some(at);
             self.env.plan(at, Event::Links { node: node as u8, generation });
         }
-        lost.into_iter().for_each(|(number, why)| self.note(Fact::Lost { node, number, why }));
     }
 
     /// Tells the replica what its links have room for.
@@ -117,7 +98,11 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         if self.linked(node).is_none() {
             return Ok(());
         }
-        self.transmit(node, None);
+        let now = self.scene().reading(node);
+        if let Some(linked) = self.cluster.nodes[node].running_mut().and_then(|it| it.linked.as_deref_mut()) {
+            transmit(self.env, &self.cluster.members, (node, now), &mut linked.links, None);
+        }
+        self.plan_links_tick(node);
         self.tell_rooms(node)
     }
 
@@ -142,5 +127,23 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.tell_rooms(node)?;
         self.linked(node).into_iter().for_each(|linked| linked.links.retain_peers(&|_| false));
         Ok(())
+    }
+}
+
+/// Gives the network all packets that are due. Those to the receiver of the message `after` count as that kind of message.
+fn transmit(
+    env: &mut Env,
+    members: &[Member],
+    (from, now): (usize, Instant),
+    links: &mut Links,
+    after: Option<&Envelope>,
+) {
+    let generation = env.machines[from].generation;
+    while let Some((member, bytes)) = links.poll_transmit(now) {
+        let Some(to) = members.iter().position(|present| present.id == member.id) else { continue };
+        let after = after.filter(|envelope| envelope.to == member).map(|envelope| &envelope.message);
+        let kind = after.map_or(NO_KIND, message_kind);
+        let round = after.and_then(|message| message.confirmed_round()).unwrap_or_default().0;
+        env.send(&Outgoing { from, to, kind, generation, round, message: NO_MESSAGE, bytes });
     }
 }

@@ -78,7 +78,6 @@ fn vary(config: &mut ReplicaConfig, mut bits: u64) {
         &mut raft.append_bytes_max,
         &mut raft.chunk_bytes_max,
         &mut raft.cache_bytes_max,
-        &mut raft.reorder_bytes_max,
         &mut raft.trailing_entries,
         &mut raft.apply_bytes_max,
         &mut config.forward_retry.0,

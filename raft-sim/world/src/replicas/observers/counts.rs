@@ -66,7 +66,7 @@ impl<'s> Audit<'_, 's> {
             }
             Fact::Decoded { packet, is_corrupted, error, .. } => {
                 self.count_datagram(packet);
-                // Datagrams of two boots may contradict each other, and a packet may be for another link.
+                // A packet may be for another link.
                 let why = if is_corrupted { Tally::CorruptRefused } else { Tally::Violations };
                 self.count_if(why, error.is_some());
             }

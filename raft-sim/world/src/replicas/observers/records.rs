@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::Audit;
 use crate::counts::Tally;
 use crate::disk_ops;
-use crate::env::network::{NO_MESSAGE, PACKET};
+use crate::env::network::NO_MESSAGE;
 use crate::env::number;
 use crate::rules::fact::{Fact, Order};
 use crate::store::Mishap;
@@ -56,9 +56,7 @@ impl Audit<'_, '_> {
                 let why = if is_corrupted { Tally::CorruptRefused } else { Tally::Violations };
                 return env.record_fate(packet, why);
             }
-            Fact::Joined { packet, envelope, .. }
-                if env.network.packet(packet).bytes.starts_with(&PACKET) =>
-            {
+            Fact::Joined { packet, envelope, .. } => {
                 let message = self.cluster.carried.get(&xxh3_64(&to_bytes(envelope)));
                 return env.network.name_message(packet, message.copied().unwrap_or(NO_MESSAGE));
             }
@@ -134,7 +132,7 @@ impl Audit<'_, '_> {
     }
 
     fn record_sent(&mut self, node: usize, to: usize, message: u32, envelope: &Envelope) {
-        if self.cluster.nodes[node].running().is_some_and(|running| running.linked.is_some()) {
+        if self.env.setup.has_links() {
             self.cluster.carried.insert(xxh3_64(&to_bytes(envelope)), message);
         }
         self.env.record(Some(node), || What::Sent {

@@ -5,8 +5,7 @@
 //! |---|---|
 //! | the log | the limit of the cache, or the log that recovery left; entries that wait to be applied; uncommitted entries; entries that are not durable |
 //! | writes that are not durable | how far a leader's disk or a follower's window may be behind |
-//! | entries that came early | the reorder buffer |
-//! | an incoming snapshot | how far the disk may be behind, one piece, the reorder buffer |
+//! | an incoming snapshot | how far the disk may be behind, and one piece |
 //! | data that was read back | one append or piece for each follower, and the entries that are applied at a time |
 //! | the log, once all of it is applied | the limit of the cache, exactly |
 //! | responses for sessions | their limit, exactly: at the end, and always if the feature level was never raised |
@@ -34,7 +33,7 @@ use crate::swarm::Spec;
 const PROBE: u64 = 1_024;
 
 /// The memory that a node of this setup may use, if this many terms may have entries that it has not applied.
-fn allowed(setup: &Spec, has_links: bool, terms: u64) -> Memory {
+fn allowed(setup: &Spec, terms: u64) -> Memory {
     let settings = &setup.settings;
     // A command with its overhead.
     let entry = setup.entry_bytes_max();
@@ -42,7 +41,8 @@ fn allowed(setup: &Spec, has_links: bool, terms: u64) -> Memory {
     let uncommitted = settings.uncommitted_bytes_max + entry;
     // A leader that gets many requests at once refuses none because of its disk, before it hands out the first write.
     let at_leader = settings.unsynced_bytes_max + uncommitted;
-    let window = settings.window_bytes_max.max(if has_links { settings.unsynced_bytes_max } else { 0 });
+    let window =
+        settings.window_bytes_max.max(if setup.has_links() { settings.unsynced_bytes_max } else { 0 });
     let at_follower = window + settings.append_bytes_max + entry;
     let behind = at_leader.max(at_follower) + of_leaders;
     let peers = u64::from(setup.nodes()) - 1;
@@ -53,9 +53,7 @@ fn allowed(setup: &Spec, has_links: bool, terms: u64) -> Memory {
             + uncommitted
             + behind,
         unsynced: behind,
-        early: settings.reorder_bytes_max,
-        // Pieces that came early may find their place all at once, and others come early then.
-        incoming: settings.unsynced_bytes_max + settings.chunk_bytes_max + 2 * settings.reorder_bytes_max,
+        incoming: settings.unsynced_bytes_max + settings.chunk_bytes_max,
         // Each follower may have asked for a snapshot too.
         read_back: peers
             * (settings.append_bytes_max.max(settings.window_bytes_max).max(settings.chunk_bytes_max)
@@ -72,11 +70,10 @@ fn excess(has: &Memory, allowed: &Memory) -> Option<(&'static str, u64, u64)> {
 }
 
 #[inline(always)]
-fn parts(has: &Memory, allowed: &Memory) -> [(&'static str, u64, u64); 5] {
+fn parts(has: &Memory, allowed: &Memory) -> [(&'static str, u64, u64); 4] {
     [
         ("entries of the log", has.log, allowed.log),
         ("writes that are not durable", has.unsynced, allowed.unsynced),
-        ("entries that came early", has.early, allowed.early),
         ("pieces of a snapshot", has.incoming, allowed.incoming),
         ("what was read back", has.read_back, allowed.read_back),
     ]
@@ -114,7 +111,7 @@ fn check_memory(scene: Scene<'_>, notes: &mut Notes<'_>, node: usize) -> Result<
     let raft = running.replica.raft();
     let terms = raft.term().0 + 1
         - raft.id_at(running.replica.applied()).map_or(0, |applied| applied.term.min(raft.term()).0);
-    let (has, allowed) = (raft.memory(), allowed(&scene.env.setup, scene.env.setup.linked != 0, terms));
+    let (has, allowed) = (raft.memory(), allowed(&scene.env.setup, terms));
     let (open, open_max) = (running.tickets.len() as u64, scene.env.setup.settings.tickets_max);
     let used = parts(&has, &allowed).into_iter().filter(|(_, bytes, _)| *bytes > 0);
     notes.measure(Measure::Memory, used.map(|(_, bytes, most)| bytes * 100 / most.max(1)).max().unwrap_or(0));
@@ -148,16 +145,15 @@ mod tests {
 
     #[test]
     fn each_part_has_a_bound_of_its_own() {
-        let most = Memory { log: 50, unsynced: 40, early: 30, incoming: 20, read_back: 10 };
+        let most = Memory { log: 50, unsynced: 40, incoming: 20, read_back: 10 };
         assert_eq!(excess(&most, &most), None);
         let parts = [
             Memory { log: 51, ..most },
             Memory { unsynced: 41, ..most },
-            Memory { early: 31, ..most },
             Memory { incoming: 21, ..most },
             Memory { read_back: 11, ..most },
         ];
         let found: Vec<u64> = parts.iter().filter_map(|has| Some(excess(has, &most)?.2)).collect();
-        assert_eq!(found, [50, 40, 30, 20, 10]);
+        assert_eq!(found, [50, 40, 20, 10]);
     }
 }

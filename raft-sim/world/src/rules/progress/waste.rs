@@ -21,10 +21,8 @@ use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
 use crate::rules::reads::Reads;
 
-/// The most retransmissions of an append, before a leader treats the follower as unknown.
+/// The measures count this many retransmissions of each byte as 100 %.
 const REPEATS_MAX: u64 = 3;
-/// The overhead of an append in bytes: the frames of its datagrams, and its own fields.
-const FRAME: u64 = 200;
 
 /// The messages from one node to another in a term.
 #[derive(Clone, Copy, Debug, Default)]
@@ -211,7 +209,7 @@ impl Waste {
     /// once.
     fn measure_overflows(&self, scene: Scene<'_>, notes: &mut Notes<'_>) {
         let settings = &scene.env.setup.settings;
-        let burst = settings.window_bytes_max + settings.window_appends_max * FRAME;
+        let burst = settings.window_bytes_max;
         for (ends, passed, overflowed) in
             scene.env.network.overflows().filter(|(.., overflowed)| *overflowed > 0)
         {
@@ -258,12 +256,10 @@ fn comparisons_max(scene: Scene<'_>, entries: u64) -> u64 {
 
 /// A load is done.
 fn check_reads(scene: Scene<'_>, notes: &mut Notes<'_>, node: usize, reads: &Reads) -> Result<(), Breach> {
-    // A batch can exceed its limit by one append or entry, and by the entries that the append releases from the reorder
-    // buffer. On the disk, each sector has a mark.
+    // A batch can exceed its limit by one append or entry. On the disk, each sector has a mark.
     let settings = &scene.env.setup.settings;
     let batch = settings.batch_bytes_max
         + settings.append_bytes_max
-        + settings.reorder_bytes_max
         + 2 * scene.env.setup.load.padding
         + 4_096 * scene.env.setup.scale;
     let batch = batch * 512 / 508 + 1_024;

@@ -1,6 +1,6 @@
 //! Damage is noticed, and nothing else is taken for damage.
 //!
-//! `intact-datagram` lets a node refuse a packet of a link as inconsistent, and any datagram after a rollback. `damage-read` does not judge
+//! `intact-datagram` lets a node refuse a packet of a link as inconsistent, because it may have gone astray. `damage-read` does not judge
 //! the restore of a detached replica.
 
 use raft_core::Loaded;
@@ -9,7 +9,6 @@ use raft_core::wire::WireError;
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::{ByNode, Scene};
-use crate::env::network::PACKET;
 use crate::rules::fact::Fact;
 
 /// What a process makes of its disk and its datagrams.
@@ -31,9 +30,8 @@ impl Damage {
             Fact::Decoded { node, is_corrupted: true, error: None, .. } => {
                 ("wire-checksum", node, "took a datagram with a flipped bit".to_owned())
             }
-            Fact::Decoded { node, packet, is_corrupted: false, error: Some(error) }
-                if (*error != WireError::Inconsistent || !may_contradict(scene, packet))
-                    && knows_its_kind(scene, node, packet) =>
+            Fact::Decoded { node, is_corrupted: false, error: Some(error), .. }
+                if *error != WireError::Inconsistent =>
             {
                 ("intact-datagram", node, format!("rejects an intact datagram: {error}"))
             }
@@ -109,16 +107,4 @@ impl Damage {
         };
         Err(Breach::new(FailureKind::Invariant, rule, format!("n{} {does}", node + 1)))
     }
-}
-
-/// Datagrams of two processes with one boot number may contradict each other, and a packet may be for another link.
-fn may_contradict(scene: Scene<'_>, packet: u32) -> bool {
-    let packet = scene.env.network.packet(packet);
-    packet.bytes.starts_with(&PACKET) || scene.cluster.nodes.iter().any(|node| node.repeats_boots)
-}
-
-/// A host without links can't read their packets.
-fn knows_its_kind(scene: Scene<'_>, node: usize, packet: u32) -> bool {
-    let has_links = scene.running(node).is_some_and(|running| running.linked.is_some());
-    has_links || !scene.env.network.packet(packet).bytes.starts_with(&PACKET)
 }

@@ -90,6 +90,7 @@ pub(super) struct Read {
     old_version: bool,
     #[serde(default)]
     excuses_stale_reads: bool,
+    #[serde(deserialize_with = "read_settings")]
     settings: Settings,
     network: NetworkSetup,
     disk: DiskSetup,
@@ -101,6 +102,12 @@ pub(super) struct Read {
     faults: Vec<Fault>,
     #[serde(default)]
     decisions: Option<Decisions>,
+}
+
+/// Files of 0.1 have four settings of a mechanism that the core no longer has.
+fn read_settings<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Settings, D::Error> {
+    let retired = &["window_appends_max", "reorder_bytes_max", "chunks_in_flight_max", "joining_bytes_max"];
+    read_without(retired, deserializer)
 }
 
 impl TryFrom<Read> for Plan {

@@ -44,7 +44,7 @@ halves! {
         #[serde(skip_serializing_if = "is_zero")]
         loss_percent: u8,
         #[serde(skip_serializing_if = "is_zero")]
-        linked: u16,
+        pub linked: u16,
         long_ppm: u32,
         state_bytes: u64,
         snapshot_bytes_max: Option<u64>,
@@ -109,7 +109,7 @@ impl Deployment {
         add(&format!("links {} us longer", self.distance), &|it| it.distance = 0);
         add("far nodes", &|it| (it.far, it.far_distance) = (0, 0));
         add("links", &|it| it.linked = 0);
-        add("parity", &|it| it.loss_percent = 0);
+        add("an expected loss", &|it| it.loss_percent = 0);
         add("rare long commands", &|it| it.long_ppm = 0);
         add(&format!("a state of {} bytes", self.state_bytes), &|it| it.state_bytes = 0);
         add("a limit for snapshots", &|it| it.snapshot_bytes_max = None);
