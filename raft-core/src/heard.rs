@@ -21,8 +21,7 @@ pub struct Heard {
     /// The highest term in a message that the peer sends only once its term is durable.
     pub term: Term,
     /// The last entry that the peer reported as durable in that term, or zero if there is none. A follower reports this
-    /// with an acknowledgement, and a leader with its commit index
-    /// ([`FeatureLevel::DURABLE_COMMITS`](crate::FeatureLevel::DURABLE_COMMITS)).
+    /// with an acknowledgement, and a leader with its commit index.
     pub acknowledged: LogId,
     /// Whether the peer voted for this member in that term.
     pub voted: bool,

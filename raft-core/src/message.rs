@@ -12,7 +12,7 @@ use crate::entry::Entries;
 use crate::heard::Heard;
 use crate::membership::Configuration;
 use crate::snapshot::SnapshotMeta;
-use crate::types::{Boot, ClusterId, Epoch, FeatureLevel, Index, LogId, Member, Nonce, Round, Term};
+use crate::types::{Boot, ClusterId, Epoch, FeatureLevel, Index, LogId, Member, Nonce, Round, Span, Term};
 
 pub use class::MessageClass;
 
@@ -80,9 +80,8 @@ pub enum Message {
     TimeoutNow(TimeoutNow),
     /// Tells a server that it was removed from the cluster, in reply to its pre-vote or its [`Wake`].
     NotMember(NotMember),
-    /// A follower with a higher priority asks its leader for the leadership. With priority 0, the message instead says
-    /// that the follower can't serve clients now.
-    Claim(Claim),
+    /// A follower tells its leader whether it could lead, and with which priority.
+    FitnessReport(FitnessReport),
     /// A member that has just started asks which promises the receiver has seen from it, to detect whether its own disk
     /// was rolled back.
     Recall(Recall),
@@ -190,10 +189,8 @@ pub struct AppendAcknowledgement {
     pub round: Round,
     /// The follower's log agrees with the leader's, and is durable, through this index.
     pub matched: Index,
-    /// As [`HeartbeatAnswer::feature_level`].
-    pub feature_level: FeatureLevel,
-    /// As [`HeartbeatAnswer::is_unverified`].
-    pub is_unverified: bool,
+    /// What the follower says of itself.
+    pub follower: FollowerState,
 }
 
 /// See [`Message::AppendRejection`].
@@ -232,10 +229,18 @@ pub struct HeartbeatAnswer {
     pub round: Round,
     /// Whether the follower is quiescent: it is idle and expects no heartbeat. See [`Message::Quiesce`].
     pub is_quiet: bool,
-    /// The lowest eight bits hold the latest feature level that the follower supports. If the follower has leases on
-    /// and the cluster is at [`FeatureLevel::LEASE_GRANTS`], the other bits say for how long the follower will not vote
-    /// for another node. Otherwise they are zero.
+    /// What the follower says of itself.
+    pub follower: FollowerState,
+}
+
+/// What a follower repeats in each acknowledgement and each answer to a heartbeat, because any of them can be lost.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FollowerState {
+    /// The latest feature level that the follower supports.
     pub feature_level: FeatureLevel,
+    /// For how long after it received the answered round the follower helps no other candidate. It is zero if the
+    /// follower has leases off.
+    pub lease_grant: Span,
     /// Whether the follower is a new member whose state may lack data that is not in the log. It is not made a voter
     /// until an answer denies this.
     pub is_unverified: bool,
@@ -299,8 +304,8 @@ pub struct Forward {
     /// The sequence number of the forwarded command within this boot. The sender, its boot number and this number
     /// identify a command uniquely.
     pub request: u64,
-    /// The command, as the replica encodes it.
-    pub command: Bytes,
+    /// The command, as the replica encodes it. A repeat without the command only asks what the leader has decided.
+    pub command: Option<Bytes>,
 }
 
 /// See [`Message::ForwardAnswer`].
@@ -340,7 +345,7 @@ pub enum ForwardOutcome {
 pub enum ForwardRefusal {
     /// The node does not lead in the term of the request.
     NotLeader,
-    /// The node has reached one of its own limits.
+    /// The node has reached one of its own limits, or has not received the command that it was asked about.
     Busy,
     /// The command is longer than the node's `command_bytes_max`.
     TooLarge,
@@ -400,13 +405,25 @@ pub struct NotMember {
     pub committed: LogId,
 }
 
-/// See [`Message::Claim`].
+/// See [`Message::FitnessReport`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Claim {
+pub struct FitnessReport {
     /// The leader's term.
     pub term: Term,
-    /// The follower's [`Config::priority`](crate::Config::priority).
-    pub priority: u16,
+    /// Whether the follower could lead.
+    pub fitness: Fitness,
+}
+
+/// Whether a follower could serve clients as the leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Fitness {
+    /// It is restoring a snapshot, its state machine is behind, or its disk is low on space.
+    Unfit,
+    /// It could. A leader with a lower priority hands over.
+    Fit {
+        /// The follower's [`Config::priority`](crate::Config::priority).
+        priority: u8,
+    },
 }
 
 /// See [`Message::Wake`].

@@ -136,30 +136,9 @@ impl Round {
 
 impl FeatureLevel {
     /// The newest level that this version knows.
+    ///
+    /// The levels 0 to 4 come from the releases 0.1.0 to 0.1.3. This version uses one protocol at all of them.
     pub const LATEST: FeatureLevel = FeatureLevel(4);
-    /// From this level on, idle clusters can stop sending heartbeats. See
-    /// [`Config::quiescence`](crate::Config::quiescence).
-    pub const QUIESCENCE: FeatureLevel = FeatureLevel(1);
-    /// From this level on, clients can close their sessions.
-    pub const CLOSED_SESSIONS: FeatureLevel = FeatureLevel(1);
-    /// From this level on, a leader commits only entries that are also durable on its own disk. Its commit index then
-    /// proves what its disk held, so its followers can tell it when that disk has been rolled back.
-    pub const DURABLE_COMMITS: FeatureLevel = FeatureLevel(2);
-    /// From this level on, the leader closes sessions through the log when they exceed
-    /// [`session_bytes_max`](crate::replica::ReplicaConfig::session_bytes_max). Applying an entry no longer depends on
-    /// the encoded length of a response, so a new release may change the response type.
-    pub const LOGGED_EXPIRY: FeatureLevel = FeatureLevel(3);
-    /// From this level on, raft-net's nodes relay connectivity probes (*echoes*), and a leader transfers its leadership
-    /// to a voter that can reach more members.
-    pub const ECHOES: FeatureLevel = FeatureLevel(3);
-    /// The lowest level at which a group of multi-Raft runs. [`Links`](crate::wire::Links) works at every level.
-    pub const LINKS: FeatureLevel = FeatureLevel(3);
-    /// From this level on, followers tell their leader for how long they will not vote for another node. Below this
-    /// level, a leader has no [lease](crate::Config::lease_drift_ppm), and confirms each read with a quorum.
-    pub const LEASE_GRANTS: FeatureLevel = FeatureLevel(4);
-    /// From this level on, the entry that opens a session carries the leader's
-    /// [`sessions_max`](crate::replica::ReplicaConfig::sessions_max), so members may differ in that setting.
-    pub const LOGGED_SESSION_LIMIT: FeatureLevel = FeatureLevel(4);
 }
 
 impl Boot {

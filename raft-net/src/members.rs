@@ -46,7 +46,7 @@ where
     ///
     /// First create the new member's directory with [`directory::prepare`](crate::directory::prepare), and start its
     /// node. The new member catches up as a learner before it gets a vote. You can call this at any member: a follower
-    /// passes the call to the leader (from feature level 2 on), and to the next leader after an election.
+    /// passes the call to the leader, and to the next leader after an election.
     ///
     /// # Example
     ///
@@ -125,7 +125,7 @@ where
     /// wait until the learner has caught up, and it does not demote a voter.
     ///
     /// # Errors
-    /// Returns a [`MemberError`]. Below feature level 3, only the leader accepts this call.
+    /// Returns a [`MemberError`].
     pub async fn add_learner(&self, newcomer: &MemberRecord) -> Result<(), MemberError> {
         self.amend(None, Some(newcomer.into()), true).await
     }
@@ -147,7 +147,7 @@ where
     ///
     /// Before the leader removes itself without adding a voter, it checks that at least one remaining voter can reach a
     /// majority of the remaining voters. If it finds no such voter within ten election timeouts (3 seconds by default),
-    /// the change is refused with `NoQuorum`. This check needs feature level 3, and a forced change skips it.
+    /// the change is refused with `NoQuorum`. A forced change skips this check.
     ///
     /// # Errors
     /// Returns a [`MemberError`]: for example, if the member is the last voter, or if too few of the remaining voters

@@ -71,11 +71,10 @@ pub struct FeatureLevels {
 /// # How a leader is replaced
 ///
 /// - **After `shutdown`**, the leader hands over, provided that a voter answers its next heartbeat within a third of an
-///   election timeout plus two round trips. Below feature level 3 it may choose a successor that has just died, and
-///   writes then pause for an election timeout and an election.
+///   election timeout plus two round trips.
 /// - **If its process has died and its machine refuses the port**, an election begins after two heartbeat intervals and
-///   a few round trips. This needs feature level 3, and lease reads must be off at the leader. Followers learn that
-///   from the leader's answer to a ping. On UDP, a quiescent cluster begins only at the next request.
+///   a few round trips. For this, lease reads must be off at the leader. Followers learn that from the leader's
+///   answer to a ping. On UDP, a quiescent cluster begins only at the next request.
 /// - **If it is silent for any other reason**, an election begins after one to two election timeouts.
 ///
 /// The evidence of a death is a refused connection on TLS, and an ICMP "port unreachable" in reply to a probe on UDP.
@@ -517,8 +516,8 @@ where
     }
 
     /// The [`Contact`] that another member last sent to this node. After a member has moved, this is newer than its
-    /// contact in the configuration. From feature level 2 on, a member that has set [`NodeConfig::note`] sends its
-    /// contact to its peers every second.
+    /// contact in the configuration. A member that has set [`NodeConfig::note`] sends its contact to its peers
+    /// every second.
     #[must_use]
     pub fn contact_of(&self, member: Member) -> Option<Contact> {
         self.handle.contact_of(member)

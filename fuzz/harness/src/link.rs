@@ -113,7 +113,7 @@ fn message(kind: u8, number: u64, bytes: usize) -> Message {
     match kind % 4 {
         0 => Message::Heartbeat(Heartbeat { term, round, commit: index }),
         1 => Message::ReadIndex(ReadIndex { term, round }),
-        2 => Message::Forward(Forward { term, request: number, command }),
+        2 => Message::Forward(Forward { term, request: number, command: Some(command) }),
         _ => {
             let entry = Entry { term, index: index.next(), payload: Payload::Command(command) };
             let (previous, entries) = (LogId { term, index }, [entry].into_iter().collect());

@@ -3,7 +3,7 @@
 use raft_core::journal::SECTOR_BYTES;
 use raft_core::replica::{ReplicaConfig, Scrubber};
 use raft_core::wire::DATAGRAM_BYTES_MIN;
-use raft_core::{Config, ConfigError, FeatureLevel, Span};
+use raft_core::{Config, ConfigError, Span};
 
 /// The settings of a multi-Raft node. Nodes may use different settings; `docs/how-to/upgrades.md` explains the
 /// consequences.
@@ -179,7 +179,6 @@ impl Options {
         let write_bytes = self.message_bytes().max(raft.unsynced_bytes_max).max(raft.uncommitted_bytes_max);
         let rules = [
             (raft.priority == 0, "priority", "must be 0, since a priority keeps each group awake"),
-            (raft.feature_level >= FeatureLevel::LINKS, "feature_level", "must be at least 3"),
             (
                 write_bytes <= 1 << 28,
                 "replica",

@@ -22,22 +22,15 @@ use crate::error::EnterRefusal;
 use crate::options::Options;
 use crate::record;
 
-/// The kinds of records on a link. Others are skipped; 2 is reserved.
+/// The kinds of records on a link. Others are skipped.
 const PING: u8 = 1;
-const NOTE: u8 = 3;
-const ENVELOPE: u8 = 4;
-/// The latest feature level that the sender knows. It follows each ping, except those of release 0.1.2, which knows level 3.
-const LEVEL: u8 = 5;
-/// A note that release 0.1.2 does not know.
-const LATER_NOTE: u8 = 6;
-/// These follow a ping while the sender's disk is low, or while the sender is slow. They have no body.
-const LOW_DISK: u8 = 7;
-const SLOW: u8 = 8;
+const NOTE: u8 = 2;
+const ENVELOPE: u8 = 3;
 /// A note between the services of two replicas, such as a request to change a member.
-const SERVICE: u8 = 9;
+const SERVICE: u8 = 4;
 /// The question before a forced bootstrap, and its answer.
-const SURVEY: u8 = 10;
-const REPORT: u8 = 11;
+const SURVEY: u8 = 5;
+const REPORT: u8 = 6;
 /// The lanes. Heartbeats, votes and answers are in one too: those of ten thousand groups need a congestion window.
 const ENTRIES: usize = 0;
 const SNAPSHOTS: usize = 1;
@@ -60,17 +53,10 @@ pub(crate) struct Ping {
     pub(crate) takes_leaders: bool,
     /// How many groups it leads.
     pub(crate) leaders: u64,
-    /// The latest feature level that it knows; none until it was heard. It has a record of its own.
-    #[serde(skip)]
+    /// The latest feature level that it knows; none until it was heard.
     pub(crate) level: Option<FeatureLevel>,
-    /// No level has followed its ping.
-    #[serde(skip)]
-    pub(crate) is_of_old_release: bool,
-    /// This and the next have records of their own too.
-    #[serde(skip)]
     pub(crate) has_low_disk: bool,
     /// Its disk or a state machine has lately taken so long that it would be a poor leader.
-    #[serde(skip)]
     pub(crate) is_slow: bool,
 }
 
@@ -79,8 +65,6 @@ pub(crate) struct Ping {
 pub(crate) enum Note {
     /// It has none with this number.
     Missing,
-    /// What release 0.1.2 sends and understands in place of [`Note::Ask`].
-    Enter(Option<NodeId>),
     /// It has found no leader since its start, or has led and ended. A quiet group would not notice.
     Leaderless,
     /// It wants to be a voter.
@@ -275,12 +259,7 @@ impl Peers {
     }
 
     pub(crate) fn send_note(&mut self, to: NodeId, group: GroupId, own: Incarnation, note: Note) {
-        let (kind, note) = match note {
-            Note::Ask(ask) if self.is_of_old_release(to) => (NOTE, Note::Enter(ask.instead_of)),
-            Note::Ask(_) | Note::Answer(..) | Note::Withdraw => (LATER_NOTE, note),
-            Note::Missing | Note::Enter(_) | Note::Leaderless => (NOTE, note),
-        };
-        self.push(to, group, CONTROL, kind, |out| record::encode(&(group, own, note), out));
+        self.push(to, group, CONTROL, NOTE, |out| record::encode(&(group, own, note), out));
     }
 
     pub(crate) fn send_service_note(&mut self, group: GroupId, own: Incarnation, to: Member, note: &[u8]) {
@@ -348,10 +327,6 @@ impl Peers {
         self.peers.iter().filter_map(|peer| peer.link.next_tick()).min()
     }
 
-    pub(crate) fn is_of_old_release(&self, id: NodeId) -> bool {
-        self.peers.iter().any(|peer| peer.id == id && peer.said.is_of_old_release)
-    }
-
     pub(crate) fn is_low(&self, id: NodeId) -> bool {
         self.peers.iter().any(|peer| peer.id == id && peer.said.has_low_disk)
     }
@@ -365,7 +340,7 @@ impl Peers {
     /// The latest feature level that this node and all peers know. A peer that was not heard since the start does not count.
     pub(crate) fn common_level(&self) -> FeatureLevel {
         let pings = self.peers.iter().map(|peer| &peer.said).chain([&self.own]);
-        pings.filter_map(|ping| ping.level).min().unwrap_or_default().max(FeatureLevel::LINKS)
+        pings.filter_map(|ping| ping.level).min().unwrap_or_default()
     }
 
     pub(crate) fn figures(&self) -> impl Iterator<Item = (NodeId, LinkFigures)> {
@@ -408,12 +383,6 @@ impl Peer {
         self.told = Ping { is_well: own.is_well && self.heard.is_some(), ..own };
         let mut bytes = Vec::new();
         record::push(&mut bytes, PING, |out| record::encode(&self.told, out));
-        if let Some(level) = own.level {
-            record::push(&mut bytes, LEVEL, |out| record::encode(&level, out));
-        }
-        for (kind, _) in [(LOW_DISK, own.has_low_disk), (SLOW, own.is_slow)].into_iter().filter(|it| it.1) {
-            record::push(&mut bytes, kind, |_| {});
-        }
         self.link.send(None, bytes);
     }
 }
@@ -434,17 +403,12 @@ fn unpack(
     while !bundle.is_empty() {
         let (kind, body, rest) = record::split(bundle).ok_or(WireError::Malformed)?;
         match kind {
-            PING => {
-                *said = Ping { level: Some(FeatureLevel::LINKS), is_of_old_release: true, ..decode(body)? }
-            }
-            LEVEL => (said.level, said.is_of_old_release) = (Some(decode(body)?), false),
-            LOW_DISK => said.has_low_disk = true,
-            SLOW => said.is_slow = true,
+            PING => *said = decode(body)?,
             ENVELOPE => match read_envelope(body).ok_or(WireError::Malformed)? {
                 envelope if envelope.from.id == from => arrivals.push(Arrival::Envelope(envelope)),
                 _ => return Err(WireError::Inconsistent),
             },
-            NOTE | LATER_NOTE => {
+            NOTE => {
                 let (group, incarnation, note) = decode(body)?;
                 arrivals.push(Arrival::Note(group, incarnation, note));
             }

@@ -4,7 +4,7 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use raft_core::{Configuration, FeatureLevel, Member, MemberSet, NodeId, Target};
+use raft_core::{Configuration, Member, MemberSet, NodeId, Target};
 use serde::{Deserialize, Serialize};
 
 /// A change of one member. Its result does not depend on how often it is made, or on how far an earlier try has come.
@@ -14,8 +14,7 @@ pub struct Amendment {
     pub leaving: Option<NodeId>,
     /// The member that comes, with the text of its [`Contact`](crate::Contact). An empty text adds no address, as in a multi-Raft group.
     pub newcomer: Option<(Member, String)>,
-    /// The newcomer gets no vote. On the wire, the kind of the note says this.
-    #[serde(skip)]
+    /// The newcomer gets no vote.
     pub is_learner: bool,
 }
 
@@ -52,10 +51,6 @@ pub enum MemberError {
     /// The change was refused for another reason, which the text gives.
     #[error("{0}")]
     Refused(String),
-    /// This node is not the leader, and it can forward the call only from this feature level on. If this node was the
-    /// leader when the call began, the change may still take effect.
-    #[error("below feature level {}, only the leader takes this; ask it, or raise the level", .0.0)]
-    FeatureLevel(FeatureLevel),
     /// No leader has worked on the call for ten election timeouts, and at least ten seconds. The change may still take
     /// effect.
     #[error(

@@ -23,6 +23,7 @@ mod config;
 mod contact;
 mod detector;
 mod feed;
+mod message;
 mod node;
 mod peers;
 mod reach;
@@ -46,16 +47,7 @@ pub use service::{
 };
 pub use watchdog::Watchdog;
 
-use alloc::vec::Vec;
-
 use raft_core::{Instant, Span};
-use serde::Serialize;
-
-/// A note for another node: the word that names its kind, and then its content in postcard.
-fn encode_note(kind: &str, content: &impl Serialize) -> Vec<u8> {
-    let bytes = postcard::to_extend(content, kind.as_bytes().to_vec());
-    bytes.expect("a vector grows, and a note has only shapes that postcard knows")
-}
 
 /// Whether a time has come. If so, the next one is set.
 fn is_due(at: &mut Instant, now: Instant, every: Span) -> bool {

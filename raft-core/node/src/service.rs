@@ -18,7 +18,6 @@ use raft_core::replica::erased::{AnyCommand, AnyQuery, Erased};
 use raft_core::replica::{OutcomeOf, Replica, SessionId, SessionRequest, StateMachine, Ticket};
 use raft_core::{ChangeId, Config, Index, Instant, Member, Raft, Refused, Span, Target, Term};
 
-pub(crate) use self::amendments::AMEND;
 use self::amendments::Amendments;
 pub use self::calls::{Answer, Ask, Bound, Call, ChangeError, ClientId, Inspection, Served, Unanswered};
 use self::changes::Changes;

@@ -34,7 +34,7 @@ const MAGIC: &[u8; 8] = b"RAFThard";
 const VERSION: u32 = 2;
 /// Where [`encode`](HardStateRecord::encode) puts the sequence: after magic, version, flags and identity digest.
 const SEQUENCE_AT: usize = 24;
-/// Where it puts the lease grant. Below feature level 4 these bytes are zero.
+/// Where it puts the lease grant. Releases before 0.1.3 left these bytes zero.
 const GRANT_AT: usize = 80;
 const FLAG_VOTE: u32 = 1;
 const FLAG_ABSTAINING: u32 = 2;

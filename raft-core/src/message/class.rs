@@ -53,7 +53,7 @@ impl Message {
             Message::SnapshotChunkAnswer(m) => m.term,
             Message::TimeoutNow(m) => m.term,
             Message::NotMember(m) => m.term,
-            Message::Claim(m) => m.term,
+            Message::FitnessReport(m) => m.term,
             Message::Recall(m) => m.term,
             Message::RecallAnswer(m) => m.term,
             Message::StateDigest(m) => m.last.term,
@@ -88,7 +88,7 @@ impl Message {
             Message::SnapshotChunkAnswer(_) => "SnapshotChunkAnswer",
             Message::TimeoutNow(_) => "TimeoutNow",
             Message::NotMember(_) => "NotMember",
-            Message::Claim(_) => "Claim",
+            Message::FitnessReport(_) => "FitnessReport",
             Message::Recall(_) => "Recall",
             Message::RecallAnswer(_) => "RecallAnswer",
             Message::StateDigest(_) => "StateDigest",
@@ -117,7 +117,7 @@ impl Message {
             Message::ReadIndex(_)
             | Message::Abstention(_)
             | Message::Forward(_)
-            | Message::Claim(_)
+            | Message::FitnessReport(_)
             | Message::SnapshotRequest(_)
             | Message::Wake(_) => MessageClass::Request,
             Message::ReadIndexAnswer(_) | Message::AbstentionAnswer(_) | Message::ForwardAnswer(_) => {
@@ -155,7 +155,7 @@ impl Message {
             | Message::Forward(_)
             | Message::ForwardAnswer(_)
             | Message::SnapshotChunkAnswer(_)
-            | Message::Claim(_)
+            | Message::FitnessReport(_)
             | Message::Recall(_)
             | Message::RecallAnswer(_)
             | Message::StateDigest(_)
@@ -200,7 +200,7 @@ impl Message {
             | Message::ForwardAnswer(_)
             | Message::SnapshotChunkAnswer(_)
             | Message::TimeoutNow(_)
-            | Message::Claim(_)
+            | Message::FitnessReport(_)
             | Message::Recall(_)
             | Message::RecallAnswer(_)
             | Message::StateDigest(_)

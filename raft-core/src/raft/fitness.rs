@@ -4,7 +4,7 @@
 //! member is *unfit* while it receives or restores a snapshot, while its state machine is behind, and while its disk is low. A learner is
 //! unfit until it has applied what was committed when it first heard a leader.
 //!
-//! The report is a [`Claim`]. An unfit member sends priority 0 with about each heartbeat, and a fit member sends its priority now and
+//! An unfit member sends a [`FitnessReport`] with about each heartbeat, and a fit member sends its priority now and
 //! then, if it has one. Reports expire, so a member that reports nothing is fit and has no priority.
 
 use serde::{Deserialize, Serialize};
@@ -14,7 +14,7 @@ use super::leader::Leader;
 use super::progress::Progress;
 use super::role::Role;
 use super::{Node, Raft};
-use crate::message::{Claim, Message};
+use crate::message::{Fitness, FitnessReport, Message};
 use crate::types::{Index, Instant, Member, Span};
 
 /// A follower reports its priority this often, in election timeouts. The leader believes it for one timeout longer.
@@ -23,14 +23,22 @@ const CLAIM_TIMEOUTS: u64 = 8;
 /// The last report of a follower, as its leader keeps it.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Report {
-    /// Zero means that the follower is unfit.
-    priority: u16,
+    fitness: Option<Fitness>,
     until: Instant,
 }
 
 impl Report {
-    pub(super) fn priority(self, node: &Node) -> u16 {
-        if node.now < self.until { self.priority } else { 0 }
+    pub(super) fn priority(self, node: &Node) -> u8 {
+        self.fitness.filter(|_| node.now < self.until).map_or(0, Fitness::priority)
+    }
+}
+
+impl Fitness {
+    pub(super) fn priority(self) -> u8 {
+        match self {
+            Fitness::Unfit => 0,
+            Fitness::Fit { priority } => priority,
+        }
     }
 }
 
@@ -119,7 +127,7 @@ impl Follower {
     pub(super) fn report_unfit(&mut self, node: &Node) {
         if self.report_at <= node.now {
             (self.report_at, self.report_owed) =
-                (node.now.plus(Span(node.config.heartbeat_interval.0 / 2)), Some(0));
+                (node.now.plus(Span(node.config.heartbeat_interval.0 / 2)), Some(Fitness::Unfit));
         }
     }
 
@@ -134,7 +142,7 @@ impl Follower {
             let is_first =
                 core::mem::replace(&mut self.claim_at, node.after_timeouts(CLAIM_TIMEOUTS)) == Instant(0);
             if !is_first && node.reports_priority() && self.confirmed >= self.leader_commit {
-                self.report_owed.get_or_insert(node.config.priority);
+                self.report_owed.get_or_insert(Fitness::Fit { priority: node.config.priority });
             }
         }
     }
@@ -142,28 +150,28 @@ impl Follower {
     /// The report leaves before the answer on which the leader may act.
     #[inline]
     pub(super) fn poll_report(&mut self, node: &Node) -> Option<(Member, Message)> {
-        let (leader, priority) = (self.leader?.member, self.report_owed.take()?.into());
-        Some((leader, Message::Claim(Claim { term: node.hard_state.term, priority })))
+        let (leader, fitness) = (self.leader?.member, self.report_owed.take()?);
+        Some((leader, Message::FitnessReport(FitnessReport { term: node.hard_state.term, fitness })))
     }
 }
 
 impl Leader {
-    pub(super) fn handle_claim(&mut self, node: &Node, from: Member, Claim { priority, .. }: &Claim) {
-        let until = node.after_timeouts(if *priority == 0 { 1 } else { CLAIM_TIMEOUTS + 1 });
+    pub(super) fn handle_fitness(&mut self, node: &Node, from: Member, fitness: Fitness) {
+        let is_unfit = fitness == Fitness::Unfit;
+        let until = node.after_timeouts(if is_unfit { 1 } else { CLAIM_TIMEOUTS + 1 });
         // Reports have no order, so one with a priority may be a late copy. It must not make an unfit voter fit, even for a moment: that
         // is enough for a membership change to make the voter necessary.
-        if (*priority == 0 || self.is_fit(node, from))
+        if (is_unfit || self.is_fit(node, from))
             && let Some(peer) = self.peer_mut(from)
         {
-            peer.report = Report { priority: *priority, until };
+            peer.report = Report { fitness: Some(fitness), until };
         }
     }
 
     /// The longest round trip to a voter with a higher priority; zero if there is none.
     pub(super) fn claimants_round_trip(&self, node: &Node) -> Span {
         let claimants = self.peers.iter().filter(|(member, peer)| {
-            peer.report.priority(node) > node.config.priority.into()
-                && node.configuration().voters.contains(*member)
+            peer.report.priority(node) > node.config.priority && node.configuration().voters.contains(*member)
         });
         claimants.map(|(_, peer)| peer.round_trip.link()).max().unwrap_or_default()
     }
@@ -187,6 +195,8 @@ impl Leader {
         if member == node.identity.member {
             return !self.is_unfit;
         }
-        self.peer(member).is_some_and(|peer| peer.report.priority > 0 || peer.report.until <= peer.heard)
+        self.peer(member).is_some_and(|peer| {
+            peer.report.fitness != Some(Fitness::Unfit) || peer.report.until <= peer.heard
+        })
     }
 }

@@ -1,7 +1,7 @@
 //! The follower's side of a lease. With each answer to its leader, a follower may *grant* a time in which it helps no other candidate,
 //! not even itself. The leader counts only on what was granted (`lease.rs`), so members may have different settings.
 //!
-//! - A follower grants its own election timeout, if it has leases on and the cluster is at [`FeatureLevel::LEASE_GRANTS`].
+//! - A follower grants its own election timeout, if it has leases on.
 //! - A grant outlives the settings under which it was given. The length of the longest grant that may still run is stored with the hard
 //!   state before a leader hears of it. After a restart the node waits that long, even if its election timeout is shorter by then.
 //! - Only a campaign that the leader itself has asked for is not held back, because that leader has given up its lease.
@@ -10,11 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Node;
 use crate::invariant::{Checked, check};
-use crate::types::{FeatureLevel, Instant, Span};
-
-/// Messages take no new field, so a grant travels in the upper 24 bits of an answer's feature level: a mantissa, and above it a shift.
-const LEVEL_BITS: u32 = 8;
-const MANTISSA_BITS: u32 = 19;
+use crate::types::{Instant, Span};
 
 /// What a node has granted to leaders.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -45,9 +41,11 @@ impl Node {
     }
 
     fn wanted_grant(&self) -> Span {
-        let grants =
-            self.config.lease_drift_ppm.is_some() && self.feature_level() >= FeatureLevel::LEASE_GRANTS;
-        if grants && !self.is_sole_voter() { self.config.election_timeout } else { Span(0) }
+        if self.config.lease_drift_ppm.is_some() && !self.is_sole_voter() {
+            self.config.election_timeout
+        } else {
+            Span(0)
+        }
     }
 
     /// Lets the stored length follow the settings, unless an earlier grant needs more. Returns whether the hard state must be written.
@@ -78,46 +76,9 @@ impl Node {
         self.grants.until = self.grants.until.max(self.now.plus(self.grants.last));
     }
 
-    /// The field `feature_level` of an answer to the leader.
+    /// The grant in an answer to the leader.
     #[inline(always)]
-    pub(super) fn level_and_grant(&self) -> FeatureLevel {
-        if self.grants.last == Span(0) || !self.durability.hard_state_is_durable() {
-            return self.config.feature_level;
-        }
-        pack(self.config.feature_level, self.grants.last)
-    }
-}
-
-/// Rounds the grant down, by less than four parts per million.
-fn pack(level: FeatureLevel, grant: Span) -> FeatureLevel {
-    let shift = (u64::BITS - grant.0.leading_zeros()).saturating_sub(MANTISSA_BITS);
-    FeatureLevel((shift << MANTISSA_BITS | (grant.0 >> shift) as u32) << LEVEL_BITS | level.0)
-}
-
-/// The follower's feature level, and its grant. Earlier versions grant nothing.
-#[inline(always)]
-pub(super) fn unpack(field: FeatureLevel) -> (FeatureLevel, Span) {
-    let (level, grant) = (field.0 % (1 << LEVEL_BITS), field.0 >> LEVEL_BITS);
-    (FeatureLevel(level), Span(u64::from(grant % (1 << MANTISSA_BITS)) << (grant >> MANTISSA_BITS)))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_bits_of_a_grant_do_not_change() {
-        assert_eq!(pack(FeatureLevel(4), Span::from_millis(300)), FeatureLevel(300_000 << 8 | 4));
-        assert_eq!(pack(FeatureLevel(4), Span::from_millis(4_000)), FeatureLevel(3 << 27 | 500_000 << 8 | 4));
-        assert_eq!(unpack(FeatureLevel(3)), (FeatureLevel(3), Span(0)));
-    }
-
-    #[test]
-    fn a_leader_never_reads_a_longer_grant_than_was_given() {
-        for given in (0..48).flat_map(|bit| [1 << bit, (2 << bit) - 1]) {
-            let (level, read) = unpack(pack(FeatureLevel::LATEST, Span(given)));
-            assert_eq!(level, FeatureLevel::LATEST);
-            assert!(read.0 <= given && given - read.0 <= given / 250_000, "{given} reads as {read:?}");
-        }
+    pub(super) fn lease_grant(&self) -> Span {
+        if self.durability.hard_state_is_durable() { self.grants.last } else { Span(0) }
     }
 }

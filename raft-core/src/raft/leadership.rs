@@ -4,7 +4,7 @@
 //! leader itself. A strict order has no cycles, so the leadership stays in place while the ranks do. One back-off, [`Probations`], slows
 //! down the retries of a failed handover and the return of a voter that has left. It never keeps a leader in bad health from leaving.
 //!
-//! A follower reports its own rank with a [`Claim`](crate::message::Claim) (see `fitness.rs`). The host adds facts that the core can't
+//! A follower reports its own rank with a [`FitnessReport`](crate::message::FitnessReport) (see `fitness.rs`). The host adds facts that the core can't
 //! observe, such as a low disk or a cut link, but it never ranks successors.
 //!
 //! # Health
@@ -129,7 +129,7 @@ struct Rank {
     health: Health,
     /// The voter can reach more voters than the leader can.
     reaches_more: bool,
-    priority: u16,
+    priority: u8,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -347,7 +347,7 @@ impl Leader {
         if node.applying.is_damaged() && (node.is_sole_voter() || has_waited(DAMAGED_TIMEOUTS)) {
             return node.stop(StopReason::Damaged);
         }
-        let priority = node.config.priority.into();
+        let priority = node.config.priority;
         let own =
             Rank { health: trouble.map_or(Health::Fit, LeaveReason::health), reaches_more: false, priority };
         let has_rival = node.outreached_by().next().is_some()
@@ -460,7 +460,7 @@ impl Leader {
     pub(super) fn accepts_wish(&self, node: &Node, voter: Member, is_leaving: bool) -> bool {
         let rank = self.rank(node, voter);
         let has_log = self.peer(voter).is_some_and(|peer| peer.matched >= node.commit.max(self.term_start));
-        rank.health == Health::Fit && has_log && (is_leaving || rank.priority >= node.config.priority.into())
+        rank.health == Health::Fit && has_log && (is_leaving || rank.priority >= node.config.priority)
     }
 }
 

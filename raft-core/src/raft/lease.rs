@@ -9,7 +9,6 @@
 //! - The configuration in force at each read says whose answers count.
 //! - A clock that was set back hides how much time has passed: only rounds that begin afterwards count.
 //! - The successor that a leader has asked to campaign needs nobody's patience. From then on there is no lease in that term.
-//! - Below [`FeatureLevel::LEASE_GRANTS`] no grant counts, because its giver may be replaced by a version that does not honour it.
 //! - Followers ask the leader, and the leader starts a round for them.
 
 use alloc::collections::VecDeque;
@@ -20,7 +19,7 @@ use super::leader::Leader;
 use super::role::Role;
 use super::{Node, Raft};
 use crate::invariant::{Checked, check};
-use crate::types::{FeatureLevel, Instant, Member, Round, Span};
+use crate::types::{Instant, Member, Round, Span};
 
 /// A lease is known to this part of an election timeout: when more rounds begin, only some of their times are kept. It is known to a
 /// heartbeat interval at least, because the grants may be much shorter than the leader's own timeout.
@@ -97,13 +96,12 @@ impl Leader {
             return None;
         }
         let me = node.identity.member;
-        let has_grants = node.feature_level() >= FeatureLevel::LEASE_GRANTS;
         let lasts = |Span(grant)| Span(grant - (u128::from(grant) * drift).div_ceil(PPM) as u64);
         let bound_until = |member: Member| {
             if member == me {
                 return Some(now.plus(lasts(node.config.election_timeout)));
             }
-            let (round, grant) = self.peer(member).filter(|_| has_grants)?.grant;
+            let (round, grant) = self.peer(member)?.grant;
             Some(self.lease.before(round)?.plus(lasts(grant.min(node.config.election_timeout))))
         };
         node.configuration().quorum_value(bound_until)

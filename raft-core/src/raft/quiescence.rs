@@ -24,9 +24,9 @@ use super::role::Role;
 use super::{Node, Raft, Sender};
 use crate::entry::last_id;
 use crate::message::{Append, Heartbeat, Message, Wake};
-use crate::types::{Boot, FeatureLevel, Instant, Member, Round};
+use crate::types::{Boot, Instant, Member, Round};
 
-/// The round of a [`Message::NotMember`] that answers a [`Message::Wake`]. No pre-vote has it, so older versions ignore that answer.
+/// The round of a [`Message::NotMember`] that answers a [`Message::Wake`]. No pre-vote has it.
 pub(super) const WAKE_ROUND: Round = Round(0);
 
 impl Raft {
@@ -99,7 +99,7 @@ impl Raft {
             (Role::Leader(leader), Message::HeartbeatAnswer(_) | Message::AppendAcknowledgement(_)) => {
                 !is_present || leader.peer(from.member).is_none_or(|peer| peer.boot != from.boot)
             }
-            (Role::Leader(_), Message::Claim(m)) => m.priority > u16::from(self.node.config.priority),
+            (Role::Leader(_), Message::FitnessReport(m)) => m.fitness.priority() > self.node.config.priority,
             _ => true,
         }
     }
@@ -129,7 +129,6 @@ impl Leader {
             peer.matched == last && self.is_heard(node, *member) && self.is_fit(node, *member)
         };
         node.config.quiescence
-            && node.feature_level() >= FeatureLevel::QUIESCENCE
             && node.is_settled()
             && node.last_at_round == last
             && node.commit == last
@@ -168,10 +167,6 @@ impl Node {
     }
 
     fn send_wake(&mut self, to: Member) {
-        // After a restart, it may not be known here yet that the level is committed.
-        if self.configuration().feature_level < FeatureLevel::QUIESCENCE {
-            return;
-        }
         let to = Sender { member: to, boot: Boot(0) };
         self.hold(self.durability.nothing(), &to, Message::Wake(Wake { term: self.hard_state.term }));
     }

@@ -50,7 +50,7 @@ use crate::invariant::{Checked, check, is_unique};
 use crate::membership::Configuration;
 use crate::message::{Message, MessageClass, Recall, RecallAnswer};
 use crate::stop::StopReason;
-use crate::types::{Boot, FeatureLevel, Index, Instant, LogId, Member, Nonce, Span, Term};
+use crate::types::{Boot, Index, Instant, LogId, Member, Nonce, Span, Term};
 use crate::write::HardState;
 
 /// While the node waits for answers, it repeats its questions this often.
@@ -388,7 +388,6 @@ impl Follower {
     /// The leader's own disk counts for its majorities, and only its followers can know how far.
     pub(super) fn note_leaders_promise(&self, node: &mut Node) {
         if let Some(leader) = self.leader
-            && node.feature_level() >= FeatureLevel::DURABLE_COMMITS
             && let Some(entry) = node.log.id_at(self.leader_commit.min(self.confirmed))
         {
             node.note_acknowledged(leader.member, entry);

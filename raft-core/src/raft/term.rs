@@ -83,7 +83,7 @@ fn outdated(message: &Message) -> Outdated {
         | Message::ForwardAnswer(_)
         | Message::SnapshotChunkAnswer(_)
         | Message::TimeoutNow(_)
-        | Message::Claim(_)
+        | Message::FitnessReport(_)
         | Message::StateDigest(_)
         | Message::DigestRequest(_)
         | Message::SnapshotRequest(_)

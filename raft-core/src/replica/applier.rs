@@ -5,7 +5,7 @@ use core::fmt::Display;
 
 use serde::{Deserialize, Serialize};
 
-use super::command::{Origin, ReplicaCommand, fingerprint, has_logged_expiry, session_limit};
+use super::command::{Origin, ReplicaCommand, fingerprint, has_logged_expiry, split_session_limit};
 use super::digests::Comparison;
 use super::sessions::{Claim, Sessions, StoredResponse};
 use super::snapshots::RestoredState;
@@ -16,7 +16,7 @@ use super::{Now, Outcome, OutcomeOf, ReplicaConfig, SessionRequest, StateMachine
 use crate::entry::{Entry, Payload};
 use crate::message::StateDigest;
 use crate::snapshot::Source;
-use crate::types::{FeatureLevel, Index, LogId, Span, Term};
+use crate::types::{Index, LogId, Span, Term};
 
 /// What a session adds to a snapshot beside its responses, at most.
 const SESSION_BYTES: u64 = 64;
@@ -40,17 +40,16 @@ pub struct Applier<S> {
 /// The settings that applying depends on.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Rules {
-    feature_level: FeatureLevel,
     digest_every: u64,
 }
 
 impl Rules {
     pub(super) fn of(config: &ReplicaConfig) -> Rules {
-        Rules { feature_level: config.raft.feature_level, digest_every: config.digest_every }
+        Rules { digest_every: config.digest_every }
     }
 
     pub(super) fn without_digests(self) -> Rules {
-        Rules { digest_every: 0, ..self }
+        Rules { digest_every: 0 }
     }
 }
 
@@ -211,7 +210,7 @@ impl<S: StateMachine> Applier<S> {
         let mut is_skipped = false;
         let (is_command, outcome) = match &entry.payload {
             Payload::Noop | Payload::Configuration(_) => (false, None),
-            Payload::Command(bytes) => (true, self.apply_bytes(entry.id(), bytes, rules, &mut is_skipped)?),
+            Payload::Command(bytes) => (true, self.apply_bytes(entry.id(), bytes, &mut is_skipped)?),
         };
         self.last = entry.id();
         Ok(Applied { id: self.last, is_command, is_skipped, outcome, digest: self.digest(rules)? })
@@ -222,7 +221,6 @@ impl<S: StateMachine> Applier<S> {
         &mut self,
         at: LogId,
         bytes: &[u8],
-        rules: Rules,
         is_skipped: &mut bool,
     ) -> Result<Decided<S::Response, S::Answer>, StopReason> {
         let undecodable = |error: &dyn Display| StopReason::Undecodable { at, what: format!("{error}") };
@@ -242,14 +240,18 @@ impl<S: StateMachine> Applier<S> {
             return self.advance(at.index, stamp).map(|()| None);
         }
         let command = ReplicaCommand::decode(bytes).map_err(|error| undecodable(&error))?;
-        let level = command.feature_level_in(bytes);
-        if level > rules.feature_level {
-            return Err(undecodable(&format_args!("it needs feature level {}", level.0)));
-        }
         let outcome = match command {
             ReplicaCommand::Open { .. } => {
+                let (limit, _) = split_session_limit(bytes);
+                // An entry of 0.1 may have no limit. The table then shows that this member would evict more than the others have.
+                if limit.is_none() && self.sessions.exceeds_own_limit() {
+                    let open = self.sessions.count();
+                    return Err(undecodable(&format_args!(
+                        "release 0.1 logged it while {open} sessions were open; raise sessions_max to the value that it ran with"
+                    )));
+                }
                 self.advance(at.index, stamp)?;
-                Outcome::Opened(self.sessions.open_logged(at.index, session_limit(bytes)))
+                Outcome::Opened(self.sessions.open_logged(at.index, limit))
             }
             ReplicaCommand::Close { session, .. } => {
                 self.advance(at.index, stamp)?;

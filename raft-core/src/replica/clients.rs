@@ -6,7 +6,7 @@ use core::fmt;
 use bytes::Bytes;
 
 use super::admission::Request;
-use super::command::{ReplicaCommand, encode_in_session};
+use super::command::{ReplicaCommand, encode_in_session, encode_open};
 use super::fingerprint::Fingerprint;
 use super::tickets::Waiting;
 use super::types::Program;
@@ -80,10 +80,6 @@ impl<S: StateMachine> Replica<S> {
     ) -> Result<(), Refused> {
         self.check_room()?;
         self.advance(now);
-        let needed = command.feature_level();
-        if needed > self.raft.feature_level() {
-            return Err(Refused::FeatureLevel(needed));
-        }
         if self.raft.is_leader() {
             let bytes = self.encode(command)?;
             self.check_pace(None)?;
@@ -123,15 +119,12 @@ impl<S: StateMachine> Replica<S> {
     }
 
     pub(super) fn encode(&self, command: &ReplicaCommand<'_>) -> Result<Bytes, Refused> {
-        let bytes = if let ReplicaCommand::Command { session: Some(request), origin, body } = *command {
-            encode_in_session(
-                self.raft.feature_level(),
-                (self.checks.fingerprint)(body),
-                (request, origin),
-                body,
-            )
-        } else {
-            command.encode()
+        let bytes = match *command {
+            ReplicaCommand::Open { origin } => encode_open(self.config.sessions_max, origin),
+            ReplicaCommand::Command { session: Some(request), origin, body } => {
+                encode_in_session((self.checks.fingerprint)(body), (request, origin), body)
+            }
+            ReplicaCommand::Command { session: None, .. } | ReplicaCommand::Close { .. } => command.encode(),
         };
         let bytes = Bytes::from(bytes.map_err(|_| Refused::Unencodable)?);
         let (length, bytes_max) =

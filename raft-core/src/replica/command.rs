@@ -3,7 +3,6 @@
 
 use alloc::vec::Vec;
 
-use bytes::Bytes;
 use postcard::ser_flavors::Size;
 use serde::{Deserialize, Serialize, Serializer};
 
@@ -11,7 +10,7 @@ use super::fingerprint::Fingerprint;
 pub use super::time::split_stamp;
 use super::{SessionId, SessionRequest};
 use crate::encode::decode_all;
-use crate::types::{Boot, FeatureLevel, Member};
+use crate::types::{Boot, Member};
 
 /// The origin of a forwarded command. The replica that forwarded the command recognises it by its origin when
 /// it applies the entry.
@@ -47,7 +46,7 @@ pub enum ReplicaCommand<'a> {
         #[serde(serialize_with = "as_bytes")]
         body: &'a [u8],
     },
-    /// Closes a session. Since [`FeatureLevel::CLOSED_SESSIONS`].
+    /// Closes a session.
     Close {
         /// The session.
         session: SessionId,
@@ -56,52 +55,23 @@ pub enum ReplicaCommand<'a> {
     },
 }
 
-/// The variants as a log has them.
+/// The variants as a log has them. Only releases before 0.2.0 wrote `Open`, `WithLoggedExpiry`, and a `Command` with a session.
 #[derive(Deserialize)]
 #[serde(rename = "ReplicaCommand")]
 enum Logged<'a> {
-    Open {
-        origin: Option<Origin>,
-    },
-    Command {
-        session: Option<SessionRequest>,
-        origin: Option<Origin>,
-        body: &'a [u8],
-    },
-    Close {
-        session: SessionId,
-        origin: Option<Origin>,
-    },
-    WithLoggedExpiry {
-        session: Option<SessionRequest>,
-        origin: Option<Origin>,
-        body: &'a [u8],
-    },
-    OpenWithLimit {
-        _sessions_max: u64,
-        origin: Option<Origin>,
-    },
-    InSession {
-        _fingerprint: Fingerprint,
-        request: SessionRequest,
-        origin: Option<Origin>,
-        body: &'a [u8],
-    },
-    InSessionWithLoggedExpiry {
-        _fingerprint: Fingerprint,
-        request: SessionRequest,
-        origin: Option<Origin>,
-        body: &'a [u8],
-    },
+    Open { origin: Option<Origin> },
+    Command { session: Option<SessionRequest>, origin: Option<Origin>, body: &'a [u8] },
+    Close { session: SessionId, origin: Option<Origin> },
+    WithLoggedExpiry { session: Option<SessionRequest>, origin: Option<Origin>, body: &'a [u8] },
+    OpenWithLimit { _sessions_max: u64, origin: Option<Origin> },
+    InSession { _fingerprint: Fingerprint, request: SessionRequest, origin: Option<Origin>, body: &'a [u8] },
 }
 
 /// An entry that changes nothing, because no session has this id. See `settling.rs`.
 pub(super) const BARRIER: ReplicaCommand<'static> =
     ReplicaCommand::Close { session: SessionId(0), origin: None };
 
-/// The first byte of a command that opens a session.
-const OPEN: u8 = 0;
-/// The first byte of such a command that continues with the number of sessions that may stay open.
+/// The first byte of a command that opens a session, and continues with the number of sessions that may stay open.
 const OPEN_WITH_LIMIT: u8 = 4;
 /// The first byte of a command that closes a session.
 const CLOSE: u8 = 2;
@@ -109,10 +79,8 @@ const CLOSE: u8 = 2;
 const COMMAND: u8 = 1;
 /// That of one at which no session expires, however long its response is: see `expiry.rs`.
 const WITH_LOGGED_EXPIRY: u8 = 3;
-/// The first byte of a command in a session that continues with its [`Fingerprint`].
+/// The first byte of a command in a session that continues with its [`Fingerprint`]. No session expires at it either.
 const IN_SESSION: u8 = 5;
-/// The same, for a command at which no session expires.
-const IN_SESSION_WITH_LOGGED_EXPIRY: u8 = 6;
 /// The first bytes of a command without a session and an origin. Its length follows.
 const PLAIN: [u8; 3] = [COMMAND, 0, 0];
 
@@ -124,8 +92,7 @@ impl<'a> From<Logged<'a>> for ReplicaCommand<'a> {
             | Logged::WithLoggedExpiry { session, origin, body } => {
                 ReplicaCommand::Command { session, origin, body }
             }
-            Logged::InSession { request, origin, body, .. }
-            | Logged::InSessionWithLoggedExpiry { request, origin, body, .. } => {
+            Logged::InSession { request, origin, body, .. } => {
                 ReplicaCommand::Command { session: Some(request), origin, body }
             }
             Logged::Close { session, origin } => ReplicaCommand::Close { session, origin },
@@ -133,29 +100,13 @@ impl<'a> From<Logged<'a>> for ReplicaCommand<'a> {
     }
 }
 
-/// A forwarded command as the leader logs it. The member that has encoded it may not know the level: it may have no log yet.
-pub(super) fn for_level(command: &Bytes, level: FeatureLevel) -> Bytes {
-    let is_of_session = matches!(command[..], [IN_SESSION | IN_SESSION_WITH_LOGGED_EXPIRY, ..]);
-    let kind = kind_in_session(level);
-    if is_of_session && command[0] != kind {
-        [&[kind], &command[1..]].concat().into()
-    } else {
-        command.clone()
-    }
-}
-
-fn kind_in_session(level: FeatureLevel) -> u8 {
-    if level >= FeatureLevel::LOGGED_EXPIRY { IN_SESSION_WITH_LOGGED_EXPIRY } else { IN_SESSION }
-}
-
-/// Encodes a command in a session, for a cluster with this level.
+/// Encodes a command in a session.
 pub(super) fn encode_in_session(
-    level: FeatureLevel,
     fingerprint: Fingerprint,
     (request, origin): (SessionRequest, Option<Origin>),
     body: &[u8],
 ) -> Result<Vec<u8>, postcard::Error> {
-    let head = (kind_in_session(level), fingerprint, request, origin, body.len() as u64);
+    let head = (IN_SESSION, fingerprint, request, origin, body.len() as u64);
     let mut out = Vec::with_capacity(
         postcard::serialize_with_flavor::<_, _, usize>(&head, Size::default())? + body.len(),
     );
@@ -166,7 +117,7 @@ pub(super) fn encode_in_session(
 
 /// The fingerprint in a command of [`encode_in_session`]. Releases before 0.2.0 logged none.
 pub(super) fn fingerprint(command: &[u8]) -> Option<Fingerprint> {
-    let [IN_SESSION | IN_SESSION_WITH_LOGGED_EXPIRY, rest @ ..] = command else { return None };
+    let [IN_SESSION, rest @ ..] = command else { return None };
     postcard::from_bytes(rest).ok()
 }
 
@@ -175,24 +126,16 @@ pub(super) fn lacks_fingerprint(entry: &[u8]) -> bool {
     split_stamp(entry).is_ok_and(|(_, command)| matches!(command, [COMMAND | WITH_LOGGED_EXPIRY, 1, ..]))
 }
 
-/// Adds the leader's `sessions_max` to a command that opens a session, if the level allows it. Each member then evicts the same sessions,
-/// whatever its own setting is.
-pub(super) fn with_session_limit(
-    command: Bytes,
-    level: impl FnOnce() -> FeatureLevel,
-    limit: usize,
-) -> Bytes {
-    if command.first() != Some(&OPEN) || level() < FeatureLevel::LOGGED_SESSION_LIMIT {
-        return command;
-    }
-    let mut logged = Vec::from([OPEN_WITH_LIMIT]);
-    crate::encode::number(limit as u64, &mut logged);
-    [&logged, &command[1..]].concat().into()
+/// Encodes a command that opens a session. With the limit in the entry, each member evicts the same sessions, whatever its own setting is.
+pub(super) fn encode_open(sessions_max: usize, origin: Option<Origin>) -> Result<Vec<u8>, postcard::Error> {
+    postcard::to_allocvec(&(OPEN_WITH_LIMIT, sessions_max as u64, origin))
 }
 
-/// The limit in a command of [`with_session_limit`].
-pub(super) fn session_limit(command: &[u8]) -> Option<u64> {
-    postcard::from_bytes(command.strip_prefix(&[OPEN_WITH_LIMIT])?).ok()
+/// The limit in a command of [`encode_open`], and the bytes that follow it. Any other command is returned whole.
+pub(super) fn split_session_limit(command: &[u8]) -> (Option<u64>, &[u8]) {
+    let split =
+        command.strip_prefix(&[OPEN_WITH_LIMIT]).and_then(|rest| postcard::take_from_bytes(rest).ok());
+    split.map_or((None, command), |(limit, rest)| (Some(limit), rest))
 }
 
 /// Whether these are the bytes of a [`BARRIER`], whatever its origin.
@@ -202,7 +145,7 @@ pub(super) fn is_barrier(command: &[u8]) -> bool {
 
 #[inline]
 pub(super) fn has_logged_expiry(command: &[u8]) -> bool {
-    matches!(command, [WITH_LOGGED_EXPIRY | IN_SESSION_WITH_LOGGED_EXPIRY, ..])
+    matches!(command, [WITH_LOGGED_EXPIRY | IN_SESSION, ..])
 }
 
 impl<'a> ReplicaCommand<'a> {
@@ -223,28 +166,7 @@ impl<'a> ReplicaCommand<'a> {
         matches!(self, ReplicaCommand::Close { session: SessionId(0), .. })
     }
 
-    /// The first feature level that has this command.
-    #[must_use]
-    #[inline]
-    pub fn feature_level(&self) -> FeatureLevel {
-        match self {
-            ReplicaCommand::Open { .. } | ReplicaCommand::Command { .. } => FeatureLevel(0),
-            ReplicaCommand::Close { .. } if self.is_barrier() => FeatureLevel(0),
-            ReplicaCommand::Close { .. } => FeatureLevel::CLOSED_SESSIONS,
-        }
-    }
-
-    /// The level that it needs, if it was decoded from these bytes.
-    #[inline]
-    pub(super) fn feature_level_in(&self, bytes: &[u8]) -> FeatureLevel {
-        match bytes.first() {
-            Some(&WITH_LOGGED_EXPIRY | &IN_SESSION_WITH_LOGGED_EXPIRY) => FeatureLevel::LOGGED_EXPIRY,
-            Some(&OPEN_WITH_LIMIT) => FeatureLevel::LOGGED_SESSION_LIMIT,
-            _ => self.feature_level(),
-        }
-    }
-
-    /// Encodes the command. The encoding is the same at all feature levels.
+    /// Encodes the command in its plain form, without a session limit or a fingerprint.
     ///
     /// # Errors
     /// None in practice: these types always have an encoding. The `Result` keeps this function free of panics.
@@ -314,26 +236,19 @@ mod tests {
         assert_eq!(fingerprint(&golden), None);
 
         let content = Fingerprint { known_version: 2, stored_version: 1, hash: 0x0B0A };
-        let [earlier, later] = [2, 3].map(|level| {
-            let bytes =
-                encode_in_session(FeatureLevel(level), content, (session, Some(origin())), &[0xAA, 0xBB]);
-            Bytes::from(bytes.expect("it can be written"))
-        });
-        assert_eq!(earlier, [&[5, 2, 1, 0x0A, 0x0B, 0, 0, 0, 0, 0, 0], &golden[2..]].concat());
-        assert_eq!((later[0], &later[1..]), (6, &earlier[1..]));
-        for forwarded in [&earlier, &later] {
-            assert_eq!(
-                (ReplicaCommand::decode(forwarded), fingerprint(forwarded)),
-                (Ok(command), Some(content))
-            );
-            assert_eq!([2, 3].map(|level| for_level(forwarded, FeatureLevel(level))), [&earlier, &later]);
-        }
+        let logged =
+            encode_in_session(content, (session, Some(origin())), &[0xAA, 0xBB]).expect("it can be written");
+        assert_eq!(logged, [&[5, 2, 1, 0x0A, 0x0B, 0, 0, 0, 0, 0, 0], &golden[2..]].concat());
+        assert_eq!((ReplicaCommand::decode(&logged), fingerprint(&logged)), (Ok(command), Some(content)));
         let open = ReplicaCommand::Open { origin: None };
         assert_eq!(open.encode().expect("it can be written"), [0, 0]);
         assert_eq!(ReplicaCommand::decode(&[0, 0]), Ok(open));
-        let limited = |level| with_session_limit(Bytes::from_static(&[0, 0]), || FeatureLevel(level), 300);
-        assert_eq!([limited(3), limited(4)], [&[0, 0][..], &[4, 0xAC, 2, 0]]);
-        assert_eq!((ReplicaCommand::decode(&limited(4)), session_limit(&limited(4))), (Ok(open), Some(300)));
+        let limited = encode_open(300, None).expect("it can be written");
+        assert_eq!(limited, [4, 0xAC, 2, 0]);
+        assert_eq!(
+            (ReplicaCommand::decode(&limited), split_session_limit(&limited).0),
+            (Ok(open), Some(300))
+        );
         let close = ReplicaCommand::Close { session: SessionId(5), origin: None };
         assert_eq!(close.encode().expect("it can be written"), [2, 5, 0]);
         assert_eq!(ReplicaCommand::decode(&[2, 5, 0]), Ok(close));

@@ -39,16 +39,15 @@ pub struct ReplicaConfig {
     pub raft: Config,
     /// The maximum number of open client sessions, above which the least recently used session expires.
     ///
-    /// Use is measured by log index. From feature level 4 on, the leader's limit is in the log and applies to all members.
-    /// While any log has entries of a lower level, the limit must be the same on all members and at every restart, or
-    /// members diverge.
+    /// Use is measured by log index. The leader's limit is in the log and applies to all members. Only the entries of a
+    /// cluster that release 0.1 ran below feature level 4 lack it. While any log has such entries, do not change the limit.
     pub sessions_max: usize,
     /// The maximum total size of the responses that sessions store for retries, above which the least recently used
     /// sessions expire.
     ///
     /// Each response counts as its length plus [`RESPONSE_OVERHEAD_BYTES`]. The leader closes sessions through the log, so
-    /// the responses of commands that are already in the log can exceed the limit. Below feature level 3, sessions expire
-    /// at once, and the limit must be the same on all members, like `sessions_max`.
+    /// the responses of commands that are already in the log can exceed the limit. Do not change it while a log has entries
+    /// that release 0.1 wrote below feature level 3.
     ///
     /// The leader decides because two versions of a program may encode the same response in different lengths. If each
     /// replica evicted sessions by size, the replicas would diverge during an upgrade.

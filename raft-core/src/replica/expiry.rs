@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::command::ReplicaCommand;
 use super::{Replica, SessionId, StateMachine};
-use crate::types::{FeatureLevel, Index, LogId};
+use crate::types::{Index, LogId};
 
 /// The sessions that are to be closed.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -39,7 +39,7 @@ impl<S: StateMachine> Replica<S> {
     /// Closes as many of them as the log takes now. Returns whether it took one.
     #[cold]
     pub(super) fn close_excess(&mut self) -> bool {
-        if !self.raft.is_leader() || self.raft.feature_level() < FeatureLevel::CLOSED_SESSIONS {
+        if !self.raft.is_leader() {
             self.expiry.excess.clear();
         }
         let before = self.expiry.proposed;

@@ -9,7 +9,7 @@ pub(super) mod dedup;
 use bytes::Bytes;
 
 use self::dedup::{Known, Request};
-use super::command::{Origin, ReplicaCommand, for_level, is_barrier, session_limit};
+use super::command::{Origin, ReplicaCommand, is_barrier};
 use super::tickets::{ForwardState, Forwarded, Waiting};
 use super::types::{check_commands, split_shapes};
 use super::{Outcome, OutcomeOf, Replica, ReplicaAction, StateMachine, Ticket};
@@ -63,7 +63,7 @@ impl<S: StateMachine> Replica<S> {
         // A deposed leader is asked about all forwards at once. It knows them by their numbers, and their commands would flood the path.
         // A shared link delivers the first copy before any repeat, so a repeated command would only delay the other groups.
         let only_asks = is_deposed || (progress == ForwardState::Sent && self.raft.shares_links());
-        let command = if only_asks { Bytes::new() } else { self.with_unchecked_shapes(command) };
+        let command = (!only_asks).then(|| self.with_unchecked_shapes(command));
         self.raft.wake(self.reading); // The leader may be gone.
         let message = Message::Forward(Forward { term, request, command });
         Some(self.envelope(to, Boot(0), message))
@@ -156,14 +156,10 @@ impl<S: StateMachine> Replica<S> {
                 let bytes = forwarded.command.len() as u64;
                 let refused = match refusal {
                     ForwardRefusal::NotLeader | ForwardRefusal::Stopped => Refused::LeaderChanged,
+                    ForwardRefusal::Busy if forwarded.is_deposed => Refused::LeaderChanged,
                     ForwardRefusal::Busy => Refused::Busy(Limit::OfLeader),
                     ForwardRefusal::TooLarge => {
                         Refused::TooLarge { bytes, bytes_max: self.config.raft.command_bytes_max }
-                    }
-                    ForwardRefusal::Malformed if forwarded.is_deposed => Refused::LeaderChanged,
-                    // The leader has dropped the command, and a repeat without it has asked.
-                    ForwardRefusal::Malformed if forwarded.tries > 1 && self.raft.shares_links() => {
-                        Refused::Busy(Limit::OfLeader)
                     }
                     ForwardRefusal::Malformed => Refused::Unencodable,
                 };
@@ -186,7 +182,7 @@ impl<S: StateMachine> Replica<S> {
         if forward.term > self.raft.term() {
             return; // This member can't be the leader of a term that it has not reached.
         }
-        self.admit_forward(request, &forward.command);
+        self.admit_forward(request, forward.command.as_ref());
     }
 
     /// Whether a request could still enter the log.
@@ -195,14 +191,19 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// `admitted_after` is how long the request was held. If it was not admitted, and is not decided yet, it is refused.
-    pub(super) fn answer_forward(&mut self, request: Request, command: &Bytes, admitted_after: Option<Span>) {
+    pub(super) fn answer_forward(
+        &mut self,
+        request: Request,
+        command: Option<&Bytes>,
+        admitted_after: Option<Span>,
+    ) {
         let outcome = match self.dedup.lookup(request) {
             Known::Forgotten => return,
             Known::Decided(decision) => decision,
             Known::New => {
                 let Some(decision) = self.decide(request, command, admitted_after) else { return };
                 self.dedup.record(request, decision.clone());
-                if is_barrier(command) {
+                if command.is_some_and(|command| is_barrier(command)) {
                     self.dedup.record_barrier(request);
                 }
                 decision
@@ -218,7 +219,7 @@ impl<S: StateMachine> Replica<S> {
     fn decide(
         &mut self,
         request: Request,
-        command: &Bytes,
+        command: Option<&Bytes>,
         admitted_after: Option<Span>,
     ) -> Option<ForwardOutcome> {
         if !self.raft.is_leader() || self.raft.term() != request.term {
@@ -227,15 +228,17 @@ impl<S: StateMachine> Replica<S> {
             let led_before = self.first_led.is_none_or(|first| request.term < first);
             return if led_before { None } else { Some(ForwardOutcome::Refused(ForwardRefusal::NotLeader)) };
         }
-        let command = &match self.check_forwarded(request, command) {
-            Ok(without_shapes) => command.slice_ref(without_shapes),
+        // The copy with the command was lost or dropped.
+        let Some(command) = command else { return Some(ForwardOutcome::Refused(ForwardRefusal::Busy)) };
+        let command = match self.check_forwarded(request, command) {
+            Ok(entry) => entry,
             Err(refusal) => return Some(ForwardOutcome::Refused(refusal)),
         };
         let Some(held) = admitted_after.filter(|_| !self.dedup.is_overtaken(request)) else {
             return Some(ForwardOutcome::Refused(ForwardRefusal::Busy));
         };
         let pace = self.check_pace(Some((request.from, held)));
-        let (bytes, command) = (command.len() as u64, for_level(command, self.raft.feature_level()));
+        let bytes = command.len() as u64;
         Some(match pace.and_then(|()| self.propose_to_core(self.reading, command)) {
             Ok(id) => {
                 assert!(id.term == request.term, "a forward enters the log only in the term that it names");
@@ -260,14 +263,11 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// Checks that the bytes are a command of this request that every member can apply. Other bytes must never enter a log: they
-    /// would stop the whole cluster. Returns the command without its sender's shapes.
-    fn check_forwarded<'a>(&self, request: Request, bytes: &'a [u8]) -> Result<&'a [u8], ForwardRefusal> {
-        let (shapes, bytes) = split_shapes(bytes).map_err(|_| ForwardRefusal::Malformed)?;
+    /// would stop the whole cluster. Returns the command as this leader logs it: without its sender's shapes or session limit.
+    fn check_forwarded(&self, request: Request, forwarded: &Bytes) -> Result<Bytes, ForwardRefusal> {
+        let (shapes, bytes) = split_shapes(forwarded).map_err(|_| ForwardRefusal::Malformed)?;
         if shapes.is_some_and(|shapes| check_commands(&self.checks.program.commands, shapes).is_err()) {
             return Err(ForwardRefusal::Malformed);
-        }
-        if session_limit(bytes).is_some() {
-            return Err(ForwardRefusal::Malformed); // Only the leader adds a limit.
         }
         let command = ReplicaCommand::decode(bytes).map_err(|_| ForwardRefusal::Malformed)?;
         let origin = Origin { member: request.from, boot: request.boot, request: request.number };
@@ -278,12 +278,10 @@ impl<S: StateMachine> Replica<S> {
         if command.origin() != Some(origin) || !is_readable {
             return Err(ForwardRefusal::Malformed);
         }
-        // The follower may not know yet that the feature level was lowered.
-        if command.feature_level() > self.raft.feature_level() {
-            Err(ForwardRefusal::Busy)
-        } else {
-            Ok(bytes)
+        if let ReplicaCommand::Open { .. } = command {
+            return self.encode(&command).map_err(|_| ForwardRefusal::TooLarge);
         }
+        Ok(forwarded.slice_ref(bytes))
     }
 
     pub(super) fn envelope(&self, to: Member, to_boot: Boot, message: Message) -> Envelope {

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::command::{ReplicaCommand, with_session_limit};
+use super::command::ReplicaCommand;
 use super::snapshots::Form;
 use super::{Applier, Replica, StateMachine};
 use crate::error::Refused;
@@ -58,7 +58,6 @@ impl<S: StateMachine> Replica<S> {
         let frees_room = || ReplicaCommand::decode(&command).is_ok_and(|command| self.frees_room(&command));
         let passes = is_low && (command.is_empty() || frees_room());
         self.raft.handle_disk_low(is_low && !passes);
-        let command = with_session_limit(command, || self.raft.feature_level(), self.config.sessions_max);
         let proposed = self.propose_stamped(now, command);
         self.raft.handle_disk_low(is_low);
         proposed

@@ -20,7 +20,7 @@ use super::lost::LostIndexes;
 use super::types::TypeRecord;
 use super::{SessionId, SessionRequest};
 use crate::invariant::{Checked, check};
-use crate::types::{FeatureLevel, Index};
+use crate::types::Index;
 
 /// The overhead that is added to the length of each stored response, so that empty responses count towards the limit
 /// too.
@@ -319,10 +319,9 @@ impl Sessions {
         Some(sessions)
     }
 
-    /// Whether this member may go on from a stored table. Below the level of logged limits, a table above its own limit shows that the
-    /// others have a higher one, and it would evict other sessions than they do.
-    pub(super) fn is_usable_at(&self, level: FeatureLevel) -> bool {
-        level >= FeatureLevel::LOGGED_SESSION_LIMIT || self.open.len() <= self.sessions_max
+    /// Whether there are more sessions than this member's own limit allows.
+    pub(super) fn exceeds_own_limit(&self) -> bool {
+        self.open.len() > self.sessions_max
     }
 
     /// The last entry that has used any session.

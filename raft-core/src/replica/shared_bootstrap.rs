@@ -17,7 +17,7 @@ use crate::error::RestoreError;
 use crate::journal::{Directory, DiskOp, Files, Founding, Journal, ReadBytes, SharedStart, WrittenSnapshot};
 use crate::membership::Configuration;
 use crate::snapshot::{SnapshotMeta, Source};
-use crate::types::{Epoch, FeatureLevel, Index};
+use crate::types::{Epoch, Index};
 use crate::write::Restored;
 
 /// The serial of a snapshot's file, and its metadata.
@@ -87,8 +87,7 @@ pub fn bootstrap_shared<S: StateMachine, D: Directory>(
     check_index(ahead, last)?;
     let configuration = Configuration {
         epoch: identity.epoch,
-        // Damage may have taken all configurations. Groups have never had a lower level.
-        feature_level: restored.configuration().feature_level.max(FeatureLevel::LINKS),
+        feature_level: restored.configuration().feature_level,
         ..Configuration::of_voters([identity.member])
     };
     let founding = Founding { term: restored.hard_state().term.max(applier.last.term).next(), configuration };

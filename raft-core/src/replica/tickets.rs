@@ -83,9 +83,9 @@ pub(super) struct Forwarded {
 
 impl Forwarded {
     /// Whether an entry with this origin is this forward. After a rollback that nobody has noticed, an earlier start has used the same boot and
-    /// numbers. The leader may put a stamp before a command, and change its first byte.
+    /// numbers. The leader may put a stamp before a command, and replace its session limit.
     pub(super) fn is_in(&self, entry: &Entry) -> bool {
-        let own = self.command.get(1..).unwrap_or_default();
+        let own = super::command::split_session_limit(&self.command).1;
         entry.term == self.term && matches!(&entry.payload, Payload::Command(bytes) if bytes.ends_with(own))
     }
 }

@@ -290,9 +290,7 @@ impl<S: StateMachine> Replica<S> {
 
     /// A forwarded command has this replica's shapes until it has compared them with those of the log. The leader compares them instead.
     pub(super) fn with_unchecked_shapes(&self, command: Bytes) -> Bytes {
-        if command.is_empty()
-            || !matches!(self.glance.logged_shapes, LoggedShapes::None | LoggedShapes::Missing)
-        {
+        if !matches!(self.glance.logged_shapes, LoggedShapes::None | LoggedShapes::Missing) {
             return command;
         }
         let both = with_shapes(&self.checks.program.commands, &command);

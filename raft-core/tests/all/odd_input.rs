@@ -6,7 +6,9 @@ mod host;
 use std::time::Duration;
 
 use raft_core::journal::{Directory, Files, read};
-use raft_core::message::{AppendAcknowledgement, Message, TimeoutNow, VoteAnswer, VoteDecision};
+use raft_core::message::{
+    AppendAcknowledgement, FollowerState, Message, TimeoutNow, VoteAnswer, VoteDecision,
+};
 use raft_core::replica::command::ReplicaCommand;
 use raft_core::replica::store::{Misfit, Stored};
 use raft_core::replica::{BootstrapError, ForcedBootstrap, Replica, ReplicaConfig, Scrubber, StopReason};
@@ -61,8 +63,7 @@ fn outcome(files: Files) -> Result<&'static str, RestoreError> {
             term,
             round,
             matched,
-            feature_level,
-            is_unverified: false,
+            follower: FollowerState { feature_level, ..FollowerState::default() },
         }));
     }
     host.replica.take_snapshot();

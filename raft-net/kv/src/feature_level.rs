@@ -1,8 +1,7 @@
 //! `feature-level`: shows or changes the feature level of a running cluster.
 //!
 //! The leader refuses a level while a member does not answer or is too old for it (409, exit code 9). A level that the
-//! leader does not know is a 400 (exit code 2). Release 0.1.0 lacks these routes, which gives exit code 9. At level 0,
-//! `DELETE /session/{id}` is a 503.
+//! leader does not know is a 400 (exit code 2).
 
 use hyper::Method;
 

@@ -32,10 +32,11 @@ pub(crate) fn store_bytes_max(memory_bytes: u64) -> u64 {
 
 /// Lowers the limits of the log cache and the sessions for a small process. A session with one response takes about 1 KiB.
 ///
-/// If the cluster was created at a level at which the log does not carry the leader's limits, they must be the same on all members.
+/// The log of a cluster that a release before 0.1.3 created may have entries without the leader's limits. Those are replayed with each
+/// member's own, so such a cluster keeps the defaults.
 pub(crate) fn fit_into(memory_bytes: u64, founding_level: FeatureLevel, config: &mut ReplicaConfig) {
     config.raft.cache_bytes_max = config.raft.cache_bytes_max.min(memory_bytes / 32);
-    if founding_level >= FeatureLevel::LOGGED_SESSION_LIMIT {
+    if founding_level >= FeatureLevel(4) {
         config.sessions_max = (config.sessions_max as u64).min(memory_bytes / (8 << 10)) as usize;
         config.session_bytes_max = config.session_bytes_max.min(memory_bytes / 32);
     }

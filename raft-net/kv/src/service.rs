@@ -19,8 +19,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
+use raft_core::Refused;
 use raft_core::replica::SessionId;
-use raft_core::{FeatureLevel, Refused};
 use raft_net::secure::ClusterSecrets;
 use raft_net::{Client, ClientError, Freshness, Index, Node, NodeStatus, ProposeError};
 use serde::{Deserialize, Serialize};
@@ -242,10 +242,6 @@ impl Service {
 
     /// Closes a session.
     pub(crate) async fn close_session(&self, session: u64) -> Result<Reply, Failure> {
-        // The feature level may have been raised a moment ago.
-        if self.node.feature_levels().await.is_ok_and(|now| now.in_force < FeatureLevel::CLOSED_SESSIONS) {
-            self.catch_up().await?;
-        }
         self.check_serves(None).await?;
         let (mut wait, mut is_unknown) = (self.wait(None), false);
         loop {

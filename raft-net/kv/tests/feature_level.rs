@@ -39,10 +39,6 @@ fn the_level_is_lowered_and_raised_from_any_node_and_lasts_through_restarts() {
     let is_lowered = |cluster: &Cluster| {
         for id in 1..=3 {
             assert_eq!(levels(cluster, id, &[]), json!({"id": id, "level": 0, "latest": 4, "needed": 4}));
-            let kept = cluster.ask(id, "DELETE", &session, "");
-            assert_eq!(kept.status, 503);
-            assert!(kept.body.contains("needs feature level 1"), "{kept:?}");
-            assert!(kept.body.contains("feature-level latest"), "{kept:?}");
         }
     };
     is_lowered(&cluster);

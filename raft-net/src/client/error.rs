@@ -156,7 +156,7 @@ impl ClientError {
             ClientError::Member(MemberError::NoQuorum | MemberError::NotCaughtUp | MemberError::TimedOut) => {
                 Retry::Later
             }
-            ClientError::Member(MemberError::Stopped | MemberError::FeatureLevel(_)) => Retry::Elsewhere,
+            ClientError::Member(MemberError::Stopped) => Retry::Elsewhere,
             // Members compact their logs at different times, so another one may still have the commands.
             ClientError::Feed(_) => Retry::Elsewhere,
             ClientError::Refused(_)

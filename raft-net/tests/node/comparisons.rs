@@ -62,9 +62,9 @@ impl PlainMachine for Numbers {
 }
 
 /// A set that is serialized as a vector in the order of its hash table, so that it looks like a list.
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(from = "Vec<u64>", into = "Vec<u64>")]
-struct Listed(HashSet<u64>);
+pub(crate) struct Listed(pub(crate) HashSet<u64>);
 
 impl From<Vec<u64>> for Listed {
     fn from(list: Vec<u64>) -> Listed {

@@ -1,7 +1,7 @@
 //! One member is added, replaced or removed by a call to any node.
 
 use raft_net::directory::{self, MemberRecord};
-use raft_net::{Faults, FeatureLevel, MemberError, Node, NodeId, Span};
+use raft_net::{Faults, MemberError, Node, NodeId, Span};
 use raft_net_support::nodes::{Cluster, List, STEADY_ELECTION_TIMEOUT, free_addresses};
 use raft_net_support::transports::Over;
 
@@ -10,7 +10,6 @@ raft_net_support::over_each_transport!(
     calls_wait_for_each_other_and_go_on_at_the_next_leader,
     #[ignore = "slow; CI runs it"]
     a_follower_tells_why_the_members_stay,
-    at_a_feature_level_of_older_versions_only_the_leader_takes_the_call,
     #[ignore = "slow; CI runs it"]
     a_node_that_was_replaced_does_not_speak_for_its_successor,
 );
@@ -129,21 +128,6 @@ async fn a_follower_tells_why_the_members_stay(over: Over) {
     assert_eq!(node.remove_member(other).await, Err(MemberError::TimedOut));
     cluster.stop_all().await;
     assert_eq!(node.remove_member(other).await, Err(MemberError::Stopped));
-}
-
-async fn at_a_feature_level_of_older_versions_only_the_leader_takes_the_call(over: Over) {
-    let mut cluster = Cluster::started_over(over, 3).await;
-    let leader = cluster.settled().await;
-    let [home, other] = cluster.followers(leader)[..] else { unreachable!() };
-    for id in [home, other] {
-        cluster.nodes[&id].client().query(()).await.unwrap();
-    }
-    cluster.nodes[&leader].change_feature_level(FeatureLevel(1)).await.unwrap();
-    let node = &cluster.nodes[&home];
-    node.client().query(()).await.unwrap();
-    assert_eq!(node.remove_member(other).await, Err(MemberError::FeatureLevel(FeatureLevel(2))));
-    assert_eq!(cluster.nodes[&leader].remove_member(other).await, Ok(()));
-    cluster.stop_all().await;
 }
 
 async fn a_node_that_was_replaced_does_not_speak_for_its_successor(over: Over) {

@@ -12,6 +12,8 @@ use raft_net_support::nodes::Cluster;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::comparisons::Listed;
+
 const PATIENCE: Duration = Duration::from_secs(60);
 
 trait Command: Clone + Debug + Serialize + DeserializeOwned + Send + 'static {
@@ -79,23 +81,6 @@ impl<const DOWNGRADES: bool> Versioned for PayWithFee<DOWNGRADES> {
 type Tags = (HashMap<u64, u64>, HashSet<u64>, Vec<u64>);
 
 impl Command for Tags {}
-
-/// A set that is written as a vector, in the order of its hash table.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(from = "Vec<u64>", into = "Vec<u64>")]
-struct Listed(HashSet<u64>);
-
-impl From<Vec<u64>> for Listed {
-    fn from(list: Vec<u64>) -> Listed {
-        Listed(list.into_iter().collect())
-    }
-}
-
-impl From<Listed> for Vec<u64> {
-    fn from(listed: Listed) -> Vec<u64> {
-        listed.0.into_iter().collect()
-    }
-}
 
 impl Command for Listed {}
 

@@ -9,7 +9,6 @@ pub(crate) mod timer;
 use std::fmt::Debug;
 
 use bytes::Bytes;
-use postcard::ser_flavors::Size;
 use raft_core::Index;
 use raft_core::replica::store::{Store, StoreError};
 use raft_core::replica::{Comparison, Format, Now, StateMachine, Time};
@@ -58,7 +57,6 @@ pub(crate) struct Applied {
     /// The digest of the state after the command, if the machine has digests.
     pub(crate) state: Option<u64>,
     pub(crate) padding_bytes: u64,
-    pub(crate) response_bytes: u64,
     /// The state was wrong before.
     pub(crate) differs: bool,
 }
@@ -148,15 +146,7 @@ impl Observations {
         (self.head.ballast, self.idle_entries) = (padded.padding.clone(), 0);
         self.head.timer.iter_mut().for_each(|timer| timer.note_command(padded.attempt));
         let (padding_bytes, differs) = (padded.padding.len() as u64, self.differs());
-        Applied { index, command: xxh3_64(&bytes), state: None, padding_bytes, response_bytes: 0, differs }
-    }
-
-    fn end<S: StateMachine>(&mut self, applied: Applied, response: &S::Response) {
-        let mut stored = Counted(0);
-        if postcard::serialize_with_flavor(response, Size::default()).is_ok() {
-            S::RESPONSES.write(response, &mut stored);
-        }
-        self.applied.push(Applied { response_bytes: stored.0, ..applied });
+        Applied { index, command: xxh3_64(&bytes), state: None, padding_bytes, differs }
     }
 }
 
@@ -186,7 +176,7 @@ impl<S: StateMachine> StateMachine for Observed<S> {
         let is_due =
             index.0.is_multiple_of(self.observations.digest_every.max(1)) && self.inner.time().is_none();
         let state = if is_due { self.inner.digest() } else { None };
-        self.observations.end::<S>(Applied { state, ..applied }, &response);
+        self.observations.applied.push(Applied { state, ..applied });
         response
     }
 
@@ -263,15 +253,6 @@ pub struct Written(pub Vec<u8>);
 impl Sink for Written {
     fn write(&mut self, bytes: &[u8]) {
         self.0.extend_from_slice(bytes);
-    }
-}
-
-/// How many bytes were written.
-struct Counted(u64);
-
-impl Sink for Counted {
-    fn write(&mut self, bytes: &[u8]) {
-        self.0 += bytes.len() as u64;
     }
 }
 

@@ -337,7 +337,7 @@ impl Watch {
             | Message::Forward(_)
             | Message::ForwardAnswer(_)
             | Message::TimeoutNow(_)
-            | Message::Claim(_)
+            | Message::FitnessReport(_)
             | Message::Recall(_)
             | Message::RecallAnswer(_)
             | Message::StateDigest(_)

@@ -351,7 +351,7 @@ pub fn message_kind(message: &Message) -> u8 {
         Message::SnapshotChunkAnswer(_) => 17,
         Message::TimeoutNow(_) => 18,
         Message::NotMember(_) => 19,
-        Message::Claim(_) => 20,
+        Message::FitnessReport(_) => 20,
         Message::Recall(_) => 21,
         Message::RecallAnswer(_) => 22,
         Message::StateDigest(_) | Message::DigestRequest(_) => 23,

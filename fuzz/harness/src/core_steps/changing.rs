@@ -1,7 +1,9 @@
 //! Steps about the members of the cluster: changes, cancels, transfers of the leadership; and what leaders and others say of them,
 //! true or not.
 
-use raft_core::message::{Append, Claim, Message, NotMember, PreVote, RequestVote, TimeoutNow};
+use raft_core::message::{
+    Append, Fitness, FitnessReport, Message, NotMember, PreVote, RequestVote, TimeoutNow,
+};
 use raft_core::{
     ChangeId, Configuration, Entry, FeatureLevel, Incarnation, Index, LogId, Member, MemberSet, NodeId,
     Payload, Round, Span, Target, Term,
@@ -30,7 +32,8 @@ pub(super) fn perform(host: &mut Host, forge: &mut Forge, step: Step) -> bool {
         },
         3 => {
             let term = near_term(term, a);
-            let claim = Message::Claim(Claim { term, priority: c.into() });
+            let fitness = if c == 0 { Fitness::Unfit } else { Fitness::Fit { priority: c } };
+            let claim = Message::FitnessReport(FitnessReport { term, fitness });
             let request = Message::TimeoutNow(TimeoutNow { term });
             let (from, message) =
                 if host.raft.is_leader() { (peer, claim) } else { (leader(host).unwrap_or(peer), request) };

@@ -192,7 +192,7 @@ impl Contract {
             | Message::SnapshotChunkAnswer(_)
             | Message::TimeoutNow(_)
             | Message::NotMember(_)
-            | Message::Claim(_)
+            | Message::FitnessReport(_)
             | Message::Recall(_)
             | Message::StateDigest(_)
             | Message::DigestRequest(_)
@@ -340,7 +340,7 @@ impl Contract {
             Message::ReadIndex(_)
             | Message::Abstention(_)
             | Message::SnapshotChunkAnswer(_)
-            | Message::Claim(_)
+            | Message::FitnessReport(_)
             | Message::SnapshotRequest(_) => {
                 assert_eq!(Some(envelope.to), raft.leader(), "{message:?} to another than the leader");
                 if let Message::SnapshotRequest(m) = message {

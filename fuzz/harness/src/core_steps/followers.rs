@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use raft_core::message::{
-    Append, AppendAcknowledgement, AppendRejection, Envelope, HeartbeatAnswer, Message, PreVoteAnswer,
-    RecallAnswer, Reception, SnapshotChunk, SnapshotChunkAnswer, VoteAnswer, VoteDecision,
+    Append, AppendAcknowledgement, AppendRejection, Envelope, FollowerState, HeartbeatAnswer, Message,
+    PreVoteAnswer, RecallAnswer, Reception, SnapshotChunk, SnapshotChunkAnswer, VoteAnswer, VoteDecision,
 };
 use raft_core::snapshot::SnapshotMeta;
 use raft_core::{Entry, FeatureLevel, Heard, Index, LogId, Member, Round, Term};
@@ -121,7 +121,7 @@ impl Follower {
             | Message::SnapshotChunkAnswer(_)
             | Message::TimeoutNow(_)
             | Message::NotMember(_)
-            | Message::Claim(_)
+            | Message::FitnessReport(_)
             | Message::RecallAnswer(_)
             | Message::StateDigest(_)
             | Message::DigestRequest(_)
@@ -190,8 +190,7 @@ pub(super) fn acknowledgement(term: Term, round: Round, matched: Index) -> Messa
         term,
         round,
         matched,
-        feature_level,
-        is_unverified: false,
+        follower: FollowerState { feature_level, ..FollowerState::default() },
     })
 }
 
@@ -201,7 +200,6 @@ pub(super) fn heartbeat_answer(term: Term, round: Round, is_quiet: bool) -> Mess
         term,
         round,
         is_quiet,
-        feature_level: FeatureLevel::LATEST,
-        is_unverified: false,
+        follower: FollowerState { feature_level: FeatureLevel::LATEST, ..FollowerState::default() },
     })
 }

@@ -217,7 +217,7 @@ impl Forge {
             | Message::SnapshotChunkAnswer(_)
             | Message::TimeoutNow(_)
             | Message::NotMember(_)
-            | Message::Claim(_)
+            | Message::FitnessReport(_)
             | Message::RecallAnswer(_)
             | Message::StateDigest(_)
             | Message::DigestRequest(_)
@@ -268,7 +268,7 @@ impl Forge {
                 10 => Message::ReadIndexAnswer(ReadIndexAnswer { term, round, index }),
                 11 => Message::AbstentionAnswer(AbstentionAnswer { term, round, last: index }),
                 14 => Message::Wake(Wake { term }),
-                12 => Message::Forward(Forward { term, request: round.0, command: Bytes::new() }),
+                12 => Message::Forward(Forward { term, request: round.0, command: None }),
                 _ => Message::ForwardAnswer(ForwardAnswer {
                     term,
                     request: round.0,

@@ -8,7 +8,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::mem;
 
-use raft_core::message::{Envelope, Message};
+use raft_core::message::Envelope;
 use raft_core::replica::{Replica, StateMachine};
 use raft_core::{
     ChangeId, Configuration, Index, Instant, Member, MemberSet, MembershipRefused, NodeId, Raft, Refused,
@@ -66,8 +66,6 @@ struct Call {
 struct Request {
     from: Member,
     ask: Ask,
-    /// A node of release 0.1.2 quotes no basis, and expects no answer.
-    is_of_old_release: bool,
     until: Instant,
 }
 
@@ -80,9 +78,8 @@ impl<S: StateMachine> Groups<S> {
     /// the old node. A call changes the voters at most once, however long its node is partitioned, and repeating it
     /// after it has succeeded changes nothing.
     ///
-    /// The leader refuses the call for the reasons in [`EnterRefusal`]. (A leader of version 0.1.2 makes none of these
-    /// checks, and a new member of that version is not told of a refusal.) Any other new replica whose state differs
-    /// from the leader's takes the leader's snapshot before it answers or votes.
+    /// The leader refuses the call for the reasons in [`EnterRefusal`]. Any other new replica whose state differs from the
+    /// leader's takes the leader's snapshot before it answers or votes.
     ///
     /// The leader gives up on a replica that has been silent for six election timeouts, and resumes when the replica is
     /// back. A change of leader can leave the replica behind as a learner; if its node has another member, the next
@@ -170,16 +167,9 @@ impl Entering {
     }
 
     /// Call it before the replica gets the message, so that a withdrawal reaches the leader before the answer does.
-    pub(super) fn note_heard<S: StateMachine>(&mut self, node: &mut Node<S>, envelope: &Envelope) {
+    pub(super) fn note_heard<S: StateMachine>(&self, node: &mut Node<S>, envelope: &Envelope) {
         if node.now < self.withdraws_until {
             node.peers.send_note(envelope.from.id, envelope.cluster, envelope.to.incarnation, Note::Withdraw);
-        }
-        // A leader of release 0.1.2 answers no request, so its heartbeats must tell the commit index.
-        if let Some(call) = &mut self.call
-            && let Message::Heartbeat(m) | Message::Quiesce(m) = &envelope.message
-            && node.peers.is_of_old_release(envelope.from.id)
-        {
-            call.commit.get_or_insert(m.commit);
         }
     }
 
@@ -237,16 +227,10 @@ impl<S: StateMachine> Group<S> {
         let Call { number, instead_of, basis, .. } = **call;
         let ask = Ask { call: number, instead_of, initial_digest: entering.initial_digest, basis };
         node.peers.send_note_to_all(self.seat.group, self.seat.member.incarnation, Note::Ask(ask));
-        self.handle_request(node, self.seat.member, ask, false);
+        self.handle_request(node, self.seat.member, ask);
     }
 
-    pub(super) fn handle_request(
-        &mut self,
-        node: &mut Node<S>,
-        from: Member,
-        ask: Ask,
-        is_of_old_release: bool,
-    ) {
+    pub(super) fn handle_request(&mut self, node: &mut Node<S>, from: Member, ask: Ask) {
         let (entering, Some(running)) = (&mut self.entering, self.phase.running()) else { return };
         // A quiet follower then finds out whether its leader is still there.
         running.replica.wake(node.now);
@@ -266,7 +250,7 @@ impl<S: StateMachine> Group<S> {
         }
         entering.requests.retain(|request| request.from.id != from.id);
         let until = node.now.plus(node.timeout());
-        entering.requests.push(Request { from, ask, is_of_old_release, until });
+        entering.requests.push(Request { from, ask, until });
     }
 
     /// Answers the requests that wait, and begins the change for one of them. After a refusal of the core, the newcomer asks again.
@@ -275,14 +259,14 @@ impl<S: StateMachine> Group<S> {
             let (now, entering, Some(running)) = (node.now, &mut self.entering, self.phase.running()) else {
                 return;
             };
-            let (raft, Request { from, ask, is_of_old_release, until }) = (running.replica.raft(), request);
+            let (raft, Request { from, ask, until }) = (running.replica.raft(), request);
             if !raft.leads_settled_members() {
                 entering.requests.extend((raft.is_leader() && now < until).then_some(request));
                 continue;
             }
             let basis = Basis { commit: raft.status().commit, term: raft.term(), issued: now };
             let (verdict, patience) = (entering.judge(raft, &request), SILENT_TIMEOUTS * node.timeout().0);
-            if verdict == Ok(true) && (is_of_old_release || basis.renews(ask.basis, patience)) {
+            if verdict == Ok(true) && basis.renews(ask.basis, patience) {
                 let target = target(raft.configuration(), from, ask.instead_of);
                 match running.replica.change_membership(now, target) {
                     Ok(id) => {
@@ -300,7 +284,7 @@ impl<S: StateMachine> Group<S> {
             let answer = verdict.map(|_| basis);
             if from == self.seat.member {
                 self.handle_answer(node, ask.call, answer);
-            } else if !is_of_old_release {
+            } else {
                 let own = self.seat.member.incarnation;
                 node.peers.send_note(from.id, self.seat.group, own, Note::Answer(ask.call, answer));
             }

@@ -66,7 +66,7 @@ impl<S: StateMachine> Groups<S> {
     /// by this node and by every peer that it has heard from since it started.
     pub fn set_feature_level(&mut self, level: FeatureLevel) {
         let known = self.node.options.replica.raft.feature_level;
-        self.node.feature_level = Some(level.clamp(FeatureLevel::LINKS, known));
+        self.node.feature_level = Some(level.min(known));
     }
 
     /// Creates an empty replica of a group that exists on other nodes. [`Event::Started`] reports the replica's

@@ -2,7 +2,7 @@
 
 use core::mem;
 
-use raft_core::message::{Envelope, Message};
+use raft_core::message::{Envelope, Forward, Message};
 use raft_core::replica::StateMachine;
 use raft_core::wire::WireError;
 use raft_core::{Entry, Epoch, Instant, Member, NodeId, Span};
@@ -126,9 +126,8 @@ impl<S: StateMachine> Group<S> {
                 (bytes == 0 || may_log(bytes)) && node.memory.take(Use::Replication, &mut self.held, bytes)
             }
             // Without a command it only asks for the outcome, and the refusal ends the client's wait.
-            Message::Forward(m) if !m.command.is_empty() => {
-                self.may_append(node)
-                    && node.memory.take(Use::Forward, &mut self.held, m.command.len() as u64)
+            Message::Forward(Forward { command: Some(command), .. }) => {
+                self.may_append(node) && node.memory.take(Use::Forward, &mut self.held, command.len() as u64)
             }
             Message::SnapshotChunk(m) => {
                 // A voter that has lost its snapshot abstains, and knows no members.

@@ -9,7 +9,7 @@ use raft_core::{Instant, Member, NodeId, Raft, Span};
 use super::group::Group;
 use super::node::Node;
 use crate::action::Event;
-use crate::peers::{Ask, Note};
+use crate::peers::Note;
 
 /// The wait between two searches for a leader doubles from the first number of election timeouts to the second.
 const SEARCH_TIMEOUTS: [u64; 2] = [3, 48];
@@ -103,10 +103,7 @@ impl<S: StateMachine> Group<S> {
         let (now, Some(running)) = (node.now, self.phase.running()) else { return };
         let (replica, moves) = (&mut running.replica, &mut self.moves);
         match note {
-            Note::Ask(ask) => self.handle_request(node, from, ask, false),
-            Note::Enter(instead_of) => {
-                self.handle_request(node, from, Ask { instead_of, ..Ask::default() }, true)
-            }
+            Note::Ask(ask) => self.handle_request(node, from, ask),
             Note::Answer(call, answer) => self.handle_answer(node, call, answer),
             Note::Withdraw => self.entering.give_up(now, replica, from),
             Note::Leaderless if replica.raft().configuration().names(from) => replica.wake(now),

@@ -131,11 +131,6 @@ impl<S: StateMachine + 'static> Server for Door<'_, S> {
 
     fn send_note(&mut self, to: Member, note: Vec<u8>) -> Result<(), MemberError> {
         let peers = &mut self.groups.node.peers;
-        if peers.is_of_old_release(to.id) {
-            return Err(MemberError::Refused(
-                "the leader runs release 0.1.2; call change_membership there, or upgrade it".into(),
-            ));
-        }
         if let Some(group) = self.groups.groups.get(&self.group) {
             peers.send_service_note(self.group, group.seat.member.incarnation, to, &note);
         }

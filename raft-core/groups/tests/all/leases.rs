@@ -1,4 +1,4 @@
-//! Leases of groups while the nodes have different settings, and the feature level that they need.
+//! Leases of groups while the nodes have different settings, and their feature levels.
 
 use raft_core::replica::Outcome;
 use raft_core::{FeatureLevel, Span};
@@ -74,7 +74,7 @@ fn a_grant_outlives_restarts_with_a_shorter_timeout() {
 }
 
 #[test]
-fn groups_of_an_earlier_release_get_their_leases_back_when_the_level_is_raised() {
+fn the_level_of_a_group_is_raised_once_all_its_members_know_it() {
     let level = |cluster: &mut Cluster, id| {
         cluster.call(0, |groups, _| groups.replica(id).unwrap().raft().feature_level())
     };

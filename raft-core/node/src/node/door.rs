@@ -10,12 +10,12 @@ use raft_core::replica::recording::Recorder;
 use raft_core::replica::{SessionId, SessionRequest, Ticket};
 use raft_core::{ChangeId, Instant, Limit, Member, MembershipRefused, Refused, Span, Target};
 
-use super::payloads::payload;
 use super::reach::Reach;
 use super::{Node, Transport};
 use crate::action::Action;
 use crate::amendment::MemberError;
 use crate::feed::Skipped;
+use crate::message::NodeMessage;
 use crate::peers::Peers;
 use crate::room::Room;
 use crate::service::{Server, Service, View};
@@ -104,7 +104,7 @@ impl Server for Door<'_> {
     }
 
     fn send_note(&mut self, to: Member, note: Vec<u8>) -> Result<(), MemberError> {
-        let payload = payload(&note);
+        let payload = NodeMessage::Service(&note).to_payload();
         if payload.len() > self.transport.payload_bytes_max {
             let bytes = payload.len() + self.transport.seal_bytes;
             return Err(MemberError::Refused(format!(

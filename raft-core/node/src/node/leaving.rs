@@ -35,10 +35,6 @@ impl Leaving {
         }
     }
 
-    pub(super) fn has_begun(&self) -> bool {
-        !matches!(self.stage, Stage::Stays)
-    }
-
     pub(super) fn next_tick(&self) -> Option<Instant> {
         match self.stage {
             Stage::Asks { answer_by: due, .. } | Stage::Waits(due) => Some(due),

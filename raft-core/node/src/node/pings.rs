@@ -1,31 +1,11 @@
 //! The pings of a [`Detector`] to its leader.
 
-use raft_core::{FeatureLevel, Instant, Member, Span, Term};
-use serde::{Deserialize, Serialize};
+use raft_core::{Instant, Member, Span, Term};
 
 use super::Node;
 use crate::action::{Action, Notice};
 use crate::detector::{Detector, Step};
-use crate::encode_note;
-
-/// A [`Note`] follows, in postcard.
-pub(super) const PING: &str = "ping ";
-
-/// Append-only: the position of a variant is its number on the wire.
-#[derive(Serialize, Deserialize)]
-enum Note {
-    Ping {
-        sent: Instant,
-    },
-    /// The answer of a leader. It leads a term in one process, so what it says of its leases holds for that term.
-    Pong {
-        sent: Instant,
-        term: Term,
-        has_leases: bool,
-    },
-    /// That of any other node, unless it leaves. A leader of release 0.1.2 needs it to pick its successor when it stops.
-    Present,
-}
+use crate::message::NodeMessage;
 
 pub(super) struct Pings {
     heartbeat: Span,
@@ -52,6 +32,13 @@ impl Pings {
         }
     }
 
+    /// `of` is the leader that has answered, and its term.
+    pub(super) fn note_pong(&mut self, now: Instant, of: (Member, Term), sent: Instant, has_leases: bool) {
+        if let Some(detector) = self.detector.as_mut().filter(|detector| detector.of == of) {
+            detector.note_pong(now, sent, has_leases);
+        }
+    }
+
     fn detector_of(&mut self, leader: Member) -> Option<&mut Detector> {
         self.detector.as_mut().filter(|detector| detector.of.0 == leader)
     }
@@ -67,7 +54,7 @@ impl Node {
 
     pub(super) fn watch_leader(&mut self, now: Instant) {
         let (raft, own) = (self.replica.raft(), &mut self.pings);
-        let watches = !raft.is_leader() && !own.has_leases && raft.feature_level() >= FeatureLevel::ECHOES;
+        let watches = !raft.is_leader() && !own.has_leases;
         let of = raft.leader().filter(|_| watches).map(|leader| (leader, raft.term()));
         if own.detector.as_ref().map(|detector| detector.of) != of {
             own.detector = of.map(|of| Detector::new(now, of, own.heartbeat));
@@ -76,7 +63,7 @@ impl Node {
         let (leader, _) = detector.of;
         match detector.tick(now, raft.is_quiet()) {
             Some(Step::Probe) => self.out.push_back(Action::Probe(leader)),
-            Some(Step::Ping) => self.send_ping(leader, &Note::Ping { sent: now }),
+            Some(Step::Ping) => self.send_to_node(leader, &NodeMessage::Ping { sent: now }),
             Some(Step::Gone) => {
                 self.replica.handle_leader_gone(now, leader);
                 self.notify(Notice::LeaderGone(leader));
@@ -85,38 +72,11 @@ impl Node {
         }
     }
 
-    /// None if the note can't be read.
-    pub(super) fn handle_ping(&mut self, now: Instant, from: Member, bytes: &[u8]) -> Option<()> {
-        let Ok((note, [])) = postcard::take_from_bytes(bytes) else { return None };
-        let (raft, own) = (self.replica.raft(), &mut self.pings);
-        match (note, &mut own.detector) {
-            (Note::Ping { sent }, _) if raft.is_leader() => {
-                let pong = Note::Pong { sent, term: raft.term(), has_leases: own.has_leases };
-                self.send_ping(from, &pong);
-            }
-            (Note::Pong { sent, term, has_leases }, Some(detector)) if detector.of == (from, term) => {
-                detector.note_pong(now, sent, has_leases);
-            }
-            (Note::Ping { .. }, _) if !self.leaving.has_begun() => self.send_ping(from, &Note::Present),
-            (Note::Ping { .. } | Note::Pong { .. } | Note::Present, _) => {}
+    pub(super) fn handle_ping(&mut self, from: Member, sent: Instant) {
+        let raft = self.replica.raft();
+        if raft.is_leader() {
+            let pong = NodeMessage::Pong { sent, term: raft.term(), has_leases: self.pings.has_leases };
+            self.send_to_node(from, &pong);
         }
-        Some(())
-    }
-
-    fn send_ping(&mut self, to: Member, note: &Note) {
-        self.send_note(to, &encode_note(PING, note));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_bytes_of_the_notes_do_not_change() {
-        let (sent, bytes) = (Instant(300), |note| postcard::to_allocvec(&note).expect("it can be written"));
-        assert_eq!(bytes(Note::Ping { sent }), [0, 0xAC, 2]);
-        assert_eq!(bytes(Note::Pong { sent, term: Term(7), has_leases: true }), [1, 0xAC, 2, 7, 1]);
-        assert_eq!(bytes(Note::Present), [2]);
     }
 }

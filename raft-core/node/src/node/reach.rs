@@ -6,17 +6,15 @@
 
 use alloc::vec::Vec;
 
-use raft_core::{Configuration, FeatureLevel, Instant, Member, Raft, Span, Target};
+use raft_core::{Configuration, Instant, Member, Raft, Span, Target};
 
 use super::Node;
-use crate::action::Notice;
-use crate::encode_note;
+use crate::action::{Action, Notice};
+use crate::message::NodeMessage;
 use crate::reach::{Echo, ROUNDS, Survey};
 
-/// An [`Echo`] follows, in postcard.
-pub(super) const ECHO: &str = "echo ";
 /// The most bytes of a payload with an echo.
-const ECHO_BYTES_MAX: usize = 78;
+const ECHO_BYTES_MAX: usize = 74;
 
 pub(super) struct Reach {
     election_timeout: Span,
@@ -44,7 +42,7 @@ impl Reach {
     }
 
     fn can_survey(&self, raft: &Raft) -> bool {
-        raft.feature_level() >= FeatureLevel::ECHOES && raft.configuration().voters.len() >= 3 && self.fits
+        raft.configuration().voters.len() >= 3 && self.fits
     }
 
     /// Whether a change would remove this leader, and leave only voters whose links to each other it does not know.
@@ -124,9 +122,8 @@ impl Node {
         }
     }
 
-    /// None if the echo can't be read, or is not on its way from that member to this one.
-    pub(super) fn handle_echo(&mut self, now: Instant, from: Member, bytes: &[u8]) -> Option<()> {
-        let Ok((echo, [])) = postcard::take_from_bytes::<Echo>(bytes) else { return None };
+    /// None if the echo is not on its way from that member to this one.
+    pub(super) fn handle_echo(&mut self, now: Instant, from: Member, echo: Echo) -> Option<()> {
         let raft = self.replica.raft();
         let (own, present) = (raft.identity().member, raft.configuration());
         if (echo.holder(echo.hops.checked_sub(1)?)?, echo.holder(echo.hops)?) != (from, own) {
@@ -147,9 +144,11 @@ impl Node {
 
     fn pass_on(&mut self, echo: Echo) {
         let echo = Echo { hops: echo.hops + 1, ..echo };
-        let note = encode_note(ECHO, &echo);
-        if let Some(next) = echo.holder(echo.hops).filter(|_| note.len() < self.transport.payload_bytes_max) {
-            self.send_note(next, &note);
+        let payload = NodeMessage::Echo(echo).to_payload();
+        if let Some(next) =
+            echo.holder(echo.hops).filter(|_| payload.len() <= self.transport.payload_bytes_max)
+        {
+            self.out.push_back(Action::Send(next, payload));
         }
     }
 }

@@ -4,8 +4,8 @@ use raft_core::message::Message;
 use raft_core::{Entry, Instant};
 
 use super::Node;
-use super::payloads::LOW;
 use crate::action::Notice;
+use crate::message::NodeMessage;
 
 impl Node {
     /// Tells the replica and the leader when the disk is low, and makes room.
@@ -37,10 +37,9 @@ impl Node {
             self.replica.take_snapshot();
         }
         if let Some(leader) = leader.filter(|leader| *leader != own)
-            && self.has_further_notes()
             && self.room.is_report_due(now)
         {
-            self.send_note(leader, LOW.as_bytes());
+            self.send_to_node(leader, &NodeMessage::LowDisk);
         }
     }
 
@@ -49,7 +48,7 @@ impl Node {
         let bytes = if let Message::Append(append) = message {
             append.entries.iter().map(Entry::size).sum()
         } else if let Message::Forward(forward) = message {
-            forward.command.len() as u64
+            forward.command.as_ref().map_or(0, |command| command.len() as u64)
         } else {
             0
         };

@@ -7,18 +7,13 @@
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::string::ToString;
 
-use raft_core::{
-    Boot, ChangeOutcome, FeatureLevel, Index, Instant, Member, MembershipRefused, Refused, Span, Term,
-};
+use raft_core::{Boot, ChangeOutcome, Index, Instant, Member, MembershipRefused, Refused, Span, Term};
 use serde::{Deserialize, Serialize};
 
 use super::changes::Asker;
 use super::{Answer, Call, ChangeError, Served, Server, Service, Unanswered, View};
 use crate::amendment::{Amendment, MemberError};
-use crate::encode_note;
 
-/// A [`Note`] follows, in postcard.
-pub(crate) const AMEND: &str = "amend ";
 /// How often the leader is asked, until the change has ended. Questions and answers may be lost, and the leader may change.
 const ASK_EVERY: Span = Span::from_millis(100);
 /// How many questions a leader remembers.
@@ -39,7 +34,6 @@ pub(super) struct Question {
 enum Note {
     Question { boot: Boot, number: u64, term: Term, amendment: Amendment },
     Answer { boot: Boot, number: u64, progress: Progress },
-    LearnerQuestion { boot: Boot, number: u64, term: Term, amendment: Amendment },
 }
 
 /// What a leader says of an amendment.
@@ -153,15 +147,7 @@ impl Service {
             asking.asked = Some((leader, term, self.last_number));
         }
         let number = asking.asked.map_or(0, |(.., number)| number);
-        let (level, question) = if amendment.is_learner {
-            (FeatureLevel::ECHOES, Note::LearnerQuestion { boot, number, term, amendment })
-        } else {
-            (FeatureLevel::DURABLE_COMMITS, Note::Question { boot, number, term, amendment })
-        };
-        if leader != own && raft.feature_level() < level {
-            let error = MemberError::FeatureLevel(level);
-            return self.note_progress(now, call, Progress::Failed(error));
-        }
+        let question = Note::Question { boot, number, term, amendment };
         if let Err(error) = self.send_amend(leader, question, server) {
             self.note_progress(now, call, Progress::Failed(error));
         }
@@ -207,7 +193,7 @@ impl Service {
 impl Service {
     /// Takes what another member has given to [`Server::send_note`]. Returns none if it can't be read.
     pub fn handle_note(&mut self, from: Member, bytes: &[u8], server: &mut dyn Server) -> Option<()> {
-        let Ok((note, [])) = postcard::take_from_bytes(bytes.strip_prefix(AMEND.as_bytes())?) else {
+        let Ok((note, [])) = postcard::take_from_bytes(bytes) else {
             return None;
         };
         self.take_amend(from, note, server);
@@ -217,10 +203,6 @@ impl Service {
     fn take_amend(&mut self, from: Member, note: Note, server: &mut dyn Server) {
         match note {
             Note::Question { boot, number, term, amendment } => {
-                self.handle_question(Question { from, boot, number }, term, &amendment, server);
-            }
-            Note::LearnerQuestion { boot, number, term, amendment } => {
-                let amendment = Amendment { is_learner: true, ..amendment };
                 self.handle_question(Question { from, boot, number }, term, &amendment, server);
             }
             Note::Answer { boot, number, progress } => {
@@ -319,7 +301,8 @@ impl Service {
             self.take_amend(to, note, server);
             return Ok(());
         }
-        server.send_note(to, encode_note(AMEND, &note))
+        server
+            .send_note(to, postcard::to_allocvec(&note).expect("a note has only shapes that postcard knows"))
     }
 }
 
@@ -352,11 +335,9 @@ mod tests {
     fn the_bytes_of_a_note_do_not_change() {
         let (boot, number) = (Boot(3), 4);
         let newcomer = Some((Member { id: NodeId(7), incarnation: Incarnation(8) }, String::from("c")));
-        let amendment = Amendment { leaving: Some(NodeId(6)), newcomer, is_learner: false };
-        let learner = Note::LearnerQuestion { boot, number, term: Term(5), amendment: amendment.clone() };
-        assert_eq!(bytes(&learner), [2, 3, 4, 5, 1, 6, 1, 7, 8, 1, b'c']);
+        let amendment = Amendment { leaving: Some(NodeId(6)), newcomer, is_learner: true };
         let question = Note::Question { boot, number, term: Term(5), amendment };
-        assert_eq!(bytes(&question), [0, 3, 4, 5, 1, 6, 1, 7, 8, 1, b'c']);
+        assert_eq!(bytes(&question), [0, 3, 4, 5, 1, 6, 1, 7, 8, 1, b'c', 1]);
         let answer = |progress| bytes(&Note::Answer { boot, number, progress });
         assert_eq!(answer(Progress::UnderWay), [1, 3, 4, 0]);
         assert_eq!(answer(Progress::Done(Index(9))), [1, 3, 4, 1, 9]);

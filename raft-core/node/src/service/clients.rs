@@ -110,8 +110,6 @@ impl Clients {
         let Some(tries) = self.calls.get_mut(&call) else { return };
         let sent = match &tries.request {
             Request::Query(query) => server.query(query.clone()),
-            // The lowest feature level can't close a session.
-            Request::Barrier if matches!(tries.refused, Refused::FeatureLevel(_)) => server.open_session(),
             // No session has this id, and a disk that is low still takes the entry.
             Request::Barrier => server.close_session(SessionId(0)),
             Request::Command(client, command) => {
@@ -264,8 +262,7 @@ impl Clients {
     /// Plans the next try, unless none can succeed.
     fn pause(&mut self, now: Instant, call: Call, refused: Refused) {
         let Some(tries) = self.calls.get_mut(&call) else { return };
-        let may_pass = refused.may_pass()
-            || matches!((&tries.request, &refused), (Request::Barrier, Refused::FeatureLevel(_)));
+        let may_pass = refused.may_pass();
         tries.refused = refused;
         if !may_pass {
             return self.fail(call);

@@ -273,7 +273,7 @@ fn an_acknowledgement_beyond_the_log_is_reported() {
 #[test]
 fn forwards_are_not_for_the_core() {
     let mut node = Solo::new(3, 2, &[1]);
-    let forward = Message::Forward(Forward { term: Term(2), request: 1, command: bytes::Bytes::new() });
+    let forward = Message::Forward(Forward { term: Term(2), request: 1, command: None });
     survives(&mut node, 2, forward, &Violation::NotForTheCore);
 }
 

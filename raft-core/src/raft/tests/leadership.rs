@@ -7,7 +7,7 @@ use super::solo::{Solo, acknowledgement, append, heartbeat_answer, id, pre_vote}
 use crate::action::{Action, RoleName};
 use crate::config::Config;
 use crate::error::{Limit, Refused};
-use crate::message::{Claim, Message};
+use crate::message::{Fitness, FitnessReport, Message};
 use crate::raft::LeaveReason;
 use crate::types::{NodeId, Span, Term};
 
@@ -228,11 +228,11 @@ fn a_leader_refuses_proposals_from_the_first_timeout_until_its_backlog_is_commit
 #[test]
 fn a_late_copy_of_a_priority_does_not_make_an_unfit_voter_fit() {
     let mut node = Solo::leader(3, 2, &[1]);
-    let claim = |priority| Message::Claim(Claim { term: Term(2), priority });
+    let claim = |fitness| Message::FitnessReport(FitnessReport { term: Term(2), fitness });
     node.hear(2, acknowledgement(2, 1, 2));
     assert!(node.raft.can_count_on(member(2)));
-    node.hear(2, claim(0));
-    node.hear(2, claim(1));
+    node.hear(2, claim(Fitness::Unfit));
+    node.hear(2, claim(Fitness::Fit { priority: 1 }));
     assert!(!node.raft.can_count_on(member(2)));
     for _ in 0..3 {
         node.wait(Span::from_millis(100));

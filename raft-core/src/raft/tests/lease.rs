@@ -5,8 +5,8 @@ use super::solo::*;
 use crate::action::{Action, ReadBasis, RoleName};
 use crate::config::Config;
 use crate::membership::Target;
-use crate::message::{AppendAcknowledgement, Message};
-use crate::types::{FeatureLevel, Instant, Round, Span};
+use crate::message::{AppendAcknowledgement, FollowerState, Message};
+use crate::types::{Instant, Round, Span};
 
 const TIMEOUT: u64 = 300_000;
 
@@ -25,15 +25,13 @@ fn leader(drift_ppm: u32) -> Solo {
 /// A follower has everything, answers this round, and grants an election timeout.
 fn answer(node: &mut Solo, from: u64, round: u64) {
     let (term, round, matched) = (node.raft.term(), Round(round), node.raft.status().last.index);
-    let feature_level = FeatureLevel((TIMEOUT as u32) << 8 | FeatureLevel::LATEST.0);
     node.hear(
         from,
         Message::AppendAcknowledgement(AppendAcknowledgement {
             term,
             round,
             matched,
-            feature_level,
-            is_unverified: false,
+            follower: FollowerState { lease_grant: Span(TIMEOUT), ..FollowerState::default() },
         }),
     );
 }

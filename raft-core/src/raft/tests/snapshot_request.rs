@@ -12,7 +12,8 @@ use crate::entry::last_id;
 use crate::error::Refused;
 use crate::membership::Configuration;
 use crate::message::{
-    Envelope, HeartbeatAnswer, Message, Reception, SnapshotChunk, SnapshotChunkAnswer, SnapshotRequest,
+    Envelope, FollowerState, HeartbeatAnswer, Message, Reception, SnapshotChunk, SnapshotChunkAnswer,
+    SnapshotRequest,
 };
 use crate::snapshot::SnapshotMeta;
 use crate::types::{Boot, FeatureLevel, Index, Round, Span, Term};
@@ -181,8 +182,7 @@ fn a_restart_ends_the_request() {
         term,
         round: Round(1),
         is_quiet: false,
-        feature_level: FeatureLevel::LATEST,
-        is_unverified: false,
+        follower: FollowerState { feature_level: FeatureLevel::LATEST, ..FollowerState::default() },
     };
     say(&mut cluster, boot, Message::HeartbeatAnswer(answer));
     assert_eq!(cluster.raft(1).requested_snapshot(), None);

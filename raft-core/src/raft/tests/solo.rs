@@ -14,8 +14,8 @@ use crate::entry::Entry;
 use crate::error::{Refused, Violation};
 use crate::membership::Configuration;
 use crate::message::{
-    Append, AppendAcknowledgement, AppendRejection, Envelope, Heartbeat, HeartbeatAnswer, Message, PreVote,
-    PreVoteAnswer, RequestVote, VoteAnswer, VoteDecision,
+    Append, AppendAcknowledgement, AppendRejection, Envelope, FollowerState, Heartbeat, HeartbeatAnswer,
+    Message, PreVote, PreVoteAnswer, RequestVote, VoteAnswer, VoteDecision,
 };
 use crate::raft::Raft;
 use crate::snapshot::Chunk;
@@ -362,8 +362,7 @@ pub(super) fn heartbeat_answer(term: u64, round: u64) -> Message {
         term: Term(term),
         round: Round(round),
         is_quiet: false,
-        feature_level: FeatureLevel::LATEST,
-        is_unverified: false,
+        follower: FollowerState { feature_level: FeatureLevel::LATEST, ..FollowerState::default() },
     })
 }
 
@@ -379,8 +378,7 @@ pub(super) fn acknowledgement(term: u64, round: u64, matched: u64) -> Message {
         term: Term(term),
         round: Round(round),
         matched: Index(matched),
-        feature_level: FeatureLevel::LATEST,
-        is_unverified: false,
+        follower: FollowerState { feature_level: FeatureLevel::LATEST, ..FollowerState::default() },
     })
 }
 
@@ -430,7 +428,7 @@ pub(super) fn line(message: &Message) -> String {
         Message::Forward(_)
         | Message::ForwardAnswer(_)
         | Message::TimeoutNow(_)
-        | Message::Claim(_)
+        | Message::FitnessReport(_)
         | Message::StateDigest(_)
         | Message::DigestRequest(_) => String::from(message.name()),
     }

@@ -170,13 +170,6 @@ impl RestoreJob {
             let what = format!("it ends at {}, and a session was used at {used}", self.last);
             return Err(SourceError { what });
         }
-        if !sessions.is_usable_at(self.plan.snapshot().configuration.feature_level) {
-            let what = format!(
-                "it has {} sessions; below feature level 4, raise sessions_max to that of the other members",
-                sessions.count()
-            );
-            return Err(SourceError { what });
-        }
         Ok(sessions)
     }
 

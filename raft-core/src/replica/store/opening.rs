@@ -89,14 +89,7 @@ impl<S: StateMachine> Replica<S> {
         let sessions =
             Sessions::from_notes(stored.others(), self.config.sessions_max, self.config.session_bytes_max)
                 .filter(|sessions| sessions.last_use() <= last.index)
-                // A log that has lost its end does not tell at which feature level the store was written.
-                .filter(|sessions| {
-                    last.index > self.raft.status().last.index
-                        || sessions.is_usable_at(self.raft.needed_feature_level())
-                })
-                .ok_or_else(|| {
-                    Misfit::Unreadable("its session table is damaged, or above the limits".to_string())
-                })?;
+                .ok_or_else(|| Misfit::Unreadable("its session table is damaged".to_string()))?;
         self.raft.use_checkpoints();
         let covered = self.raft.snapshot_last();
         let misfit = if last.index < covered.index {

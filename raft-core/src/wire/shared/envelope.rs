@@ -9,9 +9,9 @@ use bytes::Bytes;
 
 use crate::encode;
 use crate::entry::{Entries, Entry, Payload};
-use crate::message::{Append, AppendAcknowledgement, Envelope, Message};
+use crate::message::{Append, AppendAcknowledgement, Envelope, FollowerState, Message};
 use crate::types::{
-    Boot, ClusterId, Epoch, FeatureLevel, Incarnation, Index, LogId, Member, NodeId, Round, Term,
+    Boot, ClusterId, Epoch, FeatureLevel, Incarnation, Index, LogId, Member, NodeId, Round, Span, Term,
 };
 use crate::wire::canonical;
 
@@ -36,8 +36,9 @@ pub fn append_envelope(envelope: &Envelope, out: &mut Vec<u8>) {
                     m.term.0,
                     m.round.0,
                     m.matched.0,
-                    m.feature_level.0.into(),
-                    m.is_unverified.into(),
+                    m.follower.feature_level.0.into(),
+                    m.follower.lease_grant.0,
+                    m.follower.is_unverified.into(),
                 ],
                 out,
             );
@@ -94,18 +95,18 @@ fn read_frequent(mut bytes: &[u8]) -> Option<Message> {
     let [kind, term, round] = read_numbers(&mut bytes)?;
     let (term, round) = (Term(term), Round(round));
     if kind == ACKNOWLEDGEMENT {
-        let [matched, level, unverified @ 0..=1] = read_numbers(&mut bytes).filter(|_| bytes.is_empty())?
+        let [matched, level, grant, unverified @ 0..=1] =
+            read_numbers(&mut bytes).filter(|_| bytes.is_empty())?
         else {
             return None;
         };
-        let (matched, feature_level) = (Index(matched), FeatureLevel(level.try_into().ok()?));
-        return Some(Message::AppendAcknowledgement(AppendAcknowledgement {
-            term,
-            round,
-            matched,
-            feature_level,
+        let follower = FollowerState {
+            feature_level: FeatureLevel(level.try_into().ok()?),
+            lease_grant: Span(grant),
             is_unverified: unverified == 1,
-        }));
+        };
+        let acknowledgement = AppendAcknowledgement { term, round, matched: Index(matched), follower };
+        return Some(Message::AppendAcknowledgement(acknowledgement));
     }
     let [previous_term, previous, 1, entry_term, index, COMMAND, length] =
         read_numbers(&mut bytes).filter(|_| kind == APPEND)?
@@ -181,13 +182,16 @@ mod tests {
                     commit: Index(n[0]),
                 })
             } else {
-                let feature_level = FeatureLevel(n[11] as _);
+                let follower = FollowerState {
+                    feature_level: FeatureLevel(n[11] as _),
+                    lease_grant: Span(n[0]),
+                    is_unverified: n[12] % 2 == 1,
+                };
                 Message::AppendAcknowledgement(AppendAcknowledgement {
                     term,
                     round,
                     matched: index,
-                    feature_level,
-                    is_unverified: n[12] % 2 == 1,
+                    follower,
                 })
             };
             let [from, to] =

@@ -153,20 +153,11 @@ fn newcomers_that_were_started_with_the_defaults_grant_nothing() {
 }
 
 #[test]
-fn there_is_no_lease_at_a_level_that_an_earlier_version_knows() {
-    let earlier = FeatureLevel(3);
-    let mut cluster = Deployment::led(3, 2, settings(Config { feature_level: earlier, ..with_leases(300) }));
-    (1..=3).for_each(|id| restart(&mut cluster, id, with_leases(300)));
-    cluster.make_leader(1);
-    assert_eq!(basis_of_a_read(&mut cluster), ReadBasis::Round);
-    for (level, basis) in [(FeatureLevel::LEASE_GRANTS, ReadBasis::Lease), (earlier, ReadBasis::Round)] {
-        let now = cluster.now;
-        cluster.at(1).change_feature_level(now, level).unwrap();
-        assert!(!has_lease(&mut cluster, 1), "not while either level may be in force");
-        assert_eq!(cluster.change_outcome(), ChangeOutcome::Done);
-        cluster.run(200);
-        assert_eq!(basis_of_a_read(&mut cluster), basis);
-    }
+fn a_cluster_at_the_lowest_feature_level_has_leases() {
+    let mut cluster =
+        Deployment::led(3, 2, settings(Config { feature_level: FeatureLevel(0), ..with_leases(300) }));
+    cluster.run(200);
+    assert_eq!(basis_of_a_read(&mut cluster), ReadBasis::Lease);
 }
 
 #[test]

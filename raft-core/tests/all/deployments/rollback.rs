@@ -107,15 +107,15 @@ fn a_directory_that_is_set_back_within_a_term_loses_no_write() {
     }
 }
 
-/// The commit index of a leader is a promise only at a level at which it waits for its own disk.
+/// The commit index of a leader is a promise, because it waits for its own disk.
 #[test]
 fn a_leader_that_crashes_before_its_sync_is_not_taken_for_set_back() {
-    for (feature_level, commits_ahead) in [(FeatureLevel(1), true), (FeatureLevel::DURABLE_COMMITS, false)] {
+    for feature_level in [FeatureLevel(1), FeatureLevel::LATEST] {
         let mut cluster = Deployment::led(3, 2, settings(Config { feature_level, ..Config::default() }));
         cluster.syncs_take.insert(1, Span::from_millis(100));
         cluster.propose(1, note("b"));
         cluster.run(60);
-        assert_eq!(cluster.at(2).state().notes == ["a", "b"], commits_ahead);
+        assert_eq!(cluster.at(2).state().notes, ["a"]);
 
         cluster.syncs_take.clear();
         cluster.start(1);

@@ -32,9 +32,9 @@ fn overfilled(feature_level: FeatureLevel, is_detached: bool) -> (World, u64, [S
 
 #[test]
 fn the_least_recently_used_sessions_expire_and_no_more() {
-    for (level, is_detached, closes) in [(0, false, 0), (2, false, 0), (3, false, 1), (3, true, 1)] {
+    for (level, is_detached) in [(0, false), (4, false), (4, true)] {
         let (mut world, leader, sessions, entries) = overfilled(FeatureLevel(level), is_detached);
-        assert_eq!(entries, 3 + closes, "level {level}");
+        assert_eq!(entries, 3 + 1, "level {level}");
         let retries = sessions.map(|session| world.propose(leader, request(session, 1), 1));
         world.pass(Span::from_millis(200));
         let due = [Outcome::Expired, Outcome::Done(2), Outcome::Done(3)];
@@ -47,7 +47,7 @@ fn the_least_recently_used_sessions_expire_and_no_more() {
 #[test]
 fn a_member_that_counts_the_responses_otherwise_applies_the_log_to_the_same_sessions() {
     for limit in [1, 100 * LIMIT] {
-        let (mut world, leader, sessions, _) = overfilled(FeatureLevel::LOGGED_EXPIRY, false);
+        let (mut world, leader, sessions, _) = overfilled(FeatureLevel::LATEST, false);
         sessions.into_iter().for_each(|session| _ = world.propose(leader, request(session, 2), 10));
         world.pass(Span::from_millis(200));
         world.config.session_bytes_max = limit;
@@ -86,20 +86,13 @@ fn with_another_session_limit(
 
 #[test]
 fn members_with_different_session_limits_keep_the_same_sessions() {
-    for (limit, has_snapshot) in [(1, false), (1, true), (100, false), (100, true)] {
+    for (level, limit, has_snapshot) in [(4, 1, false), (0, 1, true), (0, 100, false), (4, 100, true)] {
         let (mut world, leader, follower) =
-            with_another_session_limit(FeatureLevel::LATEST, limit, has_snapshot);
+            with_another_session_limit(FeatureLevel(level), limit, has_snapshot);
         world.open_session(follower);
         world.pass(Span::from_millis(200));
         let mut seen = |id| (world.at(id).sessions().count(), world.at(id).sessions().digest());
         assert_eq!(seen(follower), seen(leader));
         assert_eq!(seen(follower).0, 3);
     }
-}
-
-#[test]
-fn below_level_4_a_member_refuses_a_snapshot_that_shows_that_its_limit_is_too_low() {
-    let (mut world, _, follower) = with_another_session_limit(FeatureLevel(3), 1, true);
-    let reason = world.at(follower).stopped().expect("it would evict other sessions").to_string();
-    assert!(reason.contains("it has 3 sessions; below feature level 4"), "{reason}");
 }

@@ -6,6 +6,7 @@ use raft_core::message::{
     PreVoteAnswer, ReadIndexAnswer, RequestVote, VoteAnswer, VoteDecision,
 };
 use raft_core::replica::command::{Origin, ReplicaCommand};
+use raft_core::replica::sessions::RESPONSE_OVERHEAD_BYTES;
 use raft_core::replica::{Outcome, ReplicaAction, ReplicaConfig, StopReason};
 use raft_core::{Boot, Configuration, Entry, Index, LogId, Payload, ReadBasis, Refused, Round, Span, Term};
 
@@ -104,7 +105,44 @@ fn forward(world: &mut World, from: u64, request: u64, by: u64) {
     let origin = Origin { member: member(from), boot: Boot(1), request };
     let Payload::Command(command) = add(by, Some(origin)) else { unreachable!() };
     let term = world.at(1).raft().term();
-    hear_from(world, from, Message::Forward(Forward { term, request, command }));
+    hear_from(world, from, Message::Forward(Forward { term, request, command: Some(command) }));
+}
+
+/// A follower with these limits applies entries as release 0.1.0 logged them: three sessions are opened, and two of them get a command.
+fn with_entries_of_0_1(sessions_max: usize, responses_max: u64) -> World {
+    let mut world = alone();
+    world.config.sessions_max = sessions_max;
+    world.config.session_bytes_max = responses_max * (1 + RESPONSE_OVERHEAD_BYTES);
+    world.restart(1);
+    let commands: [&[u8]; 5] =
+        [&[0, 0], &[0, 0], &[0, 0], &[1, 1, 2, 1, 1, 0, 2, 0, 5], &[1, 1, 3, 1, 1, 0, 2, 0, 6]];
+    let entries = commands
+        .iter()
+        .zip(1..)
+        .map(|(bytes, index)| entry(1, index, Payload::Command(bytes.to_vec().into())));
+    hear_from(&mut world, 2, append(1, LogId::default(), entries.collect(), 5));
+    world
+}
+
+#[test]
+fn entries_of_0_1_evict_sessions_by_the_limits_of_the_member() {
+    for (sessions_max, responses_max, left) in [(3, 2, 3), (2, 2, 2), (3, 1, 1)] {
+        let mut world = with_entries_of_0_1(sessions_max, responses_max);
+        assert_eq!((world.at(1).sessions().count(), world.state(1).sum), (left, 11));
+    }
+}
+
+#[test]
+fn an_entry_of_0_1_stops_a_member_whose_session_limit_is_below_that_of_its_snapshot() {
+    let mut world = with_entries_of_0_1(3, 2);
+    world.at(1).take_snapshot();
+    world.settle();
+    world.config.sessions_max = 2;
+    world.restart(1);
+    let open = entry(1, 6, Payload::Command(Bytes::from_static(&[0, 0])));
+    hear_from(&mut world, 2, append(1, id(1, 5), vec![open], 6));
+    let reason = world.at(1).stopped().expect("it would evict other sessions").to_string();
+    assert!(reason.contains("while 3 sessions were open; raise sessions_max"), "{reason}");
 }
 
 #[test]
@@ -200,7 +238,7 @@ fn an_accepted_forward_is_done_when_the_next_leader_commits_it() {
     world.settle();
     let Forward { request, command, .. } = sent_forward(&world);
     hear_from(&mut world, 2, answer(1, request, ForwardOutcome::Accepted(id(1, 1))));
-    let entries = vec![entry(1, 1, Payload::Command(command)), entry(2, 2, Payload::Noop)];
+    let entries = vec![entry(1, 1, Payload::Command(command.unwrap())), entry(2, 2, Payload::Noop)];
     hear_from(&mut world, 3, append(2, LogId::default(), entries, 0));
     assert_eq!(world.reply(1, ticket), None);
     hear_from(&mut world, 3, append(2, id(2, 2), Vec::new(), 2));
@@ -235,7 +273,7 @@ fn an_entry_of_an_earlier_boot_answers_nobody() {
     let ticket = world.propose(1, None, 6);
     world.settle();
     assert_eq!(sent_forward(&world).request, old.request, "the numbers start over with each boot");
-    let entries = vec![entry(1, 1, Payload::Command(old.command))];
+    let entries = vec![entry(1, 1, Payload::Command(old.command.unwrap()))];
     hear_from(&mut world, 2, append(1, LogId::default(), entries, 1));
     assert_eq!(world.at(1).state().sum, 5);
     assert_eq!(world.reply(1, ticket), None);
@@ -261,9 +299,9 @@ fn a_deposed_leader_is_asked_without_the_command() {
     let first = sent_forward(&world);
     world.sent.clear();
     hear_from(&mut world, 3, heartbeat(2));
-    assert_eq!(sent_forward(&world), Forward { command: Bytes::new(), ..first });
+    assert_eq!(sent_forward(&world), Forward { command: None, ..first });
     // It has missed the first copy, and the new term too.
-    hear_from(&mut world, 2, answer(1, first.request, ForwardOutcome::Refused(ForwardRefusal::Malformed)));
+    hear_from(&mut world, 2, answer(1, first.request, ForwardOutcome::Refused(ForwardRefusal::Busy)));
     assert_eq!(world.reply(1, ticket), Some(Outcome::Refused(Refused::LeaderChanged)));
 }
 
@@ -335,7 +373,7 @@ fn a_malformed_command_never_enters_the_log() {
     for (request, text) in (1..).zip(texts) {
         world.sent.clear();
         let command = Bytes::from(text.unwrap());
-        hear_from(&mut world, 2, Message::Forward(Forward { term, request, command }));
+        hear_from(&mut world, 2, Message::Forward(Forward { term, request, command: Some(command) }));
         assert_eq!(given_answer(&world), Some(ForwardOutcome::Refused(ForwardRefusal::Malformed)));
     }
     assert_eq!(world.at(1).raft().status().last, last);
@@ -348,7 +386,7 @@ fn a_restarted_leader_does_not_answer_for_the_term_that_it_led() {
     let led = world.at(1).raft().term();
     let origin = Origin { member: member(2), boot: Boot(1), request: 1 };
     let Payload::Command(command) = add(5, Some(origin)) else { unreachable!() };
-    let copy = Message::Forward(Forward { term: led, request: 1, command });
+    let copy = Message::Forward(Forward { term: led, request: 1, command: Some(command) });
     hear_from(&mut world, 2, copy.clone());
     world.restart(1);
     world.sent.clear();
@@ -368,7 +406,7 @@ fn a_deposed_leader_refuses_what_it_surely_never_took() {
     world.sent.clear();
     let origin = Origin { member: member(2), boot: Boot(1), request: 1 };
     let Payload::Command(command) = add(5, Some(origin)) else { unreachable!() };
-    let of_term = |term| Message::Forward(Forward { term, request: 1, command: command.clone() });
+    let of_term = |term| Message::Forward(Forward { term, request: 1, command: Some(command.clone()) });
     hear_from(&mut world, 2, of_term(Term(4)));
     assert_eq!(given_answer(&world), None, "a term that it has not reached");
     hear_from(&mut world, 2, of_term(Term(1)));
@@ -382,7 +420,7 @@ fn a_member_that_has_not_led_since_its_start_refuses_no_forward() {
     hear_from(&mut world, 2, heartbeat(3));
     let origin = Origin { member: member(2), boot: Boot(1), request: 1 };
     let Payload::Command(command) = add(5, Some(origin)) else { unreachable!() };
-    hear_from(&mut world, 2, Message::Forward(Forward { term: Term(2), request: 1, command }));
+    hear_from(&mut world, 2, Message::Forward(Forward { term: Term(2), request: 1, command: Some(command) }));
     assert_eq!(given_answer(&world), None);
 }
 

@@ -309,7 +309,7 @@ fn a_node_tells_once_a_minute_that_the_messages_of_a_peer_are_above_its_limit() 
         from_boot: Boot(1),
         to: member(1),
         to_boot: Boot(0),
-        message: Message::Forward(Forward { term: Term(1), request: 1, command }),
+        message: Message::Forward(Forward { term: Term(1), request: 1, command: Some(command) }),
     };
     let packet = crate::wire::packet(member(2), member(1), &[&[0x80], &to_bytes(&envelope)[..]].concat());
     let node = &mut cluster.at(1).node;

@@ -83,8 +83,11 @@ fn message() -> impl Strategy<Value = Message> {
                     term,
                     round,
                     matched: index,
-                    feature_level: FeatureLevel::LATEST,
-                    is_unverified: b % 2 == 1,
+                    follower: FollowerState {
+                        feature_level: FeatureLevel::LATEST,
+                        is_unverified: b % 2 == 1,
+                        lease_grant: Span(c),
+                    },
                 }),
                 6 => Message::AppendRejection(AppendRejection {
                     term,
@@ -98,15 +101,18 @@ fn message() -> impl Strategy<Value = Message> {
                     term,
                     round,
                     is_quiet: yes,
-                    feature_level: FeatureLevel::LATEST,
-                    is_unverified: b % 2 == 1,
+                    follower: FollowerState {
+                        feature_level: FeatureLevel::LATEST,
+                        is_unverified: b % 2 == 1,
+                        lease_grant: Span(c),
+                    },
                 }),
                 9 => Message::StaleTerm(StaleTerm { term, round }),
                 10 => Message::ReadIndex(ReadIndex { term, round }),
                 11 => Message::ReadIndexAnswer(ReadIndexAnswer { term, round, index }),
                 12 => Message::Abstention(Abstention { term, round }),
                 13 => Message::AbstentionAnswer(AbstentionAnswer { term, round, last: index }),
-                14 => Message::Forward(Forward { term, request: b, command }),
+                14 => Message::Forward(Forward { term, request: b, command: (c % 8 > 0).then_some(command) }),
                 15 => Message::ForwardAnswer(ForwardAnswer { term, request: b, outcome }),
                 16 => {
                     let snapshot = Box::new(SnapshotMeta { last: id, configuration, length: c, digest: b });
@@ -114,7 +120,10 @@ fn message() -> impl Strategy<Value = Message> {
                 }
                 17 => Message::TimeoutNow(TimeoutNow { term }),
                 18 => Message::NotMember(NotMember { term, round, committed: id }),
-                19 => Message::Claim(Claim { term, priority: c as u16 }),
+                19 => Message::FitnessReport(FitnessReport {
+                    term,
+                    fitness: if b % 2 == 0 { Fitness::Unfit } else { Fitness::Fit { priority: c as u8 } },
+                }),
                 20 => Message::Recall(Recall { term, nonce: Nonce(b) }),
                 21 => Message::RecallAnswer(RecallAnswer {
                     term,
@@ -231,8 +240,7 @@ pub(crate) fn one_of_each() -> Vec<Envelope> {
             term,
             round,
             matched: index,
-            feature_level: FeatureLevel(1),
-            is_unverified: false,
+            follower: FollowerState { feature_level: FeatureLevel(1), ..FollowerState::default() },
         }),
         Message::AppendRejection(AppendRejection {
             term,
@@ -246,15 +254,14 @@ pub(crate) fn one_of_each() -> Vec<Envelope> {
             term,
             round,
             is_quiet: false,
-            feature_level: FeatureLevel(1),
-            is_unverified: false,
+            follower: FollowerState { feature_level: FeatureLevel(1), ..FollowerState::default() },
         }),
         Message::StaleTerm(StaleTerm { term, round }),
         Message::ReadIndex(ReadIndex { term, round }),
         Message::ReadIndexAnswer(ReadIndexAnswer { term, round, index }),
         Message::Abstention(Abstention { term, round }),
         Message::AbstentionAnswer(AbstentionAnswer { term, round, last: index }),
-        Message::Forward(Forward { term, request: 128, command: Bytes::from_static(b"hello") }),
+        Message::Forward(Forward { term, request: 128, command: Some(Bytes::from_static(b"hello")) }),
         Message::ForwardAnswer(ForwardAnswer {
             term,
             request: 128,
@@ -281,7 +288,7 @@ pub(crate) fn one_of_each() -> Vec<Envelope> {
         }),
         Message::TimeoutNow(TimeoutNow { term }),
         Message::NotMember(NotMember { term, round, committed: id(2, 69_999) }),
-        Message::Claim(Claim { term, priority: 7 }),
+        Message::FitnessReport(FitnessReport { term, fitness: Fitness::Fit { priority: 7 } }),
         Message::Recall(Recall { term, nonce: Nonce(u64::MAX) }),
         Message::RecallAnswer(RecallAnswer {
             term,

@@ -38,7 +38,7 @@ fn every_kind_of_message_is_among_the_samples() {
         Message::SnapshotChunkAnswer(_) => 17,
         Message::TimeoutNow(_) => 18,
         Message::NotMember(_) => 19,
-        Message::Claim(_) => 20,
+        Message::FitnessReport(_) => 20,
         Message::Recall(_) => 21,
         Message::RecallAnswer(_) => 22,
         Message::StateDigest(_) => 23,

@@ -49,7 +49,7 @@ fn append(previous: u64, bytes: usize) -> Envelope {
 }
 
 fn forward(request: u64, bytes: usize) -> Envelope {
-    from_first(Message::Forward(Forward { term: Term(3), request, command: vec![7; bytes].into() }))
+    from_first(Message::Forward(Forward { term: Term(3), request, command: Some(vec![7; bytes].into()) }))
 }
 
 /// The first node sends, over a line of 1,000 bytes a millisecond. The second one only acknowledges.

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_core::{FeatureLevel, Member, RoleName};
+use raft_core::{Member, RoleName};
 use raft_net::Consistency;
 
 use super::Service;
@@ -52,7 +52,7 @@ impl Service {
         };
         let limits: Vec<Option<Quota>> = status.configuration.members().map(limit).collect();
         let lowest = *limits.iter().flatten().min_by_key(|quota| quota.bytes)?;
-        Some(Limits { lowest, is_complete: !limits.contains(&None) || !self.are_limits_published() })
+        Some(Limits { lowest, is_complete: !limits.contains(&None) })
     }
 
     /// Returns whether the quota now agrees with these limits.
@@ -74,16 +74,9 @@ impl Service {
         is_set
     }
 
-    /// Below feature level 2, members send no contacts, so each leader goes by its own limit.
-    fn are_limits_published(&self) -> bool {
-        self.node.watch_status().borrow().configuration.feature_level >= FeatureLevel::DURABLE_COMMITS
-    }
-
     /// Whether the quota keeps clients from filling the memory of this node.
     pub(super) fn is_protected_by(&self, usage: Usage) -> bool {
-        usage.quota.is_some_and(|quota| {
-            quota.bytes <= self.settings.store_max_mib << 20 || !self.are_limits_published()
-        })
+        usage.quota.is_some_and(|quota| quota.bytes <= self.settings.store_max_mib << 20)
     }
 
     /// Refuses a new member that can't hold the store. One that is as large as the smallest member is accepted, so that a lost member

@@ -178,7 +178,7 @@ fn translate(message: &CoreMessage) -> Option<Message> {
         | CoreMessage::AbstentionAnswer(_)
         | CoreMessage::SnapshotChunkAnswer(_)
         | CoreMessage::TimeoutNow(_)
-        | CoreMessage::Claim(_)
+        | CoreMessage::FitnessReport(_)
         | CoreMessage::SnapshotRequest(_)
         | CoreMessage::Wake(_) => Message::Other { term: message.term().0 },
         CoreMessage::Forward(_)

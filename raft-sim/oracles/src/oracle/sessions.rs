@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 
 use raft_core::replica::SessionRequest;
 use raft_core::replica::command::{ReplicaCommand, split_stamp};
-use raft_core::replica::sessions::RESPONSE_OVERHEAD_BYTES;
 use raft_core::{Entry, Index, LogId, Payload};
 
 use super::{Failure, Oracles, holds};
@@ -16,35 +15,31 @@ use crate::sorted::Map;
 
 const NAME: &str = "session-table";
 
-/// The first bytes of the commands below feature level 3. From that level on, only entries that close sessions keep the limit of bytes.
-const EXPIRING: [u8; 2] = [1, 5];
-
 /// What an entry does to the table.
 #[derive(Clone, Copy, Debug)]
 enum Use {
     Nothing,
     Open,
     Close(u64),
-    /// Whether its response can make sessions expire.
-    Command(SessionRequest, bool),
+    Command(SessionRequest),
 }
 
 #[derive(Clone, Debug)]
 struct Session {
     id: u64,
     unanswered: u64,
-    /// The size of each response, by sequence.
-    responses: Map<u64, u64>,
+    /// The sequence numbers whose responses are stored.
+    responses: Vec<u64>,
 }
 
 /// The model, and what it needs to know of the log.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sessions {
-    /// The most sessions, and the most bytes of responses. Without them the model is off.
-    limits: Option<(u64, u64)>,
+    /// Without it the model is off. The limit on bytes is kept by entries that close sessions.
+    sessions_max: Option<u64>,
     uses: Map<LogId, Use>,
-    /// The length of the response to each applied command.
-    responses: Map<Index, u64>,
+    /// The commands that were applied.
+    responses: Map<Index, ()>,
     /// The table as of this index; the least recently used session first.
     through: Index,
     table: Vec<Session>,
@@ -60,9 +55,7 @@ impl Sessions {
         let used = match ReplicaCommand::decode(bytes).ok() {
             Some(ReplicaCommand::Open { .. }) => Use::Open,
             Some(ReplicaCommand::Close { session, .. }) => Use::Close(session.0),
-            Some(ReplicaCommand::Command { session: Some(request), .. }) => {
-                Use::Command(request, EXPIRING.contains(&bytes[0]))
-            }
+            Some(ReplicaCommand::Command { session: Some(request), .. }) => Use::Command(request),
             Some(ReplicaCommand::Command { session: None, .. }) | None => Use::Nothing,
         };
         self.uses.insert(entry.id(), used);
@@ -77,20 +70,17 @@ impl Sessions {
     }
 
     /// Takes the next entry. Returns whether its command is to be applied, if it is one of a session.
-    fn take(&mut self, used: Use, (sessions_max, bytes_max): (u64, u64)) -> Option<bool> {
+    fn take(&mut self, used: Use, sessions_max: u64) -> Option<bool> {
         let mut is_applied = None;
         match used {
             Use::Nothing => {}
             Use::Open => {
-                self.table.push(Session { id: self.through.0, unanswered: 0, responses: Map::new() })
+                self.table.push(Session { id: self.through.0, unanswered: 0, responses: Vec::new() })
             }
             Use::Close(id) => self.table.retain(|session| session.id != id),
-            Use::Command(request, _) => is_applied = Some(self.command(request)),
+            Use::Command(request) => is_applied = Some(self.command(request)),
         }
-        let bytes =
-            |table: &[Session]| table.iter().flat_map(|session| session.responses.values()).sum::<u64>();
-        let expires = matches!((used, is_applied), (Use::Command(_, true), Some(true)));
-        while self.table.len() as u64 > sessions_max || (expires && bytes(&self.table) > bytes_max) {
+        while self.table.len() as u64 > sessions_max {
             self.table.remove(0);
         }
         is_applied
@@ -103,13 +93,12 @@ impl Sessions {
             return false;
         };
         let mut session = self.table.remove(place);
-        let is_known = session.responses.contains_key(&sequence);
+        let is_known = session.responses.contains(&sequence);
         session.unanswered = session.unanswered.max(unanswered);
-        session.responses.retain(|kept, _| *kept >= session.unanswered);
+        session.responses.retain(|kept| *kept >= session.unanswered);
         let is_new = !is_known && sequence >= session.unanswered;
         if is_new {
-            let bytes = self.responses.get(&self.through).copied().unwrap_or(0);
-            session.responses.insert(sequence, bytes + RESPONSE_OVERHEAD_BYTES);
+            session.responses.push(sequence);
         } else if !is_known {
             self.expired.insert((id.0 as u32, sequence));
         }
@@ -121,8 +110,8 @@ impl Sessions {
 impl Oracles {
     /// Turns the model on.
     #[doc(hidden)]
-    pub fn limit_sessions(&mut self, sessions_max: u64, bytes_max: u64) {
-        self.sessions.limits = Some((sessions_max, bytes_max));
+    pub fn limit_sessions(&mut self, sessions_max: u64) {
+        self.sessions.sessions_max = Some(sessions_max);
     }
 
     /// All members run another release from now on, which stores its responses in other bytes.
@@ -131,10 +120,10 @@ impl Oracles {
         self.ghost.frozen = Default::default();
     }
 
-    /// The command at this index was applied, with a response of so many bytes.
+    /// The command at this index was applied.
     #[doc(hidden)]
-    pub fn responded(&mut self, index: Index, bytes: u64) {
-        self.sessions.responses.insert(index, bytes);
+    pub fn responded(&mut self, index: Index) {
+        self.sessions.responses.insert(index, ());
     }
 
     /// A node that has applied everything through `applied` answers that a session has expired. Returns whether the model knows the log
@@ -148,13 +137,13 @@ impl Oracles {
     ) -> Result<bool, Failure> {
         let member = self.models[self.places[node]].member;
         let Oracles { sessions, ghost, .. } = self;
-        let Some(limits) = sessions.limits else { return Ok(false) };
+        let Some(sessions_max) = sessions.sessions_max else { return Ok(false) };
         while sessions.through < applied {
             let index = sessions.through.next();
             let id = ghost.committed.get(index).map(|held| LogId { term: held.term, index });
             let Some(used) = id.and_then(|id| sessions.uses.get(&id).copied()) else { return Ok(false) };
             sessions.through = index;
-            if let Some(is_due) = sessions.take(used, limits) {
+            if let Some(is_due) = sessions.take(used, sessions_max) {
                 holds(is_due == sessions.responses.contains_key(&index), NAME, || {
                     let (is, was) =
                         if is_due { ("new", "not applied") } else { ("repeated or expired", "applied") };

@@ -1,9 +1,9 @@
 //! Each oracle sees a bad history and speaks, and a lawful history that looks much like it and is silent.
 
 use raft_core::message::{
-    Abstention, AbstentionAnswer, Append, AppendAcknowledgement, AppendRejection, Envelope, Heartbeat,
-    HeartbeatAnswer, Message, PreVote, PreVoteAnswer, ReadIndex, ReadIndexAnswer, RequestVote, StaleTerm,
-    VoteAnswer, VoteDecision,
+    Abstention, AbstentionAnswer, Append, AppendAcknowledgement, AppendRejection, Envelope, FollowerState,
+    Heartbeat, HeartbeatAnswer, Message, PreVote, PreVoteAnswer, ReadIndex, ReadIndexAnswer, RequestVote,
+    StaleTerm, VoteAnswer, VoteDecision,
 };
 use raft_core::{
     Boot, ClusterId, Configuration, Entry, Epoch, FeatureLevel, HardState, Incarnation, Index, LogId, Member,
@@ -75,8 +75,7 @@ fn acknowledgement(term: u64, matched: u64) -> Message {
         term: Term(term),
         round: Round(1),
         matched,
-        feature_level: FeatureLevel::LATEST,
-        is_unverified: false,
+        follower: FollowerState { feature_level: FeatureLevel::LATEST, ..FollowerState::default() },
     })
 }
 

@@ -142,8 +142,9 @@ fn a_failure_is_shrunk_and_is_no_known_defect() {
 /// arrive when a new machine has the number of the removed one.
 #[test]
 fn a_call_that_has_ended_changes_nothing_later() {
-    let hold: Hold = |now, bytes| match bytes[1..].strip_prefix(b"\xFFamend ")? {
-        [0, ..] => (14_600_000..17_500_000).contains(&now).then_some(27 * SECOND),
+    let hold: Hold = |now, bytes| match bytes[1..].strip_prefix(&[0xFD, 4])? {
+        // A request to change a member, after its length.
+        [_, 0, ..] => (14_600_000..17_500_000).contains(&now).then_some(27 * SECOND),
         _ => Some(now + 3 * SECOND),
     };
     let faults =

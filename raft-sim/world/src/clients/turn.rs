@@ -234,15 +234,11 @@ impl<'s> Turn<'_, 's> {
         self.clients.think(self.env, client);
     }
 
-    /// A client does not care whether its session is closed, or expires some day. It keeps a session that can't be closed yet.
+    /// A client does not care whether its session is closed, or expires some day.
     fn closed(&mut self, client: usize, outcome: Option<&OutcomeOf<'s>>) {
-        if let Some(Outcome::Refused(Refused::FeatureLevel(_))) = outcome {
-            self.env.counts.tally(Tally::ClosesRefused);
-        } else {
-            let is_closed = matches!(outcome, Some(Outcome::Closed));
-            self.env.counts.tally_many(Tally::SessionsClosed, is_closed.into());
-            self.clients.all[client].session = None;
-        }
+        let is_closed = matches!(outcome, Some(Outcome::Closed));
+        self.env.counts.tally_many(Tally::SessionsClosed, is_closed.into());
+        self.clients.all[client].session = None;
         self.clients.think(self.env, client);
     }
 

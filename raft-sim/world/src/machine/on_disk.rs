@@ -55,7 +55,7 @@ impl<S: StateMachine> Store<Observed<S>> for Observed<S> {
         // A store has no digest within a batch.
         let applied = self.observations.begin(index, &padded);
         let response = store.apply(index, padded.command)?;
-        self.observations.end::<S>(applied, &response);
+        self.observations.applied.push(applied);
         Ok(response)
     }
 

@@ -107,7 +107,7 @@ impl<'s, F> State<'s, F> {
             machine.disk = initialised(setup, Epoch(0), *member, &known);
         }
         let mut oracles = Oracles::new(&founding, &members);
-        oracles.limit_sessions(setup.settings.sessions_max, setup.settings.session_bytes_max);
+        oracles.limit_sessions(setup.settings.sessions_max);
         let has_releases = setup.further.iter().any(|fault| fault.what == Further::NextRelease);
         let cluster = Cluster {
             nodes: vec![Node::new(setup); count],

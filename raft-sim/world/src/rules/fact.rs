@@ -316,8 +316,6 @@ pub(crate) enum StopCause {
     NoState,
     EpochOver(Epoch),
     OldVersion,
-    /// It can't read a command.
-    Undecodable,
     /// It may have the only correct data, and has reported that to its host.
     NeedsOperator,
 }

@@ -12,7 +12,7 @@ pub(super) fn draw(setup: &mut Spec, choices: &mut Choices, wishes: &Wishes) {
         return;
     }
     setup.old_version = d.below(2) == 0;
-    // The two versions keep this limit in different ways.
+    // Sessions expire in these runs too.
     setup.settings.session_bytes_max = setup.settings.session_bytes_max.min(d.log_uniform(64, 256));
     let timeout = setup.settings.election_timeout;
     let kinds = [FaultKind::Upgrade, FaultKind::Downgrade];

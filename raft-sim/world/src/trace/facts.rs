@@ -95,7 +95,7 @@ impl Facts {
             }
             Message::TimeoutNow(m) => facts.term(m.term),
             Message::NotMember(m) => facts.term(m.term).entry(m.committed),
-            Message::Claim(m) => facts.term(m.term),
+            Message::FitnessReport(m) => facts.term(m.term),
             Message::Recall(m) => facts.term(m.term),
             Message::RecallAnswer(m) => facts.term(m.term),
             Message::StateDigest(m) => facts.entry(m.last),

@@ -372,7 +372,7 @@ impl Loss {
             Tally::DroppedQueue => Loss::Queue,
             Tally::DroppedDown => Loss::Down,
             Tally::CorruptRefused => Loss::Corrupted,
-            Tally::Violations | Tally::UnknownMessages => Loss::Unreadable,
+            Tally::Violations => Loss::Unreadable,
             _ => Loss::Partition,
         }
     }

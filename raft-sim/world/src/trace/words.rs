@@ -175,7 +175,7 @@ impl Facts {
             "SnapshotChunkAnswer" => "a notice that a snapshot transfer must start over".to_owned(),
             "TimeoutNow" => format!("the request to take over the leadership (term {term})"),
             "NotMember" => format!("the news that it is no member any more, by entry {index}"),
-            "Claim" => format!("a claim to the leadership (term {term})"),
+            "FitnessReport" => format!("a report on its fitness to lead (term {term})"),
             "Recall" => format!("a rollback check (term {term})"),
             "RecallAnswer" => format!("an answer to a rollback check (term {term})"),
             "StateDigest" => format!("the digest of its state at entry {index}"),

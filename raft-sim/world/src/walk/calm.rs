@@ -1,7 +1,7 @@
 //! The end of each round: all faults end, and the cluster must come to rest by itself. Only then is it asked for something, since a
 //! request or a restart cures much.
 
-use raft_core::{Entry, FeatureLevel, Index, Raft};
+use raft_core::{Entry, Index, Raft};
 
 use super::host::{Cluster, Node};
 use super::ledger::{Ledger, Store};
@@ -71,7 +71,6 @@ impl Cluster<'_> {
     /// Members that have nothing to do say nothing but heartbeats, and fall quiet if they may.
     fn idle(&mut self, entry: usize) -> Verdict {
         let may_sleep = self.settings.replica.raft.quiescence
-            && self.rules.members().feature_level >= FeatureLevel::QUIESCENCE
             && self.settings.priorities == [0; MACHINES_MAX]
             && self.rules.members().members().count() == self.nodes.len();
         for _ in 0..BEATS_MAX / IDLE_BEATS {

@@ -8,7 +8,7 @@ use raft_core::message::{Append, Message};
 use raft_core::replica::erased::Erased;
 use raft_core::replica::recording::Recorder;
 use raft_core::replica::{ReplicaAction, Scrubber};
-use raft_core::{Advice, Config, FeatureLevel, Index, Instant, LogId, Refused, Round, Span, Target};
+use raft_core::{Advice, Config, Index, Instant, LogId, Refused, Round, Span, Target};
 use raft_sim_oracles::oracle::is_quorum;
 
 use super::damage::rot;
@@ -93,10 +93,8 @@ impl Cluster<'_> {
 
     fn check_leader(&mut self, leader: usize) -> Verdict {
         self.wait(1)?;
-        let (now, members, me) = (self.reading(leader), self.rules.members(), self.nodes[leader].member);
-        let can_know =
-            members.feature_level >= FeatureLevel::LEASE_GRANTS || is_quorum(members, |voter| voter == me);
-        let has_leases = self.settings.replica.raft.lease_drift_ppm.is_some() && can_know;
+        let now = self.reading(leader);
+        let has_leases = self.settings.replica.raft.lease_drift_ppm.is_some();
         let has_tried_handover = self.rules.has_asked_successor(leader);
         let raft = self.at(leader).raft();
         // That one is about its last snapshot, however old.
@@ -149,10 +147,7 @@ impl Cluster<'_> {
         self.copy_disk(leader);
         self.make(Move::Commands, leader)?;
         self.wait(2)?;
-        let (committed, level) = (self.rules.committed(), self.rules.members().feature_level);
-        if level < FeatureLevel::DURABLE_COMMITS {
-            return Ok(());
-        }
+        let committed = self.rules.committed();
         self.restore_copy(leader)?;
         let has = self.at(leader).raft().status();
         demand(has.abstaining || has.last.index >= committed, "set-back", leader, "misses its rollback")
@@ -256,7 +251,7 @@ impl Cluster<'_> {
 
     /// A voter takes over in the next term, unless its disk is low.
     fn check_handover(&mut self, leader: usize, node: usize) -> Verdict {
-        let is_low = self.rules.members().feature_level == FeatureLevel::LATEST && self.dice.one_in(3);
+        let is_low = self.dice.one_in(3);
         if is_low {
             self.report_low_disk(node)?;
             self.wait(2)?;

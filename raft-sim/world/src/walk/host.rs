@@ -23,7 +23,6 @@ use super::recordings::Recordings;
 use super::reflexes::Reflexes;
 use super::rules::{Rules, Verdict, broken};
 use super::settings::{Settings, draw_level};
-use crate::cluster::versions::level_of;
 use crate::counts::Tally;
 use crate::dice::Dice;
 use crate::disk::{Loss, VirtualDisk};
@@ -75,8 +74,6 @@ pub(super) struct Process {
     pub(super) has_put_off: bool,
     /// The most sessions that its state has had.
     pub(super) most_sessions: u64,
-    /// The highest feature level that its log has had since its last poll. A message may have waited since then.
-    level: FeatureLevel,
     pub(super) audit: Audit,
     pub(super) recordings: Option<Recordings>,
     pub(super) wants_new_recording: bool,
@@ -183,8 +180,6 @@ impl Cluster<'_> {
         };
         let replica = &mut process.replica;
         match input {
-            // Its version can't decode that.
-            Input::Message(envelope) if level_of(&envelope.message) > process.config.feature_level => {}
             Input::Message(envelope) => {
                 self.oracles.tell(|oracles| oracles.delivered(node, &envelope));
                 let matched =
@@ -280,9 +275,6 @@ impl Cluster<'_> {
         let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
         self.log.look(node, process.replica.raft());
         self.rules.moved(node, process.replica.raft())?;
-        let earlier = if process.awaits_poll { process.level } else { FeatureLevel(0) };
-        let levels = process.replica.raft().configurations().iter().map(|it| it.1.feature_level);
-        process.level = levels.fold(earlier, FeatureLevel::max);
         self.oracles.compare(node, process.replica.raft())?;
         let is_late = std::mem::replace(&mut process.awaits_poll, true)
             || self.inputs.pass(node, Input::Poll, &mut self.dice).is_none();
@@ -335,9 +327,7 @@ impl Cluster<'_> {
                 self.oracles.tell(|oracles| oracles.handled(node, process.replica.raft()));
                 self.oracles.ask(node, |oracles| oracles.sent(node, &envelope))?;
                 let mut logged = process.replica.raft().configurations().iter().filter(|it| it.0 > Index(0));
-                if process.level < level_of(&envelope.message)
-                    || logged.any(|it| it.1.feature_level > process.config.feature_level)
-                {
+                if logged.any(|it| it.1.feature_level > process.config.feature_level) {
                     let what = format!("sends {} at an unsupported feature level", envelope.message.name());
                     return broken("feature-level", node, &what);
                 }
@@ -493,7 +483,6 @@ impl Cluster<'_> {
             has_restored: false,
             has_put_off: false,
             most_sessions: 0,
-            level: FeatureLevel(0),
             audit: Audit::Nothing,
             recordings,
             wants_new_recording: false,

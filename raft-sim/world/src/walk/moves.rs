@@ -208,7 +208,7 @@ impl Cluster<'_> {
                     self.rules.change_began(node, id, Goal::Members(target), term, self.log.now)
                 });
             }
-            Move::Level if !self.settings.varies_sessions => {
+            Move::Level => {
                 let (level, present) = (draw_level(d), replica.raft().configuration().clone());
                 let id = replica.change_feature_level(now, level);
                 if id.is_ok() {

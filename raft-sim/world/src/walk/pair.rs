@@ -307,7 +307,7 @@ fn message(kind: usize, number: u64, bytes: u64) -> Message {
                 Box::new(SnapshotMeta { last: previous, configuration, length: 1 << 40, digest: 0 });
             Message::SnapshotChunk(SnapshotChunk { term, round, snapshot, offset: number << 16, bytes })
         }
-        2 => Message::Forward(Forward { term, request: number, command: bytes }),
+        2 => Message::Forward(Forward { term, request: number, command: Some(bytes) }),
         URGENT => Message::Heartbeat(Heartbeat { term, round, commit }),
         _ => Message::ReadIndex(ReadIndex { term, round }),
     }

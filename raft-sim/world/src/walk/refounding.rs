@@ -264,8 +264,6 @@ impl Cluster<'_> {
         self.log.now = self.log.now.max(ledger.time.unwrap_or_default().as_micros());
         (self.settings.epoch, self.oracles.0, self.inputs) =
             (epoch_of(&found).unwrap_or_default(), None, Inputs::new(&self.settings.replica.raft));
-        // The new cluster has the level of the last configuration that the disk has kept.
-        self.settings.varies_sessions &= found.configuration().feature_level == self.settings.level;
         // After damage, the survivor's disk may fall back on a configuration of the old cluster, whose level may be higher.
         let level = self.rules.level.max(found.configuration().feature_level);
         self.rules = Rules::new((found.base(), found.configuration().clone()), &ledger, &self.settings);

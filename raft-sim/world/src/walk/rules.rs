@@ -259,9 +259,7 @@ impl Rules {
                 self.commits.insert(raft.term(), id);
                 self.configurations.extend(self.proposed.iter().find(|(of, _)| *of == id).cloned());
                 self.proposed.retain(|(of, _)| *of > id);
-                if self.members().feature_level >= FeatureLevel::DURABLE_COMMITS
-                    && raft.status().durable < id.index
-                {
+                if raft.status().durable < id.index {
                     let what = format!("commits {id} before its own disk has it");
                     return broken("commit-quorum", node, &what);
                 }
@@ -427,8 +425,8 @@ impl Rules {
             process.answers[place_of(from)] = Some((known.unwrap_or_default().max(envelope.from_boot), now));
         }
         let level = match &envelope.message {
-            Message::AppendAcknowledgement(it) => it.feature_level,
-            Message::HeartbeatAnswer(it) => it.feature_level,
+            Message::AppendAcknowledgement(it) => it.follower.feature_level,
+            Message::HeartbeatAnswer(it) => it.follower.feature_level,
             _ => FeatureLevel(0),
         };
         if level > FeatureLevel(0) || matches!(envelope.message, Message::Recall(_)) {

@@ -25,7 +25,7 @@ pub(super) struct Settings {
     pub(super) level: FeatureLevel,
     /// A forced bootstrap begins another one.
     pub(super) epoch: Epoch,
-    /// Each start draws its own `sessions_max` and `session_bytes_max`. That needs the latest level all the time.
+    /// Each start draws its own `sessions_max` and `session_bytes_max`.
     pub(super) varies_sessions: bool,
     pub(super) replica: ReplicaConfig,
     pub(super) journal: JournalConfig,
@@ -72,7 +72,7 @@ impl Settings {
             machines,
             varies_sessions,
             epoch: Epoch(0),
-            level: if d.one_in(4) && !varies_sessions { draw_level(d) } else { FeatureLevel::LATEST },
+            level: if d.one_in(4) { draw_level(d) } else { FeatureLevel::LATEST },
             replica: ReplicaConfig {
                 raft: with_limits(draw_options(d, ballast), d),
                 sessions_max: limit(d, 6, 2, usual.sessions_max as u64) as usize,

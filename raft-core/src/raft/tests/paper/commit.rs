@@ -2,11 +2,10 @@
 
 use alloc::vec::Vec;
 
-use crate::config::Config;
 use crate::message::Message;
-use crate::raft::tests::cluster::{Cluster, steady};
+use crate::raft::tests::cluster::Cluster;
 use crate::raft::tests::solo::{Solo, acknowledgement, append, id};
-use crate::types::{FeatureLevel, Index, Span};
+use crate::types::{Index, Span};
 
 /// "A log entry is committed once the leader that created the entry has replicated it on a majority of the servers"
 /// (§5.3)
@@ -90,27 +89,9 @@ fn a_leader_replicates_while_its_own_disk_works() {
     assert_eq!(node.appends_to(2).len(), 1, "and so is the append");
 }
 
-/// "The leader may even commit an entry before it has been written to its own disk, if a majority of followers have
-/// written it to their disks; this is still safe." (thesis §10.2.1)
+/// The thesis (§10.2.1) lets a leader commit before its own write. This one does not, so that its commit index tells what its disk has.
 #[test]
-fn followers_may_commit_before_the_leaders_disk_but_it_applies_after() {
-    let config = Config { feature_level: FeatureLevel(1), ..steady() };
-    let mut node = Solo::leader_with_config(3, 2, &[1], config);
-    node.hear(2, acknowledgement(2, 1, 2));
-    node.stalled = true;
-    node.propose("x").expect("the leader accepts");
-    node.hear(2, acknowledgement(2, 1, 3));
-    assert_eq!(node.commit(), 2, "the leader's own copy does not count yet");
-    node.hear(3, acknowledgement(2, 1, 3));
-    assert_eq!(node.commit(), 3);
-    assert_eq!(node.applied(), [1, 2], "an applied entry is always durable here");
-    node.sync();
-    assert_eq!(node.applied(), [1, 2, 3]);
-}
-
-/// From [`FeatureLevel::DURABLE_COMMITS`] on, a leader does without that: its commit index tells what its own disk has.
-#[test]
-fn a_leader_with_durable_commits_waits_for_its_own_disk() {
+fn a_leader_waits_for_its_own_disk() {
     let mut node = Solo::leader(3, 2, &[1]);
     node.stalled = true;
     node.propose("x").expect("the leader accepts");

@@ -25,7 +25,7 @@ const KINDS: [&str; 22] = [
     "SnapshotChunkAnswer",
     "TimeoutNow",
     "NotMember",
-    "Claim",
+    "FitnessReport",
     "Recall",
     "RecallAnswer",
     "SnapshotRequest",

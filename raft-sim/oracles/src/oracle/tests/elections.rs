@@ -151,8 +151,7 @@ fn terms_do_not_go_back() {
             term: Term(term),
             round: Round(1),
             is_quiet: false,
-            feature_level: FeatureLevel::LATEST,
-            is_unverified: false,
+            follower: FollowerState { feature_level: FeatureLevel::LATEST, ..FollowerState::default() },
         })
     };
     silent(cluster.say(0, 1, answer(3)));

@@ -12,8 +12,7 @@ pub(super) fn round_answer(term: u64, round: u64) -> Message {
         term: Term(term),
         round: Round(round),
         is_quiet: false,
-        feature_level: FeatureLevel::LATEST,
-        is_unverified: false,
+        follower: FollowerState { feature_level: FeatureLevel::LATEST, ..FollowerState::default() },
     })
 }
 

@@ -16,8 +16,7 @@ pub(super) fn lose_leader(
     core: u16,
     leadership: Leadership,
 ) -> Result<Option<u16>, Breach> {
-    let is_quiet =
-        host.env.setup.settings.quiescence && host.scene().may_sleep(host.cluster().members_of(core));
+    let is_quiet = host.env.setup.settings.quiescence;
     // The one that was left from a lost quorum is the only one that the others find when they come back.
     let is_needed = host.cluster().lost_quorum.is_some();
     if !(is_quiet || host.env.setup.loses_leader) || !host.scene().is_whole(core) || is_needed {

@@ -5,7 +5,7 @@
 //! entries, and have a higher commit index.
 
 use bytes::Bytes;
-use raft_core::message::{Envelope, ForwardOutcome, ForwardRefusal, Message, VoteDecision};
+use raft_core::message::{Envelope, Fitness, ForwardOutcome, ForwardRefusal, Message, VoteDecision};
 use raft_core::replica::command::{Origin, ReplicaCommand, split_stamp};
 use raft_core::{Boot, ClusterId, Epoch, Index, Round, Term};
 
@@ -71,11 +71,11 @@ fn ahead(message: &Message) -> Message {
         Message::SnapshotChunkAnswer(m) => m.received += AHEAD,
         Message::Forward(m) => {
             m.request += AHEAD;
-            m.command = another_command(&m.command, m.request);
+            m.command = m.command.as_ref().map(|command| another_command(command, m.request));
         }
         Message::ForwardAnswer(m) => m.outcome = ForwardOutcome::Refused(ForwardRefusal::Busy),
         Message::NotMember(m) => m.committed.index = later(m.committed.index),
-        Message::Claim(m) => m.priority = u16::MAX,
+        Message::FitnessReport(m) => m.fitness = Fitness::Fit { priority: u8::MAX },
         Message::RecallAnswer(m) => m.heard.boot = Boot(m.heard.boot.0 + AHEAD),
         Message::StateDigest(m) => m.state += AHEAD,
         Message::SnapshotRequest(m) => m.least = Index(1),

@@ -2,8 +2,7 @@
 //! operator starts the nodes with the newer version, one by one, and raises the feature level of the cluster. And it goes all the way back: it
 //! lowers the level, waits until no log needs the newer version, and starts the nodes with the earlier one.
 //!
-//! An earlier version is the same core with a lower [`feature_level`](raft_core::Config::feature_level). Here, it gets no message of a kind
-//! that it would not know, and must not meet a command that it does not know.
+//! An earlier version is the same core with a lower [`feature_level`](raft_core::Config::feature_level).
 
 use raft_core::FeatureLevel;
 use raft_sim_oracles::failure::Breach;

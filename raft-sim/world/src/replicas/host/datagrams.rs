@@ -97,9 +97,6 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     fn deliver(&mut self, node: usize, packet: u32, envelope: &Envelope) -> Result<bool, Breach> {
         self.env.acting = Some(node);
         let (from, now) = (usize::from(self.env.network.packet(packet).from), self.scene().reading(node));
-        if !self.scene().can_read(node, &envelope.message) {
-            return self.tell(Fact::Dropped { node, packet, why: Tally::UnknownMessages }).map(|()| false);
-        }
         self.tell_often(Fact::Received { node, packet, envelope })?;
         self.tell_often(Fact::Takes { node, envelope })?;
         // Late words of an earlier incarnation say nothing about the present one.

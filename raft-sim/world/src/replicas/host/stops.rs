@@ -37,9 +37,6 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             StopReason::OldVersion { .. } => {
                 stops(self).and_then(|()| self.ask_for_upgrade(node, StopCause::OldVersion))?
             }
-            StopReason::Undecodable { .. } => {
-                stops(self).and_then(|()| self.ask_for_upgrade(node, StopCause::Undecodable))?
-            }
             StopReason::Differs { .. } => {
                 stops(self)?;
                 self.tell(Fact::StoppedForDifference { node })?;

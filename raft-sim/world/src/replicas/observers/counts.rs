@@ -43,9 +43,7 @@ impl<'s> Audit<'_, 's> {
             },
             Fact::StopExplained { by: StopCause::NoState, .. } => counts.tally(Tally::DamagedLeadersStopped),
             Fact::StopExplained { by: StopCause::EpochOver(_), .. } => counts.tally(Tally::EpochsOver),
-            Fact::StopExplained { by: StopCause::OldVersion | StopCause::Undecodable, .. } => {
-                counts.tally(Tally::OldVersionsStopped)
-            }
+            Fact::StopExplained { by: StopCause::OldVersion, .. } => counts.tally(Tally::OldVersionsStopped),
             Fact::StoppedAtRead { has_failed: true, .. } => counts.tally(Tally::ReadErrors),
             Fact::StoppedAtRead { has_failed: false, .. } => counts.tally(Tally::RotRead),
             Fact::StoppedForDifference { .. } => counts.tally(Tally::DivergencesNoticed),

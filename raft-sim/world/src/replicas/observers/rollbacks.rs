@@ -9,7 +9,7 @@
 
 use raft_core::message::{Envelope, Message, Recall};
 use raft_core::replica::store::Misfit;
-use raft_core::{Boot, Configuration, FeatureLevel, Index, LogId, Nonce, Raft, Restored, Term};
+use raft_core::{Boot, Configuration, Index, LogId, Nonce, Raft, Restored, Term};
 use raft_sim_oracles::failure::{Breach, blame};
 
 use super::Audit;
@@ -232,7 +232,7 @@ impl Audit<'_, '_> {
         let is_followed = raft.leader() == Some(self.cluster.members[from])
             && raft.configuration().names(self.cluster.members[from]);
         let is_own = raft.id_at(commit).is_some_and(|entry| entry.term == term);
-        let is_promise = is_followed && is_own && raft.feature_level() >= FeatureLevel::DURABLE_COMMITS;
+        let is_promise = is_followed && is_own;
         self.update_view(to);
         if is_promise && self.scene().commit_of(to) >= commit && !self.rollbacks.goes_on(from) {
             let (follower, leader) = (self.cluster.members[to], self.cluster.members[from]);

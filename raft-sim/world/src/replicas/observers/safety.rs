@@ -155,7 +155,7 @@ impl Audit<'_, '_> {
         if self.scene().is_really_wrong(one.differs) {
             return Ok(());
         }
-        self.cluster.oracles.responded(one.index, one.response_bytes);
+        self.cluster.oracles.responded(one.index);
         let checked = one.state.map_or(Ok(()), |state| self.cluster.oracles.state(node, one.index, state));
         self.judge(node, act, checked)
     }

@@ -22,7 +22,6 @@ use raft_core::Memory;
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::Scene;
-use crate::cluster::versions::EARLIER;
 use crate::measures::Measure;
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
@@ -98,7 +97,7 @@ fn check_responses(scene: Scene<'_>) -> Result<(), Breach> {
         };
         let (raft, bytes) = (running.replica.raft(), running.replica.sessions().bytes());
         let is_at_rest = raft.id_at(running.replica.applied().next()).is_none();
-        if bytes > most && is_at_rest && raft.feature_level() > EARLIER {
+        if bytes > most && is_at_rest {
             return Err(too_much(node, ("responses for sessions at the end", bytes, most)).at(node));
         }
     }
@@ -115,16 +114,12 @@ fn check_memory(scene: Scene<'_>, notes: &mut Notes<'_>, node: usize) -> Result<
     let (open, open_max) = (running.tickets.len() as u64, scene.env.setup.settings.tickets_max);
     let used = parts(&has, &allowed).into_iter().filter(|(_, bytes, _)| *bytes > 0);
     notes.measure(Measure::Memory, used.map(|(_, bytes, most)| bytes * 100 / most.max(1)).max().unwrap_or(0));
-    let (settings, sessions) = (&scene.env.setup.settings, running.replica.sessions());
+    let settings = &scene.env.setup.settings;
     // Until it applies its first entry after a snapshot, a node keeps what recovery left.
     let applied = running.replica.applied();
     let is_cached = raft.id_at(applied.next()).is_none() && applied > raft.snapshot_last().index;
-    let responses = if scene.cluster.versions.is_raised { 0 } else { sessions.bytes() };
-    let exact = [
-        ("applied entries", if is_cached { has.log } else { 0 }, settings.cache_bytes_max),
-        ("responses for sessions", responses, settings.session_bytes_max),
-    ];
-    match excess(&has, &allowed).or(exact.into_iter().find(|(_, bytes, most)| bytes > most)) {
+    let cached = ("applied entries", if is_cached { has.log } else { 0 }, settings.cache_bytes_max);
+    match excess(&has, &allowed).or(Some(cached).filter(|(_, bytes, most)| bytes > most)) {
         Some(part) => Err(too_much(node, part)),
         None if open > open_max => {
             let what = format!("n{} has {open} open requests, and {open_max} tickets", node + 1);

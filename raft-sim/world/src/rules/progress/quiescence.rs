@@ -48,8 +48,7 @@ impl Quiescence {
     pub(crate) fn is_falling_quiet(&self, scene: Scene<'_>, core: u16, since: u64) -> Result<bool, Breach> {
         let is_awake = |node: &usize| scene.running(*node).is_none_or(|running| !running.is_quiet);
         let has_priorities = scene.env.setup.priorities.iter().any(|priority| *priority > 0);
-        let may_sleep =
-            scene.env.setup.settings.quiescence && scene.may_sleep(scene.cluster.members_of(core));
+        let may_sleep = scene.env.setup.settings.quiescence;
         let within = QUIET_TIMEOUTS * scene.longest_timeout();
         // A state that wants to be woken soon is something to do, and it may ask again and again.
         let is_busy = |node: usize| {

@@ -291,7 +291,7 @@ fn wasted(what: String) -> Breach {
 mod tests {
     use bytes::Bytes;
     use raft_core::message::{
-        Append, AppendAcknowledgement, HeartbeatAnswer, SnapshotChunk, SnapshotRequest,
+        Append, AppendAcknowledgement, FollowerState, HeartbeatAnswer, SnapshotChunk, SnapshotRequest,
     };
     use raft_core::snapshot::SnapshotMeta;
     use raft_core::{
@@ -347,8 +347,7 @@ mod tests {
             term: Term(3),
             round: Round(1),
             matched: Index(7),
-            feature_level: FeatureLevel::LATEST,
-            is_unverified: false,
+            follower: FollowerState { feature_level: FeatureLevel::LATEST, ..FollowerState::default() },
         };
         let holds = envelope(Message::AppendAcknowledgement(holds));
         waste.sent(0, 1, &envelope(piece(7))).expect("nothing is known of the follower");
@@ -363,8 +362,7 @@ mod tests {
                 term: Term(3),
                 round: Round(1),
                 is_quiet: false,
-                feature_level: FeatureLevel::LATEST,
-                is_unverified: false,
+                follower: FollowerState { feature_level: FeatureLevel::LATEST, ..FollowerState::default() },
             }))
         };
         waste.took(1, 0, &young);
@@ -378,8 +376,7 @@ mod tests {
             term: Term(3),
             round: Round(1),
             matched: Index(9),
-            feature_level: FeatureLevel::LATEST,
-            is_unverified: false,
+            follower: FollowerState { feature_level: FeatureLevel::LATEST, ..FollowerState::default() },
         };
         let asks = |least| Message::SnapshotRequest(SnapshotRequest { term: Term(3), least: Index(least) });
         waste.sent(0, 1, &envelope(append(0))).expect("a probe");

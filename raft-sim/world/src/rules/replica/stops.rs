@@ -2,8 +2,8 @@
 //!
 //! A damaged leader may stop although an intact voter exists. An old version that joins may stop with `Undecodable`.
 
+use raft_core::RestoreError;
 use raft_core::journal::StopMarker;
-use raft_core::{Index, Raft, RestoreError};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use super::errors;
@@ -25,17 +25,11 @@ pub(in crate::rules) fn see(fact: Fact<'_>, scene: Scene<'_>, states: &LostState
 fn check_stop(scene: Scene<'_>, node: usize, by: StopCause, is_lost: bool) -> Result<(), Breach> {
     let (cluster, one) = (scene.cluster, &scene.cluster.nodes[node]);
     let is_old = cluster.versions.is_raised && cluster.versions.of(node) == EARLIER;
-    // It has joined, or had lost its log. So it can meet a newer command before it learns of the feature level.
-    let gets_whole_log = |raft: &Raft| {
-        let (at, known) = &raft.configurations()[0];
-        *at == Index(0) && (known.voters.is_empty() || one.damaged)
-    };
     let is_true = match by {
         StopCause::NoState => is_lost || one.has_lost_store || one.has_lost_log || one.repeats_boots,
         StopCause::EpochOver(epoch) => cluster.lost_quorum.as_ref().is_some_and(|lost| lost.epoch == epoch),
         StopCause::NeedsOperator => return check_recorded(scene, node),
         StopCause::OldVersion => is_old,
-        StopCause::Undecodable => is_old && scene.raft(node).is_some_and(gets_whole_log),
     };
     if is_true {
         return Ok(());
