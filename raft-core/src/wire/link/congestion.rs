@@ -34,7 +34,7 @@ const MOST: u64 = 16 << 20;
 /// A cut leaves this much of the window: beta in RFC 9438.
 const CUT_PERCENT: u64 = 70;
 /// What a long queue leaves of the window of a link whose peer is falling behind. With equal shares of a saturated line, that peer would
-/// stay behind for ever, and its clients would be refused.
+/// stay behind for ever, and its clients would be refused. For the same reason, such a link keeps twice its share of [`LEAST`].
 const CUT_PERCENT_BEHIND: u64 = 95;
 /// With such cuts, a window that grows by this much of a packet in each round trip is as fast as TCP Reno: alpha in RFC 9438.
 const RENO_GROWTH_PERCENT: u64 = 53;
@@ -240,8 +240,9 @@ impl Congestion {
             delay.raise_base();
             (self.window, self.curve, self.long_queue) = (window, None, None);
         } else {
-            let percent = if self.is_peer_behind { CUT_PERCENT_BEHIND } else { CUT_PERCENT };
-            self.cut(now, self.window * delay.accepted() / recent, percent, LEAST / self.shares);
+            let (percent, least) =
+                if self.is_peer_behind { (CUT_PERCENT_BEHIND, 2 * LEAST) } else { (CUT_PERCENT, LEAST) };
+            self.cut(now, self.window * delay.accepted() / recent, percent, least / self.shares);
             self.long_queue = Some(LongQueue { cuts: first.cuts + 1, ..first });
         }
     }

@@ -21,7 +21,7 @@ const PRECISION: Span = Span::from_millis(1);
 const NOISE: Span = Span::from_millis(2);
 /// It is noise too up to so many times the jitter, but not beyond half of the base. Where packets keep their order, each
 /// waits for the slowest one before it: the more are sent, the longer all take, as in a queue.
-const JITTERS: u64 = 4;
+const JITTERS: u64 = 6;
 /// The jitter is measured with at most so many bytes on the path. More would add the ups and downs of our own queue.
 const LIGHT_BYTES: u64 = 12_000;
 /// The longest queue that a link keeps by itself.

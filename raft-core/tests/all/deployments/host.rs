@@ -112,7 +112,7 @@ pub(super) struct Deployment {
     queues: BTreeMap<(u64, u64), Instant>,
     /// When the last datagram of each link has had its jitter.
     departures: BTreeMap<(u64, u64), Instant>,
-    dice: Dice,
+    pub(super) dice: Dice,
 }
 
 /// A test that fails shows the servers.

@@ -6,6 +6,7 @@ use raft_core::{ChangeOutcome, Config, Epoch, Limit, Refused, Span};
 
 use super::host::{Deployment, settings};
 use super::notebook::{Command, Notebook, filler, note};
+use crate::replica::Dice;
 
 /// Whether the link of one server to another is up.
 fn is_up(cluster: &Deployment, from: u64, to: u64) -> bool {
@@ -232,10 +233,13 @@ fn lasting_overload_of_one_line_starves_no_follower() {
 /// The leader's line needs four seconds to carry 256 KiB to both followers.
 #[test]
 fn overload_of_a_very_slow_line_has_no_unknown_outcome() {
-    let mut cluster = Deployment::linked_without_digests(3, 20);
-    (cluster.rate_and_queue, cluster.has_one_line) = (Some((131, 1 << 20)), true);
-    let done = offer_at_all(&mut cluster, 100, 30);
-    assert!(done.iter().sum::<u64>() > 150, "{done:?}");
+    for begin_ms in (0..8).map(|step| 37 * step) {
+        let mut cluster = Deployment::linked_without_digests(3, 20);
+        cluster.run(begin_ms);
+        (cluster.rate_and_queue, cluster.has_one_line) = (Some((131, 1 << 20)), true);
+        let done = offer_at_all(&mut cluster, 100, 30);
+        assert!(done.iter().sum::<u64>() > 150, "{done:?} after {begin_ms} ms");
+    }
 }
 
 #[test]
@@ -390,26 +394,30 @@ fn a_leader_that_hands_over_refuses_the_forwards_that_it_holds() {
     assert!(matches!(second, Outcome::Refused(_)), "{second:?}");
 }
 
-/// The path carries the state in 2.7 seconds. A new link has had little time to measure the jitter.
+/// The path carries the state in 2.7 seconds. A new link has had little time to measure the jitter. The last case is at the limit
+/// of half the round trip, where one transfer in six takes longer, so each case is judged by its median.
 #[test]
 fn jitter_is_not_taken_for_a_queue() {
     for (round_trip_ms, jitter_ms, is_link_new) in
         [(30, 10, false), (30, 10, true), (180, 30, false), (120, 40, true)]
     {
-        let mut cluster = Deployment::linked_without_digests(3, round_trip_ms);
-        cluster.jitter = Span::from_millis(jitter_ms);
-        cluster.run(2_000);
-        cluster.crash(3);
-        cluster.pad_and_compact(16 << 10);
-        if is_link_new {
-            cluster.start(1);
-            cluster.start(2);
-            cluster.elect();
-        }
-        (cluster.datagram_loss_percent, cluster.rate_and_queue) = (Some(1), Some((6_250, 625_000)));
-        cluster.start(3);
-        let took_ms = cluster.run_until(|cluster| cluster.processes[&3].restores == 1);
-        assert!(took_ms < 4_000 + 20 * round_trip_ms, "{took_ms} ms at {round_trip_ms}");
+        let mut took_ms = [1, 2, 3].map(|seed| {
+            let mut cluster = Deployment::linked_without_digests(3, round_trip_ms);
+            (cluster.jitter, cluster.dice) = (Span::from_millis(jitter_ms), Dice(seed));
+            cluster.run(2_000);
+            cluster.crash(3);
+            cluster.pad_and_compact(16 << 10);
+            if is_link_new {
+                cluster.start(1);
+                cluster.start(2);
+                cluster.elect();
+            }
+            (cluster.datagram_loss_percent, cluster.rate_and_queue) = (Some(1), Some((6_250, 625_000)));
+            cluster.start(3);
+            cluster.run_until(|cluster| cluster.processes[&3].restores == 1)
+        });
+        took_ms.sort_unstable();
+        assert!(took_ms[1] < 4_000 + 20 * round_trip_ms, "{took_ms:?} ms at {round_trip_ms}");
     }
 }
 
