@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use super::types::split_shapes;
 use super::{Replica, StateMachine};
 use crate::entry::Payload;
-use crate::error::Refused;
+use crate::error::{Limit, Refused};
 use crate::types::{Index, Instant, LogId, Span, Term};
 
 /// The first byte of a stamp. No [`ReplicaCommand`](super::command::ReplicaCommand) begins with it.
@@ -253,7 +253,12 @@ impl<S: StateMachine> Replica<S> {
         bytes.push(STAMP);
         crate::encode::append(&self.now.since(since), &mut bytes).expect("a number can be encoded");
         bytes.extend_from_slice(&command);
-        let id = self.propose_with_shapes(now, bytes.into())?;
+        let id = self.propose_with_shapes(now, bytes.into()).inspect_err(|refused| {
+            // Wake-ups that follow each other without a gap could use up a small limit, and starve all clients.
+            if matches!(refused, Refused::Busy(Limit::Proposals | Limit::UncommittedBytes)) {
+                self.stamps.rests_until = self.now.plus(self.config.raft.heartbeat_interval);
+            }
+        })?;
         self.stamps.own = Some((term, self.now));
         Ok(id)
     }
