@@ -55,10 +55,6 @@ pub enum Refused {
     /// The command would not be read back from the log as it was written. The text names the type and the field at fault.
     #[error("the command cannot be read back from storage: {0}")]
     Unreadable(String),
-    /// The request needs this feature level, and the cluster's level is lower. No request of this version does. See
-    /// [`Raft::change_feature_level`](crate::Raft::change_feature_level).
-    #[error("this needs feature level {}, and that of the cluster is lower; raise it", .0.0)]
-    FeatureLevel(FeatureLevel),
     /// The node or the replica has stopped, after a shutdown or a failure.
     #[error("this node has stopped; restart it")]
     Stopped,

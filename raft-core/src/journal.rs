@@ -76,7 +76,8 @@ pub use queue::Journal;
 #[doc(hidden)]
 pub use queue::shared::{SharedStart, SharedWrite, snapshot_serial};
 pub use recovery::Recovery;
-pub(crate) use scrub::{Cursor, LogFile};
+pub(crate) use scrub::Cursor;
+pub use scrub::LogFile;
 pub use scrub::{DamagedFile, ScrubJob, Scrubbed, repair_copies};
 pub(crate) use snapshot::can_hold;
 pub use snapshot::{RestorePlan, SnapshotPlan, SnapshotSource, SnapshotWriteError, WrittenSnapshot};

@@ -10,8 +10,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::collections;
-use crate::message::VoteDecision;
-use crate::types::{Epoch, FeatureLevel, Member, NodeId};
+use crate::types::{Epoch, FeatureLevel, Member, NodeId, VoteDecision};
 pub use member_set::MemberSet;
 pub use target::Target;
 

@@ -14,6 +14,7 @@ use crate::membership::Configuration;
 use crate::snapshot::SnapshotMeta;
 use crate::types::{Boot, ClusterId, Epoch, FeatureLevel, Index, LogId, Member, Nonce, Round, Span, Term};
 
+pub use crate::types::VoteDecision;
 pub use class::MessageClass;
 
 /// A message with its sender and its receiver. A node drops a message that is not addressed to it.
@@ -140,29 +141,6 @@ pub struct VoteAnswer {
     pub term: Term,
     /// How the voter decided.
     pub decision: VoteDecision,
-}
-
-/// How a voter answers a candidate (Raft §5.2, §5.4.1).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum VoteDecision {
-    /// The candidate does not get the vote.
-    Refused,
-    /// The candidate gets the vote: its log is at least as up to date as the voter's.
-    Granted,
-    /// The candidate gets the vote of a node that abstains. This voter did not compare the logs, because its own log may lack
-    /// entries that it acknowledged. [`Configuration::elects`](crate::Configuration::elects) defines when such a vote counts.
-    GrantedUnchecked,
-    /// The candidate gets the vote of a node that runs on a copy of its files. This voter has compared the logs, but its
-    /// own may be out of date. The vote counts like an unchecked one, unless all voters have compared their logs.
-    GrantedByCopy,
-}
-
-impl VoteDecision {
-    /// Whether the candidate gets the vote, checked or unchecked.
-    #[must_use]
-    pub fn is_granted(self) -> bool {
-        self != VoteDecision::Refused
-    }
 }
 
 /// See [`Message::Append`].
@@ -471,7 +449,7 @@ pub struct StateDigest {
 impl StateDigest {
     /// Whether two digests of the same index prove a difference. The states are compared only if the methods are equal.
     #[must_use]
-    pub fn contradicts(self, other: StateDigest) -> bool {
+    pub(crate) fn contradicts(self, other: StateDigest) -> bool {
         (self.last, self.sessions) != (other.last, other.sessions)
             || (self.method == other.method && self.state != other.state)
     }

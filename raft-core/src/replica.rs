@@ -293,7 +293,7 @@ impl<S: StateMachine> Replica<S> {
     ) -> Result<Replica<S>, RestoreError> {
         let checks = CommandChecks::of::<S>(Program::of(&mut state, &config));
         let replica = Replica::without_applier(config, journal, disk, checks, now, seed)?;
-        let mut applier = Applier::empty(state, &replica.config, replica.owner(), replica.program());
+        let mut applier = Applier::empty(state, replica.owner(), replica.program());
         if applier.state.store().is_some() {
             let rule = "must be started by Replica::detached";
             return Err(RestoreError::Config(ConfigError { setting: "a state on disk", rule }));
@@ -401,10 +401,6 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// Reports a result of [`Links::poll_room`](crate::wire::Links::poll_room).
-    ///
-    /// While a peer has a link, the replica queues a burst of commands, and releases them as fast as the cluster can
-    /// process them. A command is refused after it has been queued for a quarter of `proposal_timeout`, or a little
-    /// sooner at a follower or during an overload. A command's own `proposal_timeout` starts when it leaves the queue.
     pub fn handle_link(&mut self, now: Instant, peer: Member, room: Option<u64>) {
         self.advance(now);
         self.raft.handle_link(now, peer, room);

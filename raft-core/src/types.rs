@@ -234,3 +234,26 @@ impl fmt::Display for Member {
         fmt::Debug::fmt(self, f)
     }
 }
+
+/// How a voter answers a candidate (Raft §5.2, §5.4.1).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum VoteDecision {
+    /// The candidate does not get the vote.
+    Refused,
+    /// The candidate gets the vote: its log is at least as up to date as the voter's.
+    Granted,
+    /// The candidate gets the vote of a node that abstains. This voter did not compare the logs, because its own log may lack
+    /// entries that it acknowledged. [`Configuration::elects`](crate::Configuration::elects) defines when such a vote counts.
+    GrantedUnchecked,
+    /// The candidate gets the vote of a node that runs on a copy of its files. This voter has compared the logs, but its
+    /// own may be out of date. The vote counts like an unchecked one, unless all voters have compared their logs.
+    GrantedByCopy,
+}
+
+impl VoteDecision {
+    /// Whether the candidate gets the vote, checked or unchecked.
+    #[must_use]
+    pub fn is_granted(self) -> bool {
+        self != VoteDecision::Refused
+    }
+}

@@ -84,23 +84,7 @@ impl<S: StateMachine> Node<S> {
         file: impl AsRef<Path>,
         consistency: Consistency,
     ) -> Result<LogId, BackupError> {
-        self.save(Place::File(file.as_ref().to_path_buf()), consistency).await
-    }
-
-    /// Like [`back_up`](Node::back_up), but writes the backup to a stream, such as a pipe, a socket or an upload.
-    /// Writes to `out` may block. `out` is flushed and dropped at the end.
-    ///
-    /// # Errors
-    /// Returns a [`BackupError`]. The data that was written before the error is incomplete, and a restore rejects it.
-    pub async fn back_up_to(
-        &self,
-        out: impl Write + Send + 'static,
-        consistency: Consistency,
-    ) -> Result<LogId, BackupError> {
-        self.save(Place::Stream(Box::new(out)), consistency).await
-    }
-
-    async fn save(&self, place: Place, consistency: Consistency) -> Result<LogId, BackupError> {
+        let place = Place::File(file.as_ref().to_path_buf());
         let saved = back_up(self.handle.clone(), self.handle.patience, place, consistency).await;
         saved.unwrap_or_else(|unanswered| Err(BackupError::of(unanswered)))
     }

@@ -316,7 +316,7 @@ where
     /// change.
     ///
     /// Raise it to [`FeatureLevel::LATEST`] after all members run a new version. To return to an older
-    /// version, lower it first, and wait until [`FeatureLevels::needed`] is as low on each member.
+    /// version, lower it first, and wait until [`FeatureLevels::needed`] is as low on each member. No level allows a return to 0.1.
     ///
     /// # Errors
     /// [`ChangeError`]. [`OldVersion`](raft_core::MembershipRefused::OldVersion) names a member that does not

@@ -67,7 +67,7 @@ pub use randomness::Randomness;
 
 /// The maximum number of outgoing datagrams that wait to be polled. Further datagrams are dropped, and counted as
 /// `unsent`.
-pub const TRANSMITS_MAX: usize = 8_192;
+pub(crate) const TRANSMITS_MAX: usize = 8_192;
 
 /// A datagram to be sent.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -133,7 +133,7 @@ impl Log {
     }
 
     /// Takes the next boot for a replica that has stopped.
-    pub fn restart(&mut self, slot: Slot) {
+    pub(crate) fn restart(&mut self, slot: Slot) {
         self.change(slot, Unsaved::Row).0.row.boot.0 += 1;
     }
 
@@ -249,7 +249,7 @@ impl Log {
 
     /// Whether a batch is under way.
     #[must_use]
-    pub fn is_writing(&self) -> bool {
+    pub(crate) fn is_writing(&self) -> bool {
         self.under_way.is_some()
     }
 

@@ -47,8 +47,6 @@ use crate::{copy, head};
 ///
 /// - If the file of [`Redb::open`] is removed or replaced, the node stops at the next sync, which comes with each
 ///   checkpoint.
-/// - After a crash during the installation of a snapshot, release 0.1.1 refuses the store until a later release has
-///   opened it.
 ///
 /// # Defects of redb 2.6
 ///

@@ -22,7 +22,7 @@ pub(crate) const PREFIX: &str = "raft-redb/";
 const HEAD: TableDefinition<&str, u64> = TableDefinition::new("raft-redb/head");
 const NOTES: TableDefinition<&[u8], &[u8]> = TableDefinition::new("raft-redb/notes");
 const VERSION: u64 = 1;
-/// Release 0.1.1 knows no staged tables, and refuses this version with the right advice.
+/// The version of a file while it has staged tables, during the installation of a snapshot.
 const VERSION_WITH_STAGED: u64 = 2;
 pub(crate) const TABLES: Tables = &[&HEAD, &NOTES];
 

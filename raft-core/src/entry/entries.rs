@@ -31,7 +31,7 @@ impl Entries {
     /// If the range extends beyond the end of the sequence.
     #[must_use]
     #[inline]
-    pub fn part(&self, from: usize, count: usize) -> Entries {
+    pub(crate) fn part(&self, from: usize, count: usize) -> Entries {
         let rest = self.len().checked_sub(from);
         assert!(rest.is_some_and(|rest| count <= rest), "a part lies within its run");
         let start = self.start + from;

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use core::fmt::{self, Write as _};
 
 use super::found::Found;
-use super::hard_state::{self, HardStateRecord, Slot};
+use super::hard_state::{self, Slot};
 use super::layout::Layout;
 use super::replay::Damage;
 use super::sector::{SECTOR, describe, identity_digest, sector};
@@ -23,7 +23,7 @@ use crate::types::LogId;
 use crate::write::Identity;
 
 pub use super::directory::view;
-pub use super::hard_state::{HardStateRecord as HardStateImage, LogMark};
+pub use super::hard_state::{HardStateRecord, LogMark};
 pub use super::record::Record;
 pub use super::segment::{Base, SegmentHeader};
 

@@ -18,7 +18,7 @@
 //! tell a removed segment from a lost one: the first segment of the chain must begin at or before `through + 1`. After a truncation, a
 //! segment that is to be removed may begin later than that. The newest such segment is then removed first, with a sync of the directory,
 //! which cuts the older ones off the chain. If the next segment was begun among entries that were later replaced, the earlier segments stay
-//! until the log is compacted further; release 0.1.2 would report an earlier removal as damage.
+//! until the log is compacted further.
 //!
 //! # The steps of a recovery
 //! 1. The segments that count are the highest one with a header, its `previous`, and so on. A missing link is damage, and so is a highest
@@ -66,7 +66,7 @@
 //!
 //! `epoch-N` is created once the log has that epoch, by a forced bootstrap or by recovery. `unfinished-repair` is created before a damaged
 //! copy is repaired, and removed after the repairs are synced. While it exists, a start rewrites both copies of the identity, the initial
-//! configuration, the hard state and each segment header. Release 0.1.2 ignores it.
+//! configuration, the hard state and each segment header.
 //!
 //! # Damage that cannot be detected
 //! - A sector of the last batch that reads as zeros looks like a torn write, until a later batch, a hard-state record or a restart has

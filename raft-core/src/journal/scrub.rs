@@ -23,9 +23,11 @@ use crate::error::RestoreError;
 const PIECE_BYTES: u64 = 256 << 10;
 
 /// A file of the log, in the order of a round.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum LogFile {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
+pub enum LogFile {
+    /// The snapshot with this serial number.
     Snapshot(u64),
+    /// The segment with this number.
     Segment(u64),
 }
 

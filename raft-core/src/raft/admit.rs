@@ -17,7 +17,7 @@ impl Raft {
     /// # Errors
     /// The message is for another cluster, epoch or member, or its sender, boot or term is impossible.
     #[inline]
-    pub fn admit(&mut self, envelope: &Envelope) -> Result<bool, Violation> {
+    pub(crate) fn admit(&mut self, envelope: &Envelope) -> Result<bool, Violation> {
         let Identity { cluster, epoch, member } = self.node.identity;
         if envelope.cluster != cluster || envelope.from == member {
             return Err(Violation::Misaddressed);

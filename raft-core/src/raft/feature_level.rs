@@ -27,7 +27,7 @@ impl Raft {
     /// Once all members run a new version, raise the level to [`FeatureLevel::LATEST`]. Until then, the cluster uses no
     /// feature that the old version lacks, and any member can be downgraded to that version. After the level is raised,
     /// a downgrade takes three steps: lower the level, wait until [`needed_feature_level`](Raft::needed_feature_level)
-    /// has fallen to it on all members, and then install the old version.
+    /// has fallen to it on all members, and then install the old version. No level allows a downgrade to 0.1.
     ///
     /// # Errors
     /// [`MembershipRefused::OldVersion`] names a member that does not support the level, or has not replied recently.

@@ -23,8 +23,7 @@
 //! in turn, a leader that is behind its followers gives queries only a sixteenth of its time.
 //!
 //! Unless the leader must leave, a successor must also answer, keep up with the log, and be less than an election
-//! timeout away. Priorities move nothing during a membership change. Unfit members still vote and campaign, and members
-//! of release 0.1.1 never report that they are unfit.
+//! timeout away. Priorities move nothing during a membership change. Unfit members still vote and campaign.
 //!
 //! # Stalled disks
 //!

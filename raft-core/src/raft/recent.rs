@@ -4,8 +4,8 @@
 //! reference-counted block, and keeps the last eight blocks at hand.
 //!
 //! `Entries` could hold a single entry inline instead of in a block. That is no faster, because each message and each
-//! write gets larger, and it would remove the auto trait `Freeze` from released types. A leader therefore reuses the
-//! blocks of single entries. For longer runs, reuse is no faster than a new block.
+//! write gets larger. A leader therefore reuses the blocks of single entries. For longer runs, reuse is no faster than a
+//! new block.
 
 use serde::{Deserialize, Serialize};
 

@@ -41,15 +41,30 @@ pub struct Applier<S> {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Rules {
     digest_every: u64,
+    pub(super) session_bytes_max: u64,
+    /// See [`ReplicaConfig::early_session_limits`].
+    early_limits: (usize, u64),
 }
 
 impl Rules {
     pub(super) fn of(config: &ReplicaConfig) -> Rules {
-        Rules { digest_every: config.digest_every }
+        let early_limits =
+            config.early_session_limits.unwrap_or((config.sessions_max, config.session_bytes_max));
+        Rules { digest_every: config.digest_every, session_bytes_max: config.session_bytes_max, early_limits }
     }
 
     pub(super) fn without_digests(self) -> Rules {
-        Rules { digest_every: 0 }
+        Rules { digest_every: 0, ..self }
+    }
+
+    /// The number of sessions that may be open after this logged command, which opens one.
+    pub(super) fn sessions_after(self, logged: &[u8]) -> u64 {
+        split_session_limit(logged).0.unwrap_or(self.early_limits.0 as u64)
+    }
+
+    /// The bytes of responses that may be stored after this logged command. Only early entries evict; a leader now logs evictions.
+    pub(super) fn response_bytes_after(self, logged: &[u8]) -> u64 {
+        if has_logged_expiry(logged) { u64::MAX } else { self.early_limits.1 }
     }
 }
 
@@ -85,10 +100,10 @@ pub(super) struct Glance {
 
 impl<S: StateMachine> Applier<S> {
     pub(super) fn new(content: RestoredState<S>, last: LogId, owner: Owner, program: Program) -> Applier<S> {
-        let (RestoredState { state, sessions }, empty) = (content, Sessions::new(0, 0));
+        let RestoredState { state, sessions } = content;
         let mut applier = Applier {
             state,
-            sessions: empty,
+            sessions: Sessions::default(),
             last,
             owner,
             program,
@@ -100,8 +115,8 @@ impl<S: StateMachine> Applier<S> {
     }
 
     /// An applier that has applied nothing.
-    pub(super) fn empty(state: S, config: &ReplicaConfig, owner: Owner, program: Program) -> Applier<S> {
-        let sessions = Sessions::new(config.sessions_max, config.session_bytes_max);
+    pub(super) fn empty(state: S, owner: Owner, program: Program) -> Applier<S> {
+        let sessions = Sessions::default();
         Applier::new(RestoredState { state, sessions }, LogId::default(), owner, program)
     }
 
@@ -210,7 +225,7 @@ impl<S: StateMachine> Applier<S> {
         let mut is_skipped = false;
         let (is_command, outcome) = match &entry.payload {
             Payload::Noop | Payload::Configuration(_) => (false, None),
-            Payload::Command(bytes) => (true, self.apply_bytes(entry.id(), bytes, &mut is_skipped)?),
+            Payload::Command(bytes) => (true, self.apply_bytes(entry.id(), bytes, rules, &mut is_skipped)?),
         };
         self.last = entry.id();
         Ok(Applied { id: self.last, is_command, is_skipped, outcome, digest: self.digest(rules)? })
@@ -221,6 +236,7 @@ impl<S: StateMachine> Applier<S> {
         &mut self,
         at: LogId,
         bytes: &[u8],
+        rules: Rules,
         is_skipped: &mut bool,
     ) -> Result<Decided<S::Response, S::Answer>, StopReason> {
         let undecodable = |error: &dyn Display| StopReason::Undecodable { at, what: format!("{error}") };
@@ -242,16 +258,15 @@ impl<S: StateMachine> Applier<S> {
         let command = ReplicaCommand::decode(bytes).map_err(|error| undecodable(&error))?;
         let outcome = match command {
             ReplicaCommand::Open { .. } => {
-                let (limit, _) = split_session_limit(bytes);
+                let (limit, open) = (rules.sessions_after(bytes), self.sessions.count() as u64);
                 // An entry of 0.1 may have no limit. The table then shows that this member would evict more than the others have.
-                if limit.is_none() && self.sessions.exceeds_own_limit() {
-                    let open = self.sessions.count();
+                if split_session_limit(bytes).0.is_none() && open > limit {
                     return Err(undecodable(&format_args!(
-                        "release 0.1 logged it while {open} sessions were open; raise sessions_max to the value that it ran with"
+                        "release 0.1 logged it while {open} sessions were open; set early_session_limits to the limits that it ran with"
                     )));
                 }
                 self.advance(at.index, stamp)?;
-                Outcome::Opened(self.sessions.open_logged(at.index, limit))
+                Outcome::Opened(self.sessions.open(at.index, limit))
             }
             ReplicaCommand::Close { session, .. } => {
                 self.advance(at.index, stamp)?;
@@ -263,7 +278,7 @@ impl<S: StateMachine> Applier<S> {
                 self.advance(at.index, stamp)?;
                 match session {
                     None => Outcome::Done(self.execute(at.index, command)?),
-                    Some(request) => self.execute_once(at, request, command, bytes, is_skipped)?,
+                    Some(request) => self.execute_once(at, request, command, bytes, rules, is_skipped)?,
                 }
             }
         };
@@ -294,6 +309,7 @@ impl<S: StateMachine> Applier<S> {
         request: SessionRequest,
         command: S::Command,
         logged: &[u8],
+        rules: Rules,
         is_skipped: &mut bool,
     ) -> Result<OutcomeOf<S>, StopReason> {
         let fingerprint = fingerprint(logged);
@@ -305,12 +321,8 @@ impl<S: StateMachine> Applier<S> {
         match claim {
             Claim::Fresh => {
                 let response = self.execute(at.index, command)?;
-                let store = if has_logged_expiry(logged) { Sessions::keep } else { Sessions::record };
-                store(
-                    &mut self.sessions,
-                    request,
-                    StoredResponse::new(&S::RESPONSES, &response, fingerprint),
-                );
+                let stored = StoredResponse::new(&S::RESPONSES, &response, fingerprint);
+                self.sessions.record(request, stored, rules.response_bytes_after(logged));
                 Ok(Outcome::Done(response))
             }
             Claim::Duplicate(bytes) => Ok(StoredResponse::decode(&S::RESPONSES, &bytes)

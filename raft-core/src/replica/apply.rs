@@ -23,7 +23,7 @@ impl<S: StateMachine> Replica<S> {
             }
         }
         self.note_glance(self.applier().glance());
-        self.note_excess(self.sessions().excess());
+        self.note_excess(self.sessions().excess(rules.session_bytes_max));
         self.raft.handle_applied(self.applied);
         self.answer_queries();
     }

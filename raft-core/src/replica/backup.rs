@@ -166,7 +166,7 @@ pub(super) fn read_backup<S: StateMachine>(
     // Damage is the cause of whatever the state machine has made of it.
     blocks.error.clone().map_or(read, |error| Err(refused(error)))?;
     blocks.finish().map_err(refused)?;
-    (applier.last, applier.sessions) = (last, Sessions::new(0, 0));
+    (applier.last, applier.sessions) = (last, Sessions::default());
     *applier.sessions.lost_mut() = lost;
     let clocks = plausible_micros(now).zip(plausible_micros(taken_at));
     let lost_time = Duration::from_micros(clocks.map_or(0, |(now, then)| now.saturating_sub(then)));

@@ -46,7 +46,7 @@ pub fn begin_with<S: StateMachine, E>(
     let (ahead, founding) = (last.index.max(Index(1)), Founding::first(restored, last.term));
     let program = Program::with_trial(Some(state));
     program.check().map_err(SnapshotWriteError::Content)?;
-    let mut sessions = Sessions::new(0, 0);
+    let mut sessions = Sessions::default();
     *sessions.types_mut() = TypeRecord::of(&program);
     if kept < last.index {
         sessions.lost_mut().add(kept, last.index);
@@ -147,7 +147,7 @@ mod tests {
             Ok(files[file][from..from + count as usize].to_vec())
         };
         let mut source = plan.open(&mut read);
-        assert_eq!(read_sessions(&mut source, 100, (1, 1)).map(|sessions| sessions.count()), Ok(0));
+        assert_eq!(read_sessions(&mut source, 100).map(|sessions| sessions.count()), Ok(0));
         assert_eq!(Sum::restore(&mut source).map(|sum| sum.0), Ok(42));
 
         let config = ReplicaConfig::default();
@@ -174,7 +174,7 @@ mod tests {
                 Ok(buffer.len())
             }
         }
-        let error = read_sessions(&mut Ones, 100, (1, 1)).err().map(|error| error.what);
+        let error = read_sessions(&mut Ones, 100).err().map(|error| error.what);
         assert_eq!(error.as_deref(), Some("a session table of 282578800148737 bytes"));
     }
 }

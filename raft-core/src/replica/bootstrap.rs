@@ -211,11 +211,10 @@ pub(super) fn open<S: StateMachine>(
     restored: &Restored,
     config: &ReplicaConfig,
 ) -> Result<Applier<S>, BootstrapError> {
-    let (ours, (sessions_max, bytes_max)) =
-        (owner(restored), (config.sessions_max, config.session_bytes_max));
+    let ours = owner(restored);
     let program = Program::of(&mut state, config);
     program.check().map_err(BootstrapError::State)?;
-    let (mut last, mut sessions) = (LogId::default(), Sessions::new(sessions_max, bytes_max));
+    let (mut last, mut sessions) = (LogId::default(), Sessions::default());
     if let Some(store) = state.store() {
         let misfit = BootstrapError::Misfit;
         let stored = store.open().map_err(Misfit::Failed).map_err(misfit)?;
@@ -226,7 +225,7 @@ pub(super) fn open<S: StateMachine>(
             last = at;
         }
         let unreadable = || misfit(Misfit::Unreadable("its session table is damaged".into()));
-        sessions = Sessions::from_notes(stored.others(), sessions_max, bytes_max)
+        sessions = Sessions::from_notes(stored.others())
             .filter(|sessions| sessions.last_use() <= last.index)
             .ok_or_else(unreadable)?;
         check_stored::<S>(&sessions).map_err(Misfit::Types).map_err(misfit)?;
@@ -319,13 +318,12 @@ pub(super) fn catch_up_from<S: StateMachine>(
     read: &mut ReadBytes<'_>,
     load: &Load<'_>,
 ) -> Result<(), BootstrapError> {
-    let (sessions_max, session_bytes_max) = (config.sessions_max, config.session_bytes_max);
     while applier.last.index < restored.last().index {
         let task = match journal.plan_restore().filter(|plan| plan.snapshot().last.index > applier.last.index)
         {
             Some(plan) => {
                 let last = plan.snapshot().last;
-                Task::Restore(Box::new(RestoreJob { plan, last, sessions_max, session_bytes_max }))
+                Task::Restore(Box::new(RestoreJob { plan, last }))
             }
             None => Task::Apply { entries: load(applier.last.index.next(), read)?, queries: Vec::new() },
         };
@@ -375,7 +373,7 @@ pub(super) fn move_ahead<S: StateMachine>(
         let write = |out: &mut dyn Sink| {
             program.read_back.write(&program.types.state, &|out| S::try_write(&image, out), out)
         };
-        let mut kept = Sessions::new(0, 0);
+        let mut kept = Sessions::default();
         *kept.types_mut() = TypeRecord::of(&program);
         *kept.lost_mut() = sessions.lost().clone();
         return write_first(journal, founding, ahead, Some((kept, &write)), perform);

@@ -152,18 +152,12 @@ impl<'a> ReplicaCommand<'a> {
     /// The origin, if the command was forwarded.
     #[must_use]
     #[inline]
-    pub fn origin(&self) -> Option<Origin> {
+    pub(crate) fn origin(&self) -> Option<Origin> {
         match self {
             ReplicaCommand::Open { origin }
             | ReplicaCommand::Command { origin, .. }
             | ReplicaCommand::Close { origin, .. } => *origin,
         }
-    }
-
-    /// Whether this command only marks a position in the log.
-    #[must_use]
-    pub(crate) fn is_barrier(&self) -> bool {
-        matches!(self, ReplicaCommand::Close { session: SessionId(0), .. })
     }
 
     /// Encodes the command in its plain form, without a session limit or a fingerprint.

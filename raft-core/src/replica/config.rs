@@ -9,7 +9,7 @@ use crate::types::Span;
 ///
 /// # Admission under load
 ///
-/// With congestion control, a replica limits the bytes of commands in flight. The limit is what the replica has
+/// A replica limits the bytes of commands in flight. The limit is what the replica has
 /// completed in about the past 1.25 s, plus at most 256 KiB. Further commands wait in a queue. A command is refused
 /// after it has waited for 2.5 s at the leader, or for 1.9 s at a follower. A forwarded command can wait another 3.1 s
 /// at the leader.
@@ -39,21 +39,24 @@ pub struct ReplicaConfig {
     pub raft: Config,
     /// The maximum number of open client sessions, above which the least recently used session expires.
     ///
-    /// Use is measured by log index. The leader's limit is in the log and applies to all members. Only the entries of a
-    /// cluster that release 0.1 ran below feature level 4 lack it. While any log has such entries, do not change the limit.
+    /// Use is measured by log index. The leader's limit is in the log and applies to all members.
     pub sessions_max: usize,
     /// The maximum total size of the responses that sessions store for retries, above which the least recently used
     /// sessions expire.
     ///
     /// Each response counts as its length plus [`RESPONSE_OVERHEAD_BYTES`]. The leader closes sessions through the log, so
-    /// the responses of commands that are already in the log can exceed the limit. Do not change it while a log has entries
-    /// that release 0.1 wrote below feature level 3.
+    /// the responses of commands that are already in the log can exceed the limit.
     ///
     /// The leader decides because two versions of a program may encode the same response in different lengths. If each
     /// replica evicted sessions by size, the replicas would diverge during an upgrade.
     ///
     /// [`RESPONSE_OVERHEAD_BYTES`]: super::sessions::RESPONSE_OVERHEAD_BYTES
     pub session_bytes_max: u64,
+    /// The `sessions_max` and `session_bytes_max` with which release 0.1 ran this cluster, if they differ from the present ones.
+    ///
+    /// Entries that 0.1 wrote below feature level 4 carry no limits, so each member applies them with these. They must be
+    /// equal on all members while any log has such entries.
+    pub early_session_limits: Option<(usize, u64)>,
     /// The maximum number of requests in progress at this member, each of which is identified by a *ticket*. Further
     /// requests are refused.
     pub tickets_max: usize,
@@ -129,6 +132,7 @@ impl Default for ReplicaConfig {
             raft: Config::default(),
             sessions_max: 65_536,
             session_bytes_max: 64 << 20,
+            early_session_limits: None,
             tickets_max: 65_536,
             forwarding: true,
             snapshot_after_bytes: 16 << 20,

@@ -193,7 +193,7 @@ impl<S: StateMachine> Replica<S> {
         let checks = CommandChecks::of::<S>(Program::of(&mut state, &config));
         let mut replica = Replica::without_applier(config, journal, disk, checks, now, seed)
             .map_err(DetachError::Restore)?;
-        let mut applier = Applier::empty(state, &replica.config, replica.owner(), replica.program());
+        let mut applier = Applier::empty(state, replica.owner(), replica.program());
         replica.detach(|take| applier.open(take))?;
         Ok((replica, applier))
     }

@@ -79,7 +79,7 @@ pub struct AnyMachine {
 }
 
 type Prepare = dyn FnOnce(&ReplicaConfig) -> (CommandChecks, Box<IntoApplier>) + Send;
-type IntoApplier = dyn FnOnce(&ReplicaConfig, Owner, Program) -> AnyApplier;
+type IntoApplier = dyn FnOnce(Owner, Program) -> AnyApplier;
 
 impl AnyMachine {
     #[must_use]
@@ -89,12 +89,7 @@ impl AnyMachine {
     {
         let prepare: Box<Prepare> = Box::new(|config| {
             let checks = CommandChecks::of::<S>(Program::of(&mut state, config));
-            (
-                checks,
-                Box::new(|config, owner, program| {
-                    AnyApplier(Box::new(Applier::empty(state, config, owner, program)))
-                }),
-            )
+            (checks, Box::new(|owner, program| AnyApplier(Box::new(Applier::empty(state, owner, program)))))
         });
         AnyMachine { prepare, is_quick: S::IS_QUICK }
     }
@@ -121,7 +116,7 @@ impl AnyMachine {
         let (checks, into_applier) = (self.prepare)(&config);
         let mut replica = Replica::without_applier(config, journal, disk, checks, now, seed)
             .map_err(DetachError::Restore)?;
-        let mut applier = into_applier(&replica.config, replica.owner(), replica.program());
+        let mut applier = into_applier(replica.owner(), replica.program());
         replica.detach(|take| applier.0.open(take))?;
         Ok((replica, applier))
     }
@@ -205,10 +200,6 @@ impl AnyApplier {
 
     pub fn query(&mut self, query: AnyQuery) -> Result<AnyAnswer, StoreError> {
         self.0.query(query)
-    }
-
-    pub fn backup(&mut self) -> Result<Backup<AnyImage>, StoreError> {
-        self.0.backup()
     }
 
     pub fn sync(&mut self) -> Result<(), StoreError> {

@@ -254,7 +254,6 @@ impl<S: StateMachine> Replica<S> {
                 Refused::Snapshot(_)
                 | Refused::Unencodable
                 | Refused::Unreadable(_)
-                | Refused::FeatureLevel(_)
                 | Refused::Leads
                 | Refused::SoleVoter => ForwardRefusal::Malformed,
                 Refused::Stopped => ForwardRefusal::Stopped,

@@ -46,7 +46,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::{Boot, Member};
 
-pub use event::{Checkpoint, Event, Further};
+pub use event::{Checkpoint, Event};
 pub use part::Part;
 pub use player::{OnDisk, Player};
 pub use reader::{Ending, FormatError, Reader, Told};

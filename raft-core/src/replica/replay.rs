@@ -5,7 +5,8 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::fmt;
 
-use super::command::{ReplicaCommand, fingerprint, has_logged_expiry, session_limit, split_stamp};
+use super::applier::Rules;
+use super::command::{ReplicaCommand, fingerprint, split_stamp};
 use super::sessions::{Claim, Sessions, StoredResponse};
 use super::types::{Program, split_shapes};
 use super::{Now, ReplicaConfig, RestoreJob, RestoredState, StateMachine};
@@ -76,14 +77,13 @@ pub fn replay_directory<S: StateMachine>(
     let (journal, restored) = recovery.finish();
     let read: &mut ReadBytes<'_> = &mut |file, offset, bytes| files.read(file, offset, bytes);
 
-    let (sessions_max, session_bytes_max) = (config.sessions_max, config.session_bytes_max);
     let snapshot = restored.snapshot().map(|snapshot| snapshot.last);
     let last = snapshot.unwrap_or_default();
     let mut content = match journal.plan_restore() {
-        Some(plan) => RestoreJob { plan, last, sessions_max, session_bytes_max }
+        Some(plan) => RestoreJob { plan, last }
             .read(read)
             .map_err(|error| ReplayError(format!("the snapshot of {last} can't be read: {}", error.what)))?,
-        None => RestoredState { state, sessions: Sessions::new(sessions_max, session_bytes_max) },
+        None => RestoredState { state, sessions: Sessions::default() },
     };
     let (mut responses, mut commands) = (0, 0);
     for response in content.sessions.responses() {
@@ -94,7 +94,7 @@ pub fn replay_directory<S: StateMachine>(
     let mut from = last.index.next();
     while from <= restored.last().index {
         for entry in load_entries(&journal, &restored, from, read)? {
-            commands += u64::from(apply(&mut content, &program, &entry)?);
+            commands += u64::from(apply(&mut content, &program, Rules::of(config), &entry)?);
             from = entry.index.next();
         }
     }
@@ -122,6 +122,7 @@ pub(super) fn load_entries(
 fn apply<S: StateMachine>(
     content: &mut RestoredState<S>,
     program: &Program,
+    rules: Rules,
     entry: &Entry,
 ) -> Result<bool, ReplayError> {
     let (RestoredState { state, sessions }, Payload::Command(bytes)) = (content, &entry.payload) else {
@@ -142,7 +143,7 @@ fn apply<S: StateMachine>(
         return Ok(false);
     }
     match ReplicaCommand::decode(bytes).map_err(failed)? {
-        ReplicaCommand::Open { .. } => _ = sessions.open_logged(entry.index, session_limit(bytes)),
+        ReplicaCommand::Open { .. } => _ = sessions.open(entry.index, rules.sessions_after(bytes)),
         ReplicaCommand::Close { session, .. } => sessions.close(session),
         ReplicaCommand::Command { session, body, .. } => {
             let what = || format!("the command of the entry {}", entry.id());
@@ -151,12 +152,8 @@ fn apply<S: StateMachine>(
             if session.is_none_or(|request| sessions.claim(entry.index, request) == Claim::Fresh) {
                 let response = state.apply(entry.index, command);
                 if let Some(request) = session {
-                    let store = if has_logged_expiry(bytes) { Sessions::keep } else { Sessions::record };
-                    store(
-                        sessions,
-                        request,
-                        StoredResponse::new(&S::RESPONSES, &response, fingerprint(bytes)),
-                    );
+                    let stored = StoredResponse::new(&S::RESPONSES, &response, fingerprint(bytes));
+                    sessions.record(request, stored, rules.response_bytes_after(bytes));
                 }
                 return Ok(true);
             }

@@ -43,15 +43,13 @@ pub enum Claim {
 /// The open sessions.
 ///
 /// Invariant: `by_use` contains each open session exactly once, under its `last_use`. `bytes` is the size of all stored
-/// responses. After [`open`](Sessions::open), `open.len() <= sessions_max`, and after [`record`](Sessions::record), `bytes <= bytes_max`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// responses.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Sessions {
     open: BTreeMap<SessionId, Session>,
     by_use: BTreeMap<Index, SessionId>,
     bytes: u64,
     digest: u64,
-    sessions_max: usize,
-    bytes_max: u64,
     /// What the store of a state on disk does not have yet.
     changed: Option<BTreeSet<notes::Place>>,
     /// This is no session, but it is stored wherever the table is.
@@ -82,35 +80,8 @@ struct Session {
 }
 
 impl Sessions {
-    /// Creates an empty table. The limits apply to entries that do not carry limits of their own, and must then be the
-    /// same on all members.
-    #[must_use]
-    pub fn new(sessions_max: usize, bytes_max: u64) -> Sessions {
-        Sessions {
-            open: BTreeMap::new(),
-            by_use: BTreeMap::new(),
-            bytes: 0,
-            digest: 0,
-            sessions_max,
-            bytes_max,
-            changed: None,
-            types: TypeRecord::default(),
-            lost: LostIndexes::default(),
-            is_types_changed: false,
-        }
-    }
-
-    /// Opens the session of the entry at `index`. If there are too many, the least recently used one expires.
-    ///
-    /// # Panics
-    /// If `index` is not above the index of every earlier use.
-    pub fn open(&mut self, index: Index) -> SessionId {
-        self.open_logged(index, None)
-    }
-
-    /// Opens a session under the limit that its entry carries, or else under this member's own.
-    pub(super) fn open_logged(&mut self, index: Index, limit: Option<u64>) -> SessionId {
-        let limit = limit.unwrap_or(self.sessions_max as u64);
+    /// Opens the session of the entry at `index`. Above `limit` sessions, the least recently used one expires.
+    pub(super) fn open(&mut self, index: Index, limit: u64) -> SessionId {
         let id = SessionId(index.0);
         let session = Session { last_use: index, unanswered: 0, responses: BTreeMap::new() };
         self.digest = self.digest.wrapping_add(session.digest(id));
@@ -127,7 +98,7 @@ impl Sessions {
     ///
     /// # Panics
     /// If `index` is not above the index of every earlier use.
-    pub fn claim(&mut self, index: Index, request: SessionRequest) -> Claim {
+    pub(crate) fn claim(&mut self, index: Index, request: SessionRequest) -> Claim {
         self.claim_command(index, request, None)
     }
 
@@ -169,33 +140,28 @@ impl Sessions {
         }
     }
 
-    /// Stores the response of a command whose claim was [`Claim::Fresh`]. If the limit is exceeded, sessions expire until the
-    /// responses fit: the least recently used one first, this one last.
+    /// Stores the response of a command whose claim was [`Claim::Fresh`]. Sessions then expire until the responses fit
+    /// into `bytes_max`: the least recently used one first, this one last.
     ///
     /// # Panics
     /// If the request was not claimed just before.
-    pub fn record(&mut self, request: SessionRequest, response: impl Into<StoredResponse>) {
-        self.keep(request, response.into());
-        while self.bytes > self.bytes_max {
-            self.expire_oldest();
-        }
-    }
-
-    /// As [`record`](Sessions::record), but no session expires.
-    pub(super) fn keep(&mut self, request: SessionRequest, response: StoredResponse) {
+    pub(super) fn record(&mut self, request: SessionRequest, response: StoredResponse, bytes_max: u64) {
         self.note_change(response.place(request.session, request.sequence));
         let session = self.open.get_mut(&request.session).expect("its claim found the session");
         self.bytes += response.size();
         self.digest = self.digest.wrapping_add(response.digest(request.session, request.sequence));
         let before = session.responses.insert(request.sequence, response);
         assert!(before.is_none(), "a request is recorded once");
+        while self.bytes > bytes_max {
+            self.expire_oldest();
+        }
     }
 
     /// The sessions that must expire so that the responses fit. The least recently used one is the last.
-    pub(super) fn excess(&self) -> Vec<SessionId> {
+    pub(super) fn excess(&self, bytes_max: u64) -> Vec<SessionId> {
         let (mut excess, mut bytes) = (Vec::new(), self.bytes);
         let mut oldest = self.by_use.values();
-        while bytes > self.bytes_max
+        while bytes > bytes_max
             && let Some(id) = oldest.next()
         {
             bytes -= self.open[id].responses.values().map(StoredResponse::size).sum::<u64>();
@@ -215,12 +181,6 @@ impl Sessions {
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.bytes
-    }
-
-    /// Whether the session is open.
-    #[must_use]
-    pub fn contains(&self, session: SessionId) -> bool {
-        self.open.contains_key(&session)
     }
 
     /// A digest of the table, updated at each change. Replicas that have applied the same entries must have the same digest.
@@ -286,7 +246,7 @@ impl Sessions {
 
     /// Decodes the bytes of [`encode`](Sessions::encode). None if they are not a table, or break its invariant: two sessions
     /// with the same last use, or one that was used before it was opened.
-    pub(super) fn decode(bytes: &[u8], version: u8, sessions_max: usize, bytes_max: u64) -> Option<Sessions> {
+    pub(super) fn decode(bytes: &[u8], version: u8) -> Option<Sessions> {
         let (mut table, rest): (Vec<(SessionId, Session)>, _) = postcard::take_from_bytes(bytes).ok()?;
         let Additions { types, lost, fingerprints } = match (version, rest) {
             (1, []) => Additions::default(),
@@ -295,15 +255,11 @@ impl Sessions {
         };
         let responses = table.iter_mut().flat_map(|(_, session)| session.responses.values_mut());
         responses.zip(fingerprints).for_each(|(response, fingerprint)| response.fingerprint = fingerprint);
-        Some(Sessions { types, lost, ..Sessions::from_table(table, sessions_max, bytes_max)? })
+        Some(Sessions { types, lost, ..Sessions::from_table(table)? })
     }
 
-    fn from_table(
-        table: impl IntoIterator<Item = (SessionId, Session)>,
-        sessions_max: usize,
-        bytes_max: u64,
-    ) -> Option<Sessions> {
-        let mut sessions = Sessions::new(sessions_max, bytes_max);
+    fn from_table(table: impl IntoIterator<Item = (SessionId, Session)>) -> Option<Sessions> {
+        let mut sessions = Sessions::default();
         for (id, session) in table {
             sessions.digest = sessions.digest.wrapping_add(session.digest(id));
             for (sequence, response) in &session.responses {
@@ -317,11 +273,6 @@ impl Sessions {
             }
         }
         Some(sessions)
-    }
-
-    /// Whether there are more sessions than this member's own limit allows.
-    pub(super) fn exceeds_own_limit(&self) -> bool {
-        self.open.len() > self.sessions_max
     }
 
     /// The last entry that has used any session.
@@ -348,7 +299,7 @@ impl Sessions {
     }
 
     /// Removes a session, if it is open.
-    pub fn close(&mut self, id: SessionId) {
+    pub(crate) fn close(&mut self, id: SessionId) {
         let Some(session) = self.open.remove(&id) else { return };
         self.by_use.remove(&session.last_use);
         self.digest = self.digest.wrapping_sub(session.digest(id));
@@ -406,12 +357,12 @@ mod tests {
 
     #[test]
     fn a_retry_gets_the_first_answer_and_is_not_applied() {
-        let mut sessions = Sessions::new(2, 1_000);
-        let a = sessions.open(Index(1));
+        let mut sessions = Sessions::default();
+        let a = sessions.open(Index(1), 2);
         assert_eq!(a, SessionId(1));
         let first = request(a, 1, 1);
         assert_eq!(sessions.claim(Index(2), first), Claim::Fresh);
-        sessions.record(first, bytes("one"));
+        sessions.record(first, bytes("one").into(), 1_000);
         assert_eq!(sessions.claim(Index(3), first), Claim::Duplicate(bytes("one")));
         assert_eq!(sessions.claim(Index(4), request(a, 2, 1)), Claim::Fresh);
     }
@@ -419,20 +370,23 @@ mod tests {
     #[test]
     fn another_command_with_a_used_number_is_refused_unless_the_first_has_no_fingerprint() {
         let content = |hash| Some(Fingerprint { known_version: 1, stored_version: 1, hash });
-        let mut sessions = Sessions::new(2, 1_000);
+        let mut sessions = Sessions::default();
         sessions.follow_changes(false);
-        let a = sessions.open(Index(1));
+        let a = sessions.open(Index(1), 2);
         for (sequence, fingerprint) in [(1, None), (2, content(5))] {
             assert_eq!(
                 sessions.claim_command(Index(1 + sequence), request(a, sequence, 1), fingerprint),
                 Claim::Fresh
             );
-            sessions.record(request(a, sequence, 1), StoredResponse { bytes: bytes("x"), fingerprint });
+            sessions.record(
+                request(a, sequence, 1),
+                StoredResponse { bytes: bytes("x"), fingerprint },
+                1_000,
+            );
         }
         let notes: BTreeMap<_, _> = sessions.take_changes().into_iter().collect();
         let notes = notes.iter().filter_map(|(key, value)| Some((&key[..], &value.as_ref()?[..])));
-        for copy in [Sessions::from_notes(notes, 2, 1_000), Sessions::decode(&sessions.encode(), 2, 2, 1_000)]
-        {
+        for copy in [Sessions::from_notes(notes), Sessions::decode(&sessions.encode(), 2)] {
             let mut copy = copy.expect("it is a table");
             assert_eq!(copy.digest(), sessions.digest());
             assert_eq!(
@@ -449,16 +403,16 @@ mod tests {
 
     #[test]
     fn several_requests_may_be_open_and_come_in_any_order() {
-        let mut sessions = Sessions::new(2, 1_000);
-        let a = sessions.open(Index(1));
+        let mut sessions = Sessions::default();
+        let a = sessions.open(Index(1), 2);
         for (index, sequence) in [(2, 3), (3, 1), (4, 2)] {
             assert_eq!(sessions.claim(Index(index), request(a, sequence, 1)), Claim::Fresh);
-            sessions.record(request(a, sequence, 1), bytes("x"));
+            sessions.record(request(a, sequence, 1), bytes("x").into(), 1_000);
         }
         assert_eq!(sessions.bytes(), 3 * (1 + RESPONSE_OVERHEAD_BYTES));
         // The client has the answers to 1 and 2; only that of 3 is kept.
         assert_eq!(sessions.claim(Index(5), request(a, 4, 3)), Claim::Fresh);
-        sessions.record(request(a, 4, 3), bytes("y"));
+        sessions.record(request(a, 4, 3), bytes("y").into(), 1_000);
         assert_eq!(sessions.bytes(), 2 * (1 + RESPONSE_OVERHEAD_BYTES));
         assert_eq!(sessions.claim(Index(6), request(a, 3, 1)), Claim::Duplicate(bytes("x")));
         // A late copy of a command whose answer the client has: neither applied nor answered.
@@ -467,7 +421,7 @@ mod tests {
 
     #[test]
     fn an_unknown_session_is_expired_and_stays_unknown() {
-        let mut sessions = Sessions::new(2, 1_000);
+        let mut sessions = Sessions::default();
         assert_eq!(sessions.claim(Index(5), request(SessionId(3), 1, 1)), Claim::Expired);
         assert_eq!(sessions.claim(Index(6), request(SessionId(3), 1, 1)), Claim::Expired);
         assert_eq!(sessions.count(), 0);
@@ -475,33 +429,38 @@ mod tests {
 
     #[test]
     fn the_session_unused_for_the_longest_part_of_the_log_expires() {
-        let mut sessions = Sessions::new(2, 1_000);
-        let a = sessions.open(Index(1));
-        let b = sessions.open(Index(2));
+        let mut sessions = Sessions::default();
+        let a = sessions.open(Index(1), 2);
+        let b = sessions.open(Index(2), 2);
         assert_eq!(sessions.claim(Index(3), request(a, 1, 1)), Claim::Fresh);
-        sessions.record(request(a, 1, 1), bytes("x"));
-        let c = sessions.open(Index(4));
-        assert!(sessions.contains(a) && !sessions.contains(b) && sessions.contains(c));
+        sessions.record(request(a, 1, 1), bytes("x").into(), 1_000);
+        let c = sessions.open(Index(4), 2);
+        assert!(
+            sessions.open.contains_key(&a)
+                && !sessions.open.contains_key(&b)
+                && sessions.open.contains_key(&c)
+        );
         assert_eq!(sessions.claim(Index(5), request(b, 1, 1)), Claim::Expired);
         // A duplicate is a use as well.
         assert_eq!(sessions.claim(Index(6), request(a, 1, 1)), Claim::Duplicate(bytes("x")));
-        sessions.open(Index(7));
-        assert!(sessions.contains(a) && !sessions.contains(c));
+        sessions.open(Index(7), 2);
+        assert!(sessions.open.contains_key(&a) && !sessions.open.contains_key(&c));
     }
 
     #[test]
     fn bytes_are_bounded_even_if_one_answer_is_too_much() {
-        let mut sessions = Sessions::new(10, 2 * (1 + RESPONSE_OVERHEAD_BYTES));
-        let a = sessions.open(Index(1));
-        let b = sessions.open(Index(2));
+        let bytes_max = 2 * (1 + RESPONSE_OVERHEAD_BYTES);
+        let mut sessions = Sessions::default();
+        let a = sessions.open(Index(1), 10);
+        let b = sessions.open(Index(2), 10);
         for (index, session, sequence) in [(3, a, 1), (4, b, 1), (5, b, 2)] {
             assert_eq!(sessions.claim(Index(index), request(session, sequence, 1)), Claim::Fresh);
-            sessions.record(request(session, sequence, 1), bytes("x"));
+            sessions.record(request(session, sequence, 1), bytes("x").into(), bytes_max);
         }
-        assert!(!sessions.contains(a), "the oldest gave way");
-        assert!(sessions.contains(b));
+        assert!(!sessions.open.contains_key(&a), "the oldest gave way");
+        assert!(sessions.open.contains_key(&b));
         assert_eq!(sessions.claim(Index(6), request(b, 3, 1)), Claim::Fresh);
-        sessions.record(request(b, 3, 1), bytes("a response that fits nowhere"));
+        sessions.record(request(b, 3, 1), bytes("a response that fits nowhere").into(), bytes_max);
         assert_eq!((sessions.count(), sessions.bytes(), sessions.digest()), (0, 0, 0));
         // Its retry is not applied a second time.
         assert_eq!(sessions.claim(Index(7), request(b, 3, 1)), Claim::Expired);
@@ -510,10 +469,10 @@ mod tests {
     #[test]
     fn equal_tables_have_equal_digests_and_different_ones_differ() {
         let run = |response: &'static str| {
-            let mut sessions = Sessions::new(2, 1_000);
-            let a = sessions.open(Index(1));
+            let mut sessions = Sessions::default();
+            let a = sessions.open(Index(1), 2);
             assert_eq!(sessions.claim(Index(2), request(a, 1, 1)), Claim::Fresh);
-            sessions.record(request(a, 1, 1), bytes(response));
+            sessions.record(request(a, 1, 1), bytes(response).into(), 1_000);
             sessions
         };
         assert_eq!(run("x"), run("x"));

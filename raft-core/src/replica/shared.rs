@@ -102,7 +102,7 @@ impl<S: StateMachine> Replica<S> {
             }
         }
         self.glance = applier.whole_glance();
-        self.note_excess(applier.sessions.excess());
+        self.note_excess(applier.sessions.excess(rules.session_bytes_max));
         self.raft.handle_applied(self.applied);
         if self.applied >= self.raft.applicable() {
             self.note_rest();

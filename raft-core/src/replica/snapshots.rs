@@ -268,8 +268,7 @@ impl<S: StateMachine> Replica<S> {
             return self.stop(StopReason::Snapshot { what: format!("there is none of {last}") });
         };
         self.restoring = Some(last);
-        let (sessions_max, session_bytes_max) = (self.config.sessions_max, self.config.session_bytes_max);
-        let job = RestoreJob { plan, last, sessions_max, session_bytes_max };
+        let job = RestoreJob { plan, last };
         match &mut self.backlog {
             Some(backlog) => backlog.restore = Some(Box::new(job)),
             None => self.out.push_back(ReplicaAction::RestoreSnapshot(job)),

@@ -170,7 +170,11 @@ impl<S: StateMachine> Applier<S> {
                 let result = self
                     .apply_all(&entries, work.rules, &mut slice, &mut applied)
                     .and_then(|()| self.answer_all(queries, &mut slice, &mut answers));
-                done = Done::Applied { entries: applied, answers, excess: self.sessions.excess() };
+                done = Done::Applied {
+                    entries: applied,
+                    answers,
+                    excess: self.sessions.excess(work.rules.session_bytes_max),
+                };
                 result
             }
             Task::Freeze(due) => self.content(due.is_whole).map(|content| done = Done::Frozen(due, content)),

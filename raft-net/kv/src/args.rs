@@ -157,8 +157,7 @@ pub(crate) enum Action {
         #[command(flatten)]
         client: ClientArguments,
     },
-    /// Show the feature level of the cluster, or change it: raise it after an upgrade, lower it before a
-    /// downgrade.
+    /// Show the feature level of the cluster, or change it. No level allows a downgrade to 0.1.
     FeatureLevel {
         /// The new level: a number, or `latest` for the highest one that the leader knows.
         #[arg(allow_negative_numbers = true)]

@@ -6,10 +6,9 @@
 use hyper::Method;
 
 use crate::args::ClientArguments;
-use crate::client::{Answer, Question};
+use crate::client::Question;
 use crate::commands::{ask_nodes, good, show_body};
-use crate::exit::{Exit, Fatal};
-use crate::failure::FailureBody;
+use crate::exit::Fatal;
 use crate::level::{Level, WantedLevel};
 use crate::report::LevelReport;
 
@@ -25,25 +24,9 @@ pub(crate) async fn run(level: Option<Level>, client: ClientArguments) -> Result
             serde_json::to_string(&WantedLevel { level }).unwrap_or_default(),
         ),
     };
-    let answer = ask_nodes(&client, &question).await?;
-    check_route(&answer)?;
-    let answer = good(&client, answer)?;
+    let answer = good(&client, ask_nodes(&client, &question).await?)?;
     show_body(&answer, client.in_hint(&describe(answer.json()?)));
     Ok(())
-}
-
-/// The route has no 404 of its own, so a node that answers one lacks the route.
-fn check_route(answer: &Answer) -> Result<(), Fatal> {
-    if answer.status != 404 {
-        return Ok(());
-    }
-    let _: FailureBody = answer.json()?;
-    let what = format!(
-        "the node at {} is too old to show or change the feature level: it has no route {PATH}; \
-         upgrade it first",
-        answer.node
-    );
-    Err(Fatal::new(Exit::Conflict, what))
 }
 
 fn describe(LevelReport { id, level, latest, needed }: LevelReport) -> String {
@@ -54,11 +37,6 @@ fn describe(LevelReport { id, level, latest, needed }: LevelReport) -> String {
     );
     if level < latest {
         text += "\nTo raise it once all members are upgraded: raft-kv feature-level latest\n";
-    }
-    if needed > level {
-        text += &format!(
-            "Before a downgrade, \"needed\" must be {level} on each node. A snapshot lowers it: raft-kv snapshot\n"
-        );
     }
     text
 }

@@ -3,7 +3,6 @@
 use std::fs;
 use std::path::Path;
 
-use raft_core::FeatureLevel;
 use raft_core::replica::ReplicaConfig;
 use rustix::process::{Resource, getrlimit};
 
@@ -31,15 +30,12 @@ pub(crate) fn store_bytes_max(memory_bytes: u64) -> u64 {
 }
 
 /// Lowers the limits of the log cache and the sessions for a small process. A session with one response takes about 1 KiB.
-///
-/// The log of a cluster that a release before 0.1.3 created may have entries without the leader's limits. Those are replayed with each
-/// member's own, so such a cluster keeps the defaults.
-pub(crate) fn fit_into(memory_bytes: u64, founding_level: FeatureLevel, config: &mut ReplicaConfig) {
+pub(crate) fn fit_into(memory_bytes: u64, config: &mut ReplicaConfig) {
     config.raft.cache_bytes_max = config.raft.cache_bytes_max.min(memory_bytes / 32);
-    if founding_level >= FeatureLevel(4) {
-        config.sessions_max = (config.sessions_max as u64).min(memory_bytes / (8 << 10)) as usize;
-        config.session_bytes_max = config.session_bytes_max.min(memory_bytes / 32);
-    }
+    // Release 0.1 always ran with the defaults, so its entries must be applied with them.
+    config.early_session_limits = Some((config.sessions_max, config.session_bytes_max));
+    config.sessions_max = (config.sessions_max as u64).min(memory_bytes / (8 << 10)) as usize;
+    config.session_bytes_max = config.session_bytes_max.min(memory_bytes / 32);
 }
 
 fn physical_bytes(meminfo: &str) -> Option<u64> {
@@ -70,6 +66,14 @@ fn cgroup_bytes(root: &Path, memberships: &str) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_small_node_applies_entries_of_0_1_with_the_limits_of_that_release() {
+        let mut config = ReplicaConfig::default();
+        fit_into(128 << 20, &mut config);
+        assert_eq!((config.sessions_max, config.session_bytes_max), (16_384, 4 << 20));
+        assert_eq!(config.early_session_limits, Some((65_536, 64 << 20)));
+    }
 
     #[test]
     fn the_lowest_limit_of_a_group_and_its_ancestors_counts() {

@@ -21,14 +21,11 @@ pub(crate) struct StateReport {
     pub(crate) boot: u64,
     /// The cluster.
     pub(crate) cluster: String,
-    /// The epoch of the cluster, which changes with each `recover`. Earlier releases do not tell it.
-    #[serde(default)]
-    pub(crate) epoch: Option<u32>,
+    /// The epoch of the cluster, which changes with each `recover`.
+    pub(crate) epoch: u32,
     /// Why it serves no clients, although it runs. Usually none.
-    #[serde(default)]
     pub(crate) trouble: Option<TroubleReport>,
     /// Its settings that should be the same on all nodes.
-    #[serde(default)]
     pub(crate) settings: BTreeMap<String, u64>,
     /// follower, pre-candidate, candidate or leader; stopped if it stopped itself.
     pub(crate) role: String,
@@ -67,23 +64,18 @@ pub(crate) struct StateReport {
     /// Figures of its disk since its start.
     pub(crate) disk: DiskReport,
     /// The changes that its clients made since its start.
-    #[serde(default)]
     pub(crate) writes: TimingReport,
     /// The number of keys in the store.
     pub(crate) keys: u64,
     /// The size of the store, and its quota.
-    #[serde(default)]
     pub(crate) store: crate::store::Usage,
     /// A digest of the store. Equal stores have equal digests.
     pub(crate) digest: String,
     /// Proofs that the cluster's safety is broken, since the node's start. Usually empty.
-    #[serde(default)]
     pub(crate) safety_broken: Vec<SafetyReport>,
     /// A setting that does not fit the deployment. Usually none.
-    #[serde(default)]
     pub(crate) advice: Option<AdviceReport>,
     /// Why it last stopped leading, if it has since it started.
-    #[serde(default)]
     pub(crate) last_leadership: Option<LeadershipReport>,
     /// Why it stopped itself, if it did.
     pub(crate) stopped: Option<String>,
@@ -146,16 +138,15 @@ pub(crate) struct Introduction {
     pub(crate) member: String,
     /// The cluster that it belongs to, if there is one.
     pub(crate) cluster: Option<String>,
-    /// The epoch of that cluster, once its log has made this node a member. Earlier releases do not tell it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// The epoch of that cluster, once its log has made this node a member.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) epoch: Option<u32>,
     /// How it is reached.
     pub(crate) addresses: NodeAddresses,
     /// Present if it is a voter with a leader.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) standing: Option<Standing>,
     /// The largest store that it can hold, in MiB.
-    #[serde(default)]
     pub(crate) store_max_mib: Option<u64>,
     /// It belongs to no cluster, but its settings show that it did.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -306,7 +297,6 @@ pub(crate) struct DiskReport {
     /// The time of the slowest sync, in microseconds.
     pub(crate) sync_us_max: u64,
     /// The disk is nearly full, and the node takes no new commands.
-    #[serde(default)]
     pub(crate) is_low: bool,
 }
 
@@ -324,9 +314,7 @@ pub(crate) struct ConnectionReport {
     /// Counters by name, such as the datagrams sent.
     pub(crate) counters: BTreeMap<String, u64>,
     /// It is not in the node's configuration: it has just left, or may be about to join.
-    #[serde(default)]
     pub(crate) is_no_member: bool,
-    #[serde(default)]
     pub(crate) link: LinkReport,
 }
 
@@ -353,6 +341,6 @@ pub(crate) struct LogEntryReport {
     /// The bytes of its command.
     pub(crate) bytes: u64,
     /// The command as text, if it is one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) command: Option<String>,
 }

@@ -26,7 +26,7 @@ use crate::print::complain;
 use crate::service::{Service, names};
 use crate::store::{self, Store};
 use crate::{files, http, line, local_user, long, memory, supervisor};
-use raft_core::{FeatureLevel, NodeId, RestoreError, RoleName, Span};
+use raft_core::{NodeId, RestoreError, RoleName, Span};
 use raft_net::secure::ClusterSecrets;
 use raft_net::{DirectoryError, Node, NodeConfig, RecordConfig, StartError, StopReason, directory};
 
@@ -352,10 +352,7 @@ async fn node_config(settings: &Settings) -> Result<(NodeConfig, ClusterSecrets)
     config.disk.reserve_bytes = settings.disk_reserve_mib << 20;
     config.replica.snapshot_after_bytes = settings.snapshot_after_kib << 10;
     config.replica.raft.snapshot_bytes_max = settings.snapshot_max_mib << 20;
-    // If the record can't be read, the start reports that.
-    let level =
-        directory::founding_record(&settings.data).map_or(FeatureLevel(0), |record| record.feature_level);
-    memory::fit_into(settings.memory_bytes, level, &mut config.replica);
+    memory::fit_into(settings.memory_bytes, &mut config.replica);
     config.replica.raft.pinned_bytes_max = settings.pinned_mib << 20;
     config.replica.raft.election_timeout = Span::from_millis(settings.election_timeout_ms);
     config.replica.raft.heartbeat_interval = Span::from_millis(settings.heartbeat_ms);

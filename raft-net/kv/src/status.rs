@@ -130,7 +130,7 @@ async fn ask_state(client: &ClientArguments, token: Option<&str>, node: &str) ->
 
 /// Whether two nodes are of one cluster and one epoch.
 fn belong_together(one: &StateReport, other: &StateReport) -> bool {
-    one.cluster == other.cluster && one.epoch.zip(other.epoch).is_none_or(|(one, other)| one == other)
+    one.cluster == other.cluster && one.epoch == other.epoch
 }
 
 /// For each cluster among the given nodes, the node that knows its members best.

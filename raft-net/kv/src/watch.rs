@@ -69,8 +69,6 @@ impl Watch {
     /// Prints the changes of one stream.
     async fn follow(&mut self, node: &str, body: Incoming) -> Result<(), Fatal> {
         let mut events = SseStream::new(body);
-        // The first id says where the stream begins. Release 0.1.0 sends one there that runs ahead of its changes.
-        let mut skips_id = self.last.is_some();
         let mut count = 0;
         let why = loop {
             let next = timeout(SILENCE_MAX, events.next()).await;
@@ -85,7 +83,6 @@ impl Watch {
                         Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(()),
                         Err(error) => return Err(Fatal::io("the output can't be written", &error)),
                     }
-                    let id = id.filter(|_| !std::mem::take(&mut skips_id));
                     self.last = id.and_then(|id| id.parse().ok()).or(self.last);
                 }
                 Ok(Some(Ok(Sse { event: Some(kind), data, .. }))) if kind == "gone" => {

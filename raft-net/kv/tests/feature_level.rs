@@ -1,8 +1,5 @@
 //! `feature-level` and its routes: the level of a running cluster is shown, lowered and raised.
 
-use std::io::{BufRead, BufReader, Write};
-use std::net::TcpListener;
-
 use serde_json::{Value, json};
 
 use crate::support::cluster::{Cluster, Directory, Lines, TOKEN, eventually, http, refused, run};
@@ -46,7 +43,7 @@ fn the_level_is_lowered_and_raised_from_any_node_and_lasts_through_restarts() {
     is_lowered(&cluster);
     assert_eq!(cluster.command(1, "SET k v").status, 200);
     let text = printed(&cluster, 1, &[]);
-    assert!(text.starts_with("level   0 ") && text.contains("Before a downgrade"), "{text}");
+    assert!(text.starts_with("level   0 "), "{text}");
 
     let follower = cluster.leader() % 3 + 1;
     assert_eq!(levels(&cluster, follower, &["latest"])["level"], 4);
@@ -76,7 +73,6 @@ fn the_needed_level_falls_after_a_snapshot_and_stays_down_after_a_restart() {
     });
     restart_all(&mut cluster);
     assert_eq!(levels(&cluster, 1, &[]), json!({"id": 1, "level": 0, "latest": 4, "needed": 0}));
-    assert!(!printed(&cluster, 1, &[]).contains("Before a downgrade"));
 }
 
 #[test]
@@ -134,20 +130,4 @@ fn unknown_levels_and_requests_without_the_token_are_refused() {
         assert_eq!(answer.status, 400, "{body}: {answer:?}");
     }
     assert_eq!(levels(&cluster, 1, &["--token-file", &token])["level"], 4);
-}
-
-#[test]
-fn a_node_without_the_route_is_said_to_be_too_old() {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let node = listener.local_addr().unwrap().to_string();
-    // This is how release 0.1.0 answers.
-    let old = std::thread::spawn(move || {
-        let (mut stream, _) = listener.accept().unwrap();
-        BufReader::new(&stream).lines().find(|line| line.as_ref().unwrap().is_empty());
-        let body = json!({"error": "no such route: GET /feature-level", "hint": "routes: GET /"}).to_string();
-        write!(stream, "HTTP/1.1 404 Not Found\r\nContent-Length: {}\r\n\r\n{body}", body.len()).unwrap();
-    });
-    let (code, why) = refused(&["feature-level", "--node", &node]);
-    assert!(code == 9 && why.contains(&format!("{node} is too old")), "{code}: {why}");
-    old.join().unwrap();
 }

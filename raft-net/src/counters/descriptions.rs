@@ -23,7 +23,7 @@ const GAUGES: &[(&str, &str)] = &[
     ),
     (
         "raft_link_up",
-        "1 while the peer responds on its link; 0 if it is unreachable or does not use the link protocol. An idle link keeps its last value.",
+        "1 while the peer responds on its link; 0 if it is unreachable. An idle link keeps its last value.",
     ),
     ("raft_link_round_trip_seconds", "The typical round-trip time to the peer, excluding its disk latency."),
     ("raft_link_window_bytes", "The congestion window to the peer."),

@@ -85,9 +85,9 @@ pub struct ForcedBootstrapPlan<S> {
 ///
 /// An ordinary start of a damaged member may use less of the log, but it leaves the remaining segments on the disk for
 /// a later forced bootstrap. They are removed once a leader has repaired the member, or with its next snapshot, so
-/// until then the member can need space for its log twice. Releases 0.1.2 and earlier delete those segments at the
-/// start. A start also drops a snapshot that has arrived but is not installed yet. So copy the directory of a damaged
-/// survivor before you start it again, and use `OnDamage::Refuse` if a supervisor might start it.
+/// until then the member can need space for its log twice. A start also drops a snapshot that has arrived but is not
+/// installed yet. So copy the directory of a damaged survivor before you start it again, and use `OnDamage::Refuse` if
+/// a supervisor might start it.
 ///
 /// # Resources
 ///
@@ -97,8 +97,7 @@ pub struct ForcedBootstrapPlan<S> {
 /// # After a crash
 ///
 /// From the first change to the last, the directory has an empty file `unfinished-bootstrap`, and no node starts from
-/// it. Do not remove that file, and do not start release 0.1.1 there, because it ignores the file. Plan and perform the
-/// bootstrap again. Each repetition may add `lost_time` again.
+/// it. Do not remove that file. Plan and perform the bootstrap again. Each repetition may add `lost_time` again.
 ///
 /// # Errors
 /// Returns a [`DirectoryError`]: for example, if the cluster [is alive](DirectoryError::ClusterAlive), if a node is running

@@ -38,7 +38,7 @@ pub struct FoundingRecord {
     pub cluster: ClusterId,
     /// Its epoch.
     pub epoch: Epoch,
-    /// The cluster's initial feature level, which is the latest level known to the release that wrote this record.
+    /// The feature level at which the cluster was created, or, in the record of a member that joined, its level at that time.
     pub feature_level: FeatureLevel,
     /// The members. In the record of a new cluster, all of them are voters.
     pub members: Vec<MemberRecord>,

@@ -1,18 +1,17 @@
 //! The reasons for dropped datagrams, with counters.
 
-use std::fmt;
-
 macro_rules! reasons {
     ($($(#[doc = $doc:literal])+ $variant:ident = $name:literal,)+) => {
         /// Why a datagram was dropped. It is counted, and its sender gets no answer.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
+        #[error("{}", self.name())]
         pub enum Dropped {
             $($(#[doc = $doc])+ $variant,)+
         }
 
         impl Dropped {
             /// Every reason, in the order of the checks.
-            pub const ALL: &'static [Dropped] = &[$(Dropped::$variant,)+];
+            pub(crate) const ALL: &'static [Dropped] = &[$(Dropped::$variant,)+];
 
             /// The reason's name in metrics. Names are stable and in lower case.
             #[must_use]
@@ -56,14 +55,6 @@ reasons! {
     /// The datagram's authentication tag is invalid, so it was forged or corrupted in transit.
     BadTag = "bad_tag",
 }
-
-impl fmt::Display for Dropped {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
-}
-
-impl std::error::Error for Dropped {}
 
 /// Counters by reason.
 #[derive(Clone, Debug, Default)]

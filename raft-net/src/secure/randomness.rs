@@ -18,7 +18,7 @@ enum Source {
 impl Randomness {
     /// The random numbers of the operating system.
     #[must_use]
-    pub fn os() -> Randomness {
+    pub(crate) fn os() -> Randomness {
         Randomness(Source::Os)
     }
 

@@ -268,7 +268,8 @@ impl Write for Pipe {
 async fn serves_during_a_backup<S: Diary>() {
     let mut site = Site::<S>::lived_in(1).await;
     let (node, (pipe, pieces), kept) = (site.nodes[&ONE].clone(), mpsc::sync_channel(0), site.lines.len());
-    let backup = tokio::spawn(async move { node.back_up_to(Pipe(pipe), Consistency::Linearizable).await });
+    let backup =
+        tokio::spawn(async move { node.client().back_up_to(Pipe(pipe), Consistency::Linearizable).await });
     let (head, pieces) = tokio::task::spawn_blocking(|| (pieces.recv().unwrap(), pieces)).await.unwrap();
     // The backup stands still, while the state changes and gets new snapshots.
     for number in 0..12 {
@@ -279,8 +280,8 @@ async fn serves_during_a_backup<S: Diary>() {
     backup.await.unwrap().unwrap();
 
     let (closed, _) = mpsc::sync_channel(0);
-    let error = site.nodes[&ONE].back_up_to(Pipe(closed), Consistency::Stale).await.unwrap_err();
-    assert!(matches!(error, BackupError::Io(_)), "{error}");
+    let error = site.nodes[&ONE].client().back_up_to(Pipe(closed), Consistency::Stale).await.unwrap_err();
+    assert!(matches!(error, raft_net::ClientError::Io { .. }), "{error}");
     site.check_lines(ONE).await;
     site.stop_all().await;
     site.wipe();

@@ -107,11 +107,14 @@ async fn a_feed_ends_at_a_member_that_was_down_during_its_removal() {
 async fn a_long_write_is_read_once() {
     let mut cluster = Cluster::started_with(1, |config| config.replica.raft.cache_bytes_max = 0).await;
     let node = &cluster.nodes[&cluster.settled().await];
+    // Admission control lets in only as many bytes at once as it has recently completed.
+    node.propose("x".repeat(900_000)).await.unwrap();
+    let first = node.fresh_status().await.raft.applied.next();
     // On this one thread, the node gets all of them in one round.
     let propose = || node.propose("x".repeat(200_000));
     let ended = tokio::try_join!(propose(), propose(), propose(), propose());
-    assert_eq!(ended.map(|(a, b, c, d)| a + b + c + d), Ok(10));
-    let mut feed = node.feed(Index(1));
+    assert_eq!(ended.map(|(a, b, c, d)| a + b + c + d), Ok(14));
+    let mut feed = node.feed(first);
     next(&mut feed).await.unwrap();
     cluster.stop_all().await;
     for _ in 0..3 {

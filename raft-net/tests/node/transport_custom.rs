@@ -80,7 +80,8 @@ async fn only_a_message_that_names_the_peer_that_the_transport_names_is_taken() 
     let (cluster, hub) = (Cluster::initialised(3), Hub::default());
     let node = start(&cluster, &hub, NodeId(1), cluster.member(NodeId(1))).await;
     let stranger = Member { id: NodeId(2), incarnation: Incarnation(0) };
-    for (sender, reason) in [(cluster.member(NodeId(3)), "wrong_sender"), (stranger, "not_a_peer")] {
+    // The id of a link depends on both of its members, so a packet with another sender is refused as a whole.
+    for (sender, reason) in [(cluster.member(NodeId(3)), "wire"), (stranger, "not_a_peer")] {
         let other = start(&cluster, &hub, NodeId(2), sender).await;
         until(reason, async || dropped(&node, reason).await > 0).await;
         other.shutdown().await;

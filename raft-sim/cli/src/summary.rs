@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use raft_sim_oracles::failure::FailureKind;
 use raft_sim_world::counts::{COUNTS, Tally};
 use raft_sim_world::exemptions::EXEMPTIONS;
-use raft_sim_world::marks::{MARKS, Mark};
+use raft_sim_world::marks::MARKS;
 use raft_sim_world::measures::{MEASURES, Measure};
 use raft_sim_world::run::RunReport;
 use serde::{Deserialize, Serialize};
@@ -64,7 +64,8 @@ pub(crate) struct Totals {
     measures: BTreeMap<Measure, Spread>,
     /// By the name of their counter.
     effects: BTreeMap<String, EffectTotal>,
-    marks: BTreeMap<Mark, MarkTotal>,
+    /// By name, because a saved shard can have marks that this version no longer counts.
+    marks: BTreeMap<String, MarkTotal>,
     /// Saved shards of 0.1 have some of the effects under this key. [`Totals::add_all`] joins them with the others.
     #[serde(default, skip_serializing)]
     tallies: BTreeMap<String, EffectTotal>,
@@ -114,8 +115,8 @@ impl Totals {
                 self.measures.entry(measure).or_default().add(figure);
             }
         }
-        for (mark, ..) in MARKS {
-            let (total, hits) = (self.marks.entry(*mark).or_default(), report.marks.hits(*mark));
+        for (mark, _, name) in MARKS {
+            let (total, hits) = (self.marks.entry((*name).to_owned()).or_default(), report.marks.hits(*mark));
             total.hits += hits;
             total.evaluated += report.marks.evaluated(*mark);
             total.seeds.add(hits > 0);
@@ -190,8 +191,8 @@ impl Totals {
         self.exemptions.get(name).map(|total| total.seeds).unwrap_or_default()
     }
 
-    fn mark(&self, mark: Mark) -> MarkTotal {
-        self.marks.get(&mark).copied().unwrap_or_default()
+    fn mark(&self, name: &str) -> MarkTotal {
+        self.marks.get(name).copied().unwrap_or_default()
     }
 
     fn figures(&self, measure: Measure) -> Spread {
@@ -202,7 +203,7 @@ impl Totals {
     /// measured share.
     fn targets(&self) -> impl Iterator<Item = (&'static str, Share, u64)> {
         let effects = COUNTS.iter().map(|(it, name)| (*name, self.effect(*it).seeds));
-        let marks = MARKS.iter().map(|(it, _, name)| (*name, self.mark(*it).seeds));
+        let marks = MARKS.iter().map(|(.., name)| (*name, self.mark(name).seeds));
         effects.chain(marks).map(|(name, share)| (name, share, floors::measured(name)))
     }
 
@@ -303,7 +304,8 @@ mod tests {
         let effects = COUNTS
             .iter()
             .map(|(_, name)| ((*name).to_owned(), EffectTotal { seeds, ..EffectTotal::default() }));
-        let marks = MARKS.iter().map(|(mark, ..)| (*mark, MarkTotal { seeds, ..MarkTotal::default() }));
+        let marks =
+            MARKS.iter().map(|(.., name)| ((*name).to_owned(), MarkTotal { seeds, ..MarkTotal::default() }));
         Totals { effects: effects.collect(), marks: marks.collect(), ..short_hunt() }.gates()
     }
 

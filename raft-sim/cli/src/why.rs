@@ -9,7 +9,7 @@ use std::time::{Duration, Instant as WallClock};
 
 use clap::Args;
 use raft_sim_inspect::page;
-use raft_sim_inspect::why::{Jump, NoAnswer, Why, memories_of_plan, why_plan};
+use raft_sim_inspect::why::{Jump, NoAnswer, Why, memories, why};
 use raft_sim_inspect::worlds::World;
 use raft_sim_oracles::failure::FailureKind;
 use raft_sim_world::run::RunReport;
@@ -56,14 +56,14 @@ pub fn lost_at(line: &str) -> Option<u64> {
 pub(crate) fn main(world: &dyn World, arguments: &WhyArguments) -> Result<u8, String> {
     let start = setup::read(Path::new(&arguments.what))?;
     if let Some(events) = arguments.memories.clone() {
-        memories_of_plan(&start, events).for_each(|(event, hash)| out!("{event} {hash:016x}"));
+        memories(&start, events).for_each(|(event, hash)| out!("{event} {hash:016x}"));
         return Ok(EXIT_OK);
     }
     check_distinct([arguments.html.as_deref(), Some(Path::new(&arguments.what))])?;
     let html = arguments.html.as_deref().map(Output::at).transpose()?;
     let began = WallClock::now();
     let is_over = || began.elapsed() >= arguments.time;
-    let search = || why_plan(&start, arguments.futures, cores() as u64, &is_over);
+    let search = || why(&start, arguments.futures, cores() as u64, &is_over);
     let found = match with_spinner("trying random continuations", |_| search()) {
         Ok(found) => found,
         Err(NoAnswer::Passes) => {

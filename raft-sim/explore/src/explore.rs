@@ -98,7 +98,7 @@ impl Bounds {
     ///
     /// # Errors
     /// If they are not. The message says what to change.
-    pub fn validate(&self) -> Result<(), String> {
+    pub(crate) fn validate(&self) -> Result<(), String> {
         if self.voters == 0 || self.servers().len() > SERVERS_MAX {
             return Err(format!(
                 "a model needs 1 to {SERVERS_MAX} servers, including the one that a change adds"

@@ -31,7 +31,6 @@ mod walks;
 use raft_sim_oracles::failure::{Wanted, wanted};
 use raft_sim_world::Plan;
 use raft_sim_world::run::{FailureReport, RunOptions, RunReport, WorldKind, run_plan};
-use raft_sim_world::swarm::Setup;
 use raft_sim_world::trace::plain;
 use search::Search;
 pub use size::Size;
@@ -60,25 +59,12 @@ pub struct Shrunk {
 #[doc(hidden)]
 pub type Run<'a> = &'a (dyn Fn(&Plan, RunOptions) -> RunReport + Sync);
 
-/// Shrinks a failing setup until nothing more can be removed, or until `is_over` returns true.
+/// Shrinks a failing plan until nothing more can be removed, or until `is_over` returns true.
 ///
-/// Passes each smaller run to `on_progress`, without its trace. Returns the smallest run, or `None` if the setup does
+/// Passes each smaller run to `on_progress`, without its trace. Returns the smallest run, or `None` if the plan does
 /// not fail.
-///
-/// The setup runs with the same additions as it would in [`RunOptions::setup`]. If the failure needs one of them, only
-/// the result's [plan](RunReport::plan) reproduces it.
 #[must_use]
 pub fn shrink(
-    setup: &Setup,
-    is_over: &dyn Fn() -> bool,
-    on_progress: &mut dyn FnMut(&RunReport),
-) -> Option<Shrunk> {
-    shrink_plan(&Plan::implied_by(setup), is_over, on_progress)
-}
-
-/// Like [`shrink`], for a plan.
-#[must_use]
-pub fn shrink_plan(
     plan: &Plan,
     is_over: &dyn Fn() -> bool,
     on_progress: &mut dyn FnMut(&RunReport),

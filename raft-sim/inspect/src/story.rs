@@ -17,7 +17,8 @@ use raft_sim_world::run::{FailureReport, RunReport};
 use raft_sim_world::trace::{Trace, What, plain};
 
 pub use evidence::Fact;
-pub use nodes::{NodeState, nodes_at};
+pub use nodes::NodeState;
+use nodes::nodes_at;
 pub(crate) use page::StoryOfPage;
 pub use rules::{RULES, Rule, rule_of};
 

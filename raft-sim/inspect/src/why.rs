@@ -20,7 +20,6 @@ use std::sync::mpsc;
 use raft_sim_world::Plan;
 use raft_sim_world::moment::Moment;
 use raft_sim_world::run::{FailureReport, RunOptions, run_plan};
-use raft_sim_world::swarm::Setup;
 
 /// For the plot and the earlier rise, the run is divided into so many parts.
 const PARTS: u64 = 12;
@@ -148,21 +147,8 @@ fn jump_of(shares: &[Share]) -> usize {
 ///
 /// # Errors
 /// If the run does not fail, or the time runs out before the first event is tried.
-pub fn why(
-    setup: &Setup,
-    futures: u64,
-    jobs: u64,
-    is_over: &(dyn Fn() -> bool + Sync),
-) -> Result<Why, NoAnswer> {
-    why_plan(&Plan::implied_by(setup), futures, jobs, is_over)
-}
-
-/// Like [`why`], for a plan.
-///
-/// # Errors
-/// If the run does not fail, or the time runs out before the first event is tried.
 #[allow(clippy::disallowed_methods, reason = "each run is one thread, and these are several runs")]
-pub fn why_plan(
+pub fn why(
     plan: &Plan,
     futures: u64,
     jobs: u64,
@@ -206,12 +192,7 @@ pub fn why_plan(
 /// Only the run's first life (its first cluster) is covered. A long range is sampled at a few hundred evenly spaced
 /// events. If you compare two versions of the core, the first hash that differs shows where the changed code first gave
 /// a different result, even if the trace does not show it.
-pub fn memories(setup: &Setup, events: Range<u64>) -> impl Iterator<Item = (u64, u64)> {
-    memories_of_plan(&Plan::implied_by(setup), events)
-}
-
-/// Like [`memories`], for a plan.
-pub fn memories_of_plan(plan: &Plan, events: Range<u64>) -> impl Iterator<Item = (u64, u64)> + use<> {
+pub fn memories(plan: &Plan, events: Range<u64>) -> impl Iterator<Item = (u64, u64)> + use<> {
     let mut moment = Moment::of_store(plan, 0);
     let step = events.end.saturating_sub(events.start) / LOOKS_MAX + 1;
     let memory_after = |event| {
@@ -349,6 +330,8 @@ impl Search<'_, '_> {
 
 #[cfg(test)]
 mod tests {
+    use raft_sim_world::swarm::{Setup, draw};
+
     use raft_sim_oracles::failure::{Failure, FailureKind};
 
     use super::*;
@@ -378,7 +361,7 @@ mod tests {
 
     /// A run that was lost at event 4,900 of 5,000, with time for so many shares.
     fn lost_late(shares: u64) -> Why {
-        let setup = raft_sim_world::swarm::draw(8, &mut raft_sim_world::choices::Choices::seeded(8));
+        let setup = draw(8, &mut raft_sim_world::choices::Choices::seeded(8));
         let plan = Plan::from(Setup { lives: 1, events: 6_000, horizon: 3 * setup.horizon, ..setup });
         let first = Moment::of_store(&plan, 0);
         let failure =

@@ -59,7 +59,7 @@ use self::ghost::Ghost;
 use self::member_model::MemberModel;
 use self::paper::Paper;
 #[doc(hidden)]
-pub use self::quorum::{elects_with, is_quorum, quorum_value};
+pub use self::quorum::{elects_with, is_quorum};
 use self::sessions::Sessions;
 use self::set_back::Heard;
 

@@ -16,8 +16,17 @@ use crate::program::{
 };
 use crate::released::without_retired_settings;
 
-/// A counter of that release which is gone, because it had become 0 in every run.
-const NEVER_COUNTED: &str = "membership changes left out because of damaged disks";
+/// Removes the counters and marks of that release whose mechanisms are gone.
+fn remove_retired(by_name: &mut Value) {
+    let retired = [
+        "membership changes left out because of damaged disks",
+        "messages that an earlier version could not read",
+        "sessions that could not be closed yet: the feature level is too low",
+        "an entry was committed before the leader's own disk had it",
+        "an append that filled a gap brought in what was in the reorder buffer",
+    ];
+    by_name.as_object_mut().expect("figures by name").retain(|name, _| !retired.contains(&name.as_str()));
+}
 
 /// Each field of `old` is in `new`, with the same type. Keys that are numbers are data, not fields.
 #[track_caller]
@@ -64,7 +73,7 @@ fn a_hunt_takes_its_flags_and_writes_its_fields() {
     let mut old = json(released_text("contract/run.jsonl").lines().next().expect("a seed that passes"));
     // A run has only the measures that it met.
     old["measures"] = serde_json::json!({});
-    old["counts"].as_object_mut().expect("counts by name").remove(NEVER_COUNTED);
+    ["counts", "marks"].into_iter().for_each(|key| remove_retired(&mut old[key]));
     let new = json(&folder.read("run.jsonl"));
     assert_has_fields(&new, &old, "--json");
     assert_eq!((&new["v"], &new["seed"]), (&1.into(), &1.into()));
@@ -87,7 +96,7 @@ fn a_hunt_takes_its_flags_and_writes_its_fields() {
     }
     let mut totals = old[1].clone();
     totals["totals"]["measures"] = serde_json::json!({ "memory": {} });
-    totals["totals"]["effects"].as_object_mut().expect("effects by name").remove(NEVER_COUNTED);
+    ["effects", "marks"].into_iter().for_each(|key| remove_retired(&mut totals["totals"][key]));
     assert_has_fields(new.last().expect("a header, and totals"), &totals, "--results");
 
     run_in(&folder, "merge shard.jsonl").assert_refused(&["missing or were cut off: 1"]);

@@ -15,18 +15,18 @@ use crate::length::short_or_full;
 /// fingerprints change and why, since seeds in old reports then show other runs. A change that is not meant to (a
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
-    (0, 0x63aa_3f85_c30f_706b, 0x544d_0fa8_307d_cb44),
-    (1, 0xcb16_028c_4bd8_6fc0, 0x99e5_2655_1d16_c988),
-    (2, 0xb4b1_8c65_886d_8c97, 0x98b3_b120_f469_4964),
-    (3, 0x65a8_b52d_53a0_3a65, 0xfcdd_868a_5dd0_a39a),
-    (4, 0xe5a0_1f84_f8dc_613f, 0x16b4_a317_d1d6_47a2),
-    (5, 0xb63b_4115_d9d0_3c7f, 0x4751_c838_8f98_2524),
-    (6, 0x2219_4178_06db_a64a, 0x485c_1f13_b40e_c9be),
-    (7, 0x30e4_765c_e6f9_8df1, 0x83e7_8113_fc36_917f),
-    (8, 0x0740_368e_9820_cb05, 0x9a20_b05d_1315_49f6),
-    (9, 0x754e_237a_9ec0_7675, 0xe18c_9d82_31d1_90fa),
-    (1_000_003, 0x7c1a_f38f_d50d_61e8, 0x0fdc_cca5_7953_8241),
-    (u64::MAX, 0x5b54_d51b_6fe9_4677, 0xecda_a3d5_26a6_4cf0),
+    (0, 0x63aa_3f85_c30f_706b, 0xe03a_12d4_50e2_1498),
+    (1, 0xcb16_028c_4bd8_6fc0, 0x394b_cfe3_1e7e_c1b1),
+    (2, 0xb4b1_8c65_886d_8c97, 0x4bbc_e16f_63ac_c034),
+    (3, 0x65a8_b52d_53a0_3a65, 0x28a0_bb25_8fa1_3c3b),
+    (4, 0xe5a0_1f84_f8dc_613f, 0x2e96_51e8_df5b_d524),
+    (5, 0xb63b_4115_d9d0_3c7f, 0x5609_3f74_fc16_e31a),
+    (6, 0x2219_4178_06db_a64a, 0x95d4_1706_dda4_db31),
+    (7, 0x30e4_765c_e6f9_8df1, 0x8e2e_0615_813c_5c81),
+    (8, 0x0740_368e_9820_cb05, 0x0c5b_37b0_f140_ff8c),
+    (9, 0x754e_237a_9ec0_7675, 0xf178_004c_cc84_dd10),
+    (1_000_003, 0x7c1a_f38f_d50d_61e8, 0x2c53_b029_402e_d56e),
+    (u64::MAX, 0x5b54_d51b_6fe9_4677, 0x359d_860e_f1e8_e778),
 ];
 
 #[test]

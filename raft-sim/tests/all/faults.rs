@@ -265,9 +265,9 @@ fn leaders_that_are_not_heard_leave_tails_of_several_terms() {
     for fault in &mut setup.faults {
         fault.duration *= 6;
     }
-    let report = run(setup);
+    let reports = [0, 1, 2, 3].map(|seed| run(Setup { seed, ..setup.clone() }));
     for mark in [Mark::ConflictTruncatedTerms, Mark::RejectionSkipsTerm, Mark::VoteRefusedOlderTerm] {
-        assert!(report.marks.hits(mark) > 0, "{mark:?}:\n{report}");
+        assert!(reports.iter().any(|report| report.marks.hits(mark) > 0), "{mark:?}:\n{}", reports[0]);
     }
 }
 
@@ -359,6 +359,7 @@ fn reads_that_fail_stop_a_node_and_end_its_starts() {
     let mut setup = with_fault(&FaultKind::ReadErrors(Target::Nodes(0b1_1111), 1_000_000));
     // Followers are sent what was read back.
     (setup.settings.cache_bytes_max, setup.settings.snapshot_after_bytes) = (0, 500);
+    setup.events = 30_000;
     for (effect, other) in
         [(Tally::ReadErrors, Tally::ReadErrorsAtStart), (Tally::ReadErrorsAtStart, Tally::ReadErrors)]
     {

@@ -26,8 +26,7 @@ fn children(folder: &Path) -> BTreeSet<String> {
 
 /// The children of a folder that the code of one of them names after `prefix`.
 fn imports(folder: &Path, name: &str, prefix: &str) -> BTreeSet<String> {
-    // `Configuration::elects` counts votes, and the public path of their type is that of messages.
-    let code = code(&folder.join(name)).replace("use crate::message::VoteDecision;", "");
+    let code = code(&folder.join(name));
     // In a module's own file, `super` is the folder.
     let own = fs::read_to_string(folder.join(name).with_extension("rs")).unwrap_or_default();
     let paths = code.split(prefix).skip(1).chain(own.split("\nuse super::").skip(1));

@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 
+use raft_sim::Plan;
 use raft_sim::choices::{Choices, Decisions};
 use raft_sim::run::{RunOptions, RunReport, run_seed};
 use raft_sim::schedule::{Deception, FaultKind};
@@ -25,7 +26,7 @@ fn what_does_not_matter_is_left_away() {
         sizes.push(setup.faults.len());
         is_small.set(setup.decisions.is_some() && setup.faults.len() == 1 && *events < 300);
     };
-    let shrunk = shrink(&setup, &is_over, &mut on_progress);
+    let shrunk = shrink(&Plan::implied_by(&setup), &is_over, &mut on_progress);
     let shrunk = shrunk.expect("it fails");
     println!("{}", shrunk.paragraph());
     let left = &shrunk.report.setup;
@@ -51,7 +52,7 @@ fn what_does_not_matter_is_left_away() {
 #[test]
 fn a_run_that_does_not_fail_is_not_shrunk() {
     let setup = swarm::draw(7, &mut Choices::seeded(7));
-    assert!(shrink(&setup, &|| false, &mut |_| {}).is_none());
+    assert!(shrink(&Plan::implied_by(&setup), &|| false, &mut |_| {}).is_none());
 }
 
 fn run(setup: &Setup) -> RunReport {

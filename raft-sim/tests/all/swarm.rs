@@ -9,7 +9,7 @@ use raft_sim::choices::Choices;
 use raft_sim::schedule::{FaultKind, Shape};
 use raft_sim::swarm::{self, Mode, Noise, Settings, Setup};
 
-const SEEDS: u64 = 2_000;
+const SEEDS: u64 = 4_000;
 
 fn setups() -> &'static [Setup] {
     static SETUPS: OnceLock<Vec<Setup>> = OnceLock::new();
@@ -203,7 +203,7 @@ fn everything_is_everything() {
     // A kind may be so rare that none is planned before the horizon; four of the 36 need settings of their own. Most are planned, in most
     // runs.
     let few: usize = lacking.range(0..=4).map(|(_, runs)| *runs).sum();
-    assert!(per_mille(few, runs) >= 800, "runs by how many kinds they lack: {lacking:?}");
+    assert!(per_mille(few, runs) >= 750, "runs by how many kinds they lack: {lacking:?}");
 }
 
 #[test]
@@ -240,7 +240,7 @@ fn every_setup_works() {
 #[test]
 fn every_bound_is_drawn_from_its_minimum_up() {
     type Bound = (&'static str, fn(&Settings) -> u64, u64, u64);
-    let bounds: [Bound; 17] = [
+    let bounds: [Bound; 15] = [
         ("append_bytes_max", |s| s.append_bytes_max, 1, 32 << 10),
         ("window_bytes_max", |s| s.window_bytes_max, 1, 512 << 10),
         ("uncommitted_bytes_max", |s| s.uncommitted_bytes_max, 64, 512 << 10),

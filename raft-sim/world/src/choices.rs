@@ -90,7 +90,7 @@ impl Choices {
 
     /// Decisions from a recording. A decision that is not in the recording has the default answer.
     #[must_use]
-    pub fn recorded(decisions: Decisions) -> Choices {
+    pub(crate) fn recorded(decisions: Decisions) -> Choices {
         Choices::of(Source::Recorded(decisions))
     }
 
@@ -110,19 +110,19 @@ impl Choices {
     }
 
     /// Records the decisions of the streams that are opened from now on.
-    pub fn start_recording(&mut self) {
+    pub(crate) fn start_recording(&mut self) {
         self.record = Some(BTreeMap::new());
     }
 
     /// The recorded decisions, if recording is on.
     #[must_use]
-    pub fn recording(&self) -> Option<&Decisions> {
+    pub(crate) fn recording(&self) -> Option<&Decisions> {
         self.record.as_ref()
     }
 
     /// How many of a fuzzer's bytes the decisions have taken so far, including bytes past the end; 0 for other sources.
     #[must_use]
-    pub fn bytes_asked(&self) -> usize {
+    pub(crate) fn bytes_asked(&self) -> usize {
         match &self.source {
             Source::Bytes { position, .. } => *position,
             Source::Seeded(_) | Source::Recorded(_) => 0,

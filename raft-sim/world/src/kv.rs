@@ -90,7 +90,7 @@ pub struct Kv {
 impl Kv {
     /// The value of a key.
     #[must_use]
-    pub fn get(&self, key: Key) -> Versioned {
+    pub(crate) fn get(&self, key: Key) -> Versioned {
         self.keys.get(&key).copied().unwrap_or_default()
     }
 

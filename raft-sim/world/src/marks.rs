@@ -72,7 +72,6 @@ marks! {
     RejectionSkipsTerm Peers "a rejection let a leader skip a whole term",
     RejectionOfGap Network "a rejection named a gap, not a conflict",
     CommitClamped Peers "a leader's commit index was beyond what it had confirmed here",
-    CommitBeforeOwnDisk Peers "an entry was committed before the leader's own disk had it",
     CommitBeforeFollowerDisk Peers "a follower knew that an entry is committed before its disk had it",
     CommitOfEarlierTerm Peers "an entry of an earlier term was committed by one of this term",
     LeaderHeardOfHigherTerm Peers "a leader stepped down for a higher term",
@@ -168,7 +167,7 @@ impl Default for Marks {
 
 impl Marks {
     /// Records that a mark was evaluated, and whether it was hit.
-    pub fn see(&mut self, mark: Mark, is_hit: bool) {
+    pub(crate) fn see(&mut self, mark: Mark, is_hit: bool) {
         self.evaluated[mark as usize] += 1;
         self.hits[mark as usize] += u64::from(is_hit);
         if is_hit {
@@ -212,7 +211,7 @@ impl Marks {
     /// Hits by name.
     #[must_use]
     #[inline]
-    pub fn to_map(&self) -> BTreeMap<&'static str, u64> {
+    pub(crate) fn to_map(&self) -> BTreeMap<&'static str, u64> {
         MARKS.iter().map(|(mark, _, name)| (*name, self.hits(*mark))).collect()
     }
 }
@@ -352,7 +351,6 @@ impl Watch {
 
     fn committed(&mut self, before: &Status, after: &Status, raft: &Raft) {
         if after.role == RoleName::Leader {
-            self.marks.see(Mark::CommitBeforeOwnDisk, after.commit > after.durable);
             let first = raft.id_at(before.commit.next());
             self.marks.see(Mark::CommitOfEarlierTerm, first.is_some_and(|first| first.term < after.term));
         } else {

@@ -59,7 +59,7 @@ pub struct Measures([Option<u64>; MEASURES.len()]);
 
 impl Measures {
     /// Records a value of a metric. Only the highest value of a run is kept.
-    pub fn note(&mut self, measure: Measure, hundredths: u64) {
+    pub(crate) fn note(&mut self, measure: Measure, hundredths: u64) {
         let own = &mut self.0[measure as usize];
         *own = (*own).max(Some(hundredths));
     }
@@ -71,7 +71,7 @@ impl Measures {
     }
 
     /// Merges in the metrics of another life (another cluster of the same run).
-    pub fn add(&mut self, other: &Measures) {
+    pub(crate) fn add(&mut self, other: &Measures) {
         for (measure, ..) in MEASURES {
             if let Some(hundredths) = other.get(measure) {
                 self.note(measure, hundredths);
@@ -82,7 +82,7 @@ impl Measures {
     /// The metrics that were measured, by name.
     #[must_use]
     #[inline]
-    pub fn to_map(&self) -> BTreeMap<&'static str, u64> {
+    pub(crate) fn to_map(&self) -> BTreeMap<&'static str, u64> {
         MEASURES.iter().filter_map(|(measure, name, _)| Some((*name, self.get(*measure)?))).collect()
     }
 }

@@ -405,7 +405,7 @@ impl RunReport {
 
     /// The run's statistics as text, without its verdict.
     #[must_use]
-    pub fn figures(&self) -> impl fmt::Display {
+    pub(crate) fn figures(&self) -> impl fmt::Display {
         Figures(self)
     }
 

@@ -197,7 +197,7 @@ impl FaultKind {
 
     /// Whether this fault makes a clock jump ahead or change its rate. Leases assume that clocks do neither.
     #[must_use]
-    pub fn breaks_leases(&self) -> bool {
+    pub(crate) fn breaks_leases(&self) -> bool {
         matches!(self, FaultKind::ClockJump(..) | FaultKind::StaleLeader(Deception::SlowClock(_)))
     }
 
@@ -293,7 +293,7 @@ impl Shape {
     /// The effect that counts a datagram dropped by this partition.
     #[must_use]
     #[doc(hidden)]
-    pub fn tally(self) -> Tally {
+    pub(crate) fn tally(self) -> Tally {
         match self {
             Shape::Isolate => Tally::DroppedIsolate,
             Shape::Halves => Tally::DroppedHalves,
@@ -329,7 +329,7 @@ pub const MESSAGE_KINDS: u8 = 27;
 
 /// Returns the number of a message's kind, which is below [`MESSAGE_KINDS`].
 #[must_use]
-pub fn message_kind(message: &Message) -> u8 {
+pub(crate) fn message_kind(message: &Message) -> u8 {
     match message {
         Message::PreVote(_) => 0,
         Message::PreVoteAnswer(_) => 1,
@@ -362,7 +362,7 @@ pub fn message_kind(message: &Message) -> u8 {
 }
 
 /// Returns the nodes whose bits are set in `mask`. Node 0 is the lowest bit.
-pub fn nodes_of(mask: u16) -> impl Iterator<Item = usize> {
+pub(crate) fn nodes_of(mask: u16) -> impl Iterator<Item = usize> {
     (0..16).filter(move |node| mask >> node & 1 == 1)
 }
 

@@ -367,8 +367,8 @@ fn draw_speed(setup: &mut Spec, choices: &mut Choices) {
     let link = (one_in(&mut d, 3), second(in_a_timeout), d.log_uniform(message, in_a_timeout / 4));
     // A read may take so long that the leader has lost its leadership and won it again.
     let reads = (one_in(&mut d, 4), d.log_uniform(timeout / 100, timeout / 8));
-    // Half of these links have room for few messages. The leader has many appends under way, and the followers have no reorder
-    // buffer. Appends that do not fit are lost, and the leader must not retransmit them as fast as it sent them.
+    // Half of these links have room for few messages. The leader has many appends under way.
+    // Appends that do not fit are lost, and the leader must not retransmit them as fast as it sent them.
     let jam =
         (one_in(&mut d, 2), second(d.log_uniform(16 * command, 64 * command)), command * d.between(1, 3));
     if setup.mode == Mode::Control {

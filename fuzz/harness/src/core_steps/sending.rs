@@ -14,6 +14,8 @@ struct Receiver {
     snapshot: SnapshotMeta,
     /// The most that the follower said it holds.
     held: u64,
+    /// Where the window begins. A leader may take a refusal for a late one, so this falls only when the leader asks from there.
+    window_from: u64,
     /// All before this was sent.
     sent: u64,
     /// The follower said that it lost its part.
@@ -49,6 +51,7 @@ impl Receiver {
         Receiver {
             snapshot,
             held: 0,
+            window_from: 0,
             sent: 0,
             lost_its_part: false,
             acknowledged: Index(0),
@@ -108,8 +111,12 @@ impl Sending {
         let was_sent_before = self.earlier.get(&to).is_some_and(|earlier| earlier.same_content(&m.snapshot));
         let receiver = self.receivers.get_mut(&to).expect("made just now, if not before");
         let window = config.window_bytes_max.min(config.unsynced_bytes_max);
-        let is_inside = bytes == 0 || m.offset < receiver.held.saturating_add(window);
-        assert!(is_inside, "{m:?} is outside of the window");
+        let from = if bytes == 0 { receiver.window_from.min(m.offset) } else { receiver.window_from };
+        receiver.window_from = from.max(receiver.held);
+        assert!(
+            bytes == 0 || m.offset < receiver.window_from.saturating_add(window),
+            "{m:?} is outside of the window"
+        );
         let before = receiver.sent;
         receiver.sent = before.max(end);
         let is_full = end >= receiver.held.saturating_add(window);
@@ -188,6 +195,7 @@ impl Sending {
         };
         if is_about && !is_too_much {
             receiver.held = receiver.held.max(m.received);
+            receiver.window_from = receiver.window_from.max(m.received);
             if begins_anew {
                 (receiver.sent, receiver.held, receiver.lost_its_part) = (0, m.received, true);
             }

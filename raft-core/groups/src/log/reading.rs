@@ -41,7 +41,7 @@ impl Reading {
 
     /// The memory that the entries of the records take.
     #[must_use]
-    pub fn bytes(&self) -> u64 {
+    pub(crate) fn bytes(&self) -> u64 {
         self.runs.iter().map(|run| memory_of(&run.extent)).sum()
     }
 

@@ -165,10 +165,10 @@ impl PlainMachine for Upgraded {
 #[test]
 fn a_session_table_of_the_release_before_equals_one_whose_commands_were_applied_again() {
     let table = |response: Vec<u8>| {
-        let mut sessions = Sessions::new(4, 1_000);
-        let request = SessionRequest { session: sessions.open(Index(1)), sequence: 1, unanswered: 1 };
+        let mut sessions = Sessions::default();
+        let request = SessionRequest { session: sessions.open(Index(1), 4), sequence: 1, unanswered: 1 };
         assert_eq!(sessions.claim(Index(2), request), Claim::Fresh);
-        sessions.record(request, bytes::Bytes::from(response));
+        sessions.record(request, bytes::Bytes::from(response).into(), 1_000);
         sessions.follow_changes(false);
         sessions
     };

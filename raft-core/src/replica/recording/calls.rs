@@ -7,12 +7,12 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::event::{Event, Further};
+use super::event::Event;
 use super::part::{Content, State};
 use super::recorder::Recorder;
 use crate::config::{Config, ConfigError};
 use crate::error::{Refused, Violation};
-use crate::journal::{DamagedFile, LogFile, WrittenSnapshot};
+use crate::journal::{DamagedFile, WrittenSnapshot};
 use crate::membership::Target;
 use crate::message::Envelope;
 use crate::replica::clients::encode_command;
@@ -34,21 +34,19 @@ impl<S: StateMachine> Recorder<S> {
 
     /// See [`Replica::handle_link`](crate::replica::Replica::handle_link).
     pub fn handle_link(&mut self, now: Instant, peer: Member, room: Option<u64>) {
-        self.note(now, || Further::Link(room).into());
-        self.note(now, || Event::LeaderGone(peer));
+        self.note(now, || Event::Link(peer, room));
         self.replica.handle_link(now, peer, room);
     }
 
     #[doc(hidden)]
     pub fn handle_outreached(&mut self, now: Instant, voter: Member) {
-        self.note(now, || Further::Outreached.into());
-        self.note(now, || Event::LeaderGone(voter));
+        self.note(now, || Event::Outreached(voter));
         self.replica.handle_outreached(now, voter);
     }
 
     #[doc(hidden)]
     pub fn handle_voters_low(&mut self, are_low: bool) {
-        self.note(self.replica.reading, || Further::VotersLow(are_low).into());
+        self.note(self.replica.reading, || Event::VotersLow(are_low));
         self.replica.handle_voters_low(are_low);
     }
 
@@ -118,10 +116,11 @@ impl<S: StateMachine> Recorder<S> {
         body: Result<Vec<u8>, Refused>,
         may_wait: bool,
     ) -> Ticket {
-        if !may_wait {
-            self.note(now, || Further::AtOnce.into());
-        }
-        self.note(now, || Event::Propose(request, body.as_deref().ok().map(Bytes::copy_from_slice)));
+        self.note(now, || Event::Propose {
+            request,
+            body: body.as_deref().ok().map(Bytes::copy_from_slice),
+            may_wait,
+        });
         self.replica.propose_encoded(now, request, body, may_wait)
     }
 
@@ -211,10 +210,7 @@ impl<S: StateMachine> Recorder<S> {
 
     /// See [`Replica::repair`](crate::replica::Replica::repair).
     pub fn repair(&mut self, damaged: &DamagedFile) {
-        self.note(self.replica.reading, || match damaged.file {
-            LogFile::Segment(number) => Further::RepairSegment(number).into(),
-            LogFile::Snapshot(serial) => Further::RepairSnapshot(serial).into(),
-        });
+        self.note(self.replica.reading, || Event::Repair(damaged.file));
         self.replica.repair(damaged);
     }
 
@@ -235,7 +231,7 @@ impl<S: StateMachine> Recorder<S> {
 
     /// See [`Replica::handle_snapshot_put_off`](crate::replica::Replica::handle_snapshot_put_off).
     pub fn handle_snapshot_put_off(&mut self) {
-        self.note(self.replica.reading, || Event::NoRoom(u64::MAX));
+        self.note(self.replica.reading, || Event::SnapshotPutOff);
         self.replica.handle_snapshot_put_off();
     }
 

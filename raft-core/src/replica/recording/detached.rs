@@ -4,7 +4,7 @@ use alloc::borrow::Cow;
 use alloc::boxed::Box;
 
 use super::Head;
-use super::event::{Event, Further};
+use super::event::Event;
 use super::image::Image;
 use super::part::{Content, State};
 use super::recorder::{Recorder, Tape};
@@ -58,7 +58,7 @@ impl<S: StateMachine> Recorder<S> {
         };
         self.seen = None;
         if let Some(recording) = &mut self.recording {
-            recording.add_call(self.replica.reading, &Further::Work.into());
+            recording.add_call(self.replica.reading, &Event::Work);
             let is_restore = matches!(work.task, Task::Restore(_));
             work.look = if is_restore { Some(Look::State) } else { look.map(|_| Look::Digest) };
         }
@@ -83,7 +83,7 @@ impl<S: StateMachine> Recorder<S> {
             let what = result.as_ref().err().map(|error| Cow::Borrowed(error.what.as_str()));
             self.note(now, || Event::Restored(*last, what));
         } else {
-            self.note(now, || Further::Worked(worked.steps).into());
+            self.note(now, || Event::Worked(worked.steps));
         }
         // A replica that stops takes a part of the work, or none. Then its index is not that of the digest.
         self.replica.handle_worked(now, worked);
@@ -93,7 +93,7 @@ impl<S: StateMachine> Recorder<S> {
     /// See [`Replica::handle_applier_failed`](crate::replica::Replica::handle_applier_failed). A replay performs the
     /// work that was in progress, and so reproduces a panic.
     pub fn handle_applier_failed(&mut self, now: Instant, error: StoreError) {
-        self.note(now, || Further::ApplierFailed.into());
+        self.note(now, || Event::ApplierFailed);
         self.replica.handle_applier_failed(now, error);
     }
 }

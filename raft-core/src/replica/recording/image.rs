@@ -111,11 +111,6 @@ impl Image {
             .expect("a vector grows, and the types have only shapes that postcard knows");
     }
 
-    /// The limits of the sessions.
-    pub(super) fn session_limits(&self) -> (usize, u64) {
-        (self.config.sessions_max, self.config.session_bytes_max)
-    }
-
     /// The replica of the image, with its state. It keeps its applier even if it was detached.
     pub(super) fn into_replica<S: StateMachine<Query = ()>>(
         self,

@@ -1,16 +1,14 @@
 //! A replica that makes the recorded calls again.
 
-use alloc::boxed::Box;
 use core::fmt;
-use core::panic::AssertUnwindSafe;
 
-use super::event::{Checkpoint, Event, Further};
+use super::event::{Checkpoint, Event};
 use super::image::Image;
 use super::outputs::Outputs;
 use crate::action::Status;
 use crate::error::{Refused, Violation};
-use crate::journal::read::HardStateImage;
-use crate::journal::{LogFile, ReadFailed, WrittenSnapshot};
+use crate::journal::read::HardStateRecord;
+use crate::journal::{ReadFailed, WrittenSnapshot};
 use crate::replica::store::StoreError;
 use crate::replica::work::{Done, Look};
 use crate::replica::{ActionOf, LoadOutcome, Replica, RestoredState, StateMachine, Work, Worked};
@@ -22,20 +20,15 @@ use crate::write::Identity;
 pub struct Player<S: StateMachine> {
     replica: Replica<S>,
     outputs: Outputs,
-    /// A call about a peer, until the next event names that peer.
-    about_peer: Option<Further>,
-    /// Whether the next command may be held.
-    may_wait: bool,
     /// The work that the applier of a detached replica has. It is done when its result is due.
-    /// Wrapped so that the auto traits of a `Player` ask nothing more of `S::Query`.
-    work: Option<AssertUnwindSafe<Box<Work<S>>>>,
+    work: Option<Work<S>>,
 }
 
 /// The disk of a recorded node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OnDisk {
     /// The newest hard state.
-    pub hard_state: HardStateImage,
+    pub hard_state: HardStateRecord,
     /// The end of the log.
     pub last: LogId,
     /// Whether a batch is still in progress, so that this state may not be durable yet.
@@ -50,7 +43,7 @@ impl<S: StateMachine> fmt::Debug for Player<S> {
 
 impl<S: StateMachine<Query = ()>> Player<S> {
     pub(super) fn new(replica: Replica<S>) -> Player<S> {
-        Player { replica, outputs: Outputs::default(), about_peer: None, may_wait: true, work: None }
+        Player { replica, outputs: Outputs::default(), work: None }
     }
 
     /// Replays the call that an event stands for. `restored` is the state that was recorded with the event, if any. The
@@ -64,17 +57,13 @@ impl<S: StateMachine<Query = ()>> Player<S> {
         event: Event<'_>,
         restored: Option<RestoredState<S>>,
     ) -> Result<(), Violation> {
-        if let Some(further) = event.further() {
-            self.tell_further(now, further);
-            return Ok(());
-        }
         let replica = &mut self.replica;
         match event {
             Event::Message(envelope) => return replica.handle_message(now, envelope.into_owned()),
             Event::Tick => replica.tick(now),
             Event::BatchDone => replica.handle_batch_done(now),
             Event::ReceiveDone => replica.handle_receive_done(now),
-            Event::NoRoom(u64::MAX) => replica.handle_snapshot_put_off(),
+            Event::SnapshotPutOff => replica.handle_snapshot_put_off(),
             Event::NoRoom(performed) => replica.handle_no_room(now, performed as usize),
             Event::DiskFailed => replica.handle_disk_failed(now),
             Event::DiskLow(is_low) => replica.handle_disk_low(is_low),
@@ -82,14 +71,9 @@ impl<S: StateMachine<Query = ()>> Player<S> {
             // A caller knows the tickets and the refusals from the actions.
             Event::Open => _ = replica.open_session(now),
             Event::Close(session) => _ = replica.close_session(now, session),
-            Event::Propose(request, body) => {
-                let may_wait = core::mem::replace(&mut self.may_wait, true);
-                let _ = replica.propose_encoded(
-                    now,
-                    request,
-                    body.map(Into::into).ok_or(Refused::Unencodable),
-                    may_wait,
-                );
+            Event::Propose { request, body, may_wait } => {
+                let body = body.map(Into::into).ok_or(Refused::Unencodable);
+                let _ = replica.propose_encoded(now, request, body, may_wait);
             }
             Event::Abandon(ticket) => replica.abandon(ticket),
             Event::Query => _ = replica.query(now, ()),
@@ -115,11 +99,21 @@ impl<S: StateMachine<Query = ()>> Player<S> {
             }
             Event::StepDown => drop(replica.step_down(now)),
             Event::ChangeFeatureLevel(level) => drop(replica.change_feature_level(now, level)),
-            Event::LeaderGone(member) => match self.about_peer.take() {
-                Some(Further::Link(room)) => replica.handle_link(now, member, room),
-                Some(_) => replica.handle_outreached(now, member),
-                None => replica.handle_leader_gone(now, member),
-            },
+            Event::LeaderGone(member) => replica.handle_leader_gone(now, member),
+            Event::Link(peer, room) => replica.handle_link(now, peer, room),
+            Event::Outreached(voter) => replica.handle_outreached(now, voter),
+            Event::VotersLow(are_low) => replica.handle_voters_low(are_low),
+            Event::Repair(file) => replica.repair_file(file),
+            Event::Work => self.work = replica.poll_work().or(self.work.take()),
+            Event::Worked(steps) => {
+                if let Some(worked) = self.run_work(steps) {
+                    self.replica.handle_worked(now, worked);
+                }
+            }
+            Event::ApplierFailed => {
+                drop(self.run_work(u32::MAX));
+                self.replica.handle_applier_failed(now, StoreError::new("so the recording says"));
+            }
             Event::Wake => replica.wake(now),
             Event::Reconfigure(config) => drop(replica.reconfigure(now, config.into_owned())),
             Event::TakeSnapshot => replica.take_snapshot(),
@@ -130,31 +124,11 @@ impl<S: StateMachine<Query = ()>> Player<S> {
         Ok(())
     }
 
-    fn tell_further(&mut self, now: Instant, further: Further) {
-        let mut run = |mut steps: u32| {
-            let mut is_time_up = || steps.checked_sub(1).map(|left| steps = left).is_none();
-            let mut read = |_: &str, _, _| Err(ReadFailed::Missing);
-            self.work.take().map(|work| self.replica.applier_mut().run(*work.0, &mut read, &mut is_time_up))
-        };
-        match further {
-            Further::Work => {
-                self.work = self.replica.poll_work().map(Box::new).map(AssertUnwindSafe).or(self.work.take())
-            }
-            Further::Worked(steps) => {
-                if let Some(worked) = run(steps) {
-                    self.replica.handle_worked(now, worked);
-                }
-            }
-            Further::ApplierFailed => {
-                drop(run(u32::MAX));
-                self.replica.handle_applier_failed(now, StoreError::new("so the recording says"));
-            }
-            Further::Link(_) | Further::Outreached => self.about_peer = Some(further),
-            Further::VotersLow(are_low) => self.replica.handle_voters_low(are_low),
-            Further::AtOnce => self.may_wait = false,
-            Further::RepairSegment(number) => self.replica.repair_file(LogFile::Segment(number)),
-            Further::RepairSnapshot(serial) => self.replica.repair_file(LogFile::Snapshot(serial)),
-        }
+    /// Runs the pending work of the applier, which may continue `steps` times.
+    fn run_work(&mut self, mut steps: u32) -> Option<Worked<S>> {
+        let mut is_time_up = || steps.checked_sub(1).map(|left| steps = left).is_none();
+        let mut read = |_: &str, _, _| Err(ReadFailed::Missing);
+        self.work.take().map(|work| self.replica.applier_mut().run(work, &mut read, &mut is_time_up))
     }
 
     /// See [`Replica::poll_action`].

@@ -28,7 +28,6 @@ pub struct Reader<'a> {
     /// The rest of the present frame of events.
     events: &'a [u8],
     now: Instant,
-    session_limits: (usize, u64),
     /// The state that was read and belongs to a later event.
     state: Vec<u8>,
     image_digest: u64,
@@ -131,7 +130,6 @@ impl<'a> Reader<'a> {
             head,
             events,
             now,
-            session_limits: (0, 0),
             state: Vec::new(),
             image_digest: 0,
             ending: None,
@@ -173,7 +171,6 @@ impl<'a> Reader<'a> {
         };
         self.image_digest = xxh3_64(image);
         let image: Image = read_value(&mut Slice(image)).map_err(|error| self.unreadable(&error.what))?;
-        self.session_limits = image.session_limits();
         let content = self.restore(&state).map_err(|error| self.unreadable(&error.what))?;
         Ok(Player::new(image.into_replica(content)))
     }
@@ -229,7 +226,7 @@ impl<'a> Reader<'a> {
 
     fn restore<S: StateMachine>(&self, state: &[u8]) -> Result<RestoredState<S>, SourceError> {
         let mut source = Slice(state);
-        let sessions = read_sessions(&mut source, state.len() as u64, self.session_limits)?;
+        let sessions = read_sessions(&mut source, state.len() as u64)?;
         Ok(RestoredState { state: S::restore(&mut source)?, sessions })
     }
 

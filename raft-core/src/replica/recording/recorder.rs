@@ -145,23 +145,6 @@ impl<S: StateMachine> Recorder<S> {
         self.replica.state_mut()
     }
 
-    /// For the simulator: a copy whose recording goes on with another tape.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn fork(&self, tape: Option<Tape<S::Image>>) -> Recorder<S>
-    where
-        Replica<S>: Clone,
-    {
-        let recording = self.recording.as_ref().zip(tape).map(|(own, tape)| Recording {
-            tape,
-            head: own.head.clone(),
-            events: own.events.clone(),
-            outputs: own.outputs.clone(),
-            ..*own
-        });
-        Recorder { replica: self.replica.clone(), recording, seen: self.seen.clone(), ..*self }
-    }
-
     /// Ends the recording, and drops its tape.
     pub fn end(&mut self) {
         self.recording = None;

@@ -94,11 +94,9 @@ impl Sessions {
         }
     }
 
-    /// The table of these notes, which are in the order of their keys. None if they are no table, or it has too many sessions.
+    /// The table of these notes, which are in the order of their keys. None if they are no table.
     pub(in crate::replica) fn from_notes<'a>(
         notes: impl DoubleEndedIterator<Item = (&'a [u8], &'a [u8])>,
-        sessions_max: usize,
-        bytes_max: u64,
     ) -> Option<Sessions> {
         let number = |bytes: &[u8]| bytes.try_into().ok().map(u64::from_be_bytes);
         let (mut table, mut types) = (BTreeMap::new(), TypeRecord::default());
@@ -123,7 +121,7 @@ impl Sessions {
                 _ => return None,
             }
         }
-        let mut sessions = Sessions { types, lost, ..Sessions::from_table(table, sessions_max, bytes_max)? };
+        let mut sessions = Sessions { types, lost, ..Sessions::from_table(table)? };
         sessions.follow_changes(false);
         Some(sessions)
     }

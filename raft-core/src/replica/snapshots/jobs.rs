@@ -113,7 +113,6 @@ pub(in crate::replica) fn write_content(
 pub(in crate::replica) fn read_sessions(
     source: &mut dyn Source,
     bytes: u64,
-    (sessions_max, session_bytes_max): (usize, u64),
 ) -> Result<Sessions, SourceError> {
     if bytes == 0 {
         let what = "it is a checkpoint: the state is in a store on disk, and only the state machine of that store can use it";
@@ -133,7 +132,7 @@ pub(in crate::replica) fn read_sessions(
     }
     let mut table = vec![0; length as usize];
     read_exactly(source, &mut table)?;
-    Sessions::decode(&table, version, sessions_max, session_bytes_max)
+    Sessions::decode(&table, version)
         .ok_or_else(|| SourceError { what: String::from("the session table can't be read") })
 }
 
@@ -142,8 +141,6 @@ pub(in crate::replica) fn read_sessions(
 pub struct RestoreJob {
     pub(in crate::replica) plan: RestorePlan,
     pub(in crate::replica) last: LogId,
-    pub(in crate::replica) sessions_max: usize,
-    pub(in crate::replica) session_bytes_max: u64,
 }
 
 /// The state and the sessions that a snapshot contains.
@@ -162,8 +159,7 @@ impl RestoreJob {
 
     /// Reads the beginning of the content.
     pub(in crate::replica) fn read_sessions(&self, source: &mut dyn Source) -> Result<Sessions, SourceError> {
-        let limits = (self.sessions_max, self.session_bytes_max);
-        let sessions = read_sessions(source, self.plan.snapshot().length, limits)?;
+        let sessions = read_sessions(source, self.plan.snapshot().length)?;
         // The digest of a snapshot does not cover its last entry, so a faulty leader may have named another one.
         let used = sessions.last_use();
         if used > self.last.index {
@@ -250,8 +246,8 @@ mod tests {
             journal::perform(files, recovery.ops());
             recovery.finish()
         };
-        let mut sessions = Sessions::new(1, 1);
-        let _ = sessions.open(Index(100));
+        let mut sessions = Sessions::default();
+        let _ = sessions.open(Index(100), 1);
         let errors = [99, 100].map(|index| {
             let (mut files, last) = (Files::new(), LogId { term: Term(1), index: Index(index) });
             journal::perform(&mut files, &journal::initialise(identity, &members));
@@ -270,7 +266,7 @@ mod tests {
             );
 
             let plan = recover(&mut files).0.plan_restore().expect("there is a snapshot");
-            let job = RestoreJob { plan, last, sessions_max: 1, session_bytes_max: 1 };
+            let job = RestoreJob { plan, last };
             let mut read = |file: &str, offset, bytes| files.read(file, offset, bytes);
             job.read_sessions(&mut job.plan.open(&mut read)).err().map(|error| error.what)
         });
@@ -286,7 +282,7 @@ mod tests {
                 plan: SnapshotPlan::new(Identity { cluster: ClusterId(1), epoch: Epoch(0), member }, 1),
                 last: LogId::default(),
                 configuration: Configuration::of_voters([member]),
-                content: Some((Sessions::new(1, 1), Rc::clone(&passes))),
+                content: Some((Sessions::default(), Rc::clone(&passes))),
                 copy_bytes,
                 read_back: ReadBack::NEVER,
                 write: |passes, _| {

@@ -86,10 +86,9 @@ impl<S: StateMachine> Replica<S> {
         if owner != self.owner() {
             return Err(Misfit::Foreign { cluster: owner.cluster, member: owner.member });
         }
-        let sessions =
-            Sessions::from_notes(stored.others(), self.config.sessions_max, self.config.session_bytes_max)
-                .filter(|sessions| sessions.last_use() <= last.index)
-                .ok_or_else(|| Misfit::Unreadable("its session table is damaged".to_string()))?;
+        let sessions = Sessions::from_notes(stored.others())
+            .filter(|sessions| sessions.last_use() <= last.index)
+            .ok_or_else(|| Misfit::Unreadable("its session table is damaged".to_string()))?;
         self.raft.use_checkpoints();
         let covered = self.raft.snapshot_last();
         let misfit = if last.index < covered.index {

@@ -151,7 +151,7 @@ mod tests {
 
     use super::*;
 
-    /// How release 0.1.2 reads an envelope: all but the random numbers by serde.
+    /// The reference reader: all but the random numbers by serde.
     fn read_by_serde(bytes: &[u8]) -> Option<Envelope> {
         let (random, rest) = bytes.split_first_chunk::<24>()?;
         let [cluster, sender, receiver] =

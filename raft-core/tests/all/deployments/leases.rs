@@ -111,13 +111,12 @@ fn a_grant_outlives_restarts_with_other_settings_and_a_damaged_log() {
 
 #[test]
 fn a_grant_outlives_a_change_of_the_settings_at_run_time() {
-    let mut cluster = mixed([4_000; 3].map(with_leases));
-    let now = cluster.now;
-    for id in [2, 3] {
-        cluster.at(id).reconfigure(now, Config { lease_drift_ppm: None, ..with_leases(4_000) }).unwrap();
-        cluster.at(id).reconfigure(now, Config::default()).unwrap();
+    for config in [with_leases(300), Config::default()] {
+        let mut cluster = mixed([4_000; 3].map(with_leases));
+        let now = cluster.now;
+        [2, 3].into_iter().for_each(|id| cluster.at(id).reconfigure(now, config.clone()).unwrap());
+        assert!(replace_leader(&mut cluster) > 3_000);
     }
-    assert!(replace_leader(&mut cluster) > 3_000);
 }
 
 #[test]

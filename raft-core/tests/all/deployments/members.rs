@@ -126,22 +126,6 @@ fn a_running_cluster_that_no_snapshot_can_hold_goes_on_and_says_so() {
     assert_eq!((cluster.processes[&1].snapshots, cluster.at(1).advice()), (1, None));
 }
 
-#[test]
-fn the_election_timeout_changes_only_while_leases_are_off() {
-    let leases = Config { lease_drift_ppm: Some(1_000), ..Config::default() };
-    let longer = Config { election_timeout: Span::from_millis(600), ..Config::default() };
-    let mut cluster = Deployment::led(3, 2, settings(leases.clone()));
-    let now = cluster.now;
-    for id in [1, 2] {
-        for lease_drift_ppm in [leases.lease_drift_ppm, None] {
-            let refused = cluster.at(id).reconfigure(now, Config { lease_drift_ppm, ..longer.clone() });
-            assert_eq!(refused.unwrap_err().setting, "election_timeout");
-        }
-        assert_eq!(cluster.at(id).reconfigure(now, Config::default()), Ok(()));
-        assert_eq!(cluster.at(id).reconfigure(now, longer.clone()), Ok(()));
-    }
-}
-
 /// Trailing entries of the higher level would keep the older version from starting.
 #[test]
 fn one_snapshot_lowers_the_needed_feature_level_also_across_a_restart() {

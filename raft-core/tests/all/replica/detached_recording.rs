@@ -4,7 +4,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use raft_core::Span;
 use raft_core::journal::ReadFailed;
-use raft_core::replica::recording::{Event, Further, Reader};
+use raft_core::replica::recording::{Event, Reader};
 use raft_core::replica::store::StoreError;
 
 use super::recording::replay;
@@ -47,7 +47,7 @@ fn the_next_recording_begins_between_two_works_with_the_entries_that_wait() {
     let files = recordings(&mut world, leader);
     let first = Reader::open(&files[before]).unwrap().player::<Counter>().unwrap();
     assert_eq!((first.replica().state().sum, first.replica().pending().len()), (1, 5));
-    assert_eq!(count(&files[before..], |event| event.further() == Some(Further::Worked(1))), 2);
+    assert_eq!(count(&files[before..], |event| *event == Event::Worked(1)), 2);
 }
 
 #[test]

@@ -133,6 +133,18 @@ fn entries_of_0_1_evict_sessions_by_the_limits_of_the_member() {
 }
 
 #[test]
+fn entries_of_0_1_keep_their_limits_after_the_limits_are_lowered() {
+    let mut world = with_entries_of_0_1(3, 2);
+    let sessions = world.at(1).sessions().digest();
+    let config = &mut world.config;
+    config.early_session_limits = Some((config.sessions_max, config.session_bytes_max));
+    (config.sessions_max, config.session_bytes_max) = (1, 1);
+    world.restart(1);
+    hear_from(&mut world, 2, append(1, id(1, 5), Vec::new(), 5));
+    assert_eq!((world.at(1).sessions().digest(), world.state(1).sum), (sessions, 11));
+}
+
+#[test]
 fn an_entry_of_0_1_stops_a_member_whose_session_limit_is_below_that_of_its_snapshot() {
     let mut world = with_entries_of_0_1(3, 2);
     world.at(1).take_snapshot();
@@ -142,7 +154,7 @@ fn an_entry_of_0_1_stops_a_member_whose_session_limit_is_below_that_of_its_snaps
     let open = entry(1, 6, Payload::Command(Bytes::from_static(&[0, 0])));
     hear_from(&mut world, 2, append(1, id(1, 5), vec![open], 6));
     let reason = world.at(1).stopped().expect("it would evict other sessions").to_string();
-    assert!(reason.contains("while 3 sessions were open; raise sessions_max"), "{reason}");
+    assert!(reason.contains("while 3 sessions were open; set early_session_limits"), "{reason}");
 }
 
 #[test]

@@ -65,12 +65,6 @@ impl Service {
             Refused::Unencodable | Refused::Unreadable(_) => {
                 (false, Failure::new(Kind::BadRequest, text, "nothing happened; this is a defect of raft-kv"))
             }
-            Refused::FeatureLevel(needed) => {
-                let error = format!("this needs feature level {}, and the cluster has a lower one", needed.0);
-                let hint =
-                    "nothing happened; once all members run the new version: raft-kv feature-level latest";
-                (false, Failure::new(Kind::Unavailable, error, hint))
-            }
             Refused::Busy(Limit::Handover) => try_again("another node is about to lead"),
             // A forwarded command is not told which it is.
             Refused::Busy(Limit::OfLeader) => {

@@ -73,7 +73,7 @@ impl Service {
                 None => node.waits_for.to_string(),
             },
             trouble,
-            epoch: Some(node.epoch.0),
+            epoch: node.epoch.0,
             settings: self.settings.shared().map(|(name, value)| (String::from(name), value)).into(),
             oldest_write_ms: raft.oldest_write.map(|age| age.0 / 1_000),
             peers: peers.collect(),

@@ -76,8 +76,6 @@ fn add_own(client: &ClientArguments, node: &mut NodeStatus, state: &StateReport,
             let is_problem = state.abstaining || trouble.kind == TroubleKind::Rival;
             node.note(is_problem, format!("node {id} says: {}; {hint}", trouble.what));
         }
-        // An earlier release tells no more.
-        (None, None) if state.abstaining => node.note(true, format!("the disk of node {id} was damaged")),
         (None, None) => {}
     }
     if state.disk.is_low {
@@ -164,7 +162,6 @@ fn compare(node: &mut NodeStatus, state: &StateReport, states: &[StateReport]) {
 }
 
 fn name_of_cluster(state: &StateReport) -> String {
-    let epoch =
-        state.epoch.filter(|epoch| *epoch > 0).map_or(String::new(), |epoch| format!(", epoch {epoch}"));
+    let epoch = if state.epoch > 0 { format!(", epoch {}", state.epoch) } else { String::new() };
     format!("cluster {}{epoch}", state.cluster)
 }

@@ -1,5 +1,7 @@
 //! Reads EDN (<https://github.com/edn-format/edn>), with what Clojure's printer adds: `##Inf`, ratios, hexadecimal numbers, patterns,
 //! vars, and maps with a namespace.
+//!
+//! The crate `clojure-reader` (0.7) would refuse histories that Clojure prints: it has no `\u`, `\b` or `\f` in strings, and no `##Inf`.
 
 use std::fmt;
 

@@ -45,8 +45,8 @@ impl Totals {
             row(&format!("{reached:>15} {share:>15} {ceiling:>8}"), name);
         }
         out!("\n{:>23} {:>15} {:>8}  situations", "hits / evaluations", "in seeds", "minimum");
-        for (mark, _, name) in MARKS {
-            let total = self.mark(*mark);
+        for (.., name) in MARKS {
+            let total = self.mark(name);
             let hits = format!("{} / {}", group(total.hits), group(total.evaluated));
             row(&format!("{hits:>23} {}", seeds(total.seeds, name)), name);
         }

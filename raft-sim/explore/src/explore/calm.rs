@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use raft_core::message::Envelope;
-use raft_core::{Configuration, Epoch, LogId, wire};
+use raft_core::{Epoch, LogId, wire};
 
 use super::ledger::Ledger;
 use super::script::{Cue, Opening, Script, Situation};
@@ -42,8 +42,7 @@ impl Calm {
 
     /// Founds the cluster, elects n1, and plays the opening.
     pub(super) fn open(script: Arc<Script>, bounds: Bounds, hosting: &Arc<Hosting>) -> Result<Calm, Broken> {
-        let founding = Configuration { feature_level: script.level, ..bounds.founding() };
-        let servers = Server::found_all(&bounds, &founding, hosting)?;
+        let servers = Server::found_all(&bounds, hosting)?;
         let mut calm = Calm::new(script.clone(), bounds, servers, Ledger::default());
         let starts = bounds.servers().map(|number| Opening::Do(number + 1, Cue::Tick));
         for step in starts.chain([Opening::Do(1, Cue::Timer)]).chain(script.opening.iter().copied()) {

@@ -26,7 +26,7 @@ impl Matters {
             ("Node", "config")
             // Copies of entries that the log has too.
             | ("Log", "recent")
-            // Only for peers with a link, and here none has one.
+            // Only the admission control of a `Replica` reads it.
             | ("Progress", "commit_lag")
             // The random part of timeouts: the search lets every timer end at any moment.
             | ("Node", "jitter")
@@ -44,11 +44,9 @@ impl Matters {
             ("Heard", "term" | "acknowledged" | "voted") | ("Promises", "has_news") => self.promises,
             ("RoundTrip", "heartbeats") => self.links,
             ("Node" | "Heard", "nonce" | "policy")
-            | ("RoundTrip", "smoothed" | "variation" | "late")
+            | ("RoundTrip", "smoothed" | "variation")
             | ("LocalReads", "answers")
-            | ("Pace", "halved_at")
-            | ("Sent", "at" | "first_at")
-            | ("Window", "repeated")
+            | ("Sent", "at")
             | ("Progress" | "Transfer", "advanced" | "reported") => self.rest,
             _ => true,
         }

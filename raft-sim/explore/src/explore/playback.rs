@@ -147,7 +147,7 @@ struct Stage {
 
 impl Stage {
     fn new(bounds: Bounds, is_recorded: bool) -> Result<Stage, Broken> {
-        let servers = Server::found_all(&bounds, &bounds.founding(), &Hosting::new(&bounds, None))?;
+        let servers = Server::found_all(&bounds, &Hosting::new(&bounds, None))?;
         Ok(Stage { bounds, servers, trace: Trace::new(is_recorded), ..Stage::default() })
     }
 

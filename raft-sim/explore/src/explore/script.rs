@@ -4,7 +4,6 @@
 
 use std::fmt;
 
-use raft_core::FeatureLevel;
 use raft_core::message::Envelope;
 
 /// The most parts of a script.
@@ -17,7 +16,6 @@ pub(super) type Line = (usize, Cue);
 #[derive(Clone, Debug)]
 pub(super) struct Script {
     pub(super) voters: u8,
-    pub(super) level: FeatureLevel,
     /// A server that starts asks what the others have heard of it.
     pub(super) recalls: bool,
     pub(super) quiesces: bool,
@@ -40,7 +38,6 @@ impl Default for Script {
     fn default() -> Script {
         Script {
             voters: 3,
-            level: FeatureLevel::LATEST,
             recalls: false,
             quiesces: false,
             has_leases: false,

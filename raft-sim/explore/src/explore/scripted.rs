@@ -21,7 +21,7 @@ use super::{Act, Broken, Event, Progress};
 /// ```
 /// use raft_sim_explore::explore::{Finding, Scripted};
 ///
-/// let world = Scripted::named("rollback-level-1").expect("it is in the list");
+/// let world = Scripted::named("rollback-unheard").expect("it is in the list");
 /// let (finding, _) = world.search(&mut |_| true)?;
 /// assert!(matches!(finding, Finding::BreaksAsItMust(_)));
 /// # Ok::<(), String>(())

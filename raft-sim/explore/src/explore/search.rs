@@ -175,7 +175,7 @@ const REPORT_SCRIPT_EVERY: usize = 256;
 impl Search {
     pub(super) fn new(bounds: Bounds) -> Result<Search, Broken> {
         let hosting = Hosting::new(&bounds, None);
-        let servers = Server::found_all(&bounds, &bounds.founding(), &hosting)?;
+        let servers = Server::found_all(&bounds, &hosting)?;
         Ok(Search::beginning(bounds, hosting, servers, Ledger::default()))
     }
 

@@ -154,12 +154,8 @@ pub(super) fn member(number: usize) -> Member {
 
 impl Server {
     /// The servers of a world, by number.
-    pub(super) fn found_all(
-        bounds: &Bounds,
-        founding: &Configuration,
-        hosting: &Arc<Hosting>,
-    ) -> Result<Vec<Server>, Broken> {
-        bounds.servers().map(|number| Server::found(number, founding, hosting)).collect()
+    pub(super) fn found_all(bounds: &Bounds, hosting: &Arc<Hosting>) -> Result<Vec<Server>, Broken> {
+        bounds.servers().map(|number| Server::found(number, &bounds.founding(), hosting)).collect()
     }
 
     /// A server an election timeout after its first start: it may vote, and its own timer has not ended yet. One that `founding` does not

@@ -15,20 +15,20 @@ fn search(bounds: &Bounds) -> (Verdict, Progress) {
 const SIZES: [(&str, [usize; 4]); 8] = [
     ("election", [5_115, 20, 101, 36]),
     ("log", [37_146, 23, 1_406, 130]),
-    ("vote", [92_016, 23, 1_489, 106]),
-    ("restart", [181_195, 25, 2_617, 239]),
+    ("vote", [119_455, 29, 2_107, 106]),
+    ("restart", [213_911, 29, 3_624, 237]),
     ("read", [24_413, 20, 1_331, 112]),
-    ("member", [25_596, 21, 1_400, 73]),
-    ("damage", [16_875, 21, 619, 57]),
+    ("member", [53_659, 29, 2_451, 71]),
+    ("damage", [22_584, 23, 779, 56]),
     ("rivals", [89_997, 22, 389, 94]),
 ];
 
-/// The short form leaves out the three largest.
+/// The short form takes only the two smallest.
 #[test]
 fn long_every_order_of_events_in_the_small_worlds_keeps_the_rules() {
     let small = || MODELS.iter().filter(|model| model.is_small);
     assert_eq!(Vec::from_iter(small().map(|model| model.name)), SIZES.map(|(name, _)| name));
-    let states_max = short_or_full(20_000, usize::MAX);
+    let states_max = short_or_full(23_000, usize::MAX);
     let (mut found, mut expected) = (Vec::new(), Vec::new());
     for (model, (name, size)) in small().zip(SIZES).filter(|(_, (_, size))| size[0] < states_max) {
         let (verdict, Progress { states, depth, servers, messages, .. }) = search(&model.bounds);

@@ -27,7 +27,7 @@ pub struct NodeState {
 
 /// Returns the state of each node just after the record with the index `place`.
 #[must_use]
-pub fn nodes_at(trace: &Trace, place: usize) -> Vec<NodeState> {
+pub(crate) fn nodes_at(trace: &Trace, place: usize) -> Vec<NodeState> {
     let mut nodes = Vec::new();
     for record in trace.records.iter().take(place.saturating_add(1)) {
         let Some(node) = record.node else { continue };

@@ -18,7 +18,7 @@ pub struct Rule {
 impl Rule {
     /// The file that checks it, from the root of the repository.
     #[must_use]
-    pub fn path(&self) -> String {
+    pub(crate) fn path(&self) -> String {
         let folder = match self.file.split(['/', '.']).next() {
             Some("check" | "user") => "",
             Some("oracle") => "oracles/",

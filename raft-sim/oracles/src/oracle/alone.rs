@@ -3,7 +3,7 @@
 //! Its disk is known from the batches that it writes. The beginning of its log, and what it sent before the recording, are not known. So
 //! a rule is checked only where nothing before the recording could excuse a breach.
 
-use raft_core::journal::read::{HardStateImage, Record, Written};
+use raft_core::journal::read::{HardStateRecord, Record, Written};
 use raft_core::message::{AppendAcknowledgement, Envelope, Heartbeat, Message};
 use raft_core::replica::recording::OnDisk;
 use raft_core::{Boot, Configuration, Entry, Identity, Index, Member};
@@ -31,7 +31,7 @@ pub struct Alone {
 impl Alone {
     /// A node with this disk, whose state machine has applied everything through `applied`.
     #[must_use]
-    pub fn new(identity: Identity, boot: Boot, disk: &OnDisk, applied: Index) -> Alone {
+    pub(crate) fn new(identity: Identity, boot: Boot, disk: &OnDisk, applied: Index) -> Alone {
         let mut model = MemberModel::new(identity.member);
         let hard = disk.hard_state.hard_state;
         (model.up, model.boot) = (true, boot);
@@ -47,7 +47,7 @@ impl Alone {
     ///
     /// # Errors
     /// Its sender contradicts what was sent before.
-    pub fn delivered(&mut self, envelope: &Envelope) -> Result<(), Failure> {
+    pub(crate) fn delivered(&mut self, envelope: &Envelope) -> Result<(), Failure> {
         if !self.is_ours(envelope) {
             return Ok(());
         }
@@ -67,7 +67,7 @@ impl Alone {
     ///
     /// # Errors
     /// The message promises something that is not on the disk, or contradicts an earlier one.
-    pub fn sent(&mut self, envelope: &Envelope) -> Result<(), Failure> {
+    pub(crate) fn sent(&mut self, envelope: &Envelope) -> Result<(), Failure> {
         let member = self.model.member;
         if !self.is_known {
             return Ok(());
@@ -125,7 +125,7 @@ impl Alone {
     ///
     /// # Errors
     /// If the batch reverts something that must never change.
-    pub fn synced(&mut self, written: Option<Written>) -> Result<(), Failure> {
+    pub(crate) fn synced(&mut self, written: Option<Written>) -> Result<(), Failure> {
         self.is_known = true;
         let Some(written) = written else { return Ok(()) };
         if let Some(new) = written.hard_state.as_ref().map(record_of) {
@@ -176,7 +176,7 @@ impl Alone {
     ///
     /// # Errors
     /// It is out of order, or not durable.
-    pub fn applied(&mut self, index: Index) -> Result<(), Failure> {
+    pub(crate) fn applied(&mut self, index: Index) -> Result<(), Failure> {
         const NAME: &str = "apply-order";
         let (member, last, end) = (self.model.member, self.applied, self.model.image.log.end());
         if index <= last {
@@ -189,7 +189,7 @@ impl Alone {
     }
 
     /// A snapshot replaced the state.
-    pub fn restored(&mut self, last: Index) {
+    pub(crate) fn restored(&mut self, last: Index) {
         self.applied = last;
     }
 
@@ -203,6 +203,6 @@ fn is_end_known(log: &Log) -> bool {
     log.end() == Index(0) || log.get(log.end()).is_some()
 }
 
-fn record_of(record: &HardStateImage) -> HardRecord {
+fn record_of(record: &HardStateRecord) -> HardRecord {
     HardRecord { sequence: record.sequence, boot: record.boot, state: record.hard_state }
 }

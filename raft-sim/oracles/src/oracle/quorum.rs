@@ -58,7 +58,7 @@ pub fn elects_with(configuration: &Configuration, vote: impl Fn(Member) -> VoteD
 
 /// The highest value that a quorum has reached.
 #[doc(hidden)]
-pub fn quorum_value<T: Ord + Copy + Default>(
+pub(crate) fn quorum_value<T: Ord + Copy + Default>(
     configuration: &Configuration,
     value: impl Fn(Member) -> T,
 ) -> T {

@@ -16,8 +16,8 @@ const NAME: &str = "set-back";
 pub(crate) struct Heard {
     /// By hearer and speaker: the last acknowledgement that the hearer took as the leader of its term.
     acknowledged: Map<(Member, Member), LogId>,
-    /// By place: the model of a member from before its disk was set back.
-    aside: Map<usize, Box<MemberModel>>,
+    /// The places of the members whose disks were set back.
+    set_back: BTreeSet<usize>,
     /// By place: a member that has told it of a promise that its disk lacks.
     witnesses: Map<usize, Member>,
     /// By place: a member that has told its present start of a twin with the same boot number. The next start has a higher one.
@@ -37,7 +37,7 @@ impl Heard {
             self.witnesses.remove(&place);
             self.twin_witnesses.remove(&place);
         }
-        if self.aside.contains_key(&place) {
+        if self.set_back.contains(&place) {
             self.asked.entry(place).or_default().insert(other);
         }
     }
@@ -72,7 +72,7 @@ impl Oracles {
         older.remembered.push(model.image.log.clone());
         let newest = std::mem::replace(model, older);
         self.forget_unheard_votes(newest.member);
-        self.heard.aside.insert(place, Box::new(newest));
+        self.heard.set_back.insert(place);
         self.heard.witnesses.remove(&place);
         self.heard.twin_witnesses.remove(&place);
         self.heard.asked.remove(&place);
@@ -91,14 +91,6 @@ impl Oracles {
             if of.leader != Some(candidate) && !models.iter().any(has_heard) {
                 of.votes.remove(&voter);
             }
-        }
-    }
-
-    /// Records that a rolled-back node got its newest disk back, and has promised nothing in the meantime.
-    pub fn put_back(&mut self, node: usize) {
-        let place = self.places[node];
-        if let Some(newest) = self.heard.aside.remove(&place) {
-            self.models[place] = *newest;
         }
     }
 

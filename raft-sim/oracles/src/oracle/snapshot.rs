@@ -126,44 +126,23 @@ pub(crate) fn durable(model: &MemberModel, change: &LogChange, medium: &impl Med
 }
 
 impl Oracles {
-    /// A replica froze its state for a snapshot through `last`. `digests` are the digests of the state and of the sessions.
+    /// A replica froze its state for a snapshot through `last`. `digests` are the digests of the state and of the sessions,
+    /// or `None` if a fault has made the state wrong.
     ///
     /// # Errors
     /// This part of the log leads to another state.
-    pub fn froze(&mut self, node: usize, last: LogId, digests: (Option<u64>, u64)) -> Result<(), Failure> {
-        self.froze_as(node, last, Some(digests))
-    }
-
-    /// The same; without digests if a fault has made the state wrong.
-    #[doc(hidden)]
-    pub fn froze_as(&mut self, node: usize, last: LogId, digests: Option<Digests>) -> Result<(), Failure> {
+    pub fn froze(&mut self, node: usize, last: LogId, digests: Option<Digests>) -> Result<(), Failure> {
         let member = self.models[self.places[node]].member;
         self.takes_as_committed(self.places[node], last.index)?;
         named(&self.ghost, member, last)?;
         agrees(&mut self.ghost, member, last.index, digests)
     }
 
-    /// A snapshot through `applied` became a replica's state.
+    /// A snapshot through `applied` became a replica's state. `digests` are as in [`froze`](Oracles::froze).
     ///
     /// # Errors
     /// This part of the log leads to another state, or the snapshot takes the replica back.
-    pub fn restored(
-        &mut self,
-        node: usize,
-        applied: Index,
-        digests: (Option<u64>, u64),
-    ) -> Result<(), Failure> {
-        self.restored_as(node, applied, Some(digests))
-    }
-
-    /// The same; without digests if a fault has made the state wrong.
-    #[doc(hidden)]
-    pub fn restored_as(
-        &mut self,
-        node: usize,
-        applied: Index,
-        digests: Option<Digests>,
-    ) -> Result<(), Failure> {
+    pub fn restored(&mut self, node: usize, applied: Index, digests: Option<Digests>) -> Result<(), Failure> {
         let (ghost, model) = (&mut self.ghost, &mut self.models[self.places[node]]);
         let (member, last) = (model.member, ghost.last_applied(model));
         holds(applied >= last, "apply-order", || format!("{member} goes back from {last} to {applied}"))?;

@@ -162,18 +162,10 @@ impl Oracles {
         Ok(())
     }
 
-    /// The run is over. `medium` has the media of all nodes, in order.
+    /// Checks the durable data of a node at the end of a run.
     ///
     /// # Errors
-    /// A check of all durable data failed.
-    pub fn finish<P: Medium>(&self, medium: &[&P]) -> Result<(), Failure> {
-        self.survey()?;
-        let mut nodes = medium.iter().enumerate().take(self.places.len());
-        nodes.try_for_each(|(node, medium)| self.finish_node(node, *medium))
-    }
-
-    /// The part of [`finish`](Oracles::finish) that reads the medium of one node.
-    #[doc(hidden)]
+    /// Its medium lacks something that the node has reported as durable.
     pub fn finish_node(&self, node: usize, medium: &impl Medium) -> Result<(), Failure> {
         let model = &self.models[self.places[node]];
         if !model.up || model.rotted {

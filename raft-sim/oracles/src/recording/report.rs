@@ -149,8 +149,6 @@ pub(super) fn line(replay: &Replay, event: &Event<'_>) -> String {
         format!("{} from {}: {:?}", envelope.message.name(), envelope.from, envelope.message)
     } else if let Event::Checkpoint(checkpoint) = event {
         format!("Checkpoint: {checkpoint}")
-    } else if let Some(further) = event.further() {
-        format!("{further:?}")
     } else {
         format!("{event:?}")
     };

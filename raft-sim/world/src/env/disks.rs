@@ -49,7 +49,7 @@ impl Env {
     }
 
     /// The free space on the disk of a node.
-    pub fn free_bytes(&self, node: usize) -> u64 {
+    pub(crate) fn free_bytes(&self, node: usize) -> u64 {
         self.disk_size(node).saturating_sub(self.machines[node].disk.used())
     }
 

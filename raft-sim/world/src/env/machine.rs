@@ -178,14 +178,14 @@ impl Clock {
     }
 
     /// The reading at a true time.
-    pub fn at(self, now: u64) -> u64 {
+    pub(crate) fn at(self, now: u64) -> u64 {
         // In two parts, since a division of 128 bits is slow.
         let rate = self.rate() as u64;
         (now / PPM * rate + now % PPM * rate / PPM).saturating_add_signed(self.offset)
     }
 
     /// The first true time at which the reading is at least `shown`.
-    pub fn when(self, shown: u64) -> u64 {
+    pub(crate) fn when(self, shown: u64) -> u64 {
         let span = (i128::from(shown) - i128::from(self.offset)).max(0) as u128;
         let (scaled, rate) = (span * 1_000_000, self.rate());
         match u64::try_from(scaled) {

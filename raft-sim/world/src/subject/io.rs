@@ -36,17 +36,10 @@ pub struct Io<'a> {
 /// A disk operation failed, or the disk was full.
 ///
 /// The operation may have taken effect in part. After a failed sync, a later sync does not make the same bytes durable.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("a disk operation failed")]
 #[non_exhaustive]
 pub struct DiskFailed;
-
-impl fmt::Display for DiskFailed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a disk operation failed")
-    }
-}
-
-impl std::error::Error for DiskFailed {}
 
 impl fmt::Debug for Io<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -350,7 +350,7 @@ fn draw_disasters(setup: &mut Spec, d: &mut Draw<'_>) {
     }
 }
 
-/// The responses change in one run of eight, and in every other one with frequent snapshots. The manual asks for the latest feature level first, so these runs change no other version.
+/// The responses change in one run of eight, and in every other one with frequent snapshots. These runs change no other version.
 fn draw_release(setup: &mut Spec, d: &mut Draw<'_>) {
     let is_drawn = one_in(d, if setup.settings.snapshot_after_bytes < 64 << 10 { 2 } else { 8 });
     if is_drawn && !setup.old_version && !setup.faults.iter().any(|fault| fault.what.is_of_version()) {

@@ -26,7 +26,7 @@ pub(crate) use file::VERSION;
 /// - `deployment` has the additions: distances and links, continuous load, large states, state machines that are slow or on disk, small disks,
 ///   learners, and further faults. `swarm/spec.rs` in the source describes each key. An addition that is left out is off.
 ///
-/// If all additions are off, both keys are omitted, and release 0.1.0 can read the file. An omitted setting takes the
+/// If all additions are off, both keys are omitted. An omitted setting takes the
 /// default of the current version. An omitted number in `network`, `disk` or `crash` is 0, except for `asymmetry`,
 /// which is 1. All fields of `load` are required. Times are in microseconds, and probabilities (`_ppm`) in parts per
 /// million.

@@ -172,6 +172,7 @@ impl Settings {
             raft,
             sessions_max: count(self.sessions_max),
             session_bytes_max: self.session_bytes_max,
+            early_session_limits: None,
             tickets_max: count(self.tickets_max),
             forwarding: self.forwarding,
             forward_retry: Span(self.forward_retry),

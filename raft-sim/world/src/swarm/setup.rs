@@ -122,22 +122,10 @@ impl Setup {
         self.voters + self.spares
     }
 
-    /// Whether the run can have nodes that are not yet members, or no longer members.
-    #[must_use]
-    pub fn has_changes(&self) -> bool {
-        Spec::from(self.clone()).has_changes()
-    }
-
     /// Whether disks are set back to an older state.
     #[doc(hidden)]
     pub fn has_set_backs(&self) -> bool {
         Spec::from(self.clone()).has_set_backs()
-    }
-
-    /// Whether the clocks stay within the drift that the nodes are configured for, so that their leases must be safe.
-    #[must_use]
-    pub fn keeps_leases(&self) -> bool {
-        Spec::from(self.clone()).keeps_leases()
     }
 
     /// Checks that a run can start from this setup, even if it was edited.

@@ -359,7 +359,7 @@ pub enum Loss {
     Down,
     /// A bit had flipped, and the receiver noticed it.
     Corrupted,
-    /// The receiver could not reassemble the message from its fragments, or does not know this kind of message.
+    /// The receiver could not decode the datagram.
     Unreadable,
 }
 

@@ -349,7 +349,7 @@ impl Cluster<'_> {
             ReplicaAction::Receive(job) => Input::Receive(job.ops),
             ReplicaAction::Load(job) => Input::Load(Box::new(job)),
             ReplicaAction::TakeSnapshot(job) => {
-                self.oracles.ask(node, |oracles| oracles.froze_as(node, job.last(), None))?;
+                self.oracles.ask(node, |oracles| oracles.froze(node, job.last(), None))?;
                 self.write(node, &job);
                 return Ok(());
             }

@@ -84,7 +84,7 @@ impl Settings {
                 snapshot_after_terms: limit(d, 8, 2, usual.snapshot_after_terms as u64) as usize,
                 forward_retry: Span(d.pick(&[HEARTBEAT / 2, 2 * HEARTBEAT])),
                 digest_every: limit(d, 4, 4, usual.digest_every),
-                build: 0,
+                ..usual
             },
             journal: JournalConfig {
                 segment_bytes: 2_048 << d.below(4),

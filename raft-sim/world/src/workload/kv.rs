@@ -50,7 +50,7 @@ struct Hot {
 impl KvWorkload {
     /// Clients with this load.
     #[must_use]
-    pub fn new(load: &LoadSetup) -> KvWorkload {
+    pub(crate) fn new(load: &LoadSetup) -> KvWorkload {
         let keys = load.keys.max(1);
         KvWorkload {
             hot: (0..keys).map(Hot::new).collect(),

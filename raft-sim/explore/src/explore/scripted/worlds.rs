@@ -6,15 +6,13 @@
 //!
 //! | mechanism | worlds | controls |
 //! |---|---|---|
-//! | rollback detection | `rollback`, `rollback-leader` | `rollback-alone`, `rollback-unheard`, `rollback-level-1` |
+//! | rollback detection | `rollback`, `rollback-leader` | `rollback-alone`, `rollback-unheard` |
 //! | epochs | `epoch` | `epoch-apart` |
 //! | abstaining votes | `abstain`, `abstain-even`, `abstain-change` | `abstain-unnoticed` |
 //! | quiescence | `quiet`, `quiet-deposed`, `quiet-change` | `quiet-unasked`, `quiet-forced` |
 //! | handover by a damaged leader | `handover`, `handover-nobody` | `handover-unstarted` |
 //! | leases | `lease` | `lease-drift` |
 //! | snapshots | `snapshot` | `snapshot-rotten` |
-
-use raft_core::FeatureLevel;
 
 use super::{Must, Scripted};
 use crate::explore::script::Cue::*;
@@ -57,8 +55,6 @@ fn rollback() -> Vec<Scripted> {
             &follower, &[RollbackNoticed, Repaired, Elected]),
         world("rollback-leader", "the same with the leader, once a follower knows its commit index",
             &leader(SetBackOnceHeard), &[RollbackNoticed, Elected]),
-        control("rollback-level-1", "at feature level 1, nobody notices the leader's rollback",
-            Script { level: FeatureLevel(1), ..leader(SetBackOnceHeard) }, "leader-completeness"),
         control("rollback-unheard", "the leader is rolled back before a follower knows its commit index",
             leader(SetBack), "leader-completeness"),
         control("rollback-alone", "the only member that knows does not answer in time",

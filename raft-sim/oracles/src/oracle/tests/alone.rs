@@ -1,7 +1,7 @@
 //! One node alone, as a replay of its recording sees it.
 
 use raft_core::Identity;
-use raft_core::journal::read::{HardStateImage, LogMark, Record, Written};
+use raft_core::journal::read::{HardStateRecord, LogMark, Record, Written};
 use raft_core::replica::recording::OnDisk;
 
 use super::*;
@@ -9,9 +9,9 @@ use crate::oracle::Alone;
 
 const BOOT: Boot = Boot(3);
 
-fn hard(sequence: u64, term: u64, vote: Option<usize>) -> HardStateImage {
+fn hard(sequence: u64, term: u64, vote: Option<usize>) -> HardStateRecord {
     let mark = LogMark::default();
-    HardStateImage { identity_digest: 0, sequence, boot: BOOT, hard_state: state(term, vote), mark }
+    HardStateRecord { identity_digest: 0, sequence, boot: BOOT, hard_state: state(term, vote), mark }
 }
 
 /// Node 0 in term 5, whose disk has a log to entry 100 of term 4. Everything through 90 is applied.
@@ -33,7 +33,7 @@ fn envelope(from: usize, to: usize, message: Message) -> Envelope {
     }
 }
 
-fn written(hard_state: Option<HardStateImage>, entries: &[Entry]) -> Option<Written> {
+fn written(hard_state: Option<HardStateRecord>, entries: &[Entry]) -> Option<Written> {
     let records = vec![Record::Append { entries: entries.to_vec() }];
     Some(Written { hard_state, records })
 }

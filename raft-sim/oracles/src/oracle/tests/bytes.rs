@@ -164,7 +164,7 @@ fn real_bytes_are_followed_through_segments_and_restarts() {
         let mut node = Node::start(&disk, &mut oracles).unwrap();
         silent(node.work(&mut oracles, false));
         assert!(oracles.committed() >= Index(boot * 20), "everything proposed is durable and applied");
-        silent(oracles.finish(&[&node.medium]));
+        silent(oracles.survey().and_then(|()| oracles.finish_node(0, &node.medium)));
         disk = node.medium;
         oracles.crashed(0);
     }

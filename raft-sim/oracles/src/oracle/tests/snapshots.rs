@@ -111,20 +111,20 @@ fn only_what_is_committed_is_discarded() {
 fn only_what_is_committed_is_frozen() {
     let mut cluster = three();
     silent(cluster.write(0, &[entry(1, 4)]));
-    silent(cluster.clone().oracles.froze(0, id(1, 3), FROZEN));
-    caught("commit-quorum", cluster.clone().oracles.froze(0, id(1, 4), FROZEN));
-    caught("snapshot", cluster.oracles.froze(0, id(2, 3), FROZEN));
+    silent(cluster.clone().oracles.froze(0, id(1, 3), Some(FROZEN)));
+    caught("commit-quorum", cluster.clone().oracles.froze(0, id(1, 4), Some(FROZEN)));
+    caught("snapshot", cluster.oracles.froze(0, id(2, 3), Some(FROZEN)));
 }
 
 #[test]
 fn equal_logs_are_frozen_equal() {
     let mut cluster = three();
-    silent(cluster.oracles.froze(0, id(1, 3), FROZEN));
-    silent(cluster.clone().oracles.froze(1, id(1, 3), FROZEN));
-    caught("snapshot", cluster.clone().oracles.froze(1, id(1, 3), (Some(51), 60)));
-    caught("snapshot", cluster.clone().oracles.froze(1, id(1, 3), (Some(50), 61)));
-    caught("snapshot", cluster.clone().oracles.froze(1, id(1, 3), (None, 60)));
-    silent(cluster.oracles.froze(1, id(1, 2), (Some(51), 61))); // Another part of the log.
+    silent(cluster.oracles.froze(0, id(1, 3), Some(FROZEN)));
+    silent(cluster.clone().oracles.froze(1, id(1, 3), Some(FROZEN)));
+    caught("snapshot", cluster.clone().oracles.froze(1, id(1, 3), Some((Some(51), 60))));
+    caught("snapshot", cluster.clone().oracles.froze(1, id(1, 3), Some((Some(50), 61))));
+    caught("snapshot", cluster.clone().oracles.froze(1, id(1, 3), Some((None, 60))));
+    silent(cluster.oracles.froze(1, id(1, 2), Some((Some(51), 61)))); // Another part of the log.
 }
 
 #[test]
@@ -132,29 +132,29 @@ fn a_frozen_state_is_what_the_log_leads_to() {
     let mut cluster = three();
     silent(cluster.oracles.state(0, Index(2), 50));
     // Entry 3 may be none of the state machine's business.
-    silent(cluster.clone().oracles.froze(1, id(1, 3), FROZEN));
-    silent(cluster.clone().oracles.froze(1, id(1, 1), (Some(49), 60))); // Nobody looked there.
-    silent(cluster.clone().oracles.froze(1, id(1, 3), (None, 60))); // It has no digest.
-    caught("snapshot", cluster.oracles.froze(1, id(1, 3), (Some(49), 60)));
+    silent(cluster.clone().oracles.froze(1, id(1, 3), Some(FROZEN)));
+    silent(cluster.clone().oracles.froze(1, id(1, 1), Some((Some(49), 60)))); // Nobody looked there.
+    silent(cluster.clone().oracles.froze(1, id(1, 3), Some((None, 60)))); // It has no digest.
+    caught("snapshot", cluster.oracles.froze(1, id(1, 3), Some((Some(49), 60))));
 }
 
 #[test]
 fn a_restored_state_is_what_was_frozen() {
     let mut cluster = three();
-    silent(cluster.oracles.froze(0, id(1, 3), FROZEN));
+    silent(cluster.oracles.froze(0, id(1, 3), Some(FROZEN)));
     silent(install(&mut cluster, 2, id(1, 3)));
-    silent(cluster.clone().oracles.restored(2, Index(3), FROZEN));
-    caught("snapshot", cluster.clone().oracles.restored(2, Index(3), (Some(51), 60)));
-    caught("snapshot", cluster.oracles.restored(2, Index(3), (Some(50), 61)));
+    silent(cluster.clone().oracles.restored(2, Index(3), Some(FROZEN)));
+    caught("snapshot", cluster.clone().oracles.restored(2, Index(3), Some((Some(51), 60))));
+    caught("snapshot", cluster.oracles.restored(2, Index(3), Some((Some(50), 61))));
 }
 
 #[test]
 fn a_restored_state_rests_on_what_is_durable() {
     let mut cluster = three();
-    silent(cluster.oracles.froze(0, id(1, 3), FROZEN));
-    caught("snapshot", cluster.clone().oracles.restored(2, Index(3), FROZEN));
+    silent(cluster.oracles.froze(0, id(1, 3), Some(FROZEN)));
+    caught("snapshot", cluster.clone().oracles.restored(2, Index(3), Some(FROZEN)));
     silent(install(&mut cluster, 2, id(1, 3)));
-    silent(cluster.oracles.restored(2, Index(3), FROZEN));
+    silent(cluster.oracles.restored(2, Index(3), Some(FROZEN)));
 }
 
 #[test]
@@ -164,9 +164,9 @@ fn a_restored_state_never_takes_a_replica_back() {
         silent(cluster.oracles.applied(0, Index(index), 5));
         silent(cluster.oracles.applied(1, Index(index), 5));
     }
-    silent(cluster.clone().oracles.restored(1, Index(2), FROZEN));
-    silent(cluster.clone().oracles.restored(1, Index(3), FROZEN));
-    caught("apply-order", cluster.oracles.restored(1, Index(1), FROZEN));
+    silent(cluster.clone().oracles.restored(1, Index(2), Some(FROZEN)));
+    silent(cluster.clone().oracles.restored(1, Index(3), Some(FROZEN)));
+    caught("apply-order", cluster.oracles.restored(1, Index(1), Some(FROZEN)));
 }
 
 #[test]
@@ -178,7 +178,7 @@ fn a_restored_replica_goes_on_where_the_snapshot_ends() {
     silent(install(&mut cluster, 2, id(1, 3)));
     // A state from nowhere has applied nothing,
     caught("apply-order", cluster.clone().oracles.applied(2, Index(3), 5));
-    silent(cluster.oracles.restored(2, Index(2), FROZEN));
+    silent(cluster.oracles.restored(2, Index(2), Some(FROZEN)));
     // and a restored one neither repeats nor leaves out.
     caught("apply-order", cluster.clone().oracles.applied(2, Index(2), 5));
     silent(cluster.oracles.applied(2, Index(3), 5));
@@ -305,8 +305,8 @@ fn a_snapshot_is_not_lost_under_a_log_that_has_every_entry() {
     let before = node.medium.clone();
     let written = write_snapshot(&mut node, false);
     silent(take_over(&mut node, &written, &mut oracles));
-    silent(oracles.finish(&[&node.medium]));
-    caught("committed-never-lost", oracles.finish(&[&before]));
+    silent(oracles.survey().and_then(|()| oracles.finish_node(0, &node.medium)));
+    caught("committed-never-lost", oracles.survey().and_then(|()| oracles.finish_node(0, &before)));
     oracles.crashed(0);
     let (with, without) = (recover(&node.medium), recover(&before));
     silent(oracles.clone().recovered(0, &with.restored, &with.report, &with.medium));
@@ -328,7 +328,7 @@ fn a_recovery_finds_the_log_that_its_snapshot_covers() {
     silent(take_over(&mut node, &written, &mut oracles));
     silent(node.work(&mut oracles, false));
     assert!(oracles.committed() > covered, "the log goes on after the snapshot");
-    silent(oracles.finish(&[&node.medium]));
+    silent(oracles.survey().and_then(|()| oracles.finish_node(0, &node.medium)));
     oracles.crashed(0);
     silent(Node::start(&node.medium, &mut oracles.clone()).map(|_| ()));
     // Nobody ever saw committed what this snapshot says that it covers.

@@ -55,6 +55,8 @@ fn lower_bounds(host: &mut Host<'_, '_>, target: Target, by: u64) -> Result<(), 
             for span in [&mut config.heartbeat_interval, &mut config.retransmit_after] {
                 *span = Span(span.0.div_ceil(by.min(4)));
             }
+            // The node may have granted a lease for up to twice this time.
+            config.election_timeout = host.env.setup.settings.replica().raft.election_timeout;
         }
         config.cache_bytes_max /= by;
         config.trailing_entries /= by;

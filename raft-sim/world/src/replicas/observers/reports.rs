@@ -98,7 +98,6 @@ impl Audit<'_, '_> {
             | Refused::Snapshot(_)
             | Refused::Leads
             | Refused::SoleVoter
-            | Refused::FeatureLevel(_)
             | Refused::Unreadable(_)
             | Refused::Unencodable => {
                 self.env.note_violation(None, || format!("an operation was refused: {why}"));

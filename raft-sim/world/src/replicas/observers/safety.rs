@@ -169,14 +169,14 @@ impl Audit<'_, '_> {
 
     fn check_frozen(&mut self, node: usize, last: LogId) -> Result<(), Breach> {
         let digests = self.digests(node);
-        let checked = self.cluster.oracles.froze_as(node, last, digests);
+        let checked = self.cluster.oracles.froze(node, last, digests);
         self.judge(node, || Act::new("froze").term(last.term.0).index(last.index.0), checked)
     }
 
     fn check_restored(&mut self, node: usize) -> Result<(), Breach> {
         let Some(running) = self.cluster.nodes[node].running() else { return Ok(()) };
         let (applied, digests) = (running.replica.applied(), self.digests(node));
-        let checked = self.cluster.oracles.restored_as(node, applied, digests);
+        let checked = self.cluster.oracles.restored(node, applied, digests);
         self.judge(node, || Act::new("restored").index(applied.0), checked)
     }
 
@@ -191,7 +191,7 @@ impl Audit<'_, '_> {
             what: format!("{}; this is the state in which its store opened", failure.what),
             ..failure
         };
-        let checked = self.cluster.oracles.restored_as(node, index, digests).map_err(of_store);
+        let checked = self.cluster.oracles.restored(node, index, digests).map_err(of_store);
         self.judge(node, || Act::new("restored").index(index.0), checked)
     }
 

@@ -8,7 +8,7 @@
 //! | an incoming snapshot | how far the disk may be behind, and one piece |
 //! | data that was read back | one append or piece for each follower, and the entries that are applied at a time |
 //! | the log, once all of it is applied | the limit of the cache, exactly |
-//! | responses for sessions | their limit, exactly: at the end, and always if the feature level was never raised |
+//! | responses for sessions | their limit, exactly, at the end |
 //! | open requests | as many as there are tickets |
 //!
 //! Each other part may exceed its bound by one entry: below the bound, one more entry is accepted, however long it is. A new leader's

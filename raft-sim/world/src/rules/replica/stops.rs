@@ -1,6 +1,6 @@
 //! A node that stops, or does not start, names a cause. A fault must have brought that about.
 //!
-//! A damaged leader may stop although an intact voter exists. An old version that joins may stop with `Undecodable`.
+//! A damaged leader may stop although an intact voter exists.
 
 use raft_core::RestoreError;
 use raft_core::journal::StopMarker;

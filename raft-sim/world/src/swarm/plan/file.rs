@@ -17,7 +17,7 @@ pub(crate) const VERSION: u64 = 2;
 #[derive(Serialize)]
 #[serde(untagged)]
 pub(super) enum Written {
-    /// All additions are off, and release 0.1.0 reads the file.
+    /// All additions are off.
     Plain(Setup),
     Deployed {
         version: u64,
