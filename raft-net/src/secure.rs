@@ -122,7 +122,7 @@ pub enum SealError {
 /// The sessions of one member with all its peers.
 ///
 /// - Pass each incoming datagram to `handle_datagram`.
-/// - Call `seal` to send a payload, and `set_peers` or `set_secrets` to change the settings.
+/// - Call `seal` to send a payload, and `set_peers` to change the peers.
 /// - Call `tick` at the time that [`next_tick`](Secure::next_tick) returns, or more often.
 /// - Call `poll_transmit` until it returns `None`, and send the datagrams that it returns.
 ///
@@ -326,13 +326,6 @@ impl Secure {
         }
         self.tick(now);
         Ok(())
-    }
-
-    /// Replaces the cluster secrets. Existing sessions continue, and use the current secret when they are renewed.
-    pub fn set_secrets(&mut self, now: Instant, secrets: ClusterSecrets) {
-        self.config.secrets = secrets;
-        self.secrets = Secrets::new(&self.config);
-        self.tick(now);
     }
 
     /// All peers with the state of their connections.

@@ -90,7 +90,7 @@ impl Raft {
         let advances =
             |peer: &Progress| peer.matched >= node.log.last().index || peer.advanced.is_some_and(is_recent);
         let is_well =
-            leader.is_heard(node, member) && leader.is_fit(node, member) && leader.is_prompt(node, member);
+            leader.is_heard(node, member) && leader.is_fit(node, member) && !leader.is_slow(node, member);
         is_well && leader.peer(member).is_none_or(advances)
     }
 
@@ -188,6 +188,13 @@ impl Leader {
             Some(peer) => peer.round_trip.worst().0 <= timeout.0 + peer.round_trip.link().0,
             None => node.durability.last_took() <= timeout,
         }
+    }
+
+    /// Whether a member's disk is known to be slow now. A leader that refuses all commands measures nothing new, so one
+    /// acknowledgement that a loss has delayed must not count for ever.
+    pub(super) fn is_slow(&self, node: &Node, member: Member) -> bool {
+        let is_stale = |peer: &Progress| peer.matched >= node.log.last().index && peer.is_untimed(node);
+        !self.is_prompt(node, member) && !self.peer(member).is_some_and(is_stale)
     }
 
     /// A peer is fit again once it answers, an election timeout after its last report.

@@ -421,7 +421,7 @@ impl Leader {
         let peer = self.peer(voter).filter(|_| self.change.is_none());
         Rank {
             health: if self.is_fit(node, voter) { Health::Fit } else { Health::Unfit },
-            reaches_more: is_reported && self.has_silent_voter(node) && self.is_prompt(node, voter),
+            reaches_more: is_reported && self.has_silent_voter(node) && !self.is_slow(node, voter),
             priority: peer.map_or(0, |peer| peer.report.priority(node)),
         }
     }

@@ -491,12 +491,10 @@ impl Change {
                 voter.is_ready &= is_quick;
                 continue;
             }
-            let is_untimed =
-                peer.advanced.is_some_and(|at| node.now.since(at).0 > node.config.proposal_timeout.0 / 2);
             let quick_tries =
                 if is_quick { voter.quick_tries.saturating_add(voter.is_tried.into()) } else { 0 };
             let was_slow = !leader.is_prompt(node, voter.member) && quick_tries < QUICK_TRIES;
-            let is_doubted = is_untimed || was_slow || (voter.is_tried && !is_quick);
+            let is_doubted = peer.is_untimed(node) || was_slow || (voter.is_tried && !is_quick);
             let is_tried = is_choosy && is_doubted && present.voters.contains(voter.member);
             *voter = Voter {
                 through: if is_tried { last.next() } else { last },

@@ -82,7 +82,7 @@ fn sessions_are_renewed_by_count_without_a_gap() {
 }
 
 #[test]
-fn secrets_rotate_in_two_steps_without_losing_the_session() {
+fn secrets_rotate_by_restarts_of_one_member_at_a_time() {
     let mut pair = Pair::connected();
     let (old, new) = (secret(200), secret(201));
     let steps = [
@@ -92,7 +92,9 @@ fn secrets_rotate_in_two_steps_without_losing_the_session() {
     ];
     for (number, secrets) in (0_u8..).zip(steps) {
         for side in 0..2 {
-            pair.members[side].set_secrets(pair.now, secrets.clone());
+            let config = config_of_pair(1 + side as u64, 2 + u64::from(number), 2 - side as u64);
+            pair.members[side] = start(SecureConfig { secrets: secrets.clone(), ..config }, pair.now);
+            pair.settle();
             pair.assert_connected();
             pair.assert_passes(0, &[number, side as u8, 0]);
             pair.assert_passes(1, &[number, side as u8, 1]);

@@ -118,13 +118,6 @@ impl<'s> Hunt<'s> {
         self
     }
 
-    /// Sets the time limit for shrinking a failing run. See [`Check::shrink_for`](super::Check::shrink_for).
-    #[must_use]
-    pub fn shrink_for(mut self, shrinking: Duration) -> Hunt<'s> {
-        self.driver.shrinking = shrinking;
-        self
-    }
-
     /// Runs all seeds, in parallel on all cores, and prints a one-line summary, which does not count your snapshots.
     ///
     /// # Panics
