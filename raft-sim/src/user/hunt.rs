@@ -3,7 +3,6 @@
 use std::error::Error;
 use std::fmt;
 use std::ops::Range;
-use std::time::Duration;
 
 use raft_sim_inspect::shrink::{Shrunk, shrink_with};
 use raft_sim_inspect::worlds::{self, World};
