@@ -17,7 +17,7 @@ use crate::swarm::Spec;
 /// One node.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Node<'s> {
-    /// That of its last process.
+    /// The latest one that its host has set.
     pub(crate) election_timeout: u64,
     pub(crate) process: Process<'s>,
     /// The disk operations under way, one after the other.

@@ -60,7 +60,10 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let now = self.scene().reading(node);
         let Some(running) = self.cluster.nodes[node].running_mut() else { return Ok(()) };
         match running.replica.reconfigure(now, config.clone()) {
-            Ok(()) => self.tell(Fact::Reconfigured { node, config: &config })?,
+            Ok(()) => {
+                self.cluster.nodes[node].election_timeout = config.election_timeout.0;
+                self.tell(Fact::Reconfigured { node, config: &config })?
+            }
             Err(error) => self.tell(Fact::SettingsRefused { node, error: &error })?,
         }
         self.drain(node)

@@ -49,8 +49,9 @@ pub(crate) struct Elections {
 /// What may keep a process from a campaign.
 #[derive(Clone, Copy, Debug, Default)]
 struct Candidate {
-    /// The reading of its clock when it last handled a message of its term's leader.
-    heard_leader: Option<Instant>,
+    /// The reading of its clock when it last handled a message of its term's leader, and the shortest election timeout that it has
+    /// had since. A running timer keeps its deadline when the timeout grows.
+    heard_leader: Option<(Instant, u64)>,
     /// The round of its last pre-vote, if it has not campaigned in earnest or heard a leader since.
     asked: Option<Round>,
     /// The reading of its clock when it last asked.
@@ -108,6 +109,11 @@ impl Elections {
             // It may campaign at once.
             Fact::ClockSetBack { node } | Fact::ToldLeaderGone { node } => {
                 self.nodes[node].heard_leader = None
+            }
+            Fact::Reconfigured { node, config } => {
+                if let Some((_, timeout)) = &mut self.nodes[node].heard_leader {
+                    *timeout = config.election_timeout.0.min(*timeout);
+                }
             }
             Fact::RoleAnnounced { node, change } => self.check_term(scene, node, change)?,
             Fact::Elected { .. } => self.note_elected(scene, notes),
@@ -171,7 +177,8 @@ impl Elections {
         let own = &mut self.nodes[to];
         // A node that has just started does not follow yet.
         if is_ok && term_of_leader(envelope) == Some(raft.term()) && raft.leader().is_some() {
-            *own = Candidate { heard_leader: Some(scene.reading(to)), ..Candidate::default() };
+            let heard_leader = Some((scene.reading(to), scene.cluster.nodes[to].election_timeout));
+            *own = Candidate { heard_leader, ..Candidate::default() };
         }
         // A member that lags behind does not know who came later.
         if let Message::NotMember(told) = &envelope.message {
@@ -229,10 +236,11 @@ impl Elections {
 
     /// A node begins to campaign. A node outside of the healed core receives no messages from a leader.
     fn check_campaign(&mut self, scene: Scene<'_>, node: usize) -> Result<(), Breach> {
-        let timeout = scene.cluster.nodes[node].election_timeout;
-        let reading = scene.reading(node);
-        let Candidate { heard_leader: heard, is_told, .. } = self.nodes[node];
-        if let Some(ago) = heard.map(|at| reading.since(at).0).filter(|ago| *ago < timeout) {
+        let Candidate { heard_leader, is_told, .. } = self.nodes[node];
+        if let Some((at, timeout)) = heard_leader
+            && let ago = scene.reading(node).since(at).0
+            && ago < timeout
+        {
             let does =
                 format!("campaigns, and heard its leader {ago} us ago; an election timeout is {timeout} us");
             return Err(needless(node, &does));
