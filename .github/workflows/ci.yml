@@ -8,9 +8,7 @@ on:
 env:
   # Clippy's lints and the limits in .ci/costs change with the compiler, so it is pinned.
   # This variable overrides the runner's default toolchain in every step and every folder.
-  RUSTUP_TOOLCHAIN: 1.95.0
-  # Only .ci/fuzz uses this toolchain.
-  RAFT_NIGHTLY: nightly-2026-05-20
+  RUSTUP_TOOLCHAIN: 1.100.1
 jobs:
   all:
     runs-on: ubuntu-latest
@@ -21,7 +19,6 @@ jobs:
         with:
           fetch-depth: 0 # The checks build earlier releases from the history.
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component rustfmt,clippy
-      - run: rustup toolchain install "$RAFT_NIGHTLY" --profile minimal
       - name: Check that the pinned compiler is in use
         run: rustc --version | grep -F "rustc $RUSTUP_TOOLCHAIN " && cargo --version | grep -F "cargo $RUSTUP_TOOLCHAIN "
       - run: sudo apt-get update && sudo apt-get install -y valgrind strace nftables prometheus

@@ -12,7 +12,7 @@
 # This file is not run by the project's checks.
 
 # Alpine's own target is musl, so what it builds is static; `ring` needs the C compiler.
-FROM rust:1-alpine AS build
+FROM rust:1.100-alpine AS build
 RUN apk add --no-cache gcc musl-dev
 WORKDIR /source
 COPY . .

@@ -12,6 +12,7 @@ use raft_core::replica::{Applier, Backup, StateMachine};
 use raft_core::snapshot::Sink;
 
 use crate::clock::since_1970;
+use crate::disk::lock::is_acquired;
 use crate::error::{DirectoryError, ProposeError};
 
 /// The most bytes that are written between two syncs. A single sync at the end would delay the journal's syncs on the same
@@ -109,8 +110,7 @@ impl Part {
         let busy = || {
             io::Error::new(ErrorKind::ResourceBusy, "another backup is written there; choose another name")
         };
-        let lock =
-            |file: &File| fs4::fs_std::FileExt::try_lock_exclusive(file)?.then_some(()).ok_or_else(busy);
+        let lock = |file: &File| is_acquired(file.try_lock())?.ok_or_else(busy);
         // What a crash has left is not locked.
         if let Ok(left) = File::options().write(true).open(&name) {
             lock(&left)?;

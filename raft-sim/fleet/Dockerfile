@@ -4,7 +4,7 @@
 #
 # This file is not run by the project's checks.
 
-FROM rust:1-slim-trixie AS build
+FROM rust:1.100-slim-trixie AS build
 WORKDIR /source
 COPY . .
 RUN cargo build --profile lto --locked -p raft-sim

@@ -73,7 +73,7 @@ impl Planned {
 /// Runs the operations in the order of their points, lets some answers lie, and records what the clients saw.
 fn history(head: u8, rest: &[u8]) -> KvHistory {
     let mut planned: Vec<Planned> =
-        rest.chunks_exact(OPERATION_BYTES).take(OPERATIONS_MAX).enumerate().filter_map(plan).collect();
+        rest.as_chunks().0.iter().take(OPERATIONS_MAX).enumerate().filter_map(plan).collect();
     planned.sort_by_key(|plan| plan.point);
     let mut held: [Held; 2] = [(None, None), (None, None)];
     for (plan, version) in planned.iter_mut().zip(1..) {
@@ -103,8 +103,8 @@ fn history(head: u8, rest: &[u8]) -> KvHistory {
     history
 }
 
-fn plan((number, bytes): (usize, &[u8])) -> Option<Planned> {
-    let [what, what_value, call, spans, end, lie] = *bytes else { return None };
+fn plan((number, bytes): (usize, &[u8; OPERATION_BYTES])) -> Option<Planned> {
+    let [what, what_value, call, spans, end, lie] = *bytes;
     let key = if what & 0x80 == 0 { "a" } else { "b" };
     let new = || written(what_value, number);
     let operation = match what % 16 {

@@ -58,7 +58,7 @@ fn failure_line(report: &RunReport) -> Option<String> {
     let failure = report.failure.as_ref()?;
     Some(format!(
         "FAILED [{}] {}: {} | event {} at {}us, fingerprint {:016x}, configuration {:016x} | \
-         cargo +nightly fuzz run -s none cluster FILE, where FILE is the input that is written below; to keep it as a \
+         cargo fuzz run -s none cluster FILE, where FILE is the input that is written below; to keep it as a \
          test: cp FILE fuzz/regressions/cluster/",
         failure.kind.name(),
         failure.oracle,
@@ -121,8 +121,12 @@ fn setup(input: &[u8]) -> Setup {
     setup.clock_ppm =
         (0..setup.nodes()).map(|node| i32::from(clocks.rotate_left(node.into()) as i8) * 400).collect();
 
-    setup.faults =
-        head[FAULTS_AT..].chunks_exact(FAULT_BYTES).filter_map(|bytes| fault(bytes, &setup)).collect();
+    setup.faults = head[FAULTS_AT..]
+        .as_chunks::<FAULT_BYTES>()
+        .0
+        .iter()
+        .filter_map(|bytes| fault(bytes, &setup))
+        .collect();
     setup.faults.sort_by_key(|fault| fault.at);
     setup
 }

@@ -54,7 +54,8 @@ pub fn count_snapshots(input: &[u8]) -> SnapshotCounts {
     let expected = Expected { legal: lose_power(&mut storage, &head[POWER_LOSS_AT..]), past };
 
     let mut damage = Damage::default();
-    for edit in input.get(DAMAGE_AT..).unwrap_or_default().chunks_exact(EDIT_BYTES).take(EDITS_MAX) {
+    for edit in input.get(DAMAGE_AT..).unwrap_or_default().as_chunks::<EDIT_BYTES>().0.iter().take(EDITS_MAX)
+    {
         damage.add(&mut storage.files, edit);
     }
     for on_damage in [OnDamage::Refuse, OnDamage::Abstain] {

@@ -38,7 +38,7 @@
 //! One input can run thousands of steps, and libFuzzer's default bookkeeping then takes most of the time. `.ci/fuzz` avoids
 //! that with these settings:
 //!
-//! - `-s none` and `-Zub-checks=no` turn off checks for `unsafe` code, because the workspace has none.
+//! - `-s none` and `-O` turn off checks for `unsafe` code, because the workspace has none. Without a sanitizer, stable Rust is enough.
 //! - `--no-trace-compares` stops libFuzzer from guessing magic numbers, because the inputs have none.
 //! - `-entropic=0` turns off an expensive scheduler. `core_steps` keeps it, because its inputs differ widely in cost.
 //!

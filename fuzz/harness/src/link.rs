@@ -49,7 +49,7 @@ pub fn run(input: &[u8]) {
 pub fn reach(input: &[u8]) -> Reached {
     let Some((size, steps)) = input.split_first() else { return Reached::default() };
     let mut pair = Pair::new([1_200, 128, 300, 16_384][usize::from(size % 4)]);
-    for step in steps.chunks_exact(4) {
+    for step in steps.as_chunks::<4>().0 {
         pair.step(step[0], usize::from(step[1] & 1), step[1] >> 1, u16::from_le_bytes([step[2], step[3]]));
     }
     pair.heal();

@@ -1,7 +1,6 @@
 //! A node's journal on a disk in memory, beside a model of what that disk must hold.
 
 use std::collections::VecDeque;
-use std::convert::Infallible;
 
 use raft_core::journal::{DiskOp, Files, Journal, JournalConfig, OnDamage, Recovery, WrittenSnapshot};
 use raft_core::{Configuration, Durable, Instant, LogId, Persist, Raft, Restored, Write};
@@ -70,7 +69,7 @@ impl Storage {
         let mut ops = Vec::new();
         let mut perform = |op| {
             ops.push(op);
-            Ok::<(), Infallible>(())
+            Ok::<(), !>(())
         };
         let written =
             self.journal.plan_snapshot().write(last, members, &|out| out.write(content), &mut perform);

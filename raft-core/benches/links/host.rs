@@ -1,7 +1,6 @@
 //! A replica whose disk takes no time, and whose state is as long as all its commands.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 
 use bytes::Bytes;
 use raft_core::journal::{Directory, Files, JournalConfig, OnDamage, Recovery, initialise, perform};
@@ -96,7 +95,7 @@ impl Host {
                 ReplicaAction::TakeSnapshot(job) => {
                     let written = job.write(&mut |op| {
                         perform(&mut self.files, &[op]);
-                        Ok::<(), Infallible>(())
+                        Ok::<(), !>(())
                     });
                     self.replica.handle_snapshot_written(now, &written.expect("memory takes every write"));
                 }

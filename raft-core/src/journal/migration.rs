@@ -26,7 +26,6 @@ use alloc::string::{String, ToString};
 use alloc::vec;
 use alloc::vec::Vec;
 use core::cell::RefCell;
-use core::convert::Infallible;
 use core::mem;
 
 use xxhash_rust::xxh3::xxh3_64;
@@ -133,7 +132,7 @@ fn copy_snapshot(found: &mut Found<'_>) -> Result<Base, RestoreError> {
             failure.replace(Some(error.what));
         }
     };
-    let mut plan_op = |op| -> Result<(), Infallible> {
+    let mut plan_op = |op| -> Result<(), !> {
         found.repairs.push(op);
         Ok(())
     };

@@ -20,7 +20,6 @@ mod remains;
 use alloc::borrow::ToOwned;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
-use core::convert::Infallible;
 
 use self::remains::{Remains, intact_batches, read_remains};
 use super::found::Found;
@@ -337,7 +336,7 @@ fn write_checkpoint(
 ) -> Result<(u64, SnapshotMeta), RestoreError> {
     let serials = found.names.iter().filter_map(|name| snapshot::parse_name(name));
     let serial = serials.fold(found.reading.log.highest_named(), u64::max) + 1;
-    let mut plan = |op| -> Result<(), Infallible> {
+    let mut plan = |op| -> Result<(), !> {
         found.repairs.push(op);
         Ok(())
     };

@@ -74,7 +74,6 @@ pub fn begin_with<S: StateMachine, E>(
 
 #[cfg(test)]
 mod tests {
-    use core::convert::Infallible;
 
     use super::*;
     use crate::journal::{self, Files, JournalConfig, OnDamage, Recovery};
@@ -133,7 +132,7 @@ mod tests {
         let last = LogId { term: Term(3), index: Index(40) };
         let mut perform = |op| {
             journal::perform(&mut files, &[op]);
-            Ok::<(), Infallible>(())
+            Ok::<(), !>(())
         };
         begin_with((journal, &restored), (&Sum(42), last.index), last, &mut perform)
             .expect("the disk is well");

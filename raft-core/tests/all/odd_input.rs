@@ -3,6 +3,7 @@
 mod fields;
 mod host;
 
+use std::assert_matches;
 use std::time::Duration;
 
 use raft_core::journal::{Directory, Files, read};
@@ -166,10 +167,7 @@ fn a_snapshot_with_a_session_of_a_later_entry_is_not_restored() {
     let mut host = Host::new();
     host.install(Term(1), 5, &[1, 6, 5, 0, 0], 3); // Session 6 was last used by entry 5.
     let stopped = host.replica.stopped();
-    assert!(
-        matches!(stopped, Some(StopReason::Snapshot { what }) if what.contains("session table")),
-        "{stopped:?}"
-    );
+    assert_matches!(stopped, Some(StopReason::Snapshot { what }) if what.contains("session table"));
 }
 
 #[test]

@@ -25,7 +25,7 @@ const WRITERS: u64 = 64;
 /// The background load: so many writers, each with one write in this time.
 const LOAD: (u64, Duration) = (10, Duration::from_millis(20));
 /// Longer than any restart or installation.
-const PATIENCE: Duration = Duration::from_secs(600);
+const PATIENCE: Duration = Duration::from_mins(10);
 
 type Machine = OnDisk<Redb<Rows>>;
 

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use std::{env, fs, thread};
 
 /// No order takes longer.
-const ORDER_TIMEOUT: Duration = Duration::from_secs(3_600);
+const ORDER_TIMEOUT: Duration = Duration::from_hours(1);
 
 pub(crate) struct Process {
     child: Child,

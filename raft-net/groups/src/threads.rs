@@ -4,7 +4,6 @@ mod pool;
 mod queues;
 mod worker;
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::{Duration, Instant};
@@ -38,7 +37,7 @@ pub(crate) struct Threads<S: Machine> {
     spent: Duration,
     log_operation: Box<dyn Fn() -> Option<u64> + Send>,
     /// It closes when all threads have dropped their files and their states.
-    ended: Receiver<Infallible>,
+    ended: Receiver<!>,
 }
 
 impl<S: Machine> Threads<S> {
@@ -128,7 +127,7 @@ impl<S: Machine> Threads<S> {
     }
 
     /// Ends all writing, and the threads. The channel closes when they have ended.
-    pub(crate) fn close(self) -> Receiver<Infallible> {
+    pub(crate) fn close(self) -> Receiver<!> {
         self.inline.files.closer()();
         self.ended
     }

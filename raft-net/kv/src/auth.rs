@@ -41,7 +41,7 @@ const SIGNED_HEADERS: [&str; 3] = ["if-match", "if-none-match", "request-id"];
 /// The most handshakes whose requests have not arrived. Each has a connection, and a listener has fewer connections than this.
 const NONCES_MAX: usize = 4_096;
 /// How long a request may arrive after its handshake.
-const NONCE_LIFETIME: Duration = Duration::from_secs(60);
+const NONCE_LIFETIME: Duration = Duration::from_mins(1);
 
 /// A client's side of one handshake.
 pub(crate) struct Challenge<'a> {

@@ -19,7 +19,6 @@
 //! forwarding off, a follower answers `Error: Leader is HOST:PORT`.
 
 use std::borrow::Cow;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -63,7 +62,7 @@ pub(crate) async fn serve(mut door: Door, service: Arc<Service>, stop: watch::Re
 }
 
 /// Answers each connection with one error, while the node has no service. Otherwise its clients would wait without a word.
-pub(crate) async fn refuse_all(listener: &TcpListener, failure: Failure) -> Infallible {
+pub(crate) async fn refuse_all(listener: &TcpListener, failure: Failure) -> ! {
     loop {
         let refused = async {
             let (mut stream, _) = listener.accept().await?;

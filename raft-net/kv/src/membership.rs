@@ -1,6 +1,5 @@
 //! `members`, `add`, `replace`, `remove`, `transfer` and `connect`: the command line as an operator.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use hyper::Method;
@@ -95,11 +94,11 @@ async fn bring_in(client: &ClientArguments, path: &str, node: Introduced) -> Res
     let body = serde_json::to_string(&node).unwrap_or_default();
     tokio::select! {
         done = ask(client, Question::new(Method::POST, path, body).for_long_work()) => done,
-        never = tell_progress(client) => match never {},
+        never = tell_progress(client) => never,
     }
 }
 
-async fn tell_progress(client: &ClientArguments) -> Infallible {
+async fn tell_progress(client: &ClientArguments) -> ! {
     let mut told = String::new();
     loop {
         tokio::time::sleep(PROGRESS_EVERY).await;

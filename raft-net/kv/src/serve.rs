@@ -202,10 +202,10 @@ async fn introduced(
     let own = TcpListener::from_std(own).map_err(unusable)?;
     let door = Door::new(own, connections, &settings.tokens, newcomer.joined());
     let refusal = not_yet("GET /state at its HTTP address says what to do");
-    let refuse_lines = async { Some(line::refuse_all(line_listener?, refusal).await) };
+    let refuse_lines = async { line::refuse_all(line_listener?, refusal).await };
     tokio::select! {
         () = newcomer.wait(door) => Ok(Some(next)),
-        Some(never) = refuse_lines => match never {},
+        Some(never) = refuse_lines => never,
         () = ends.next() => Ok(None),
     }
 }

@@ -27,7 +27,7 @@ const SILENCE: Duration = Duration::from_secs(2);
 const REPEAT_EVERY: Duration = Duration::from_millis(50);
 /// Within this many election timeouts, a member gives up a lost leader, and a majority elects a new one.
 const SETTLE_TIMEOUTS: u32 = 5;
-const SETTLE_MAX: Duration = Duration::from_secs(60);
+const SETTLE_MAX: Duration = Duration::from_mins(1);
 
 /// Records the addresses of the settings. An address that is unknown at this start keeps its earlier value.
 pub(super) fn record_addresses(config: &NodeConfig) -> Result<(), DirectoryError> {

@@ -435,7 +435,7 @@ fn create(path: &Path, bytes: u64, writes_zeros: bool) -> io::Result<File> {
         return Ok(file);
     }
     // This gives one contiguous piece if the file system can, and reports a full disk before anything is written.
-    match fs4::fs_std::FileExt::allocate(&file, bytes) {
+    match fs4::FileExt::allocate(&file, bytes) {
         Ok(()) => {}
         Err(error) if is_unsupported(&error) => file.set_len(bytes)?,
         Err(error) => return Err(error),

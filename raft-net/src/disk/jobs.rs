@@ -185,7 +185,7 @@ fn write(files: &mut DataFiles, job: &SnapshotJob<AnyImage>, kept: (u64, u64)) -
             }
         }
         match files.perform_if_room(&op) {
-            Ok(has_room) => has_room.then_some(()).ok_or(Unwritten::NoRoom),
+            Ok(has_room) => has_room.ok_or(Unwritten::NoRoom),
             Err(error) => Err(Unwritten::Failed(format!("{}: {error}", describe(&op, files)))),
         }
     });

@@ -1,6 +1,6 @@
 //! The lock of a data directory: one process at a time serves it.
 
-use std::fs::File;
+use std::fs::{File, TryLockError};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
@@ -68,11 +68,10 @@ pub(crate) fn is_held(directory: &Path) -> Result<bool, DirectoryError> {
     }
     let path = directory.join(NAME);
     match File::open(&path) {
-        Ok(file) => {
-            // On NFS, only a shared lock works without the right to write.
-            let is_free = fs4::fs_std::FileExt::try_lock_shared(&file);
-            is_free.map(|free| !free).map_err(|error| failed(&path, "try its lock", error))
-        }
+        // On NFS, only a shared lock works without the right to write.
+        Ok(file) => is_acquired(file.try_lock_shared())
+            .map(|free| !free)
+            .map_err(|error| failed(&path, "try its lock", error)),
         // It was never served.
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
         Err(error) => Err(failed(&path, "open", error)),
@@ -82,12 +81,21 @@ pub(crate) fn is_held(directory: &Path) -> Result<bool, DirectoryError> {
 /// Returns false if another process or node has the lock. Closing the file unlocks it.
 fn try_lock(file: &File) -> io::Result<bool> {
     for _ in 1..TRIES {
-        if fs4::fs_std::FileExt::try_lock_exclusive(file)? {
+        if is_acquired(file.try_lock())? {
             return Ok(true);
         }
         thread::sleep(PAUSE);
     }
-    fs4::fs_std::FileExt::try_lock_exclusive(file)
+    is_acquired(file.try_lock())
+}
+
+/// Tells a lock that somebody else holds from a failure.
+pub(crate) fn is_acquired(attempt: Result<(), TryLockError>) -> io::Result<bool> {
+    match attempt {
+        Ok(()) => Ok(true),
+        Err(TryLockError::WouldBlock) => Ok(false),
+        Err(TryLockError::Error(error)) => Err(error),
+    }
 }
 
 #[cfg(test)]

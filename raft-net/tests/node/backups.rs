@@ -3,6 +3,7 @@
 mod site;
 mod stopped;
 
+use std::assert_matches;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt;
@@ -114,7 +115,7 @@ async fn goes_back<S: Diary>(voters: u64, from: From) {
     };
     assert_eq!(is_lost(lost.index).await, !site.lines.iter().any(|line| line.starts_with("lost-2")));
     assert!(!is_lost(Index(2)).await && !is_lost(new.index).await);
-    assert!(matches!(node.feed(lost.index).next().await, Err(FeedError::Gone { .. })));
+    assert_matches!(node.feed(lost.index).next().await, Err(FeedError::Gone { .. }));
     site.check_growth().await;
     site.stop_all().await;
 }
@@ -318,10 +319,10 @@ async fn the_file_of_a_backup_is_private_new_and_whole() {
         assert!(error.to_string().contains(words), "{error}");
     }
     node.shutdown().await;
-    assert!(matches!(
+    assert_matches!(
         node.back_up(site.path("late"), Consistency::Linearizable).await,
         Err(BackupError::Stopped)
-    ));
+    );
 }
 
 #[tokio::test]

@@ -1,5 +1,6 @@
 //! A client has each command applied once, whatever happens to its tries.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use raft_core::replica::command::{ReplicaCommand, split_stamp};
@@ -153,13 +154,13 @@ async fn an_error_says_whether_the_command_may_be_applied() {
     cluster.start(NodeId(1)).await;
     let hasty = cluster.nodes[&NodeId(1)].client().with_timeout(Duration::from_millis(500));
     assert!(matches!(hasty.propose(String::new()).await, Err(ClientError::Refused(_))), "no leader");
-    assert!(matches!(hasty.query(()).await, Err(ClientError::Refused(_))));
+    assert_matches!(hasty.query(()).await, Err(ClientError::Refused(_)));
     cluster.stop_all().await;
 
     let mut cluster = Cluster::started(1).await;
     let client = cluster.nodes[&NodeId(1)].client().with_timeout(Duration::MAX);
     let long = client.propose("x".repeat(64 << 20)).await;
-    assert!(matches!(long, Err(ClientError::Refused(Refused::TooLarge { .. }))), "{long:?}");
+    assert_matches!(long, Err(ClientError::Refused(Refused::TooLarge { .. })));
     cluster.faults[&NodeId(1)].delay_syncs(Duration::from_secs(1));
     let hasty = client.clone().with_timeout(Duration::from_millis(100));
     assert_eq!(hasty.propose(String::from("late")).await, Err(ClientError::UnknownOutcome));

@@ -2,6 +2,7 @@
 
 #![allow(clippy::wildcard_enum_match_arm, reason = "a test says which case it expects")]
 
+use std::assert_matches;
 use std::fs;
 use std::net::{TcpListener, UdpSocket};
 use std::time::Duration;
@@ -29,10 +30,7 @@ async fn a_failed_sync_silences_the_node_for_good_and_the_others_go_on(over: Ove
     faults.fail_syncs();
     // The two followers are a majority: they may commit it before the leader's disk gets to its sync.
     let during = cluster.nodes[&leader].propose(String::from("during")).await;
-    assert!(
-        matches!(during, Ok(2) | Err(ProposeError::UnknownOutcome | ProposeError::Stopped)),
-        "{during:?}"
-    );
+    assert_matches!(during, Ok(2) | Err(ProposeError::UnknownOutcome | ProposeError::Stopped));
     let reason = cluster.nodes[&leader].stopped().await;
     assert!(matches!(&reason, StopReason::DiskFailed(what) if what.contains("can't sync")), "{reason}");
     assert_eq!(
@@ -73,8 +71,8 @@ async fn a_failed_write_stops_the_node_and_a_restart_recovers(over: Over) {
     node.propose(String::from("kept")).await.unwrap();
     cluster.faults[&NodeId(1)].fail_writes();
     let failed = node.propose(String::from("maybe")).await;
-    assert!(matches!(failed, Err(ProposeError::UnknownOutcome | ProposeError::Stopped)), "{failed:?}");
-    assert!(matches!(node.stopped().await, StopReason::DiskFailed(what) if what.contains("can't write")));
+    assert_matches!(failed, Err(ProposeError::UnknownOutcome | ProposeError::Stopped));
+    assert_matches!(node.stopped().await, StopReason::DiskFailed(what) if what.contains("can't write"));
     assert_eq!(cluster.faults[&NodeId(1)].tried_after_failure(), 0);
 
     cluster.faults.insert(NodeId(1), Default::default());
@@ -96,7 +94,7 @@ async fn a_disk_that_stalls_stops_the_node(over: Over) {
     cluster.settled().await;
     cluster.faults[&NodeId(1)].delay_syncs(2 * stop_after);
     let result = node.propose(String::from("x")).await;
-    assert!(matches!(result, Err(ProposeError::UnknownOutcome | ProposeError::Stopped)), "{result:?}");
+    assert_matches!(result, Err(ProposeError::UnknownOutcome | ProposeError::Stopped));
     assert_eq!(node.stopped().await, StopReason::DiskStalled(stop_after));
 }
 
@@ -218,7 +216,7 @@ fn a_directory_is_founded_in_two_steps_and_only_once() {
     let path = |name: &str| root.path().join(name);
     let one = directory::generate(&path("one"), NodeId(1)).unwrap();
     let two = directory::generate(&path("two"), NodeId(2)).unwrap();
-    assert!(matches!(directory::generate(&path("one"), NodeId(1)), Err(DirectoryError::NotEmpty(_))));
+    assert_matches!(directory::generate(&path("one"), NodeId(1)), Err(DirectoryError::NotEmpty(_)));
 
     // What travels between machines is text.
     let listed = [one.to_string(), two.to_string()].map(|line| line.parse().unwrap()).to_vec();
@@ -231,7 +229,7 @@ fn a_directory_is_founded_in_two_steps_and_only_once() {
         assert_eq!(directory::founding_record(&path(name)).unwrap(), founding);
         assert!(!directory::is_served(&path(name)).unwrap());
     }
-    assert!(matches!(directory::create_cluster(&path("one"), &founding), Err(DirectoryError::NotEmpty(_))));
+    assert_matches!(directory::create_cluster(&path("one"), &founding), Err(DirectoryError::NotEmpty(_)));
 
     use std::os::unix::fs::PermissionsExt;
     let mode = fs::metadata(path("one").join("private-key")).unwrap().permissions().mode();

@@ -1,5 +1,6 @@
 //! The feed of applied commands.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use raft_net::{Feed, FeedError, Index, NodeId, ProposeError, SessionRequest};
@@ -70,7 +71,7 @@ async fn a_reader_behind_the_log_is_told_so_and_goes_on_from_the_state() {
         node.status().raft.log_start > Index(3)
     })
     .await;
-    assert!(matches!(next(&mut feed).await, Err(FeedError::Gone { first, .. }) if first > Index(3)));
+    assert_matches!(next(&mut feed).await, Err(FeedError::Gone { first, .. }) if first > Index(3));
     assert_eq!(feed.position(), Index(1));
     let (_, status) = node.inspect(()).await.unwrap();
     client.propose("new".into()).await.unwrap();

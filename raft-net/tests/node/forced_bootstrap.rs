@@ -1,5 +1,6 @@
 //! A forced bootstrap asks the members that still run.
 
+use std::assert_matches;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -80,7 +81,7 @@ async fn it_is_refused_beside_members_in_the_same_runtime() {
     stop(&mut cluster, [1]).await;
     cluster.settled().await;
     let refused = directory::plan_forced_bootstrap(&cluster.config(ONE), List::default());
-    assert!(matches!(alive(refused), Alive::Leader(..)));
+    assert_matches!(alive(refused), Alive::Leader(..));
 }
 
 #[tokio::test]
@@ -92,7 +93,7 @@ async fn it_is_refused_for_a_member_that_the_others_have_forgotten() {
     for id in [2, 3] {
         cluster.start(NodeId(id)).await;
     }
-    assert!(matches!(alive(plan(cluster.config(ONE)).await), Alive::Leader(..)));
+    assert_matches!(alive(plan(cluster.config(ONE)).await), Alive::Leader(..));
 }
 
 #[tokio::test]

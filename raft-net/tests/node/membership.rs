@@ -1,5 +1,6 @@
 //! Members come and go while the cluster serves.
 
+use std::assert_matches;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -168,7 +169,7 @@ async fn a_wrong_change_is_refused_and_changes_nothing(over: Over) {
     let leader = cluster.settled().await;
     let follower = cluster.followers(leader)[0];
     let refused = remove(&cluster, follower, leader).await;
-    assert!(matches!(refused, Err(ChangeError::Refused(Refused::NotLeader(Some(_))))), "{refused:?}");
+    assert_matches!(refused, Err(ChangeError::Refused(Refused::NotLeader(Some(_)))));
 
     // A new leader changes nothing before it has committed something.
     cluster.nodes[&leader].propose(String::from("it leads")).await.unwrap();

@@ -1,5 +1,6 @@
 //! Nodes whose state is in redb: restarts, copies for followers, and stores that do not fit their logs.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -284,7 +285,7 @@ async fn after_a_restart_a_feed_guesses_no_repeat_of_a_session() {
     stores.stop(ONE).await;
     stores.start(ONE).await;
     let fed = async |from| timeout(PATIENCE, stores.nodes[&ONE].feed(from).next()).await.unwrap();
-    assert!(matches!(fed(Index(1)).await, Err(raft_net::FeedError::Gone { first, .. }) if first > after));
+    assert_matches!(fed(Index(1)).await, Err(raft_net::FeedError::Gone { first, .. }) if first > after);
     assert_eq!(fed(after).await.unwrap().1, "of none");
 }
 
@@ -368,7 +369,7 @@ async fn a_founder_that_has_lost_the_keys_of_all_its_peers_is_refused() {
             lose_beginnings(&file.path());
         }
     }
-    assert!(matches!(stores.misfit(ONE).await, Misfit::Ahead { .. }));
+    assert_matches!(stores.misfit(ONE).await, Misfit::Ahead { .. });
 }
 
 /// Damages the first batch of a segment, and each one that names a checkpoint. The log could begin again at any of them.
@@ -391,16 +392,16 @@ async fn a_sole_voter_refuses_a_store_that_is_ahead_or_lost_or_foreign() {
     let (mut stores, mut other) = (Stores::started(1).await, Stores::started(1).await);
     stores.add_and_cut().await;
     stores.roll_log_back(ONE).await;
-    assert!(matches!(stores.misfit(ONE).await, Misfit::Ahead { .. }));
+    assert_matches!(stores.misfit(ONE).await, Misfit::Ahead { .. });
 
     fs::remove_file(stores.store(ONE)).unwrap();
-    assert!(matches!(stores.misfit(ONE).await, Misfit::Behind { state: Index(0), .. }));
+    assert_matches!(stores.misfit(ONE).await, Misfit::Behind { state: Index(0), .. });
 
     other.add(1).await;
     let foreign = other.nodes[&ONE].status().cluster;
     other.stop(ONE).await;
     fs::copy(other.store(ONE), stores.store(ONE)).unwrap();
-    assert!(matches!(stores.misfit(ONE).await, Misfit::Foreign { cluster, .. } if cluster == foreign));
+    assert_matches!(stores.misfit(ONE).await, Misfit::Foreign { cluster, .. } if cluster == foreign);
 }
 
 #[tokio::test]

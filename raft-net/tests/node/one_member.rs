@@ -1,5 +1,7 @@
 //! One member is added, replaced or removed by a call to any node.
 
+use std::assert_matches;
+
 use raft_net::directory::{self, MemberRecord};
 use raft_net::{Faults, MemberError, Node, NodeId, Span};
 use raft_net_support::nodes::{Cluster, List, STEADY_ELECTION_TIMEOUT, free_addresses};
@@ -47,7 +49,7 @@ async fn a_follower_adds_a_member_replaces_one_and_removes_the_leader_and_itself
     std::fs::remove_dir_all(cluster.directory(other)).unwrap();
     let wiped = prepared(&mut cluster, home, other).await;
     cluster.start(other).await;
-    assert!(matches!(node.add_member(&wiped).await, Err(MemberError::Taken(old)) if old.id == other));
+    assert_matches!(node.add_member(&wiped).await, Err(MemberError::Taken(old)) if old.id == other);
     assert_eq!(node.replace_member(NodeId(9), &fourth).await, Ok(()), "as a repeat of a replacement");
     assert_eq!(node.replace_member(other, &wiped).await, Ok(()));
     assert!(node.status().configuration.voters.contains(wiped.member));

@@ -1,5 +1,6 @@
 //! Reads that need no round trip.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use raft_net::{ClientError, Consistency, Freshness, Index, NodeId, Span};
@@ -16,7 +17,7 @@ async fn a_member_that_is_cut_off_answers_what_it_can_vouch_for_and_no_more() {
     for freshness in [first, hour] {
         assert_eq!(reader.read((), freshness).await.unwrap(), ["first"]);
     }
-    assert!(matches!(reader.read((), Freshness::After(Index(1_000))).await, Err(ClientError::Ahead { .. })));
+    assert_matches!(reader.read((), Freshness::After(Index(1_000))).await, Err(ClientError::Ahead { .. }));
 
     for id in (1..=3).map(NodeId) {
         follower.ignore(id).await.unwrap();

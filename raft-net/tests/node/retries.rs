@@ -1,5 +1,6 @@
 //! A retry gets its stored response, and another command with the same request number gets an error.
 
+use std::assert_matches;
 use std::collections::{HashMap, HashSet};
 use std::fmt::Debug;
 use std::marker::PhantomData;
@@ -264,7 +265,7 @@ async fn a_response_that_cannot_be_stored_fails_its_retry_and_stops_no_node() {
     }
     for number in [1, 2] {
         let error = node.propose_in(request(number), number).await.unwrap_err();
-        assert!(matches!(&error, ProposeError::ResponseLost(why) if why.contains("Fragile")), "{error:?}");
+        assert_matches!(&error, ProposeError::ResponseLost(why) if why.contains("Fragile"));
         assert!(error.to_string().contains("was applied"), "{error}");
     }
     node.shutdown().await;

@@ -1,5 +1,7 @@
 //! Commands of a sequence take effect in their order, or not at all.
 
+use std::assert_matches;
+
 use raft_net::{Consistency, ProposeError, Refused, Sequence};
 use raft_net_support::nodes::Cluster;
 
@@ -9,8 +11,8 @@ async fn no_command_enters_the_log_after_one_that_was_refused() {
     let (node, sequence) = (&cluster.nodes[&cluster.settled().await], Sequence::default());
     let commands = ["a".into(), "b".into(), "x".repeat(16 << 20), "c".into()];
     let [a, b, large, c] = commands.map(|command| node.propose_next(&sequence, None, command));
-    assert!(matches!(c.await, Err(ProposeError::Refused(_))));
-    assert!(matches!(large.await, Err(ProposeError::Refused(Refused::TooLarge { .. }))));
+    assert_matches!(c.await, Err(ProposeError::Refused(_)));
+    assert_matches!(large.await, Err(ProposeError::Refused(Refused::TooLarge { .. })));
     assert_eq!((b.await, a.await), (Ok(2), Ok(1)));
     assert_eq!(node.query((), Consistency::Linearizable).await.unwrap(), ["a", "b"]);
 }

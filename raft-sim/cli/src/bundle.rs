@@ -20,7 +20,7 @@ use super::replay::{counters, headline, lines_of};
 use super::{hint, setup};
 
 /// A failing run is made small for so long at most.
-const SHRINK: Duration = Duration::from_secs(60);
+const SHRINK: Duration = Duration::from_mins(1);
 
 /// Writes the folder for a run of this seed or file.
 pub(super) fn write(world: &dyn World, folder: &Path, what: &str, report: &RunReport) -> Result<(), String> {

@@ -117,7 +117,6 @@ enum OtherCommand {
 pub type Worlds<'a> = &'a dyn Fn(Range<u64>) -> Box<dyn World>;
 
 /// Parses the command line and runs the command, in the world of replicas.
-#[must_use]
 pub fn main() -> ExitCode {
     let matches = Arguments::command().bin_name(hint::program()).get_matches();
     let Arguments { command, details } =
@@ -127,7 +126,6 @@ pub fn main() -> ExitCode {
 }
 
 /// The same for another world. `about` is the first line of the help.
-#[must_use]
 pub fn main_of(worlds: Worlds<'_>, about: &'static str) -> ExitCode {
     let kind = *hint::WORLD.get_or_init(|| worlds(0..0).kind());
     let matches = OtherCommand::command().bin_name(kind.command()).about(about).get_matches();
@@ -162,7 +160,6 @@ impl Command {
 }
 
 /// Ends a command with its exit code, or reports its error.
-#[must_use]
 #[doc(hidden)]
 pub fn exit(result: Result<u8, String>) -> ExitCode {
     ExitCode::from(result.unwrap_or_else(|error| {

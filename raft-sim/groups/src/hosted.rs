@@ -98,7 +98,7 @@ impl Hosted {
 }
 
 /// A wake-up that is further away is no load, so it stays when the load ends.
-const FAR: Duration = Duration::from_secs(3_600);
+const FAR: Duration = Duration::from_hours(1);
 const IN_MEMORY: &str = "only a store fails";
 
 fn read_index(input: &mut dyn Source) -> Result<Index, SourceError> {

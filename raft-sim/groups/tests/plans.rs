@@ -1,6 +1,7 @@
 //! Plans as files, the fixed defects, the trace of a failing group, and shrinking.
 
 use std::any::Any;
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 
 use raft_core::replica::StateMachine;
@@ -283,7 +284,7 @@ fn the_trace_of_a_failure_has_only_its_group_and_does_not_change_the_run() {
             && has(|it| matches!(it, What::Applied { .. }))
             && has(|it| matches!(it, What::PowerLost { .. }))
     );
-    assert!(matches!(trace.records.last().unwrap().what, What::Failed { .. }));
+    assert_matches!(trace.records.last().unwrap().what, What::Failed { .. });
     let all_groups = report.story(0..u64::MAX).iter().filter(|line| line.contains(" asks: ")).count();
     assert!(called(&traced).len() < all_groups);
 }

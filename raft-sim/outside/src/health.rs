@@ -145,8 +145,8 @@ impl World<'_> {
             follow(&mut own.sound_since, is_sound);
             sound |= u16::from(is_sound) << at;
             dead |= u16::from(machine.condition.is_dead()) << at;
-            for other in 0..machines.len() {
-                follow(&mut health.linked_since[at][other], is_whole(&self.faults, at, other));
+            for (other, since) in health.linked_since[at][..machines.len()].iter_mut().enumerate() {
+                follow(since, is_whole(&self.faults, at, other));
             }
         }
         health.dead = dead;

@@ -2,7 +2,7 @@
 //!
 //! A [`Subject`] is one process of the system under test. It replicates a key-value [`Store`], whose commands and queries are
 //! bytes, and it reaches its clock, network, disk and random numbers only through [`Io`]. `Hunt` runs it, and has a complete
-//! small example. The folder `raft-sim/subjects` has adapters for real libraries; `cargo test` there needs Rust 1.93.
+//! small example. The folder `raft-sim/subjects` has adapters for real libraries.
 //!
 //! # Writing an adapter
 //!

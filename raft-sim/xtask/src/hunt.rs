@@ -21,7 +21,7 @@ use crate::workspace::Planted;
 /// A hunt tries the seeds below this number.
 pub(crate) const SEEDS_MAX: usize = 400;
 /// A planted bug can cause an endless loop. A run normally takes a few seconds at most.
-const RUN_TIME_MAX: Duration = Duration::from_secs(60);
+const RUN_TIME_MAX: Duration = Duration::from_mins(1);
 /// Stands for the rule if a run exceeds that time.
 pub(crate) const ENDLESS: &str = "endless-run";
 

@@ -1,11 +1,10 @@
 //! A copy of the source in which the core is changed on purpose, and the programs that are built from it. `matrix`, `bugs`,
 //! `mutants` and `coverage` use it.
 
-mod lock;
 mod switches;
 
 use std::collections::BTreeMap;
-use std::fs;
+use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -14,7 +13,6 @@ use raft_sim_world::seeds::sweep;
 use serde_json::Value;
 
 use super::checkout::{source_root, target_directory};
-use lock::{Lock, try_lock};
 use switches::Switched;
 
 /// The copied files: all crates that the workspace names, and everything else that the build and the tests of the core read.
@@ -59,7 +57,7 @@ pub(super) struct Workspace {
     folder: PathBuf,
     /// For the compiler.
     flags: &'static str,
-    _lock: Lock,
+    _lock: File,
 }
 
 /// The one build that has all changes which can be behind a switch.
@@ -108,12 +106,14 @@ impl Workspace {
         let (source, folder) = (source_root(), target_directory()?.join(name));
         let failed = |error| format!("can't use {}: {error}", folder.display());
         fs::create_dir_all(&folder).map_err(failed)?;
-        let Some(lock) = try_lock(&folder.join("lock")).map_err(failed)? else {
-            return Err(format!(
+        let lock = File::create(folder.join("lock")).map_err(failed)?;
+        lock.try_lock().map_err(|error| match error {
+            TryLockError::WouldBlock => format!(
                 "another `cargo xtask` works in {}; wait for it, or set CARGO_TARGET_DIR to another folder",
                 folder.display()
-            ));
-        };
+            ),
+            TryLockError::Error(error) => failed(error),
+        })?;
         let (root, flags) = (folder.join("clean"), "--cap-lints allow");
         let workspace = Workspace { root, folder, flags, _lock: lock };
         copy_sources(source, &workspace.root, &Change::new())?;

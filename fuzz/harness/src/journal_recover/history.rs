@@ -54,8 +54,7 @@ impl History {
             counts: SnapshotCounts::default(),
         };
         history.poll();
-        for (number, step) in (1..).zip(steps.chunks_exact(STEP_BYTES)) {
-            let [what, a, b, c] = *step else { continue };
+        for (number, &[what, a, b, c]) in (1..).zip(steps.as_chunks::<STEP_BYTES>().0) {
             history.now = Instant(number * STEP_MICROS);
             history.step(Round(number), what, [a, b, c]);
             // Others gather, to be one batch.

@@ -1,5 +1,7 @@
 //! Sectors that the disk can't read, and damage at the end of the log.
 
+use std::assert_matches;
+
 use raft_core::Span;
 use raft_groups::{Event, GroupId, OpenError, Options, Recovery};
 
@@ -59,7 +61,7 @@ fn a_file_that_cannot_be_opened_is_no_damage() {
     cluster.found(1);
     cluster.machines[0].disk.unreadable = Some(FIRST_SEGMENT.into());
     let error = Recovery::start(small(), owner(0), &cluster.machines[0].disk).err();
-    assert!(matches!(error, Some(OpenError::Unreadable { .. })), "{error:?}");
+    assert_matches!(error, Some(OpenError::Unreadable { .. }));
 }
 
 /// Two idle groups with a sole voter, whose node scrubs.

@@ -1,5 +1,7 @@
 //! Files that go and come back, and the length of the log.
 
+use std::assert_matches;
+
 use raft_groups::{GroupId, OpenError, Options, Recovery};
 
 use crate::calls::small;
@@ -48,7 +50,7 @@ fn a_segment_that_the_table_has_forgotten_shows_its_loss() {
     for (_, table) in files.iter_mut().filter(|(name, _)| name.starts_with("table-")) {
         table.chunks_mut(512).rfind(|sector| **sector != [0; 512]).unwrap().fill(0);
     }
-    assert!(matches!(Recovery::start(small(), owner(0), files), Err(OpenError::TableLost { .. })));
+    assert_matches!(Recovery::start(small(), owner(0), files), Err(OpenError::TableLost { .. }));
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Recovery, moves and full disks at their edges.
 
+use std::assert_matches;
+
 use raft_core::replica::Outcome;
 use raft_core::{Span, Target};
 use raft_groups::Event;
@@ -53,7 +55,7 @@ fn a_long_command_on_a_full_disk_does_not_stop_the_node() {
     fill_disk(&mut cluster, 0);
     cluster.call(0, |groups, now| groups.propose(now, id, None, &"x".repeat(100_000))).unwrap();
     cluster.pass(1_000 * MS);
-    assert!(matches!(cluster.machines[0].replies.values().next(), Some(Outcome::Done(100_000))));
+    assert_matches!(cluster.machines[0].replies.values().next(), Some(Outcome::Done(100_000)));
 }
 
 #[test]
@@ -191,8 +193,8 @@ fn full_disks_on_all_nodes_stop_none_and_lose_nothing() {
         options.batch_bytes_max = 4 << 10;
         let mut cluster = Cluster::new(3, options);
         let ids = cluster.found(count);
-        for at in 0..3 {
-            let disk = &mut cluster.machines[at].disk;
+        for machine in &mut cluster.machines {
+            let disk = &mut machine.disk;
             disk.capacity = Some(disk.used() + draw(dice, 100_000));
         }
         for _ in 0..120 {

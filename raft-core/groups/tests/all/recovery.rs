@@ -1,5 +1,6 @@
 //! Groups come back from a survivor or from a backup. `raft-sim/groups` adds crashes and stores.
 
+use std::assert_matches;
 use std::sync::mpsc;
 
 use raft_core::Incarnation;
@@ -59,7 +60,7 @@ fn a_survivor_keeps_its_whole_log_and_the_old_members_stop() {
     cluster.event(3, |event| *event == Event::Entered);
     (0..4).for_each(|at| cluster.start(at));
     for at in others {
-        assert!(matches!(stop_of(&mut cluster, at), StopReason::EpochOver { .. }));
+        assert_matches!(stop_of(&mut cluster, at), StopReason::EpochOver { .. });
     }
     assert_eq!(cluster.commit(3, &[id], "")[0].0, 9_018);
 }
@@ -190,7 +191,7 @@ fn a_directory_opens_for_a_new_member_of_the_same_node() {
     successor.incarnation = Incarnation(99);
     let recovery = Recovery::start(small(), successor, files).unwrap();
     assert_eq!((recovery.owner(), recovery.is_new()), (owner(0), false));
-    assert!(matches!(recovery.verify(files)[..], [(seat, None)] if seat.tag == 5));
+    assert_matches!(recovery.verify(files)[..], [(seat, None)] if seat.tag == 5);
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Full disks, the bound on the log, and scrubbing.
 
+use std::assert_matches;
+
 use raft_core::replica::Outcome;
 use raft_core::{Limit, Refused, Span};
 use raft_groups::{Event, GroupError, GroupId, Options, Recovery};
@@ -40,7 +42,7 @@ fn a_full_disk_refuses_new_work_and_the_node_serves_again_when_there_is_space() 
     assert_eq!(founded, Err(GroupError::Refused(Refused::Busy(Limit::DiskReserve))));
     cluster.machines[0].disk.capacity = None;
     cluster.until(&|cluster| cluster.running().all(|groups| !groups.figures().is_disk_low));
-    assert!(matches!(try_write(&mut cluster, 0, id), Some(Outcome::Done(_))));
+    assert_matches!(try_write(&mut cluster, 0, id), Some(Outcome::Done(_)));
 }
 
 #[test]
@@ -63,7 +65,7 @@ fn a_snapshot_that_does_not_fit_is_taken_later() {
     fill_disk(&mut cluster, 0);
     cluster.call(0, |groups, now| groups.take_snapshot(now, id)).unwrap();
     cluster.event(0, |event| *event == Event::SnapshotPutOff);
-    assert!(matches!(try_write(&mut cluster, 0, id), Some(Outcome::Done(_))));
+    assert_matches!(try_write(&mut cluster, 0, id), Some(Outcome::Done(_)));
     cluster.machines[0].disk.capacity = None;
     cluster.until(&|cluster| cluster.machines[0].disk.files.keys().any(|name| name.contains("snapshot")));
 }

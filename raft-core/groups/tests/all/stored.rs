@@ -1,5 +1,6 @@
 //! Directories of format versions 1 to 3 open, and one that can't be used is refused as what it is.
 
+use std::assert_matches;
 use std::fs;
 use std::path::Path;
 
@@ -86,23 +87,20 @@ fn a_later_version_is_refused_as_such() {
         let checksum = xxh3_64(&table[8..512]) ^ xxh3_64_with_seed(&[0; 4], name[6..26].parse().unwrap());
         table[..8].copy_from_slice(&checksum.to_le_bytes());
     });
-    assert!(
-        matches!(&refused, Some(OpenError::Unsupported { what, .. }) if what == "format version 4"),
-        "{refused:?}"
-    );
+    assert_matches!(&refused, Some(OpenError::Unsupported { what, .. }) if what == "format version 4");
 }
 
 #[test]
 fn the_table_survives_unless_both_copies_lose_one_sector() {
     assert_eq!(refusal(|name, table| table[if name.ends_with('a') { 30 } else { 600 }] ^= 1), None);
-    assert!(matches!(refusal(|_, table| table[30] ^= 1), Some(OpenError::TableLost { offset: 0, .. })));
-    assert!(matches!(refusal(|_, table| table.clear()), Some(OpenError::TableLost { .. })));
-    assert!(matches!(refusal(|_, table| table.truncate(512)), Some(OpenError::TableLost { .. })));
+    assert_matches!(refusal(|_, table| table[30] ^= 1), Some(OpenError::TableLost { offset: 0, .. }));
+    assert_matches!(refusal(|_, table| table.clear()), Some(OpenError::TableLost { .. }));
+    assert_matches!(refusal(|_, table| table.truncate(512)), Some(OpenError::TableLost { .. }));
 }
 
 #[test]
 fn the_directory_of_another_node_is_refused() {
-    assert!(matches!(Recovery::start(small(), owner(1), &version_1()), Err(OpenError::Foreign { .. })));
+    assert_matches!(Recovery::start(small(), owner(1), &version_1()), Err(OpenError::Foreign { .. }));
 }
 
 /// A head is encoded by hand and decoded by postcard, so the two must agree on each field and each length of a number.

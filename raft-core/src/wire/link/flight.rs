@@ -172,8 +172,7 @@ impl Flight {
         }
         shrink_if_empty(&mut self.doubted);
         let is_lost = |sent: &Sent| sent.number < self.newest_arrived && sent.at.plus(lost_after) <= now;
-        while self.packets.front().is_some_and(is_lost) {
-            let Some(sent) = self.packets.pop_front() else { break };
+        while let Some(sent) = self.packets.pop_front_if(|sent| is_lost(sent)) {
             (self.bytes, self.awaited) =
                 (self.bytes - sent.bytes, self.awaited - usize::from(sent.is_awaited));
             self.lost += u64::from(sent.has_message);

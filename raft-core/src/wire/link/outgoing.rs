@@ -176,8 +176,9 @@ impl Outgoing {
     }
 
     pub(super) fn write_urgent(&mut self, out: &mut Vec<u8>, bytes_max: usize, pieces: &mut Vec<Piece>) {
-        while self.urgent.front().is_some_and(|(message, _)| packet::write_whole(out, bytes_max, message)) {
-            let Some((message, repairs)) = self.urgent.pop_front() else { break };
+        while let Some((message, repairs)) =
+            self.urgent.pop_front_if(|(message, _)| packet::write_whole(out, bytes_max, message))
+        {
             self.urgent_bytes -= message.len();
             pieces.extend(repairs.checked_sub(1).map(|left| Piece::Whole(message, left)));
         }

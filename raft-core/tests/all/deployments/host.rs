@@ -1,7 +1,6 @@
 //! A host for a few replicas, in which messages, syncs and snapshots take time. Its clock moves in steps of a millisecond.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::convert::Infallible;
 
 use raft_core::journal::{
     Directory, DiskOp, Files, FoundedAnew, Journal, JournalConfig, OnDamage, Recovery, WrittenSnapshot,
@@ -415,8 +414,7 @@ impl Deployment {
         ids.iter().for_each(|id| self.drain(*id));
         self.now = self.now.plus(Span::from_millis(1));
         let now = self.now;
-        while self.network.front().is_some_and(|(at, ..)| *at <= now) {
-            let (_, to, packet) = self.network.pop_front().unwrap();
+        while let Some((_, to, packet)) = self.network.pop_front_if(|(at, ..)| *at <= now) {
             self.deliver(to, packet);
         }
         for id in ids {
@@ -496,7 +494,7 @@ impl Deployment {
             ReplicaAction::TakeSnapshot(job) => {
                 let written = job.write(&mut |op| {
                     perform(files, &[op]);
-                    Ok::<(), Infallible>(())
+                    Ok::<(), !>(())
                 });
                 process.snapshots += 1;
                 process.snapshot = Some((now.plus(self.snapshots_take), written.unwrap()));

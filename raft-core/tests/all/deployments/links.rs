@@ -1,5 +1,7 @@
 //! Replicas with links and the default settings, on paths that are long, lossy or slow.
 
+use std::assert_matches;
+
 use raft_core::message::Message;
 use raft_core::replica::{Outcome, OutcomeOf, SessionRequest, Ticket};
 use raft_core::{ChangeOutcome, Config, Epoch, Limit, Refused, Span};
@@ -391,7 +393,7 @@ fn a_leader_that_hands_over_refuses_the_forwards_that_it_holds() {
     cluster.at(1).transfer_leadership(now, None).unwrap();
     let [first, second] = tickets.map(|(id, ticket)| cluster.outcome(id, ticket));
     assert_eq!(first, Outcome::Done(String::new()));
-    assert!(matches!(second, Outcome::Refused(_)), "{second:?}");
+    assert_matches!(second, Outcome::Refused(_));
 }
 
 /// The path carries the state in 2.7 seconds. A new link has had little time to measure the jitter. The last case is at the limit

@@ -1,5 +1,7 @@
 //! Links that are long or lossy, and disks that are slow, while clients go on writing.
 
+use std::assert_matches;
+
 use raft_core::replica::{Outcome, ReplicaConfig};
 use raft_core::{Advice, ChangeOutcome, Config, Epoch, Span};
 
@@ -202,10 +204,7 @@ fn a_follower_that_clients_overtake_names_the_setting() {
     let mut cluster = cluster_with_a_straggler(300 << 10);
     write_until(&mut cluster, |cluster| cluster.at(1).advice().is_some());
     let advice = cluster.at(1).advice().unwrap();
-    assert!(
-        matches!(advice, Advice::FollowerOvertaken { member: who, .. } if who == member(3)),
-        "{advice:?}"
-    );
+    assert_matches!(advice, Advice::FollowerOvertaken { member: who, .. } if who == member(3));
     assert_eq!(advice.setting(), Some("pinned_bytes_max"));
     assert!(advice.to_string().contains("raise pinned_bytes_max"));
 

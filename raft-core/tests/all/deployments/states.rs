@@ -1,5 +1,7 @@
 //! State machines that are damaged, wrong, or too long for a snapshot.
 
+use std::assert_matches;
+
 use raft_core::message::Message;
 use raft_core::replica::{ReplicaConfig, StopReason};
 use raft_core::{Advice, ChangeOutcome, Config, NodeId};
@@ -38,10 +40,7 @@ fn two_damaged_states_do_not_pass_the_leadership_back_and_forth() {
 /// Waits until a server stops for want of a state, and restarts it.
 fn restart_without_state(cluster: &mut Deployment, id: u64) {
     let reason = cluster.at(id).stopped();
-    assert!(
-        matches!(reason, Some(StopReason::Snapshot { what }) if what.contains("no other voter")),
-        "{reason:?}"
-    );
+    assert_matches!(reason, Some(StopReason::Snapshot { what }) if what.contains("no other voter"));
     cluster.start(id);
     cluster.run_until(|cluster| cluster.leader() == Some(id));
     cluster.run(100);
@@ -83,7 +82,7 @@ fn a_state_that_is_too_long_is_written_once_and_names_the_setting() {
         assert_eq!(cluster.processes[&1].snapshots, snapshots, "one try for each length of the state");
     }
     let advice = cluster.at(1).advice().unwrap();
-    assert!(matches!(advice, Advice::StateTooLong { bytes, .. } if bytes >> 10 == 20), "{advice:?}");
+    assert_matches!(advice, Advice::StateTooLong { bytes, .. } if bytes >> 10 == 20);
     assert_eq!(advice.setting(), Some("snapshot_bytes_max"));
     assert!(advice.to_string().contains("raise snapshot_bytes_max"));
 
@@ -103,7 +102,7 @@ fn a_current_snapshot_above_the_limit_names_the_setting() {
     let now = cluster.now;
     cluster.at(1).reconfigure(now, Config { snapshot_bytes_max: 10 << 10, ..Config::default() }).unwrap();
     let advice = cluster.at(1).advice();
-    assert!(matches!(advice, Some(Advice::StateTooLong { bytes, .. }) if bytes >> 10 == 20), "{advice:?}");
+    assert_matches!(advice, Some(Advice::StateTooLong { bytes, .. }) if bytes >> 10 == 20);
 }
 
 /// Server 3 is down while the log of the others moves on, and then gets the state of server 1.
@@ -139,7 +138,7 @@ fn a_copy_that_has_agreed_with_all_others_is_a_witness() {
     let mut cluster = cluster_with_a_copy(|_| {});
     cluster.at(2).state_mut().notes[0] = "wrong".to_string();
     compare_often(&mut cluster);
-    assert!(matches!(cluster.at(2).stopped(), Some(StopReason::Differs { .. })));
+    assert_matches!(cluster.at(2).stopped(), Some(StopReason::Differs { .. }));
 }
 
 /// Two of five voters are no majority, but two of three are. No further digest comes, since nobody writes.
@@ -155,7 +154,7 @@ fn a_wrong_state_stops_when_those_who_differ_become_a_majority() {
     assert_eq!(cluster.at(3).stopped(), None);
     cluster.change_voters(1, &[1, 2, 3]).unwrap();
     cluster.run(100);
-    assert!(matches!(cluster.at(3).stopped(), Some(StopReason::Differs { .. })));
+    assert_matches!(cluster.at(3).stopped(), Some(StopReason::Differs { .. }));
 }
 
 #[test]

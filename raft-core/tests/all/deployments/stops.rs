@@ -1,5 +1,7 @@
 //! Stops that need an operator, at a host that embeds `Replica`.
 
+use std::assert_matches;
+
 use raft_core::journal::{JournalConfig, OnDamage, Recovery, StopMarker, found_anew, perform};
 use raft_core::replica::{ReplicaConfig, StopReason, read_state};
 use raft_core::{RestoreError, Span};
@@ -20,7 +22,7 @@ fn outvoted() -> Deployment {
         cluster.propose(1, filler(0));
         cluster.at(3).stopped().is_some()
     });
-    assert!(matches!(cluster.at(3).stopped(), Some(StopReason::Differs { .. })));
+    assert_matches!(cluster.at(3).stopped(), Some(StopReason::Differs { .. }));
     cluster.crash(3);
     cluster
 }
@@ -76,8 +78,8 @@ fn a_contradicted_member_keeps_its_writes() {
     cluster.loses = |envelope| [envelope.from.id.0, envelope.to.id.0] == [1, 2];
     cluster.start(1);
     cluster.run_until(|cluster| cluster.at(1).stopped().is_some());
-    assert!(matches!(cluster.at(1).stopped(), Some(StopReason::Contradicted { .. })));
-    assert!(matches!(refusal(&cluster, 1), Some(RestoreError::Stopped { .. })));
+    assert_matches!(cluster.at(1).stopped(), Some(StopReason::Contradicted { .. }));
+    assert_matches!(refusal(&cluster, 1), Some(RestoreError::Stopped { .. }));
     let applier = read_state(&cluster.disks[&1], Notebook::default(), &cluster.config).unwrap();
     assert_eq!(applier.state().notes, ["a", "b", "c"]);
 }

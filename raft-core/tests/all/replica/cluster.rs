@@ -1,5 +1,6 @@
 //! Three whole members.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use raft_core::replica::{Outcome, ReplicaConfig};
@@ -325,7 +326,7 @@ fn outcomes_tell_the_truth_under_loss_copies_delays_and_restarts() {
         let leader = world.elect();
         let last = world.propose(leader, None, 1_000);
         world.pass(LONG);
-        assert!(matches!(world.reply(leader, last), Some(Outcome::Done(_))));
+        assert_matches!(world.reply(leader, last), Some(Outcome::Done(_)));
         for ((id, ticket), value) in open {
             ended.push((value, world.reply(id, ticket).expect("each ticket ends")));
             assert!(world.at(id).pending().is_empty());

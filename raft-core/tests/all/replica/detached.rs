@@ -1,5 +1,7 @@
 //! Replicas whose state machines run elsewhere, and take as long as the test says.
 
+use std::assert_matches;
+
 use raft_core::replica::store::StoreError;
 use raft_core::replica::{Outcome, StopReason, Ticket};
 use raft_core::{Index, Limit, Refused, Span};
@@ -368,7 +370,7 @@ fn a_snapshot_that_can_not_be_read_stops_the_node() {
     overtake(&mut world, leader, follower);
     world.nodes.get_mut(&follower).unwrap().files.retain(|name, _| !name.starts_with("sn"));
     world.finish_work(follower);
-    assert!(matches!(world.at(follower).stopped(), Some(StopReason::Snapshot { .. })));
+    assert_matches!(world.at(follower).stopped(), Some(StopReason::Snapshot { .. }));
     assert_eq!((world.work(follower), world.state(follower).sum), (None, 0));
 }
 

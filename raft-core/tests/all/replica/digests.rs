@@ -1,5 +1,7 @@
 //! Members compare the digests of their states: the one that differs from a majority stops, and never another one.
 
+use std::assert_matches;
+
 use raft_core::journal::{OnDamage, StopMarker};
 use raft_core::message::{Envelope, Message, StateDigest};
 use raft_core::replica::{Outcome, ReplicaConfig, StopReason};
@@ -104,7 +106,7 @@ fn the_odd_replica_stops_and_the_others_go_on_whoever_it_is() {
         let leader = world.elect();
         let ticket = world.propose(leader, None, 1);
         apply_through(&mut world, leader, 40);
-        assert!(matches!(world.reply(leader, ticket), Some(Outcome::Done(_))));
+        assert_matches!(world.reply(leader, ticket), Some(Outcome::Done(_)));
         world.assert_equal();
     }
 }

@@ -1,5 +1,7 @@
 //! The members compare their states soon after a write, whatever is lost, and are silent about them otherwise.
 
+use std::assert_matches;
+
 use raft_core::message::Envelope;
 use raft_core::replica::{Outcome, ReplicaConfig, StopReason};
 use raft_core::{Configuration, Span, Target};
@@ -118,7 +120,7 @@ fn a_new_member_neither_answers_nor_votes_before_its_state_is_the_leaders() {
 
         world.loses = |_| false;
         world.pass(Span::from_millis(3_000));
-        assert!(matches!(world.reply(2, query), Some(Outcome::Answer(500, _))));
+        assert_matches!(world.reply(2, query), Some(Outcome::Answer(500, _)));
         assert_eq!(world.reply(2, command), Some(Outcome::Done(500)));
         assert!(world.at(1).raft().configuration().is_voter(member(2)));
         world.assert_equal();

@@ -1,5 +1,7 @@
 //! One whole member; the test speaks for all others.
 
+use std::assert_matches;
+
 use bytes::Bytes;
 use raft_core::message::{
     Append, Envelope, Forward, ForwardAnswer, ForwardOutcome, ForwardRefusal, Heartbeat, Message,
@@ -339,7 +341,7 @@ fn a_leader_takes_a_request_once_and_answers_every_copy() {
     let mut world = sole_voter(ReplicaConfig::default());
     forward(&mut world, 2, 1, 5);
     let first = given_answer(&world);
-    assert!(matches!(first, Some(ForwardOutcome::Accepted(_))));
+    assert_matches!(first, Some(ForwardOutcome::Accepted(_)));
     let last = world.at(1).raft().status().last;
     world.sent.clear();
     forward(&mut world, 2, 1, 5);

@@ -1,5 +1,7 @@
 //! Whole members whose log is compacted: restarts from a snapshot, followers that are sent one, sessions inside.
 
+use std::assert_matches;
+
 use raft_core::journal::{JournalConfig, perform};
 use raft_core::message::{Envelope, Message, SnapshotChunk};
 use raft_core::replica::{Outcome, ReplicaAction, ReplicaConfig, SnapshotJob, StopReason};
@@ -209,8 +211,8 @@ fn a_damaged_state_answers_nobody_and_is_replaced() {
     world.loses = |_| false;
     world.pass(Span::from_millis(1_000));
     // The command came after the query, which may see it or not.
-    assert!(matches!(world.reply(hurt, query), Some(Outcome::Answer(5 | 6, _))));
-    assert!(matches!(world.reply(hurt, command), Some(Outcome::Done(6) | Outcome::Unknown)));
+    assert_matches!(world.reply(hurt, query), Some(Outcome::Answer(5 | 6, _)));
+    assert_matches!(world.reply(hurt, command), Some(Outcome::Done(6) | Outcome::Unknown));
     assert!(!world.at(hurt).is_damaged());
     world.assert_equal();
 }
@@ -234,7 +236,7 @@ fn commands_are_refused_below_the_reserve_of_the_disk() {
         world.at(low).handle_disk_low(false);
         let ticket = world.propose(low, None, 1);
         world.pass(SHORT);
-        assert!(matches!(world.reply(low, ticket), Some(Outcome::Done(_))));
+        assert_matches!(world.reply(low, ticket), Some(Outcome::Done(_)));
     }
 }
 

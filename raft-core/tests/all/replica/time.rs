@@ -1,5 +1,6 @@
 //! The replicated time: its stamps, what it promises, and wake-ups.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -32,7 +33,7 @@ fn clock(world: &World, id: u64) -> &Clock {
 /// The time of a command that is proposed now, in milliseconds.
 fn read_ms(world: &mut World, id: u64) -> u64 {
     let ticket = world.command(id, Command::Add(0));
-    assert!(matches!(world.reply(id, ticket), Some(Outcome::Done(_))));
+    assert_matches!(world.reply(id, ticket), Some(Outcome::Done(_)));
     clock(world, id).moments.last().unwrap().time.as_micros() / 1_000
 }
 
@@ -80,7 +81,7 @@ fn whether_a_command_is_too_large_does_not_depend_on_its_stamp() {
         for pause in [Span(0), SECOND] {
             world.pass(pause);
             let [fits, longer] = [1, 128].map(|by| world.command(id, Command::Add(by)));
-            assert!(matches!(world.reply(id, fits), Some(Outcome::Done(_))));
+            assert_matches!(world.reply(id, fits), Some(Outcome::Done(_)));
             let refused = Refused::TooLarge { bytes: bytes_max + 1, bytes_max };
             assert_eq!(world.reply(id, longer), Some(Outcome::Refused(refused)));
         }

@@ -1,5 +1,6 @@
 //! Programs with different types take turns on the directory of a sole voter.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use raft_core::journal::{Directory, Files, Journal, JournalConfig, OnDamage, Recovery, initialise, perform};
@@ -208,7 +209,7 @@ fn a_wrong_first_start_on_a_log_without_shapes_does_not_lock_the_right_program_o
 
     let mut wrong = Host::open(old.files, kept::<[u32; 3]>()).unwrap();
     wrong.elect();
-    assert!(matches!(wrong.propose([1, 2, 3]), Outcome::Refused(_)));
+    assert_matches!(wrong.propose([1, 2, 3]), Outcome::Refused(_));
     assert!(wrong.replica.stopped().is_some());
     let right = Host::start(wrong.files, kept::<Order>());
     assert_eq!(right.replica.stopped(), None);

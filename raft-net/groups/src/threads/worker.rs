@@ -2,7 +2,6 @@
 //!
 //! An incoming snapshot is synced after each write job, so a large transfer takes more fsyncs than on a single `Node`.
 
-use std::convert::Infallible;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
@@ -33,7 +32,7 @@ pub(super) struct Worker<S: Machine> {
     /// When its job began.
     pub(super) began: Instant,
     /// The last field, so it is dropped after the lock of the directory.
-    runs: Sender<Infallible>,
+    runs: Sender<!>,
 }
 
 impl<S: Machine> Worker<S> {
@@ -42,7 +41,7 @@ impl<S: Machine> Worker<S> {
         kept: (u64, u64),
         states: Arc<dyn States<S>>,
         inputs: Sender<Input<S>>,
-        runs: Sender<Infallible>,
+        runs: Sender<!>,
     ) -> Worker<S> {
         Worker { files, kept, states, inputs, returns: Returns::new(), began: Instant::now(), runs }
     }

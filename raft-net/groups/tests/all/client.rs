@@ -1,5 +1,6 @@
 //! The client that a group shares with a single node.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use raft_core::Index;
@@ -39,7 +40,7 @@ async fn write_and_read(writer: &TokenClient, reader: &TokenClient) {
     assert_eq!(reader.query(()).await.unwrap(), [0, 1, 2, 3]);
 
     let ahead = reader.read((), Freshness::After(Index(1_000))).await.unwrap_err();
-    assert!(matches!(ahead, ClientError::Ahead { .. }), "{ahead:?}");
+    assert_matches!(ahead, ClientError::Ahead { .. });
     assert_eq!(ahead.retry(), Retry::Never);
     let last = reader.remove_member(NodeId(9)).await;
     assert_eq!(last, Ok(()), "a node that is no member is removed already");
@@ -127,7 +128,7 @@ async fn a_feed_reads_the_shared_log_and_says_where_a_snapshot_has_replaced_it()
         assert!(client.propose(0).await.unwrap() < 10_000, "the log is never cut");
     }
     let gone = client.feed(Index(1)).next().await.unwrap_err();
-    assert!(matches!(gone, FeedError::Gone { first, .. } if first > Index(4)), "{gone:?}");
+    assert_matches!(gone, FeedError::Gone { first, .. } if first > Index(4));
     stop_all(&nodes).await;
 }
 
@@ -142,7 +143,7 @@ async fn a_backup_of_a_group_restores_and_a_missing_group_is_named() {
     assert_eq!(last.index, client.applied().await.unwrap());
     let unwritable =
         client.back_up(folder.path().join("missing/backup"), Consistency::Stale).await.unwrap_err();
-    assert!(matches!(unwritable, ClientError::Io { .. }), "{unwritable:?}");
+    assert_matches!(unwritable, ClientError::Io { .. });
     let restored = nodes[0].restore(vec![(1, folder.path().join("backup"))]).await.remove(0).unwrap();
     assert_eq!(restored.connect().query(()).await.unwrap(), [7]);
 

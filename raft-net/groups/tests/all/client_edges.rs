@@ -1,5 +1,6 @@
 //! The promises of the shared client, at the points where a multi-Raft group differs from a single node.
 
+use std::assert_matches;
 use std::pin::Pin;
 use std::sync::{Arc, Barrier};
 use std::task::{Context, Waker};
@@ -174,7 +175,7 @@ async fn a_group_refuses_the_record_of_a_root_member_as_a_newcomer() {
     record.address = Some(cluster.addresses[&NodeId(2)]);
     let client = at(&nodes[0], id).connect();
     let added = client.add_learner(&record).await;
-    assert!(matches!(added, Err(ClientError::Member(MemberError::Contact(_)))), "{added:?}");
+    assert_matches!(added, Err(ClientError::Member(MemberError::Contact(_))));
     assert_eq!(client.add_member(nodes[1].join(id, 0).await.unwrap()).await, Ok(()));
     stop_all(&nodes).await;
 }

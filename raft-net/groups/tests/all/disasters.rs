@@ -11,6 +11,7 @@
 mod disk;
 mod run;
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 use std::process::Command;
@@ -157,7 +158,7 @@ fn fill_all_disks(run: &Run) {
     OLD.iter().for_each(|node| run.machine(*node).disk.fill(run.sizes.free_bytes));
     OLD.iter().for_each(|node| run.wait_for_metric(*node, "disk_low", 1));
     let refusal = run.ask(OLD[0], &Order::Found { tag: u64::MAX });
-    assert!(matches!(&refusal, Err(Failure::NoEffect(why)) if why.contains("DiskReserve")), "{refusal:?}");
+    assert_matches!(&refusal, Err(Failure::NoEffect(why)) if why.contains("DiskReserve"));
     // Only the leader names the reason. The followers answer `Busy(OfLeader)`.
     run.wait_until("the leader refuses a write", || {
         let outcomes = in_parallel(OLD.len(), OLD.len(), |place| run.write(&run.shard(0), OLD[place]));
@@ -401,7 +402,7 @@ fn restore_shards(run: &Run) {
         // 4. Remove the replicas of the old groups by force.
         for node in old.nodes() {
             run.insist(node, &Order::ForceRemove(old.id));
-            assert!(matches!(run.ask(node, &Order::Add(old.id, 0)), Err(Failure::NoEffect(_))));
+            assert_matches!(run.ask(node, &Order::Add(old.id, 0)), Err(Failure::NoEffect(_)));
         }
         run.write_surely(&new);
         run.count("restores", 1);

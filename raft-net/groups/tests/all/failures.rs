@@ -1,5 +1,6 @@
 //! What ends one group, what ends the node, and what keeps it from starting.
 
+use std::assert_matches;
 use std::fs;
 use std::sync::{Arc, Barrier};
 use std::time::Duration;
@@ -170,9 +171,7 @@ async fn a_wrong_setting_or_the_log_of_another_node_is_refused() {
     let (mut without_threads, mut foreign) = (config(&cluster, 1), config(&cluster, 1));
     (without_threads.apply_threads, foreign.directory) = (0, config(&cluster, 2).directory);
     let error = launch(&cluster, without_threads, empty).await.unwrap_err();
-    assert!(
-        matches!(error, StartError::Node(raft_net::StartError::Config(it)) if it.setting == "apply_threads")
-    );
+    assert_matches!(error, StartError::Node(raft_net::StartError::Config(it)) if it.setting == "apply_threads");
     let error = launch(&cluster, foreign, empty).await.unwrap_err();
     assert!(matches!(error, StartError::Log(_, OpenError::Foreign { .. })), "{error}");
     assert!(

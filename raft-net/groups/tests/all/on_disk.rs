@@ -1,5 +1,6 @@
 //! States in redb, which run on the threads of the pool.
 
+use std::assert_matches;
 use std::fs::{self, File};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -139,9 +140,9 @@ async fn a_machine_that_hangs_or_panics_leaves_the_other_groups_and_the_pool_at_
 
     let waiting = hang(&stuck, &stores).await;
     let hurried = stuck.with_timeout(Duration::from_millis(100)).connect();
-    assert!(matches!(hurried.query(()).await, Err(ClientError::Refused(_))));
+    assert_matches!(hurried.query(()).await, Err(ClientError::Refused(_)));
     assert_eq!(ill.connect().propose(20).await, Err(ClientError::UnknownOutcome));
-    assert!(matches!(ill.status().await, Err(CallError::Group(GroupError::Stopped(..)))));
+    assert_matches!(ill.status().await, Err(CallError::Group(GroupError::Stopped(..))));
     assert_eq!(well.connect().propose(1).await, Ok(1));
 
     stores.1.panics_at.store(0, SeqCst);

@@ -3,6 +3,7 @@
 /// The listing in the rustdoc of `GroupNode::restore`.
 mod whole_cluster;
 
+use std::assert_matches;
 use std::fs;
 use std::time::Duration;
 
@@ -76,7 +77,7 @@ async fn a_missing_directory_is_an_error_until_the_operator_accepts_the_loss() {
     found(&nodes, 3).await;
     assert!(verify(&config(&cluster, 1)).is_err(), "it is in use");
     stop_all(&nodes).await;
-    assert!(matches!(verify(&config(&cluster, 1)).unwrap().replicas[..], [(seat, None)] if seat.tag == 3));
+    assert_matches!(verify(&config(&cluster, 1)).unwrap().replicas[..], [(seat, None)] if seat.tag == 3);
 
     let path = config(&cluster, 1).directory;
     fs::rename(&path, cluster.root.path().join("unmounted")).unwrap();

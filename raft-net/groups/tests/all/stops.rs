@@ -1,5 +1,6 @@
 //! The procedure for a replica whose state differs, in `docs/how-to/multi-raft-operations.md`.
 
+use std::assert_matches;
 use std::fs;
 
 use raft_core::replica::StopReason;
@@ -56,7 +57,7 @@ async fn outvoted() -> (Cluster, Vec<Node>, [GroupId; 2]) {
         stop_of(&nodes[2], ids[0]).await.is_some()
     })
     .await;
-    assert!(matches!(stop_of(&nodes[2], ids[0]).await, Some(StopReason::Differs { .. })));
+    assert_matches!(stop_of(&nodes[2], ids[0]).await, Some(StopReason::Differs { .. }));
     nodes[2].shutdown().await;
     nodes[2] = start(&cluster, 3, empty).await;
     (cluster, nodes, ids)

@@ -14,7 +14,6 @@ mod arrivals;
 mod socket;
 
 use std::collections::VecDeque;
-use std::convert::Infallible;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 
@@ -33,7 +32,7 @@ use crate::service::turn::Run;
 
 pub(super) use socket::Socket;
 
-type Answer = Pin<Box<dyn Future<Output = Result<Response, Infallible>> + Send>>;
+type Answer = Pin<Box<dyn Future<Output = Result<Response, !>> + Send>>;
 
 /// The requests of one connection.
 pub(super) struct Pipeline {

@@ -26,7 +26,7 @@ use crate::long::{self, Room};
 use crate::monitoring;
 
 /// A connection that is silent for this long is closed.
-const HEADER_TIMEOUT: Duration = Duration::from_secs(60);
+const HEADER_TIMEOUT: Duration = Duration::from_mins(1);
 /// The most bytes of a connection that are read and not handled yet; also of the headers of a request.
 const BUFFER_BYTES_MAX: usize = 64 << 10;
 

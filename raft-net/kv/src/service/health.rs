@@ -187,7 +187,7 @@ impl Service {
             // The index falls if the leader that has told it is gone.
             let before = std::mem::replace(&mut known, self.known_commit());
             let next = |due| (due != UNKNOWN).then(|| before.max(due).min(known));
-            let _ = self.due_index.fetch_update(Relaxed, Relaxed, next);
+            let _ = self.due_index.try_update(Relaxed, Relaxed, next);
             self.drop_unused_states();
             if self.node.status().raft.leader.is_some() {
                 complain_at = Some(Instant::now() + patience);

@@ -1,5 +1,6 @@
 //! Backups from the directory of a node that does not run.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -22,7 +23,7 @@ async fn restores_all_writes<S: Diary>(voters: u64) {
     site.write("last").await;
     let (config, file) = (site.config(ONE), site.path("backup"));
     let refused = directory::back_up(&config, InMemory::default(), &file);
-    assert!(matches!(refused, Err(BackupError::Directory(DirectoryError::Locked(_)))), "{refused:?}");
+    assert_matches!(refused, Err(BackupError::Directory(DirectoryError::Locked(_))));
     let commit = site.nodes[&ONE].fresh_status().await.raft.commit;
     site.stop_all().await;
     site.put_store_back();

@@ -1,6 +1,8 @@
 //! Traps that have bitten real checkers, one test each.
 #![allow(clippy::unwrap_used, reason = "the helpers are tests too")]
 
+use std::assert_matches;
+
 use raft_check::kv::{Answer, KvHistory, KvModel, Operation, Value, stats};
 use raft_check::{
     Budget, Call, FileModel, History, HistoryError, Method, Model, OperationId, ProcessId, Stamp, Verdict,
@@ -194,18 +196,18 @@ fn impossible_events_are_input_errors_and_never_verdicts() {
     let mut history = KvHistory::new();
     let id = history.invoke(P[0], Operation::get("k"), Stamp::at(5)).unwrap();
     let early = history.ok(id, Answer::got(None), Stamp::at(4));
-    assert!(matches!(early, Err(HistoryError::ReturnBeforeCall { .. })));
+    assert_matches!(early, Err(HistoryError::ReturnBeforeCall { .. }));
     let second = history.invoke(P[0], Operation::get("k"), Stamp::at(6));
-    assert!(matches!(second, Err(HistoryError::TwoOpenCalls { .. })));
+    assert_matches!(second, Err(HistoryError::TwoOpenCalls { .. }));
     history.ok(id, Answer::got(None), Stamp::at(7)).unwrap();
-    assert!(matches!(history.fail(id), Err(HistoryError::EndedTwice { .. })));
+    assert_matches!(history.fail(id), Err(HistoryError::EndedTwice { .. }));
     let back = history.invoke(P[0], Operation::get("k"), Stamp::at(6));
-    assert!(matches!(back, Err(HistoryError::ClockWentBack { .. })));
+    assert_matches!(back, Err(HistoryError::ClockWentBack { .. }));
     let lost = history.invoke(P[0], Operation::get("k"), Stamp::at(8)).unwrap();
     history.unknown(lost).unwrap();
     let reused = history.invoke(P[0], Operation::get("k"), Stamp::at(9));
-    assert!(matches!(reused, Err(HistoryError::ProcessReused { .. })));
-    assert!(matches!(KvHistory::new().fail(lost), Err(HistoryError::NoSuchOperation { .. })));
+    assert_matches!(reused, Err(HistoryError::ProcessReused { .. }));
+    assert_matches!(KvHistory::new().fail(lost), Err(HistoryError::NoSuchOperation { .. }));
 }
 
 #[test]

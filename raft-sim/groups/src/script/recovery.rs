@@ -48,7 +48,7 @@ impl Run<'_> {
         for node in (0..nodes).filter(|node| *node != survivor) {
             self.cluster.command(node, old, &Groups::force_remove);
         }
-        let backup = Some(backup).filter(|_| self.cluster.env.dice.one_in(2));
+        let backup = self.cluster.env.dice.one_in(2).then_some(backup);
         let group = self.bring_back(survivor, old, backup)?;
         let id = self.cluster.judge.groups[group].id;
         self.stage("the other nodes enter it");

@@ -1,7 +1,6 @@
 //! What the threads of a real node do. A job is worked out when it begins, and the node learns of it when its time is over.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::convert::Infallible;
 
 use raft_core::Instant;
 use raft_core::journal::{Directory, DiskOp, ReadBytes, ScrubJob, Scrubbed, WrittenSnapshot};
@@ -81,7 +80,7 @@ impl WholeNode<'_> {
 
     pub(super) fn write_snapshot(&mut self, io: &mut Io<'_>, job: &SnapshotJob<AnyImage>) {
         let (mut ops, room) = (VecDeque::new(), room_to_grow(free_bytes(io), self.reserve_bytes));
-        let written = job.write_within::<Infallible>(room, &mut |op| {
+        let written = job.write_within::<!>(room, &mut |op| {
             ops.push_back(op);
             Ok(())
         });

@@ -1,6 +1,5 @@
 //! A `Replica` of any state machine.
 
-use std::convert::Infallible;
 use std::fmt::{self, Debug};
 use std::rc::Rc;
 
@@ -381,7 +380,7 @@ impl<I> Frozen for SnapshotJob<I> {
         let mut ops = Vec::new();
         let written = SnapshotJob::write_within(self, room, &mut |op| {
             ops.push(op);
-            Ok::<(), Infallible>(())
+            Ok::<(), !>(())
         });
         Ok((ops, written.map_err(|error| format!("{error:?}"))?))
     }

@@ -192,7 +192,7 @@ impl Spec {
         let rates = || self.clock_ppm.iter().map(|ppm| PPM.saturating_add_signed((*ppm).into()));
         let (slowest, fastest) = (rates().min()?, rates().max()?);
         let ppm = ((fastest - slowest) * PPM).div_ceil(slowest) as u32;
-        Some(ppm).filter(|_| !self.faults.iter().any(|fault| fault.what.breaks_leases()))
+        self.faults.iter().all(|fault| !fault.what.breaks_leases()).then_some(ppm)
     }
 
     /// Whether the clocks are as good as the nodes are told, so that their leases must hold.

@@ -1,7 +1,5 @@
 //! The hosts of a walk. Each runs the erased replica that raft-net has, and tells the rules what happens.
 
-use std::convert::Infallible;
-
 use raft_core::journal::{self, Directory, DiskOp, OnDamage, Recovery};
 use raft_core::replica::erased::{AnyApplier, AnyImage, AnyMachine, Erased};
 use raft_core::replica::recording::Recorder;
@@ -376,7 +374,7 @@ impl Cluster<'_> {
         let (mut ops, now) = (Vec::new(), self.reading(node));
         let written = job.write_within(self.dice.pick(&[0, 4 << 10, u64::MAX]), &mut |op| {
             ops.push(op);
-            Ok::<(), Infallible>(())
+            Ok::<(), !>(())
         });
         match (written, &mut self.nodes[node].process) {
             (Ok(written), _) => self.inputs.add(node, Input::Write(ops, Box::new(written)), &mut self.dice),

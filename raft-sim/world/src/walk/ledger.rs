@@ -44,7 +44,7 @@ pub(super) struct Balance {
 
 impl Balance {
     pub(super) fn receipt(self) -> Receipt {
-        Receipt(Some(self.hash).filter(|_| !self.commands.is_multiple_of(4)))
+        Receipt((!self.commands.is_multiple_of(4)).then_some(self.hash))
     }
 }
 

@@ -24,7 +24,7 @@ use crate::Load;
 pub const NAME: &str = "openraft";
 
 /// A run that takes longer is stuck.
-const PATIENCE: Duration = Duration::from_secs(60);
+const PATIENCE: Duration = Duration::from_mins(1);
 
 openraft::declare_raft_types!(
     /// The smallest ids: no addresses, and one leader for each term.

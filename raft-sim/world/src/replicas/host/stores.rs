@@ -99,7 +99,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let replica = self.cluster.nodes[node].running().map(|running| &running.replica);
         let Some(replica) = replica.filter(|replica| replica.is_on_disk()) else { return Ok(()) };
         let (index, is_repaired) = (replica.state_index(), replica.misfit().is_some());
-        self.tell(Fact::Opened { node, index, covered, checkpoint: Some(covered).filter(|_| !is_whole) })?;
+        self.tell(Fact::Opened { node, index, covered, checkpoint: (!is_whole).then_some(covered) })?;
         self.cluster.nodes[node].lacks_state = is_repaired.then_some(covered);
         Ok(())
     }

@@ -124,8 +124,7 @@ impl RollbackChecks {
         }
         let promised = &mut self.promised[node][from];
         if promised.take_if(|boot| *boot < envelope.from_boot).is_some() {
-            self.untold[node] =
-                Some(envelope.from).filter(|_| !matches!(envelope.message, Message::Recall(_)));
+            self.untold[node] = (!matches!(envelope.message, Message::Recall(_))).then_some(envelope.from);
         } else if running.leads && matches!(envelope.message, Message::AppendAcknowledgement(_)) {
             *promised = Some(envelope.from_boot).max(*promised);
         }
