@@ -78,11 +78,15 @@ impl Small {
     }
 }
 
-/// The file of a setup of the present test: beside the test's program, in the build's own folder.
+/// The folder of the profile that Cargo has built the present test with, such as `target/debug`. Cargo keeps a lock file there.
+fn profile_folder() -> Option<PathBuf> {
+    let program = env::current_exe().ok()?;
+    program.ancestors().find(|folder| folder.join(".cargo-build-lock").exists()).map(Path::to_path_buf)
+}
+
+/// The file of a setup of the present test, in the build's own folder.
 pub(super) fn file_of(name: &str) -> PathBuf {
-    let program = env::current_exe().ok();
-    let built = program.as_deref().and_then(Path::parent).and_then(Path::parent);
-    let folder = built.map_or_else(env::temp_dir, Path::to_path_buf).join("raft-sim-runs");
+    let folder = profile_folder().unwrap_or_else(env::temp_dir).join("raft-sim-runs");
     let test = test_name().unwrap_or_else(|| "check".to_owned()).replace("::", "-");
     folder.join(format!("{test}-{name}.json"))
 }
@@ -112,9 +116,8 @@ pub(super) fn test_name() -> Option<String> {
 /// The command that repeats a run in its test. It skips the checks that come earlier in that test.
 fn command(file: &Path, check: u32) -> String {
     let package = env::var("CARGO_PKG_NAME").map(|name| format!(" -p {name}")).unwrap_or_default();
-    // Cargo has put the test into `release/deps` then. Debug assertions may be off in any profile.
-    let is_release =
-        env::current_exe().is_ok_and(|test| test.parent().is_some_and(|it| it.ends_with("release/deps")));
+    // Debug assertions may be off in any profile, so they do not tell.
+    let is_release = profile_folder().is_some_and(|folder| folder.ends_with("release"));
     let release = if is_release { " --release" } else { "" };
     let check = if check > 1 { format!(" {CHECK}={check}") } else { String::new() };
     // The printed replay command needs `--include-ignored` for a test with `#[ignore]`. Otherwise it would run nothing and pass.

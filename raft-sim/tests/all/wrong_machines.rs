@@ -113,6 +113,8 @@ fn a_failure_is_repeated_by_its_command() {
     let (file, command) = again.split_once("' cargo test").expect("a file");
     assert!(command.ends_with(&format!(" -p raft-sim -- --exact {NAME}")), "{command}");
     let page = std::path::Path::new(file).with_extension("html");
+    let profile = std::path::Path::new(env!("CARGO_BIN_EXE_raft-sim")).with_file_name("raft-sim-runs");
+    assert_eq!(page.parent(), Some(&*profile), "the tutorial names this folder");
     std::fs::remove_file(&page).expect("the failed check wrote its page");
     // What cargo does with this command, once everything is built.
     let program = std::env::current_exe().expect("this test has a program");
