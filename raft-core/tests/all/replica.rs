@@ -6,6 +6,7 @@
 mod cluster;
 mod detached;
 mod detached_recording;
+mod dice;
 mod digests;
 mod expiry;
 mod joining;
@@ -16,8 +17,7 @@ mod settling;
 mod single;
 mod snapshots;
 mod time;
-mod types;
 mod whole_nodes;
 mod world;
 
-pub(crate) use world::Dice;
+pub(crate) use dice::Dice;

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use raft_core::replica::{Outcome, ReplicaConfig};
 use raft_core::{Configuration, Limit, NodeId, ReadBasis, Refused, Span};
 
-use super::world::{Command, Dice, World, is_forward, is_forward_answer, member, request};
+use super::dice::Dice;
+use super::world::{Command, World, is_forward, is_forward_answer, member, request};
 
 const SHORT: Span = Span::from_millis(100);
 const LONG: Span = Span::from_millis(20_000);

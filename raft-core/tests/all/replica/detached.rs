@@ -6,8 +6,9 @@ use raft_core::replica::store::StoreError;
 use raft_core::replica::{Outcome, StopReason, Ticket};
 use raft_core::{Index, Limit, Refused, Span};
 
+use super::dice::Dice;
 use super::snapshots::compacting;
-use super::world::{Command, Dice, World, member, request};
+use super::world::{Command, World, member, request};
 
 const SHORT: Span = Span::from_millis(100);
 

@@ -7,8 +7,9 @@ use raft_core::message::{Envelope, Message, StateDigest};
 use raft_core::replica::{Outcome, ReplicaConfig, StopReason};
 use raft_core::{Boot, Configuration, Index, LogId, Span, Term};
 
+use super::dice::Dice;
 use super::snapshots::compacting;
-use super::world::{Dice, World, identity, member};
+use super::world::{World, identity, member};
 
 const SHORT: Span = Span::from_millis(100);
 const EVERY: u64 = 10;

@@ -4,7 +4,8 @@ use raft_core::message::Envelope;
 use raft_core::replica::{Outcome, ReplicaConfig};
 use raft_core::{Configuration, Span, Target};
 
-use super::world::{Dice, World, is_comparison, member};
+use super::dice::Dice;
+use super::world::{World, is_comparison, member};
 
 const BROUGHT: u64 = 1_000_000;
 const NODES: u64 = 4;

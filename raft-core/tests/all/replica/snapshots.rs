@@ -9,7 +9,8 @@ use raft_core::snapshot::SnapshotMeta;
 use raft_core::{Config, Configuration, Index, Limit, Refused, Round, Span};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::world::{Counter, Dice, World, member, request};
+use super::dice::Dice;
+use super::world::{Counter, World, member, request};
 
 const SHORT: Span = Span::from_millis(100);
 

@@ -9,8 +9,9 @@ use raft_core::replica::{Outcome, ReplicaConfig, Time, replay_directory};
 use raft_core::{Config, Configuration, Instant, Payload, Refused, Span};
 
 use super::detached::disturb;
+use super::dice::Dice;
 use super::snapshots::compacting;
-use super::world::{Clock, Command, Counter, Dice, World, member};
+use super::world::{Clock, Command, Counter, World, member};
 
 const SECOND: Span = Span::from_millis(1_000);
 

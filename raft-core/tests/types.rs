@@ -1,5 +1,8 @@
 //! Programs with different types take turns on the directory of a sole voter.
 
+#[path = "all/replica/dice.rs"]
+mod dice;
+
 use std::assert_matches;
 use std::collections::BTreeMap;
 
@@ -9,11 +12,13 @@ use raft_core::replica::{
     Versioned,
 };
 use raft_core::snapshot::{Sink, Source, SourceError};
-use raft_core::{Configuration, Instant, RestoreError, Restored};
+use raft_core::{
+    ClusterId, Configuration, Epoch, Identity, Incarnation, Instant, Member, NodeId, RestoreError, Restored,
+};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::world::{Dice, identity, member};
+use self::dice::Dice;
 
 struct Host<S: StateMachine> {
     replica: Replica<S>,
@@ -24,7 +29,9 @@ struct Host<S: StateMachine> {
 
 fn new_directory() -> Files {
     let mut files = Files::new();
-    perform(&mut files, &initialise(identity(1), &Configuration::of_voters([member(1)])));
+    let member = Member { id: NodeId(1), incarnation: Incarnation(101) };
+    let identity = Identity { cluster: ClusterId(7), epoch: Epoch(0), member };
+    perform(&mut files, &initialise(identity, &Configuration::of_voters([member])));
     files
 }
 
