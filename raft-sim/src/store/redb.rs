@@ -12,8 +12,9 @@ use super::{Disk, StoreError};
 const FILE: &str = "state.redb";
 const UNFINISHED: &str = "state.redb.new";
 
-/// So small that redb writes pages back within a transaction.
-const CACHE_BYTES: usize = 256 << 10;
+/// So large that redb evicts no page. A commit visits its tables in the order of a `HashMap`, so the number of evictions, and with it
+/// the operation at which a fault strikes, would differ between the runs of a seed.
+const CACHE_BYTES: usize = 1 << 30;
 /// Each read and write of redb begins at a page.
 const PAGE_BYTES: usize = 4_096;
 
@@ -23,8 +24,7 @@ const PAGE_BYTES: usize = 4_096;
 /// # Errors
 /// If the disk fails, redb rejects the file, or a checksum is wrong.
 pub fn open_redb<T: RedbMachine>(disk: &Disk, machine: T) -> Result<Redb<T>, StoreError> {
-    let mut builder = Builder::new();
-    builder.set_cache_size(CACHE_BYTES).create_with_file_format_v3(true);
+    let builder = builder();
     if !disk.names()?.iter().any(|name| name == FILE) {
         disk.create(UNFINISHED)?;
         drop(builder.create_with_backend(File::new(disk, UNFINISHED))?);
@@ -33,6 +33,12 @@ pub fn open_redb<T: RedbMachine>(disk: &Disk, machine: T) -> Result<Redb<T>, Sto
     }
     disk.sync_directory()?;
     Redb::with_backend(&builder, File::new(disk, FILE), machine)
+}
+
+fn builder() -> Builder {
+    let mut builder = Builder::new();
+    builder.set_cache_size(CACHE_BYTES).create_with_file_format_v3(true);
+    builder
 }
 
 /// redb writes its pages in the order of a `HashMap`, so a fault between two of them would leave other bytes in each run of a seed.
@@ -112,11 +118,11 @@ mod tests {
 
     fn commit_rows(disk: &Disk) -> Result<(), StoreError> {
         disk.create(FILE)?;
-        let database =
-            Builder::new().create_with_file_format_v3(true).create_with_backend(File::new(disk, FILE))?;
+        let database = builder().create_with_backend(File::new(disk, FILE))?;
         let writer = database.begin_write()?;
         for key in 0..40 {
-            writer.open_table(TableDefinition::<u8, [u8; 3_000]>::new("rows"))?.insert(key, [key; 3_000])?;
+            let name = format!("table {}", key % 7 % 4);
+            writer.open_table(TableDefinition::<u8, [u8; 3_000]>::new(&name))?.insert(key, [key; 3_000])?;
         }
         Ok(writer.commit()?)
     }
