@@ -1,4 +1,5 @@
 //! Programs with different types take turns on the directory of a sole voter.
+#![allow(clippy::unwrap_used, reason = "a test that can't go on fails there")]
 
 #[path = "all/replica/dice.rs"]
 mod dice;

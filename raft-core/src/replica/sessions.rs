@@ -29,7 +29,7 @@ pub const RESPONSE_OVERHEAD_BYTES: u64 = 32;
 /// The decision about a session's command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Claim {
-    /// The command is new: apply it, then [`record`](Sessions::record) the response.
+    /// The command is new: apply it, then record the response.
     Fresh,
     /// The command was applied before, with this response. It must not be applied again.
     Duplicate(Bytes),

@@ -87,10 +87,10 @@ fn a_snapshot_on_demand_compacts_each_node_and_completes_a_lower_level() {
     let mut cluster = Cluster::start(3);
     let nodes = cluster.all_nodes();
     said(&["put", "k", "v", "--node", &nodes]);
-    let advice = said(&["feature-level", "2", "--node", &nodes]);
+    said(&["feature-level", "2", "--node", &nodes]);
     let level = |id: usize| json_of(&["feature-level", "--node", &cluster.address(id).to_string()]);
     (1..=3).for_each(|id| assert!(level(id)["level"] == 2 && level(id)["needed"] == level(id)["latest"]));
-    let done = crate::disasters::follow(&advice, "snapshot");
+    let done = said(&["snapshot", "--node", &nodes]);
     assert_eq!(done.lines().count(), 3, "{done}");
     (1..=3).for_each(|id| assert_eq!(level(id)["needed"], 2));
     assert_eq!(said(&["snapshot", "--node", &nodes]), done, "there is nothing new to cover");

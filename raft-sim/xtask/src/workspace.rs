@@ -334,7 +334,8 @@ impl Planted<'_> {
 
     /// The test programs of the core. They are built when they are first asked for.
     pub(super) fn core_tests(&self) -> Result<Vec<Command>, String> {
-        let built = self.workspace.compile(&["test", "-p", "raft-core", "--tests", "--no-run"])?;
+        let built =
+            self.workspace.compile(&["test", "-p", "raft-core", "--tests", "--test", "types", "--no-run"])?;
         let mut programs =
             built.map_err(|errors| format!("the tests do not compile:\n{}", Rejected::by(&errors[0]).0))?;
         programs.sort();
