@@ -48,11 +48,13 @@ struct File {
 }
 
 /// Why an operation is impossible.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DiskError {
     /// No file has that name.
+    #[error("no file has that name")]
     NoSuchFile,
     /// A write lies beyond the end of the file, or does not consist of whole sectors.
+    #[error("the write is not of whole sectors within the file")]
     OutOfBounds,
 }
 

@@ -226,11 +226,12 @@ impl Cluster<'_> {
     /// sessions, so the follower must refuse it. No other rule holds after such a lie, which is why a checkup is the last step of a walk.
     fn check_forged_snapshot(&mut self, leader: usize, node: usize) -> Verdict {
         let next = self.at(node).raft().status().last.index.next();
-        self.leave_behind(leader, node, Chunks::Forged(next))?;
+        self.configure(leader, |it| it.trailing_entries = 0);
+        self.leave_behind(leader, node, Chunks::Forged { named: next, real: next })?;
         let led = self.at(leader).raft().status();
         let is_a_lie = led.snapshot == led.last && led.last.index > Index(next.0 + 1);
         self.nodes.iter_mut().flat_map(|it| &mut it.process).for_each(|it| it.recordings = None);
-        _ = self.wait(2);
+        _ = self.wait(FORGIVEN);
         self.inputs.take(&mut |_, _| true);
         let Some(process) = self.nodes[node].process.as_ref().filter(|_| is_a_lie) else { return Ok(()) };
         let has_restored =

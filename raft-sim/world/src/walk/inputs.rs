@@ -150,8 +150,11 @@ struct Fates {
 pub(super) enum Chunks {
     Intact,
     Lost,
-    /// It names this index as the snapshot's last one.
-    Forged(Index),
+    /// It names this index as the snapshot's last one. Answers get the real index back, so that the transfer goes on.
+    Forged {
+        named: Index,
+        real: Index,
+    },
 }
 
 pub(super) struct Inputs {
@@ -258,11 +261,16 @@ impl Inputs {
     }
 
     pub(super) fn send(&mut self, from: usize, to: usize, mut input: Input, d: &mut Dice) {
-        if let Input::Message(Envelope { message: Message::SnapshotChunk(chunk), .. }) = &mut input {
-            match self.chunks {
-                Chunks::Intact => {}
-                Chunks::Lost => return,
-                Chunks::Forged(last) => chunk.snapshot.last.index = last,
+        if let Input::Message(envelope) = &mut input {
+            match (&mut envelope.message, &mut self.chunks) {
+                (Message::SnapshotChunk(_), Chunks::Lost) => return,
+                (Message::SnapshotChunk(chunk), Chunks::Forged { named, real }) => {
+                    *real = std::mem::replace(&mut chunk.snapshot.last.index, *named)
+                }
+                (Message::SnapshotChunkAnswer(answer), Chunks::Forged { real, .. }) => {
+                    answer.snapshot.index = *real
+                }
+                _ => {}
             }
         }
         if let (true, Input::Message(envelope)) = (d.one_in(KEPT), &input) {
