@@ -51,7 +51,7 @@ pub(crate) struct Challenge<'a> {
 
 impl<'a> Challenge<'a> {
     pub(crate) fn new(token: &'a str) -> Result<Challenge<'a>, getrandom::Error> {
-        Ok(Challenge { token, random: hex(&random::<16>()?) })
+        Ok(Challenge { token, random: hex::encode(random::<16>()?) })
     }
 
     /// The value of the header [`CHALLENGE`].
@@ -78,7 +78,7 @@ impl Nonces {
         if !is_same(shown, &challenge(token, challenge_random)) {
             return None;
         }
-        let nonce = hex(&random::<16>().ok()?);
+        let nonce = hex::encode(random::<16>().ok()?);
         let mut issued = lock(&self.0);
         if issued.len() == NONCES_MAX {
             issued.pop_front();
@@ -102,7 +102,7 @@ pub(crate) fn is_signed(token: &str, shown: &str, head: &Parts, body: &[u8]) -> 
 
 /// What the status page sends in place of the token when it polls the members' addresses. It gives no access to keys.
 pub(crate) fn page_pass(token: &str) -> String {
-    hex(mac(token, "status page", &[]).as_ref())
+    hex::encode(mac(token, "status page", &[]))
 }
 
 /// Encrypts a text for those who know the token.
@@ -110,12 +110,12 @@ pub(crate) fn seal(token: &str, text: &str) -> Option<String> {
     let (nonce, mut bytes) = (random::<NONCE_LEN>().ok()?, text.as_bytes().to_vec());
     let unique = aead::Nonce::assume_unique_for_key(nonce);
     sealing_key(token)?.seal_in_place_append_tag(unique, Aad::empty(), &mut bytes).ok()?;
-    Some(format!("{SEALED}{}{}", hex(&nonce), hex(&bytes)))
+    Some(format!("{SEALED}{}{}", hex::encode(nonce), hex::encode(&bytes)))
 }
 
 /// The reverse of [`seal`]. None if the text was changed, or sealed with another token.
 pub(crate) fn unseal(token: &str, sealed: &str) -> Option<String> {
-    let mut bytes = unhex(sealed.strip_prefix(SEALED)?)?;
+    let mut bytes = hex::decode(sealed.strip_prefix(SEALED)?).ok()?;
     let (nonce, content) = bytes.split_first_chunk_mut::<NONCE_LEN>()?;
     let nonce = aead::Nonce::assume_unique_for_key(*nonce);
     let text = sealing_key(token)?.open_in_place(nonce, Aad::empty(), content).ok()?;
@@ -129,11 +129,11 @@ pub(crate) fn is_same(shown: &str, expected: &str) -> bool {
 }
 
 fn challenge(token: &str, random: &str) -> String {
-    format!("{random}.{}", hex(mac(token, "challenge", &[random.as_bytes()]).as_ref()))
+    format!("{random}.{}", hex::encode(mac(token, "challenge", &[random.as_bytes()])))
 }
 
 fn proof(token: &str, challenge: &str, nonce: &str) -> String {
-    format!("{nonce}.{}", hex(mac(token, "proof", &[challenge.as_bytes(), nonce.as_bytes()]).as_ref()))
+    format!("{nonce}.{}", hex::encode(mac(token, "proof", &[challenge.as_bytes(), nonce.as_bytes()])))
 }
 
 fn signature(token: &str, nonce: &str, head: &Parts, body: &[u8]) -> String {
@@ -143,7 +143,7 @@ fn signature(token: &str, nonce: &str, head: &Parts, body: &[u8]) -> String {
         fields
             .extend(head.headers.get_all(name).iter().flat_map(|value| [name.as_bytes(), value.as_bytes()]));
     }
-    format!("{nonce}.{}", hex(mac(token, "request", &fields).as_ref()))
+    format!("{nonce}.{}", hex::encode(mac(token, "request", &fields)))
 }
 
 fn sealing_key(token: &str) -> Option<LessSafeKey> {
@@ -167,14 +167,6 @@ fn first_part(text: &str) -> &str {
 fn random<const BYTES: usize>() -> Result<[u8; BYTES], getrandom::Error> {
     let mut bytes = [0; BYTES];
     getrandom::fill(&mut bytes).map(|()| bytes)
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-fn unhex(text: &str) -> Option<Vec<u8>> {
-    (0..text.len()).step_by(2).map(|at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok()).collect()
 }
 
 #[cfg(test)]

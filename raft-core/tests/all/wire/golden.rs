@@ -6,14 +6,6 @@ use super::{any, datagram, decode};
 
 const GOLDEN: &str = include_str!("snapshots/all__wire__golden__datagrams_of_version_2.snap");
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-fn unhex(text: &str) -> Vec<u8> {
-    (0..text.len()).step_by(2).map(|at| u8::from_str_radix(&text[at..at + 2], 16).expect("hex")).collect()
-}
-
 #[test]
 fn every_kind_of_message_is_among_the_samples() {
     // A new kind breaks this match, and then belongs into `one_of_each`.
@@ -54,7 +46,8 @@ fn every_kind_of_message_is_among_the_samples() {
 
 #[test]
 fn datagrams_of_version_2() {
-    let line = |envelope: &Envelope| format!("{}: {}", envelope.message.name(), hex(&datagram(envelope)));
+    let line =
+        |envelope: &Envelope| format!("{}: {}", envelope.message.name(), hex::encode(datagram(envelope)));
     let lines: Vec<String> = any::one_of_each().iter().map(line).collect();
     insta::assert_snapshot!(lines.join("\n"));
 }
@@ -63,6 +56,7 @@ fn datagrams_of_version_2() {
 fn golden_datagrams_are_understood() {
     let golden = GOLDEN.lines().filter_map(|line| line.split_once(": ").map(|(_, hex)| hex));
     let golden = golden.filter(|hex| hex.starts_with("0200"));
-    let read: Vec<Envelope> = golden.filter_map(|hex| decode(&unhex(hex)).unwrap()).collect();
+    let read: Vec<Envelope> =
+        golden.filter_map(|text| decode(&hex::decode(text).unwrap()).unwrap()).collect();
     assert_eq!(read, any::one_of_each());
 }

@@ -512,8 +512,7 @@ fn packets_of_version_2() {
         let sent: Vec<_> = std::iter::from_fn(|| Some(links[side].poll_transmit(now)?.1.to_vec())).collect();
         for (place, datagram) in sent.iter().enumerate() {
             let (start, checksum) = datagram.split_at(datagram.len() - 8);
-            let hex =
-                |bytes: &[u8]| bytes.iter().take(100).map(|byte| format!("{byte:02x}")).collect::<String>();
+            let hex = |bytes: &[u8]| hex::encode(&bytes[..bytes.len().min(100)]);
             lines.push(format!("{} bytes from {side}: {} .. {}", datagram.len(), hex(start), hex(checksum)));
             if lost != Some(place) {
                 links[1 - side].handle_datagram(now, member(side), datagram).unwrap();

@@ -47,11 +47,11 @@ impl metrics::Recorder for Recorder {
     fn describe_histogram(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
 
     fn register_counter(&self, key: &Key, _: &Metadata<'_>) -> Counter {
-        register(&self.counters, key).map_or_else(Counter::noop, Counter::from_arc)
+        register(&self.counters, key).map_or_else(Counter::noop, |value| Counter::from_arc(value))
     }
 
     fn register_gauge(&self, key: &Key, _: &Metadata<'_>) -> Gauge {
-        register(&self.gauges, key).map_or_else(Gauge::noop, Gauge::from_arc)
+        register(&self.gauges, key).map_or_else(Gauge::noop, |value| Gauge::from_arc(value))
     }
 
     fn register_histogram(&self, _: &Key, _: &Metadata<'_>) -> Histogram {
