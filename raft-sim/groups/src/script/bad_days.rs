@@ -79,7 +79,7 @@ impl Run<'_> {
         Some(())
     }
 
-    /// A newcomer starts from another state than the founder of its group. It must not become a voter.
+    /// A newcomer starts from another state than the founder of its group. It must be refused, and not even become a learner.
     pub(super) fn enter_with_other_state(&mut self) -> Option<()> {
         self.stage("a newcomer has another initial state");
         let group = self.found_groups(1, 1)?[0];
@@ -91,7 +91,8 @@ impl Run<'_> {
         self.cluster.env.count("judged: a newcomer with another state");
         // After a snapshot, the newcomer does not use its own state.
         let founder = self.cluster.raft(0, group);
-        if founder.is_some_and(|it| it.id_at(Index(1)).is_some() && it.configuration().voters.len() > 1) {
+        if founder.is_some_and(|it| it.id_at(Index(1)).is_some() && it.configuration().members().count() > 1)
+        {
             self.cluster.env.breach("moves", group, 1, "enters with another initial state");
         }
         self.heal(u64::MAX)?;

@@ -129,6 +129,9 @@ impl Cluster<'_> {
     fn check_restart(&mut self, leader: usize, node: usize) -> Verdict {
         let others = (0..self.nodes.len()).filter(|other| ![node, leader].contains(other));
         others.for_each(|other| self.inputs.cuts[other] = 1 << node);
+        // The usual timer would repeat the probe as soon as the next heartbeat does.
+        self.configure(leader, |it| it.retransmit_after = it.election_timeout);
+        self.configure(leader, |it| it.retransmit_min = it.retransmit_after);
         self.crash(node)?;
         self.flow(u64::MAX)?;
         self.ask(Move::Commands, leader)?;
@@ -219,7 +222,12 @@ impl Cluster<'_> {
         self.grow_and_snapshot(leader)?;
         let is_kept = self.at(leader).raft().snapshot_last() == before.snapshot;
         // One such failure of the rule `waste` is unexplained, and no plan reproduces it: seed 86300286 at commit a9549927.
-        demand(is_kept, "waste", leader, "replaces a snapshot that a follower is receiving")
+        demand(is_kept, "waste", leader, "replaces a snapshot that a follower is receiving")?;
+        // After a late tick, the pin of a silent follower ends between two heartbeats, and so needs a timer of its own.
+        self.inputs.isolate(node);
+        self.pass(HEARTBEAT * 3 / 2)?;
+        self.flow(u64::MAX)?;
+        self.wait(FORGIVEN)
     }
 
     /// A faulty leader names too low a last entry for its snapshot, which the snapshot's digest does not cover. The snapshot has later
