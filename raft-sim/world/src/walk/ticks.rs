@@ -45,7 +45,10 @@ impl Cluster<'_> {
             {
                 self.log.counts.tally(Tally::WalkEarlyTicks);
                 process.replica.tick(early);
-                if process.replica.poll_action().is_some() {
+                // A recorder that begins a new recording has work of its own.
+                let is_recorded = node == self.settings.recorded;
+                let replica = &mut process.replica;
+                if replica.poll_action().is_some() || (!is_recorded && replica.poll_work().is_some()) {
                     return broken("early-tick", node, "acts at a tick before it is due");
                 }
             }
