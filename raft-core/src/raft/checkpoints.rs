@@ -94,7 +94,7 @@ impl Node {
         !peer.is_starting && !is_silent(self, peer) && self.lacks_entries_for(peer)
     }
 
-    fn lacks_entries_for(&self, peer: &Progress) -> bool {
+    pub(super) fn lacks_entries_for(&self, peer: &Progress) -> bool {
         peer.wants(&self.config, self.log.last().index)
             .is_some_and(|want| want.first <= self.log.base().index)
     }
