@@ -14,7 +14,6 @@
 //! A request id starts with a digit, a verb does not. Verbs may be in any case. A word with spaces, quotes or line breaks is
 //! written as a JSON string: `CAS k "two words" new`.
 
-use std::fmt;
 use std::str::FromStr;
 
 use raft_core::replica::{SessionId, SessionRequest};
@@ -98,47 +97,38 @@ impl FromStr for RequestId {
 }
 
 /// Why a text is not a command.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ParseError {
     /// It is empty.
+    #[error("no command")]
     Empty,
     /// More than one line.
+    #[error("more than one line")]
     ManyLines,
     /// A verb that does not exist.
+    #[error("unknown command {0:?}")]
     Verb(String),
     /// Wrong arguments. Contains the right usage.
+    #[error("usage: {0}")]
     Usage(&'static str),
     /// Not a whole number of 64 bits.
+    #[error("not a whole number of 64 bits: {0:?}")]
     Number(String),
     /// A quoted word that is not a JSON string.
+    #[error("a quoted word is not a JSON string")]
     Quoted,
     /// A malformed request id.
+    #[error("not a request id: {0:?}")]
     RequestId(String),
     /// A request id before a command that changes nothing.
+    #[error("a request id before a command that changes nothing")]
     NeedlessRequestId,
     /// An empty key.
+    #[error("the key is empty")]
     KeyEmpty,
     /// A key that is too long. Contains its length in bytes.
+    #[error("the key has {0} bytes, more than the {KEY_BYTES_MAX} allowed")]
     KeyTooLong(usize),
-}
-
-impl fmt::Display for ParseError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            ParseError::Empty => write!(f, "no command"),
-            ParseError::ManyLines => write!(f, "more than one line"),
-            ParseError::Verb(verb) => write!(f, "unknown command {verb:?}"),
-            ParseError::Usage(usage) => write!(f, "usage: {usage}"),
-            ParseError::Number(text) => write!(f, "not a whole number of 64 bits: {text:?}"),
-            ParseError::Quoted => write!(f, "a quoted word is not a JSON string"),
-            ParseError::RequestId(text) => write!(f, "not a request id: {text:?}"),
-            ParseError::NeedlessRequestId => write!(f, "a request id before a command that changes nothing"),
-            ParseError::KeyEmpty => write!(f, "the key is empty"),
-            ParseError::KeyTooLong(bytes) => {
-                write!(f, "the key has {bytes} bytes, more than the {KEY_BYTES_MAX} allowed")
-            }
-        }
-    }
 }
 
 impl ParseError {

@@ -21,7 +21,6 @@ mod source;
 mod tokens;
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
@@ -162,7 +161,8 @@ impl Settings {
 }
 
 /// An error in the configuration: its place, the error and the cure.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}: {what}; {cure}", self.place())]
 pub(crate) struct ConfigError {
     /// The file, if there is one.
     file: Option<PathBuf>,
@@ -185,20 +185,15 @@ impl ConfigError {
     pub(crate) fn is_passing(&self) -> bool {
         self.is_passing
     }
-}
 
-impl fmt::Display for ConfigError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn place(&self) -> String {
         match (&self.file, self.line) {
-            (Some(file), Some(line)) => write!(f, "{}:{line}: ", file.display())?,
-            (Some(file), None) => write!(f, "{}: ", file.display())?,
-            (None, _) => write!(f, "settings: ")?,
+            (Some(file), Some(line)) => format!("{}:{line}", file.display()),
+            (Some(file), None) => file.display().to_string(),
+            (None, _) => String::from("settings"),
         }
-        write!(f, "{}; {}", self.what, self.cure)
     }
 }
-
-impl std::error::Error for ConfigError {}
 
 /// The settings of a file, with its keys, so that an error can name the line.
 #[derive(Clone, Debug, Default)]
