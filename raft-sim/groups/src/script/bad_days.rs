@@ -90,9 +90,9 @@ impl Run<'_> {
         self.pass(10 * TIMEOUT)?;
         self.cluster.env.count("judged: a newcomer with another state");
         // After a snapshot, the newcomer does not use its own state.
-        let founder = self.cluster.raft(0, group);
-        if founder.is_some_and(|it| it.id_at(Index(1)).is_some() && it.configuration().members().count() > 1)
-        {
+        let founder = self.cluster.raft(0, group).filter(|it| it.id_at(Index(1)).is_some());
+        // A change that was undone counts too.
+        if founder.is_some_and(|it| it.configurations().iter().any(|(_, then)| then.members().count() > 1)) {
             self.cluster.env.breach("moves", group, 1, "enters with another initial state");
         }
         self.heal(u64::MAX)?;
