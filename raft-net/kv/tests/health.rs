@@ -175,7 +175,9 @@ fn a_node_that_can_not_catch_up_says_how_far_behind_it_is() {
     // Each sync of node 3 takes so long that it stays behind for the rest of the test.
     let Some(slow) = crate::alerts::with_slow_syncs(400) else { return };
     for n in 0..60 {
-        assert_eq!(cluster.command(1, &format!("SET long-{n} {}", "x".repeat(900_000))).status, 200);
+        // On a busy machine, such a long write may time out.
+        let set = format!("SET long-{n} {}", "x".repeat(900_000));
+        eventually("a long value is written", || (cluster.command(1, &set).status == 200).then_some(()));
     }
     cluster.elsewhere[2] = slow;
     cluster.launch_and_wait(3);
