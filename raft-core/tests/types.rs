@@ -111,7 +111,10 @@ impl<S: StateMachine> Host<S> {
                     .handle_loaded(*now, job.run(&mut |file, offset, bytes| files.read(file, offset, bytes)));
             }
             ReplicaAction::Reply(_, outcome) => return Some(outcome),
-            _ => {}
+            ReplicaAction::Send(_)
+            | ReplicaAction::Receive(_)
+            | ReplicaAction::ChangeEnded(..)
+            | ReplicaAction::RoleChanged(_) => {}
         }
         None
     }
