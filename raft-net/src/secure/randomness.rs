@@ -5,7 +5,7 @@ use snow::params::{CipherChoice, DHChoice, HashChoice};
 use snow::resolvers::{CryptoResolver, DefaultResolver, RingResolver};
 use snow::types::{Cipher, Dh, Hash, Random};
 
-/// A source of random bytes. Use [`Randomness::os`], except in tests that need the same bytes twice.
+/// A source of random bytes. It is that of the operating system, except in tests that need the same bytes twice.
 #[derive(Clone, Debug)]
 pub struct Randomness(Source);
 
