@@ -409,7 +409,7 @@ impl RunReport {
         Figures(self)
     }
 
-    /// The first lines of the [`figures`](RunReport::figures): the size of the run and its fingerprint.
+    /// The first lines of the figures: the size of the run and its fingerprint.
     #[must_use]
     pub fn headline(&self) -> impl fmt::Display {
         Headline(self)

@@ -127,7 +127,7 @@ pub enum FaultKind {
         shape: Shape,
         /// For each sender, the receivers that it can't reach, as bits. Empty for [`Shape::Leader`] and [`Shape::Overtake`].
         cut: Vec<u16>,
-        /// The kinds of message that are dropped, as bits in the order of [`message_kind`].
+        /// The kinds of message that are dropped, as bits in the order of `message_kind`.
         messages: u32,
     },
     /// Some kinds of message from some nodes are held back, and then arrive at once. Answers arrive long after their requests
@@ -135,7 +135,7 @@ pub enum FaultKind {
     Hold {
         /// The senders, as bits.
         from: u16,
-        /// The kinds, as bits in the order of [`message_kind`].
+        /// The kinds, as bits in the order of `message_kind`.
         messages: u32,
     },
     /// A link holds all datagrams back, and then delivers them at once.
@@ -309,7 +309,7 @@ impl Shape {
     }
 }
 
-/// Some of the numbers of [`message_kind`].
+/// Some of the numbers of `message_kind`.
 pub(crate) mod kinds {
     pub(crate) const PRE_VOTE: u8 = 0;
     pub(crate) const REQUEST_VOTE: u8 = 2;

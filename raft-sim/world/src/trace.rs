@@ -54,7 +54,7 @@ pub struct Trace {
     /// The records, in chronological order.
     pub records: Vec<Record>,
     /// For each record: how many of a fuzzer's bytes the decisions had taken by then
-    /// ([`Choices::bytes_asked`](crate::choices::Choices::bytes_asked)). The record does not depend on later bytes.
+    /// (`Choices::bytes_asked`). The record does not depend on later bytes.
     pub bytes_asked: Vec<usize>,
     /// By number of the message: the place of its [`What::Sent`] in `records`.
     sent: Vec<usize>,

@@ -11,7 +11,7 @@ pub struct Rule {
     pub sentence: &'static str,
     /// Where it comes from.
     pub source: &'static str,
-    /// The file that checks it, in the folder `src` of its crate. [`Rule::path`] has the whole path.
+    /// The file that checks it, in the folder `src` of its crate.
     pub file: &'static str,
 }
 
