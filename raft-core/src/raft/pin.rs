@@ -74,7 +74,7 @@ impl Leader {
         let covered = node.snapshot.as_ref().map_or(Index(0), |snapshot| snapshot.last.index);
         let behind = self.peers.iter().filter(move |(_, peer)| peer.matched < covered);
         let transfers = self.receivers().filter_map(|peer| peer.transfer_pins_until(node));
-        // A checkpoint waits so long for a silent receiver: see `Raft::is_snapshot_awaited`.
+        // A checkpoint waits up to `catch_up_timeout` for a silent receiver: see `Raft::is_snapshot_awaited`.
         let awaits = |it: &&Progress| matches!(it.mode, Mode::Snapshot(_)) || node.lacks_entries_for(it);
         let silent = self.receivers().filter(|peer| !peer.is_live(node));
         let awaited = silent.filter(awaits).map(|peer| peer.heard.plus(node.config.catch_up_timeout));
