@@ -9,8 +9,7 @@ use crate::types::{Instant, Round, Span};
 /// Repeated timeouts wait twice as long each, this often.
 const DOUBLINGS_MAX: u32 = 6;
 
-/// However long answers took, no message waits longer than this many election timeouts to be sent again. An answer that a link held back
-/// once would count for long, and a disk that is slower is no longer waited for either.
+/// However long the last heartbeat took, no message waits longer than this many election timeouts to be sent again.
 const ELECTION_TIMEOUTS_MAX: u64 = 8;
 
 /// Times one numbered question at a time. An answer names its question, so this works however often others were sent meanwhile.
@@ -98,13 +97,16 @@ impl RoundTrip {
     /// A message without an answer counts as lost after this time: twice the usual round trip, or more if round trips vary,
     /// between `retransmit_min` and `retransmit_after`. Before the first measurement, it is `retransmit_after`. It is always longer
     /// than the link takes.
+    ///
+    /// Acknowledgements raise it to an election timeout at most, because a sample includes any outage that delayed its
+    /// acknowledgement. A follower with a slower disk is merely asked again, which takes one short message.
     pub(crate) fn timeout(&self, config: &Config) -> Span {
-        let (link, most) =
-            (self.link().0 + self.link().0 / 2, ELECTION_TIMEOUTS_MAX * config.election_timeout.0);
+        let election_timeout = config.election_timeout.0;
+        let link = (self.link().0 + self.link().0 / 2).min(ELECTION_TIMEOUTS_MAX * election_timeout);
         if self.smoothed == Span(0) {
-            return config.retransmit_after.max(Span(link.min(most)));
+            return config.retransmit_after.max(Span(link));
         }
-        let usual = (2 * self.smoothed.0).max(self.smoothed.0 + 4 * self.variation.0).max(link).min(most);
+        let usual = (2 * self.smoothed.0).max(self.worst().0).min(election_timeout).max(link);
         let longest = config.retransmit_after.0.max(usual);
         Span((usual.max(config.retransmit_min.0) << self.timeouts).min(longest.max(config.retransmit_min.0)))
     }
@@ -119,8 +121,7 @@ mod tests {
         let config = Config::default();
         let mut round_trip = RoundTrip::default();
         round_trip.measure(Span(1_000 * config.election_timeout.0));
-        let longest = Span(8 * config.election_timeout.0);
-        assert_eq!(round_trip.timeout(&config), longest);
+        assert_eq!(round_trip.timeout(&config), config.election_timeout);
         for _ in 0..100 {
             round_trip.measure(Span(1_000));
         }

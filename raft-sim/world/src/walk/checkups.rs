@@ -50,6 +50,9 @@ impl Cluster<'_> {
             9 => self.check_repair(self.member_from(entry)),
             8 if self.rules.can_spare(self.nodes[leader].member) => self.check_rollback(leader),
             7 if is_spare => self.check_pin(leader, node),
+            5 if is_spare => {
+                self.check_restart(leader, node).and_then(|()| self.check_lost_append(leader, node))
+            }
             5 if node != leader => self.check_restart(leader, node),
             6 if is_spare => self.check_forged_snapshot(leader, node),
             4 if node != leader => {
@@ -137,11 +140,30 @@ impl Cluster<'_> {
         self.ask(Move::Commands, leader)?;
         self.flow(u64::MAX)?;
         self.wait(1 + self.settings.replica.raft.recall_timeout.0.div_ceil(HEARTBEAT))?;
-        let [has, led] = [node, leader].map(|it| self.at(it).raft().status());
-        // The pieces of a snapshot still arrive in any order, and only a timer repairs that.
-        let needs_snapshot = has.last.index.next() < led.log_start;
-        let is_in_time = has.last == led.last || needs_snapshot;
+        let is_in_time = self.lacks_no_append(leader, node);
         demand(is_in_time, "slow-start", node, "waits for a retransmission after its restart")
+    }
+
+    /// An outage delays an acknowledgement, and so inflates the measured round trip. An append that is lost afterwards must be
+    /// retransmitted after an election timeout all the same.
+    fn check_lost_append(&mut self, leader: usize, node: usize) -> Verdict {
+        for (from, lost_to, outage) in [(node, u8::MAX, 2 * FORGIVEN), (leader, 1 << node, 0)] {
+            self.inputs.cuts = Default::default();
+            self.wait(FORGIVEN)?;
+            self.inputs.cuts[from] = lost_to;
+            self.ask(Move::Commands, leader)?;
+            self.flow(u64::MAX)?;
+            self.wait(outage)?;
+        }
+        self.inputs.cuts = Default::default();
+        self.wait(1 + ELECTION_TIMEOUT / HEARTBEAT)?;
+        demand(self.lacks_no_append(leader, node), "liveness", node, "waits too long for a lost append")
+    }
+
+    /// Whether a follower has its leader's whole log, or needs a snapshot. Its pieces arrive in any order, which only a timer repairs.
+    fn lacks_no_append(&mut self, leader: usize, node: usize) -> bool {
+        let [has, led] = [node, leader].map(|it| self.at(it).raft().status());
+        has.last == led.last || has.last.index.next() < led.log_start
     }
 
     /// The leader's disk is rolled back by a few commands. Only its followers can tell it how far it had committed.
