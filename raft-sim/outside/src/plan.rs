@@ -32,7 +32,7 @@ pub struct Plan {
     ///
     /// The seed draws an election timeout of 300 to 600 ms, a heartbeat interval of 25, 50 or 100 ms, a priority of 0 to 2, and whether
     /// quiescence and leases are on. `append_bytes_max` and `chunk_bytes_max` go down to a quarter of their defaults, `trailing_entries`
-    /// down to an eighth, and `snapshot_after_bytes` up to twice its default.
+    /// down to an eighth, and `snapshot_after_bytes` up to twice its default. Scrubbing pauses for only five seconds.
     #[serde(default)]
     pub has_mixed_settings: bool,
     /// By machine: how much faster than true time its clock runs, in parts per million. The clocks of further machines are exact.

@@ -14,7 +14,7 @@ use raft_core::journal::{Directory, DiskOp, OnDamage, ReadFailed, Recovery, init
 use raft_core::message::{Envelope, Message};
 use raft_core::replica::erased::{AnyApplier, Erased};
 use raft_core::replica::recording::Recorder;
-use raft_core::replica::{ActionOf, Outcome, ReplicaAction, Ticket};
+use raft_core::replica::{ActionOf, Outcome, ReplicaAction, Scrubber, Ticket};
 use raft_core::wire::WireConfig;
 use raft_core::{
     ClusterId, Configuration, Epoch, Identity, Incarnation, Index, Instant, Member, MemberSet, NodeId,
@@ -39,6 +39,8 @@ const READY: &str = "ready";
 const DATAGRAM_BYTES_MAX: usize = 1_168;
 /// The same for a frame of a stream.
 const FRAME_BYTES_MAX: usize = 64 << 10;
+/// The default pause between two rounds of scrubbing is longer than almost all runs.
+const SHORT_SCRUB_PAUSE: Span = Span::from_millis(5_000);
 
 /// Starts the process of a machine.
 ///
@@ -78,6 +80,8 @@ struct WholeNode<'s> {
     handed: Vec<(Member, Facts)>,
     peers: Peers,
     jobs: Jobs,
+    /// The offset at which the store is to be scrubbed next, if that is due.
+    store_scrub: Option<u64>,
     /// The ids of the open requests.
     calls: BTreeMap<Call, u64>,
     given_up: BTreeSet<u64>,
@@ -157,7 +161,10 @@ impl<'s> WholeNode<'s> {
             read_key: |key| Ok(key.to_owned()),
             addresses: [(member(io, id).id, contact(id).address)].into(),
         };
-        let (node, peers) = Node::new(config, Recorder::new(replica), now);
+        let (mut node, peers) = Node::new(config, Recorder::new(replica), now);
+        if rig(io).plan.has_mixed_settings {
+            node.scrubber().set_pace(now, Scrubber::BYTES_PER_SECOND, SHORT_SCRUB_PAUSE);
+        }
         let (jobs, calls, given_up, tickets) = Default::default();
         let mut whole = WholeNode {
             service,
@@ -167,6 +174,7 @@ impl<'s> WholeNode<'s> {
             handed: Vec::new(),
             peers: peers_of(&peers),
             jobs,
+            store_scrub: None,
             calls,
             given_up,
             tickets,
@@ -193,6 +201,7 @@ impl<'s> WholeNode<'s> {
             io.exit();
         }
         self.begin_work(io);
+        self.scrub_store(io);
         self.transmit(io, now);
         if self.node.poll_left(now) {
             io.exit();
@@ -247,7 +256,7 @@ impl<'s> WholeNode<'s> {
                 rig(io).heard.push_back(probes);
             }
             Action::Scrub(job) => self.scrub(io, &job),
-            Action::ScrubStore(_) => unreachable!("these nodes keep their states in memory"),
+            Action::ScrubStore(offset) => self.store_scrub = Some(offset),
             Action::Served(served) => self.serve(io, served),
             Action::Notice(_) => {}
         }

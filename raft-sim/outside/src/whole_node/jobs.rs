@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use raft_core::Instant;
 use raft_core::journal::{Directory, DiskOp, ReadBytes, ScrubJob, Scrubbed, WrittenSnapshot};
 use raft_core::replica::erased::{AnyImage, Erased};
-use raft_core::replica::{LoadJob, LoadOutcome, SnapshotJob, Worked};
+use raft_core::replica::{LoadJob, LoadOutcome, Scrubber, SnapshotJob, StoreError, Worked};
 use raft_node::{has_room_for_snapshot, room_to_grow};
 use raft_sim_world::disk_ops::is_sync;
 use raft_sim_world::subject::{Fact, Io};
@@ -25,6 +25,7 @@ enum Job {
     Writes(Purpose, VecDeque<DiskOp>, usize, bool),
     Load(Box<LoadOutcome>),
     Scrub(Scrubbed),
+    ScrubStore(Result<Option<u64>, StoreError>),
     Work(Box<Worked<Erased>>, News, bool),
 }
 
@@ -47,7 +48,7 @@ impl Jobs {
                 Job::Writes(Purpose::Receive, ..) => threads[1] = Some(*number),
                 Job::Writes(Purpose::Snapshot(..) | Purpose::PutOff(_), ..) => threads[2] = Some(*number),
                 Job::Load(_) | Job::Scrub(_) => threads[3] = Some(*number),
-                Job::Work(..) => {}
+                Job::Work(..) | Job::ScrubStore(_) => {}
             }
         }
         threads
@@ -109,6 +110,15 @@ impl WholeNode<'_> {
         self.jobs.0.insert(begin_read(io, bytes), Job::Scrub(scrubbed));
     }
 
+    /// As in raft-net, a damaged state is not scrubbed before its repair.
+    pub(super) fn scrub_store(&mut self, io: &mut Io<'_>) {
+        let Some(offset) = self.store_scrub.take_if(|_| !self.node.replica().is_damaged()) else { return };
+        let next = self.applier.scrub(offset);
+        let bytes = next.as_ref().map_or(0, |next| Scrubber::store_bytes(offset, *next));
+        rig(io).count("parts of stores that were scrubbed");
+        self.jobs.0.insert(begin_read(io, bytes), Job::ScrubStore(next));
+    }
+
     pub(super) fn begin_work(&mut self, io: &mut Io<'_>) {
         let Some(work) = self.node.replica_mut().poll_work() else { return };
         let each = rig(io).plan.hardware.command_us * machine(io).condition.store_factor.unwrap_or(1);
@@ -146,6 +156,8 @@ impl WholeNode<'_> {
             Job::Writes(Purpose::PutOff(bytes), ..) => node.handle_snapshot_put_off(now, bytes),
             Job::Load(outcome) => node.replica_mut().handle_loaded(now, *outcome),
             Job::Scrub(scrubbed) => node.handle_scrubbed(now, scrubbed, false, Some(free_bytes(io))),
+            Job::ScrubStore(Ok(next)) => _ = node.scrubber().finish_store(now, next),
+            Job::ScrubStore(Err(error)) => node.replica_mut().handle_applier_failed(now, error),
             Job::Work(worked, News { applied, durable }, is_restore) => {
                 node.handle_worked(now, *worked);
                 durable.into_iter().for_each(|durable| machine(io).store = durable);

@@ -205,3 +205,15 @@ fn a_damaged_state_is_replaced_and_the_rule_fires_if_it_is_not() {
     let found = failure(&run(&plan, &loses_snapshots));
     assert!(found.contains("still waits for a new state"), "{found}");
 }
+
+#[test]
+fn a_store_is_scrubbed_soon_with_mixed_settings_and_otherwise_after_ten_minutes() {
+    for (has_mixed_settings, seconds) in [(true, 20), (false, 620)] {
+        let mut plan =
+            Plan { has_mixed_settings, has_default_settings: !has_mixed_settings, seconds, ..plain() };
+        (plan.hardware.is_on_disk, plan.load.steady.per_second) = (true, 1);
+        let report = run_node(&plan);
+        assert_eq!(failure(&report), "");
+        assert!(count(&report, "parts of stores that were scrubbed") >= 3, "{:?}", report.counts);
+    }
+}
