@@ -105,8 +105,6 @@ pub struct DiskFigures {
     pub bytes: u64,
     /// Snapshots written.
     pub snapshots: u64,
-    /// Bytes of the last snapshot's content.
-    pub snapshot_bytes_last: u64,
     /// Microseconds that the last batch took.
     pub batch_us_last: u64,
     /// Microseconds that the slowest batch took.

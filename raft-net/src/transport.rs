@@ -176,8 +176,7 @@ pub struct Opening {
     /// The initial peers. A peer whose address is unknown has the address `0.0.0.0:0`, and must connect first. While a
     /// member is being replaced, two peers may have the same node id and address.
     pub peers: Vec<Peer>,
-    /// The maximum size of a message, in bytes. If the node has no congestion-controlled link to a peer, it sends all
-    /// payloads of a message in one round of the event loop.
+    /// The maximum size of a message, in bytes.
     pub message_bytes_max: usize,
     pub(crate) key: PrivateKey,
     pub(crate) secrets: ClusterSecrets,

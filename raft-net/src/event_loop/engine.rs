@@ -187,7 +187,6 @@ impl Engine {
                 let meta = written.meta();
                 tracing::info!(last = %meta.last, bytes = meta.length, "a snapshot is durable");
                 self.disk.snapshots += 1;
-                self.disk.snapshot_bytes_last = meta.length;
                 self.node.handle_snapshot_written(now, &written);
             }
             JobDone::PutOff(bytes) => self.node.handle_snapshot_put_off(now, bytes),

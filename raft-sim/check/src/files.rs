@@ -291,15 +291,6 @@ fn in_memory((line, problem): (u64, InputProblem)) -> InputError {
     InputError { path: PathBuf::from("(memory)"), line: Some(line), problem }
 }
 
-/// Reads and checks a file, with the default budget.
-///
-/// # Errors
-/// If the file cannot be read, or is not a valid history.
-pub fn check_file(path: impl AsRef<Path>, model: FileModel) -> Result<Report, InputError> {
-    let (history, kv_model) = read_file(path, model)?;
-    Ok(check_history(&history, &kv_model))
-}
-
 /// Checks a key-value history, such as one from [`read_file`], with the default budget.
 #[must_use]
 pub fn check_history(history: &KvHistory, model: &KvModel) -> Report {

@@ -58,8 +58,8 @@ pub use {files::Content, multi_register::MultiRegister};
 
 pub use counterexample::{Counterexample, ShownOperation};
 pub use files::{
-    FileModel, HistoryFile, HistoryModel, InputError, InputProblem, check_file, check_history, export,
-    export_edn, read_file, read_history,
+    FileModel, HistoryFile, HistoryModel, InputError, InputProblem, check_history, export, export_edn,
+    read_file, read_history,
 };
 pub use history::{Event, EventKind, History, HistoryError, OperationId, Outcome, ProcessId, Record, Stamp};
 pub use model::{Access, Call, Model, Register, Seen};

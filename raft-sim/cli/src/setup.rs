@@ -21,13 +21,10 @@ pub(crate) fn main(world: &dyn World, arguments: &SetupArguments) -> Result<u8, 
     Ok(EXIT_OK)
 }
 
-/// The command that repeats a run, if a `Check` wrote its file. Those of release 0.1.0 are known by their folder.
-fn command_of_check(path: &Path, text: &str) -> Option<String> {
+/// The command that repeats a run, if a `Check` wrote its file.
+fn command_of_check(text: &str) -> Option<String> {
     let setup: serde_json::Value = serde_json::from_str(text).ok()?;
-    let path = std::path::absolute(path).ok()?;
-    let is_in_folder = path.parent().is_some_and(|folder| folder.ends_with("raft-sim-runs"));
-    let by_folder = || is_in_folder.then(|| format!("RAFT_SIM_REPLAY={} cargo test", hint::path(&path)));
-    setup["again"].as_str().map(str::to_owned).or_else(by_folder)
+    setup["again"].as_str().map(str::to_owned)
 }
 
 /// Passes a seed or the file of a printed setup, which may have been edited, to a function that runs it.
@@ -46,7 +43,7 @@ pub(crate) fn with<T>(path: &Path, run: impl FnOnce(Source<'_>) -> Result<T, Str
             "{what} is a counterexample of the model checker, and not a plan; in a checkout, `cargo xtask replay {path}` shows it"
         ));
     }
-    if let Some(again) = command_of_check(path, &text) {
+    if let Some(again) = command_of_check(&text) {
         return Err(format!(
             "{what} is a run of a `Check`, and only its test has the state machine for it; repeat it in that project:\n{again}"
         ));

@@ -4,4 +4,5 @@
 
 pub mod explore;
 #[cfg(test)]
+#[path = "../../tests/all/length.rs"]
 mod length;

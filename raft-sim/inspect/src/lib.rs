@@ -3,6 +3,7 @@
 //! This crate may start runs and read their reports, and takes no part in one. So it is hardly optimised.
 
 #[cfg(test)]
+#[path = "../../tests/all/length.rs"]
 mod length;
 pub mod page;
 pub mod shrink;

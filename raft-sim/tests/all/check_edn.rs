@@ -4,7 +4,7 @@ use std::path::Path;
 
 use raft_sim::check::kv::{Answer, KvHistory, KvModel, Operation};
 use raft_sim::check::{
-    FileModel, History, Outcome, ProcessId, Report, check_file, check_history, export, export_edn,
+    FileModel, History, Outcome, ProcessId, Report, check_history, export, export_edn, read_file,
     read_history,
 };
 use raft_sim::run::{RunOptions, run_seed};
@@ -15,9 +15,9 @@ fn verdicts(name: &str, history: &KvHistory) -> (Report, Report) {
         let name = format!("check-edn-{}-{name}.{extension}", std::process::id());
         let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
         std::fs::write(&file, text).expect("the folder for tests can be written");
-        let report = check_file(&file, FileModel::Kv).expect("what was written can be read");
+        let (history, model) = read_file(&file, FileModel::Kv).expect("what was written can be read");
         std::fs::remove_file(&file).expect("the file can be removed");
-        report
+        check_history(&history, &model)
     };
     (check("jsonl", export(history, &KvModel::new())), check("edn", export_edn(history)))
 }

@@ -3,6 +3,7 @@
 mod check_brute_force;
 mod fuzz_bytes;
 mod fuzz_regressions;
+#[path = "../../../../raft-sim/tests/all/length.rs"]
 mod length;
 mod link;
 mod shared_log;

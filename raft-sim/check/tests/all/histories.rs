@@ -23,7 +23,7 @@
 
 use std::path::{Path, PathBuf};
 
-use raft_check::{FileModel, Verdict, check_file};
+use raft_check::{FileModel, Verdict, check_history, read_file};
 
 use crate::length::short_or_full;
 
@@ -40,7 +40,8 @@ fn long_every_recorded_history_gets_its_verdict() {
         let fields: Vec<&str> = line.split('\t').collect();
         let [file, model, expected] = fields[..] else { panic!("three columns: {line}") };
         let model: FileModel = model.parse().unwrap();
-        let report = check_file(data().join(file), model).unwrap();
+        let (history, model) = read_file(data().join(file), model).unwrap();
+        let report = check_history(&history, &model);
         let got = match &report.verdict {
             Verdict::Linearizable { .. } => "ok",
             Verdict::Violation(_) => "illegal",

@@ -6,7 +6,7 @@ use std::assert_matches;
 use raft_check::kv::{Answer, KvHistory, KvModel, Operation, Value, stats};
 use raft_check::{
     Budget, Call, FileModel, History, HistoryError, Method, Model, OperationId, ProcessId, Stamp, Verdict,
-    check, check_file, export, read_history,
+    check, export, read_file, read_history,
 };
 
 const P: [ProcessId; 6] =
@@ -367,7 +367,7 @@ fn malformed_files_name_the_line_and_the_remedy() {
     assert!(twice.contains(":3: id 0 is used twice"), "{twice}");
     let orphan = bad(format!("{header}{{\"event\":\"fail\",\"id\":7}}\n"));
     assert!(orphan.contains(":2: operation 7 was never called"), "{orphan}");
-    let missing = check_file("no/such/file.txt", FileModel::Kv).unwrap_err().to_string();
+    let missing = read_file("no/such/file.txt", FileModel::Kv).unwrap_err().to_string();
     assert!(missing.starts_with("no/such/file.txt: can't be read"), "{missing}");
 }
 

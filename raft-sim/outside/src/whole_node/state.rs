@@ -155,6 +155,10 @@ impl DiskMachine for Durable {
         Ok(self.0.query(query))
     }
 
+    fn scrub(&mut self, offset: u64) -> Result<Option<u64>, StoreError> {
+        Ok(Some(offset + (256 << 10)).filter(|next| *next < self.0.zeros))
+    }
+
     fn freeze(&self) -> Result<(Vec<u8>, u64), StoreError> {
         Ok(self.0.freeze())
     }

@@ -208,12 +208,18 @@ fn a_damaged_state_is_replaced_and_the_rule_fires_if_it_is_not() {
 
 #[test]
 fn a_store_is_scrubbed_soon_with_mixed_settings_and_otherwise_after_ten_minutes() {
-    for (has_mixed_settings, seconds) in [(true, 20), (false, 620)] {
+    for (has_mixed_settings, seconds, rounds) in [(true, 30, 3), (false, 620, 1)] {
         let mut plan =
             Plan { has_mixed_settings, has_default_settings: !has_mixed_settings, seconds, ..plain() };
-        (plan.hardware.is_on_disk, plan.load.steady.per_second) = (true, 1);
+        (plan.hardware.is_on_disk, plan.hardware.state_bytes) = (true, 1 << 20);
+        plan.load.steady.per_second = 1;
         let report = run_node(&plan);
         assert_eq!(failure(&report), "");
-        assert!(count(&report, "parts of stores that were scrubbed") >= 3, "{:?}", report.counts);
+        // Each of the three stores has four parts.
+        assert!(
+            count(&report, "parts of stores that were scrubbed") >= rounds * 3 * 4,
+            "{:?}",
+            report.counts
+        );
     }
 }

@@ -2,6 +2,8 @@
 
 mod faults;
 mod flaws;
+#[path = "../../../tests/all/length.rs"]
+mod length;
 mod plans;
 mod program;
 
@@ -21,11 +23,9 @@ use raft_sim_world::seeds::{cores, sweep};
 use raft_sim_world::subject::{DiskFailed, Io, Reply, Request, Subject};
 use raft_sim_world::trace::{Kind, What};
 
-const SECOND: u64 = 1_000_000;
+use self::length::short_or_full;
 
-fn short_or_full<T>(short: T, full: T) -> T {
-    if std::env::var_os("RAFT_TESTS").is_some() { full } else { short }
-}
+const SECOND: u64 = 1_000_000;
 
 fn read(file: &Path) -> Plan {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../bugs").join(file);
