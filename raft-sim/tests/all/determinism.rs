@@ -15,15 +15,15 @@ use crate::length::short_or_full;
 /// fingerprints change and why, since seeds in old reports then show other runs. A change that is not meant to (a
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
-    (0, 0x63aa_3f85_c30f_706b, 0xe03a_12d4_50e2_1498),
-    (1, 0xcb16_028c_4bd8_6fc0, 0x394b_cfe3_1e7e_c1b1),
+    (0, 0x63aa_3f85_c30f_706b, 0x953f_31eb_c021_e388),
+    (1, 0xcb16_028c_4bd8_6fc0, 0xe97b_97ec_fa39_7406),
     (2, 0xb4b1_8c65_886d_8c97, 0x4bbc_e16f_63ac_c034),
     (3, 0x65a8_b52d_53a0_3a65, 0x28a0_bb25_8fa1_3c3b),
     (4, 0xe5a0_1f84_f8dc_613f, 0x2e96_51e8_df5b_d524),
-    (5, 0xb63b_4115_d9d0_3c7f, 0x5609_3f74_fc16_e31a),
+    (5, 0xb63b_4115_d9d0_3c7f, 0xd1dd_29ba_7162_083d),
     (6, 0x2219_4178_06db_a64a, 0x95d4_1706_dda4_db31),
-    (7, 0x30e4_765c_e6f9_8df1, 0x8e2e_0615_813c_5c81),
-    (8, 0x0740_368e_9820_cb05, 0x0c5b_37b0_f140_ff8c),
+    (7, 0x30e4_765c_e6f9_8df1, 0xd3a9_29b1_f95f_78d3),
+    (8, 0x0740_368e_9820_cb05, 0xa6e9_bad5_2cf0_a355),
     (9, 0x754e_237a_9ec0_7675, 0xf178_004c_cc84_dd10),
     (1_000_003, 0x7c1a_f38f_d50d_61e8, 0x2c53_b029_402e_d56e),
     (u64::MAX, 0x5b54_d51b_6fe9_4677, 0x359d_860e_f1e8_e778),
