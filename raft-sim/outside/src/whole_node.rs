@@ -219,7 +219,8 @@ impl<'s> WholeNode<'s> {
         let is_told = |what: &What| {
             matches!(
                 (what, follows),
-                (What::Role { .. } | What::Voted { .. }, _) | (What::Durable { .. }, true)
+                (What::Role { .. } | What::Voted { .. } | What::Members { .. }, _)
+                    | (What::Durable { .. }, true)
             )
         };
         changes.into_iter().filter(|what| !is_told(what)).for_each(|what| env.record(Some(at), || what));

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use raft_core::MemberSet;
 use raft_core::wire::to_bytes;
 use raft_groups::Tapped;
 use raft_sim_world::trace::{Arrival, Facts, REPLICA_ENDS, Trace, What};
@@ -13,8 +12,6 @@ use super::Cluster;
 pub(super) struct Watch {
     /// By group: what was last seen of each replica.
     seen: BTreeMap<usize, Trace>,
-    /// By group and node: the last configuration.
-    members: BTreeMap<(usize, usize), What>,
     /// By the bytes of a message: the number under which it was last sent.
     numbers: BTreeMap<Vec<u8>, u32>,
 }
@@ -57,16 +54,7 @@ impl Cluster<'_> {
         let process = self.machines[node].process.as_ref().filter(|_| self.env.is_tracing());
         let replica = process.and_then(|process| process.groups.replica(self.judge.groups[group].id).ok());
         let Some((replica, seen)) = replica.zip(self.watch.seen.get_mut(&group)) else { return };
-        let mut changes = seen.changes(node, replica.raft());
-        if let Some((index, members)) = replica.raft().configurations().last() {
-            let nodes = |set: &MemberSet| set.iter().map(|member| member.id.0 as u8).collect();
-            let [voters, outgoing, learners] =
-                [&members.voters, &members.outgoing, &members.learners].map(nodes);
-            let members = What::Members { index: index.0, voters, outgoing, learners };
-            if self.watch.members.insert((group, node), members.clone()).as_ref() != Some(&members) {
-                changes.push(members);
-            }
-        }
+        let changes = seen.changes(node, replica.raft());
         changes.into_iter().for_each(|change| self.env.record(group, node, || change));
     }
 }

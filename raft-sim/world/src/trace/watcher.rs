@@ -1,6 +1,6 @@
-//! Sees what has changed in a node: its role, its vote, its log, and how far it is durable and committed.
+//! Sees what has changed in a node: its role, its vote, its log, its configuration, and how far it is durable and committed.
 
-use raft_core::{Index, Raft, Status, Term};
+use raft_core::{Index, MemberSet, Raft, Status, Term};
 
 use super::{Role, What};
 
@@ -17,6 +17,7 @@ pub(super) struct Watcher {
     snapshot: u64,
     log_start: u64,
     abstains: bool,
+    members: Option<What>,
 }
 
 impl Watcher {
@@ -39,6 +40,11 @@ impl Watcher {
             changes.push(What::Abstains { on: status.abstaining });
         }
         self.look_at_log(raft, &status, &mut changes);
+        let members = newest_configuration(raft);
+        if members != self.members {
+            changes.extend(members.clone());
+            self.members = members;
+        }
         if status.durable.0 != self.durable {
             self.durable = status.durable.0;
             changes.push(What::Durable { through: self.durable });
@@ -96,4 +102,11 @@ impl Watcher {
         let after = self.runs.partition_point(|(from, _)| *from <= index);
         after.checked_sub(1).filter(|_| index <= self.last).map(|run| self.runs[run].1)
     }
+}
+
+fn newest_configuration(raft: &Raft) -> Option<What> {
+    let (index, members) = raft.configurations().last()?;
+    let nodes = |set: &MemberSet| set.iter().map(|member| member.id.0 as u8).collect();
+    let [voters, outgoing, learners] = [&members.voters, &members.outgoing, &members.learners].map(nodes);
+    Some(What::Members { index: index.0, voters, outgoing, learners })
 }

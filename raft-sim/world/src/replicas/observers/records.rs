@@ -3,7 +3,7 @@
 use raft_core::journal::RecoveryReport;
 use raft_core::message::Envelope;
 use raft_core::wire::to_bytes;
-use raft_core::{Configuration, MemberSet, Refused, RoleName};
+use raft_core::{MemberSet, Refused, RoleName};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Audit;
@@ -76,7 +76,6 @@ impl Audit<'_, '_> {
                 term: restored.hard_state().term.0,
                 last: restored.last().index.0,
             },
-            Fact::Configured { node, is_other: true } => self.members(node),
             _ => {
                 let Some((about, detail)) = self.words(fact) else { return };
                 What::Note { about, detail }
@@ -147,22 +146,6 @@ impl Audit<'_, '_> {
         if let Some(to) = self.cluster.members.iter().position(|member| member.id == envelope.to.id) {
             let number = self.env.trace.next_message();
             self.record(Fact::Leaves { node, to, number, envelope });
-        }
-    }
-
-    /// The newest configuration in a node's log.
-    fn members(&self, node: usize) -> What {
-        let members = &self.cluster.members;
-        let (index, Configuration { voters, outgoing, learners, .. }) = &self.cluster.roll.latest[node];
-        let numbers = |set: &MemberSet| {
-            let place = |member| members.iter().position(|present| *present == member);
-            set.iter().filter_map(place).map(number).collect()
-        };
-        What::Members {
-            index: index.0,
-            voters: numbers(voters),
-            outgoing: numbers(outgoing),
-            learners: numbers(learners),
         }
     }
 }
