@@ -56,7 +56,7 @@ fn a_plan_can_be_one_walk_which_is_the_same_with_a_trace_and_from_its_file() {
         assert!(report.events > 20);
         assert_eq!((report.fingerprint, report.events), (plain.fingerprint, plain.events));
         assert_eq!(report.plan(), plan);
-        assert!(has_step(&report, "Crash"));
+        assert!(has_step(&report, "crash the process"));
     }
 }
 
@@ -90,7 +90,7 @@ fn a_failing_walk_keeps_only_the_steps_that_it_needs() {
             "core",
             "both".to_owned(),
         );
-        let fails = has_step(&report, "Seal") && has_step(&report, "Crash");
+        let fails = has_step(&report, "seal the log") && has_step(&report, "crash the process");
         report.failure = fails.then(|| FailureReport::of(failure, report.events, 0));
         report
     };
@@ -112,4 +112,22 @@ fn an_unknown_move_and_too_many_steps_are_refused() {
     );
     let error = one_walk(false, &["ClockBack"; 1_001]).unwrap().validate().unwrap_err();
     assert_eq!((error.setting, error.rule), ("deployment.walk", "must have at most 1,000 steps"));
+}
+
+#[test]
+fn the_trace_of_a_walk_has_its_members_and_how_long_its_faults_last() {
+    let steps = ["Calm", "Join", "Calm", "Strand", "Wait", "Mend", "ClockBack", "Calm"];
+    let report = traced(&one_walk(false, &steps).unwrap());
+    assert_eq!(report.failure_line(), None);
+    let (mut faults, mut voter_counts) = (Vec::new(), Vec::new());
+    for record in &report.trace.records {
+        if let What::Fault { name, until, .. } = &record.what {
+            faults.push((name.as_str(), *until > record.time));
+        } else if let What::Members { voters, .. } = &record.what {
+            voter_counts.push(voters.len());
+        }
+    }
+    assert_eq!(faults, [("partition", true), ("clock set back", false)]);
+    // The isolated leader begins to remove itself, and loses that entry later.
+    assert_eq!(voter_counts, [3, 3, 3, 2, 3]);
 }

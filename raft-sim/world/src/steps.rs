@@ -1,5 +1,7 @@
 //! The steps of a walk. They are drawn without a look at the cluster, and each is possible at any time. So any part of a walk is a walk.
 
+mod words;
+
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};

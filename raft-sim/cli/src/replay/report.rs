@@ -29,9 +29,12 @@ pub(super) fn print(report: &RunReport, arguments: &ReplayArguments) {
         Some(story) => out!("{}\n\n{next}", evidence(report, &story).join("\n")),
         None if !is_of_replicas => out!("{next}"),
         None => {
-            let reached = MARKS.iter().filter(|(mark, ..)| report.marks.hits(*mark) > 0).count();
-            out!("{}", families::lines(|effect| report.counts.tallied(effect)).join("\n"));
-            out!("{}\n", item("coverage", &format!("{reached} of {} situations reached", MARKS.len())));
+            // A walk has none of these counters.
+            if report.trace.walk.is_none() {
+                let reached = MARKS.iter().filter(|(mark, ..)| report.marks.hits(*mark) > 0).count();
+                out!("{}", families::lines(|effect| report.counts.tallied(effect)).join("\n"));
+                out!("{}\n", item("coverage", &format!("{reached} of {} situations reached", MARKS.len())));
+            }
             let verdict = report.failure_line().map_or("ok".to_owned(), |line| hint::failed_line(&line));
             out!("{next}\n\n{verdict}");
         }

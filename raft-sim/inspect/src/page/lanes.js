@@ -149,13 +149,16 @@ function drawFaults(first, end) {
     const [x1, x2] = [Math.max(pixel(xOf(fault.start)), GUTTER), Math.max(pixel(xOf(fault.end)), pixel(xOf(fault.start)) + 3)];
     const row = ends.findIndex((busy) => busy <= x1);
     if (row < 0 || x2 < GUTTER) continue;
-    ends[row] = x2 + 1;
+    // A fault without a duration has its name beside it.
+    const nodes = fault.record.nodes?.length ? ` n${fault.record.nodes.join(' n')}` : '';
+    const name = fault.record.name + nodes;
+    const nameEnd = fault.until === fault.record.time ? x1 + 12 + 6 * name.length : x2;
+    ends[row] = nameEnd + 1;
     const y = AXIS + row * FAULT_ROW;
     pen.fillStyle = fault.record.operator ? colours.line : colours.off;
     pen.fillRect(x1, y, x2 - x1, FAULT_ROW - 2);
-    const nodes = fault.record.nodes?.length ? ` n${fault.record.nodes.join(' n')}` : '';
-    write(fault.record.name + nodes, x1 + 4, y + FAULT_ROW / 2 - 0.5, { size: 10, most: x2 - x1 - 6 });
-    targets.push({ place: fault.start, x1, x2, y1: y, y2: y + FAULT_ROW });
+    write(name, x1 + 4, y + FAULT_ROW / 2 - 0.5, { size: 10, most: nameEnd - x1 - 6 });
+    targets.push({ place: fault.start, x1, x2: nameEnd, y1: y, y2: y + FAULT_ROW });
   }
 }
 

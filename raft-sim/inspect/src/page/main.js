@@ -214,11 +214,11 @@ function tellVerdict() {
 tellVerdict();
 for (const id of ['now', 'kinds']) $(id).hidden = !nodeCount;
 
-// The first look: at the end of a failed run, at the beginning of a good one.
+// The page opens on the event in its address, on the end of a failed run, or on the whole of a passing run.
 readColours();
 const asked = readAddress();
 const start = asked ?? (story.facts?.at(-1)?.place ?? 0);
-const span = Math.min(innerWidth / (story.title ? 12 : 7), records.length);
+const span = story.title || start > 0 ? Math.min(innerWidth / 12, records.length) : records.length;
 view.at = Math.min(Math.max(start, 0), records.length - 1);
 show(Math.max(view.at - span * 0.75, 0), Math.max(view.at + span * 0.25, span));
 $('search').value = view.search;

@@ -117,7 +117,12 @@ impl Trace {
             What::Fault { name, nodes, until, operator } => {
                 let kind = if *operator { "operator" } else { "fault" };
                 let whom = if nodes.is_empty() { String::new() } else { format!(" at {}", names(nodes)) };
-                format!("{kind}: {}{whom}, until {}", term(name), seconds(*until))
+                let end = if *until == record.time {
+                    String::new()
+                } else {
+                    format!(", until {}", seconds(*until))
+                };
+                format!("{kind}: {}{whom}{end}", term(name))
             }
             What::Healed { core } => format!("the faults are over; {} must make progress now", names(core)),
             What::Note { about, detail } if detail.is_empty() => format!("{who}: {}", term(about)),

@@ -28,14 +28,20 @@ impl Cluster<'_> {
             let is_requested = process.replica.request_snapshot(now).is_ok();
             Ledger::of(&mut process.applier).is_damaged |= is_requested && !process.has_restored;
             process.was_damaged |= is_requested;
+            if is_requested {
+                self.log.fault(node, "damaged state");
+            }
         } else if let (Move::FailStore, Some(store)) = (what, Store::of(&mut process.applier)) {
             store.calls_left.set(store.calls_left.get().min(self.dice.below(8)));
+            self.log.fault(node, "failing store");
         } else {
             self.rules.failed(node);
             if what == Move::FailDisk {
                 process.replica.handle_disk_failed(now);
+                self.log.fault(node, "disk failure");
             } else {
                 process.replica.handle_applier_failed(now, StoreError::new("it has panicked"));
+                self.log.fault(node, "panic of the state machine");
             }
         }
         self.poll_soon(node)
@@ -82,6 +88,7 @@ impl Cluster<'_> {
             let member = Member { id, incarnation: Incarnation(incarnation.0 + 1) };
             self.nodes[node] = Node::new(member, &Configuration::default(), &self.settings);
             self.rules.wiped(node);
+            self.log.fault(node, "empty disk");
             self.oracles.tell(|oracles| oracles.replaced(node, member));
         }
         Ok(())
@@ -125,6 +132,12 @@ impl Cluster<'_> {
     }
 
     fn lose(&mut self, node: usize, loss: Loss) {
+        let name = match loss {
+            Loss::Rot => "corrupt file",
+            Loss::Store => "lost store",
+            Loss::Rollback => "rollback",
+        };
+        self.log.fault(node, name);
         self.rules.lost(node, loss);
         self.oracles.0 = None;
         self.log.counts.tally(Tally::WalkLosses);

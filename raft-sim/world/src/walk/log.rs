@@ -16,11 +16,20 @@ pub(crate) struct Log {
     pub(crate) trace: Trace,
     /// If there is a trace: each message, by its number there.
     sent: Vec<Envelope>,
+    /// If there is a trace: the links that are cut, and the place of that fault among the records.
+    partition: Option<(Vec<u8>, usize)>,
 }
 
 impl Log {
     pub(super) fn new(is_traced: bool) -> Log {
-        Log { now: 0, inputs: 0, counts: Counts::default(), trace: Trace::new(is_traced), sent: Vec::new() }
+        Log {
+            now: 0,
+            inputs: 0,
+            counts: Counts::default(),
+            trace: Trace::new(is_traced),
+            sent: Vec::new(),
+            partition: None,
+        }
     }
 
     #[inline(never)]
@@ -32,7 +41,44 @@ impl Log {
     }
 
     pub(super) fn step(&mut self, node: usize, what: Move) {
-        self.record(Some(node), &|| What::Note { about: "step", detail: format!("{what:?}") });
+        self.record(Some(node), &|| What::Note { about: "step", detail: what.words().to_owned() });
+    }
+
+    /// Records a fault that has struck a node, and that has no duration.
+    pub(super) fn fault(&mut self, node: usize, name: &str) {
+        self.begin_fault(name, &[node]);
+    }
+
+    fn begin_fault(&mut self, name: &str, nodes: &[usize]) {
+        let (until, numbers) = (self.now, || nodes.iter().map(|node| *node as u8 + 1).collect());
+        self.record(None, &|| What::Fault {
+            name: name.to_owned(),
+            nodes: numbers(),
+            until,
+            operator: false,
+        });
+    }
+
+    /// Keeps the record of a partition up to date. For each node, `cuts` has a bit for each node that its messages do not reach.
+    pub(super) fn note_partition(&mut self, cuts: &[u8]) {
+        if !self.trace.is_on() {
+            return;
+        }
+        if let Some((_, place)) = &self.partition
+            && let What::Fault { until, .. } = &mut self.trace.records[*place].what
+        {
+            *until = self.now;
+        }
+        self.partition.take_if(|(before, _)| before != cuts);
+        let is_cut = |from: usize, to: usize| from != to && cuts[from] >> to & 1 == 1;
+        let nodes = || 0..cuts.len();
+        let lost = |node| nodes().filter(|other| is_cut(node, *other) || is_cut(*other, node)).count();
+        let most = nodes().map(lost).max().unwrap_or(0);
+        if self.partition.is_none() && most > 0 {
+            // These are an isolated node, or the ends of a cut link.
+            self.begin_fault("partition", &Vec::from_iter(nodes().filter(|node| lost(*node) == most)));
+            self.partition = Some((cuts.to_vec(), self.trace.records.len() - 1));
+        }
     }
 
     pub(super) fn note(&mut self, node: usize, words: &dyn Fn() -> String) {

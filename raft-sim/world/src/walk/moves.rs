@@ -40,7 +40,12 @@ impl Cluster<'_> {
         };
         self.log.step(node, step.what);
         self.make(step.what, node)?;
+        self.note_partition();
         self.flow(step.inputs.unwrap_or(u64::MAX))
+    }
+
+    pub(super) fn note_partition(&mut self) {
+        self.log.note_partition(&self.inputs.cuts[..self.nodes.len()]);
     }
 
     pub(super) fn make(&mut self, what: Move, node: usize) -> Verdict {
@@ -58,6 +63,7 @@ impl Cluster<'_> {
             Move::ClockBack => {
                 self.nodes[node].clock -= SET_BACK;
                 self.rules.clock_went_back(node);
+                self.log.fault(node, "clock set back");
             }
             Move::Release => self.inputs.release(d),
             Move::Echo => self.inputs.echo(node, d),

@@ -27,7 +27,9 @@ impl Cluster<'_> {
 
     /// The clocks move. A node gets a tick if it has asked for one, or if its clock has gone back since.
     pub(super) fn pass(&mut self, span: u64) -> Verdict {
+        self.note_partition();
         self.log.now += span;
+        self.note_partition();
         for node in 0..self.nodes.len() {
             let now = self.reading(node);
             let Some(process) = self.nodes[node].process.as_mut().filter(|it| !it.awaits_tick) else {

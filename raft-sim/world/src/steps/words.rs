@@ -1,0 +1,55 @@
+//! What each step of a walk attempts, in the words of a trace. A step may have no effect, such as a crash of a node that is down.
+
+use super::Move;
+
+impl Move {
+    pub(crate) fn words(self) -> &'static str {
+        match self {
+            Move::Weather => "change the rates of delay, loss and duplication",
+            Move::Calm => "heal all faults",
+            Move::Beat => "advance the time by up to a heartbeat interval",
+            Move::Wait => "advance the time by several heartbeat intervals",
+            Move::ClockBack => "set the clock back",
+            Move::Release => "deliver delayed inputs",
+            Move::Echo => "deliver old messages again",
+            Move::Pause => "pause the process",
+            Move::Isolate => "isolate the node",
+            Move::Strand => "isolate the node, and send it commands",
+            Move::Swamp => "isolate the node, and send it dozens of commands",
+            Move::CutLink => "cut a link",
+            Move::Mend => "heal the partitions",
+            Move::Link => "reset a link",
+            Move::Commands => "send commands",
+            Move::Retry => "retry a command",
+            Move::Query => "send a query",
+            Move::Open => "open a session",
+            Move::Close => "close a session",
+            Move::Snapshot => "take a snapshot",
+            Move::Backup => "take a backup",
+            Move::Transfer => "transfer the leadership",
+            Move::Depose => "report the node as dead to the others",
+            Move::Members => "change the members",
+            Move::Join => "make all nodes voters",
+            Move::Cancel => "cancel the membership change",
+            Move::Level => "change the feature level",
+            Move::Limits => "change the limits",
+            Move::Seal => "seal the log",
+            Move::Scrub => "scrub the files",
+            Move::DiskLow => "change whether the disk is low on space",
+            Move::Crash => "crash the process",
+            Move::FailDisk => "fail the disk",
+            Move::FailStore => "fail the store",
+            Move::DamageState => "damage the state",
+            Move::Rot => "corrupt a file",
+            Move::Decay => "corrupt a file, and crash the process",
+            Move::LoseStore => "delete the store",
+            Move::Wipe => "replace the disk by an empty one",
+            Move::CopyDisk => "copy the disk",
+            Move::RollBack => "roll the disk back to its copy",
+            Move::Rewind => "roll the disk back by a heartbeat interval",
+            Move::Flood => "repeat one step many times",
+            Move::Checkup => "heal all faults, and check one feature",
+            Move::Refound => "destroy the cluster, and recover it from this node",
+        }
+    }
+}
