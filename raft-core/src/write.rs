@@ -167,6 +167,13 @@ impl Restored {
         self.hard_state
     }
 
+    /// The longest lease grant of the previous process that may still be running.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn lease_grant(&self) -> Span {
+        self.grant
+    }
+
     /// The current snapshot.
     #[must_use]
     pub fn snapshot(&self) -> Option<&SnapshotMeta> {

@@ -24,6 +24,8 @@ const SNAPSHOT_BLOCK: usize = 4 << 10;
 const SNAPSHOT_MARKS: u64 = 64;
 /// Of so many batches that create or remove a file, one is cut short on a copy.
 const DOUBLE_CRASH_ODDS: u64 = 24;
+/// One start in so many is repeated on its repaired disk.
+const SECOND_START_ODDS: u64 = 4;
 
 /// What is looked up when a disk is next at rest.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -85,6 +87,36 @@ impl Cluster<'_> {
             .note(node, &|| "has a copy of its disk crash in this batch, and again in its start".to_owned());
         let found = self.after_power_loss(disk);
         self.rules.check_disk(node, &found, false)
+    }
+
+    /// On a copy, the process is killed after each operation of a batch that removes several segments, because their order matters.
+    pub(super) fn audit_removals(&mut self, node: usize, batch: &[DiskOp]) -> Verdict {
+        let is_removal = |op: &&DiskOp| matches!(op, DiskOp::Remove { file } if file.starts_with(SEGMENTS));
+        if batch.iter().filter(is_removal).count() < 2 || !self.can_afford_check() {
+            return Ok(());
+        }
+        let mut disk = self.nodes[node].disk.clone();
+        for op in batch {
+            if perform(&mut disk, op).is_ok() && is_removal(&op) {
+                let found = Recovery::start(self.settings.journal.clone(), &disk, OnDamage::Refuse);
+                self.rules.check_disk(node, &found.map(|it| it.finish().1), false)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A start has repaired its disk. If the process ended now, the next start would have to find the same promises.
+    pub(super) fn audit_recovery(&self, node: usize, first: &Restored) -> Verdict {
+        if !Dice(!self.dice.0).one_in(SECOND_START_ODDS) {
+            return Ok(());
+        }
+        let promises = |it: &Restored| (it.hard_state(), it.last(), it.lease_grant());
+        let second =
+            Recovery::start(self.settings.journal.clone(), &self.nodes[node].disk, OnDamage::Abstain);
+        if second.is_ok_and(|it| promises(&it.finish().1) == promises(first)) {
+            return Ok(());
+        }
+        broken("stored-log", node, "would find another hard state, log or lease grant at a second start")
     }
 
     /// A batch is performed. If it has replaced a snapshot, a start must miss the segments before the last one.

@@ -201,6 +201,7 @@ impl Cluster<'_> {
             Input::Start | Input::Poll => return self.poll(node),
             Input::Batch(ops) => {
                 self.audit_double_crash(node, &ops)?;
+                self.audit_removals(node, &ops)?;
                 self.drill_within(node, &ops)?;
                 self.perform(node, &ops)?;
                 self.audit_compaction(node, &ops)?;
@@ -439,6 +440,7 @@ impl Cluster<'_> {
         self.oracles
             .ask(node, |oracles| oracles.recovered(node, &restored, &report, &self.nodes[node].disk))?;
         self.rules.check_knowledge(node, &restored)?;
+        self.audit_recovery(node, &restored)?;
         let (mut config, now) = (self.settings.replica.clone(), self.reading(node));
         config.raft.priority = self.settings.priorities[node];
         // Each start may be an upgrade or a downgrade.

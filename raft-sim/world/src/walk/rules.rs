@@ -300,8 +300,11 @@ impl Rules {
     }
 
     pub(super) fn is_committed(&self, id: LogId) -> bool {
-        let term = id.index.0.checked_sub(self.base.0).and_then(|place| self.committed.get(place as usize));
-        term == Some(&id.term) || id == LogId::default()
+        self.committed_term(id.index) == Some(id.term) || id == LogId::default()
+    }
+
+    fn committed_term(&self, index: Index) -> Option<Term> {
+        self.committed.get(index.0.checked_sub(self.base.0)? as usize).copied()
     }
 
     /// A replica has no action left.

@@ -19,6 +19,9 @@ impl Rules {
         replica: &Replica<Erased>,
         stored: Index,
     ) -> Verdict {
+        if Some(replica.raft().term()) < self.committed_term(stored) {
+            return broken("set-back", node, "starts in an earlier term than its store has seen");
+        }
         self.records[node].process.committed_at_start = self.last_committed();
         let record = &mut self.records[node];
         record.has_unread_rot = false;
