@@ -1,6 +1,7 @@
 //! What the hunt finds in noraft 0.7.1. `report.md` describes it.
 
 use noraft::{Action, ClusterConfig, Message, Node, NodeId};
+use raft_sim::Plan;
 use subject_noraft::hunt;
 
 #[test]
@@ -8,10 +9,33 @@ fn it_passes_while_no_voter_is_removed() {
     hunt(false).events(4_000).seeds(0..40).run();
 }
 
+/// Only about one seed in 750 finds this, so the test replays the plan that seed 854 shrinks to.
 #[test]
 fn a_cluster_that_removes_a_voter_may_never_elect_a_leader_again() {
-    let found = hunt(true).events(4_000).seeds(0..10).first_failure().expect("a seed fails");
-    assert_eq!(found.failure.expect("the run has failed").oracle, "liveness");
+    let plan = Plan::read("tests/removal-of-the-leader.json".as_ref()).expect("the plan can be read");
+    assert_eq!(hunt(true).replay(&plan).failure.expect("the run has failed").oracle, "liveness");
+}
+
+/// About one seed in twenty finds this.
+#[test]
+fn a_leader_that_removes_itself_forgets_its_vote() {
+    let found = hunt(true).events(4_000).seeds(0..200).first_failure().expect("a seed fails");
+    assert_eq!(found.failure.expect("the run has failed").oracle, "vote-durable");
+}
+
+#[test]
+fn noraft_alone_clears_the_vote_of_a_removed_leader_within_its_term() {
+    let (one, two) = (NodeId::new(1), NodeId::new(2));
+    let (mut old, mut new) = (Node::start(one), Node::start(two));
+    old.create_cluster(&[one]);
+    let term = old.current_term();
+    assert_eq!(old.voted_for(), Some(one));
+    old.propose_config(ClusterConfig { new_voters: [two].into(), ..old.config().clone() });
+    while old.role().is_leader() {
+        deliver(&mut old, &mut new);
+        deliver(&mut new, &mut old);
+    }
+    assert_eq!((old.current_term(), old.voted_for()), (term, None));
 }
 
 /// The same without the simulator. Thesis §4.2.2: a server that is not in its newest configuration must still campaign, until that
