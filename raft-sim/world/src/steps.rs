@@ -130,6 +130,8 @@ pub(crate) enum Move {
     Checkup,
     /// The cluster is lost, and a new one begins from this node.
     Refound,
+    /// A minority gets a lasting fault, all other faults end, and the majority must serve.
+    Outage,
 }
 
 use Move::*;
@@ -256,6 +258,9 @@ fn draw(is_of_pair: bool, d: &mut Dice) -> Vec<Step> {
     }
     if !is_of_pair {
         steps.push(Step { what: Checkup, at: Any, inputs: None, dice: d.split() });
+        let outage = Step { what: Outage, at: d.pick(&[Leader, Leader, Any]), inputs: None, dice: d.split() };
+        // The last two steps heal all faults.
+        steps.insert(steps.len() - 2, outage);
     }
     steps
 }

@@ -13,7 +13,8 @@
 //! any time, or if a node stops while another one checks for a rollback. A test bounds how often that happens.
 //!
 //! A walk has two to five machines, and three rounds of about 64 random steps. Some steps are triggered right after a rare event, such
-//! as a log truncation. After each round the faults end, and the cluster must converge and serve. Nodes run different versions. One
+//! as a log truncation. After each round the faults end, and the cluster must converge and serve. Before the last round ends, a
+//! majority must serve without the other nodes. Nodes run different versions. One
 //! walk in eight sends its messages through the real link layer, one in four has the safety rules of timed runs, and a third lose their
 //! cluster and restore it. One in twelve repeats a step up to thousands of times, to overflow the queues that no setting can shrink.
 //! One in ten runs two links without replicas.
@@ -33,6 +34,7 @@ mod links;
 mod log;
 mod moves;
 mod oracles;
+mod outages;
 mod pair;
 mod read_back;
 mod recordings;

@@ -265,6 +265,7 @@ counts! {
     WalkDrills "damaged copies read in walks",
     WalkEarlyTicks "early ticks in walks",
     WalkFlawedCommands "flawed commands in walks",
+    WalkOutages "outages of a minority in walks",
     WalkCheckups "checkups in walks",
     WalkResumptions "half-received snapshots audited in walks",
     WalksWithoutQuorum "walks that ended since an only voter lost data",

@@ -48,6 +48,7 @@ impl Move {
             Move::RollBack => "roll the disk back to its copy",
             Move::Rewind => "roll the disk back by a heartbeat interval",
             Move::Flood => "repeat one step many times",
+            Move::Outage => "give a minority a lasting fault, and heal all other faults",
             Move::Checkup => "heal all faults, and check one feature",
             Move::Refound => "destroy the cluster, and recover it from this node",
         }

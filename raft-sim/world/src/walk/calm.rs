@@ -12,13 +12,17 @@ use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
 use crate::steps::Move;
 
 /// The heartbeat intervals that a cluster gets to settle, and as many to serve. The longest timeout of a request is 102.
-const BEATS_MAX: u64 = 300;
+pub(super) const BEATS_MAX: u64 = 300;
 /// Of those, so many in a row must pass in silence. Members with priorities ask for the leadership more rarely.
 const IDLE_BEATS: u64 = 4;
 
 impl Cluster<'_> {
     pub(super) fn end_faults(&mut self) -> Verdict {
         self.inputs.calm();
+        self.mend_stores()
+    }
+
+    pub(super) fn mend_stores(&mut self) -> Verdict {
         for process in self.nodes.iter_mut().filter_map(|node| node.process.as_mut()) {
             let store = Store::of(&mut process.applier).filter(|store| !store.is_failing());
             store.into_iter().for_each(|store| store.calls_left.set(u64::MAX));
@@ -26,9 +30,7 @@ impl Cluster<'_> {
         self.flow(u64::MAX)
     }
 
-    /// Clients turn to `entry`, if that is a member.
-    pub(super) fn come_to_rest(&mut self, entry: usize) -> Verdict {
-        self.end_faults()?;
+    pub(super) fn free_disk_space(&mut self) -> Verdict {
         for node in 0..self.nodes.len() {
             if self.rules.requests.is_low(node) {
                 self.make(Move::DiskLow, node)?;
@@ -37,7 +39,13 @@ impl Cluster<'_> {
                 self.make(Move::Snapshot, node)?;
             }
         }
-        self.flow(u64::MAX)?;
+        self.flow(u64::MAX)
+    }
+
+    /// Clients turn to `entry`, if that is a member.
+    pub(super) fn come_to_rest(&mut self, entry: usize) -> Verdict {
+        self.end_faults()?;
+        self.free_disk_space()?;
         self.settle(entry)?;
         self.rules.settled();
         self.read_back(entry)?;

@@ -21,6 +21,8 @@ const STEP_TURNS: u64 = 4;
 const ELSEWHERE: u64 = 8;
 /// One message in so many may come again at any later time.
 const KEPT: u64 = 4;
+/// No walk reaches an input that is delayed by so many turns, unless a calm releases it.
+const NEVER: u64 = 1 << 40;
 pub(super) const KINDS: usize = MESSAGE_KINDS as usize + 15;
 
 /// A job is two inputs, since much can happen between its effect and its report.
@@ -157,6 +159,16 @@ pub(super) enum Chunks {
     },
 }
 
+/// Faults that last until the next calm. Each field has a bit for each node.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Lasting {
+    /// Entries and pieces of snapshots do not reach it, while short messages do.
+    pub(super) loses_entries: u8,
+    pub(super) hung_disks: u8,
+    /// Its batches wait for [`Inputs::finish_slow_batches`].
+    pub(super) slow_disks: u8,
+}
+
 pub(super) struct Inputs {
     due: VecDeque<(usize, Input)>,
     /// With their turns, the earliest last.
@@ -177,6 +189,7 @@ pub(super) struct Inputs {
     /// By sender: the receivers that it does not reach, as bits.
     pub(super) cuts: [u8; MACHINES_MAX],
     pub(super) chunks: Chunks,
+    pub(super) lasting: Lasting,
     /// By node: it handles nothing before this turn.
     pauses: [u64; MACHINES_MAX],
 }
@@ -192,6 +205,7 @@ impl Inputs {
             is_calm: true,
             kept: Vec::new(),
             chunks: Chunks::Intact,
+            lasting: Lasting::default(),
             is_shuffled,
             keeps_append_order: config.append_bytes_max < raft_core::Config::default().append_bytes_max,
             is_cramped,
@@ -212,7 +226,7 @@ impl Inputs {
     /// No new input suffers anything, and all old ones are due.
     pub(super) fn calm(&mut self) {
         self.is_calm = true;
-        (self.cuts, self.pauses) = Default::default();
+        (self.cuts, self.pauses, self.lasting) = Default::default();
         self.turn = self.delayed.first().map_or(0, |(turn, ..)| *turn).max(self.turn);
     }
 
@@ -245,6 +259,12 @@ impl Inputs {
         }
     }
 
+    /// The slow disks that do not hang finish their batches.
+    pub(super) fn finish_slow_batches(&mut self) {
+        let is_slow = |(_, node, _): &mut (u64, usize, Input)| self.lasting.hung_disks >> *node & 1 == 0;
+        self.due.extend(self.delayed.extract_if(.., is_slow).map(|(_, node, input)| (node, input)));
+    }
+
     /// Some old messages reach a node again.
     pub(super) fn echo(&mut self, node: usize, d: &mut Dice) {
         for _ in 0..(4 * d.octaves(3) as usize).min(self.kept.len()) {
@@ -261,9 +281,12 @@ impl Inputs {
     }
 
     pub(super) fn send(&mut self, from: usize, to: usize, mut input: Input, d: &mut Dice) {
+        let loses_entries = self.lasting.loses_entries >> to & 1 == 1;
         if let Input::Message(envelope) = &mut input {
             match (&mut envelope.message, &mut self.chunks) {
                 (Message::SnapshotChunk(_), Chunks::Lost) => return,
+                (Message::SnapshotChunk(_), _) if loses_entries => return,
+                (Message::Append(append), _) if loses_entries && !append.entries.is_empty() => return,
                 (Message::SnapshotChunk(chunk), Chunks::Forged { named, real }) => {
                     *real = std::mem::replace(&mut chunk.snapshot.last.index, *named)
                 }
@@ -291,6 +314,11 @@ impl Inputs {
 
     /// Returns the input, unless it is delayed.
     pub(super) fn pass(&mut self, node: usize, input: Input, d: &mut Dice) -> Option<Input> {
+        let Lasting { hung_disks, slow_disks, .. } = self.lasting;
+        if matches!(input, Input::Batch(_)) && (hung_disks | slow_disks) >> node & 1 == 1 {
+            self.delay(self.turn + NEVER, node, input);
+            return None;
+        }
         let (fates, luck) = self.fates(&input, node == self.focus, d);
         if luck[0] >= fates.delayed {
             return Some(input);

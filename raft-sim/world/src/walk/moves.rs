@@ -56,6 +56,7 @@ impl Cluster<'_> {
                 self.reflexes.change(d);
             }
             Move::Calm => return self.calm(node),
+            Move::Outage => return self.endure_outage(node),
             Move::Checkup => return self.check_up(node),
             Move::Beat => return self.pass(HEARTBEAT >> d.pick(&[0, 0, 0, 1, 4])),
             Move::Wait if d.one_in(4) => return self.pass(HEARTBEAT * d.octaves(5)),

@@ -6,6 +6,7 @@ use raft_core::replica::erased::Erased;
 use raft_core::replica::store::Misfit;
 use raft_core::replica::{DetachError, Replica, StopReason};
 use raft_core::{Configuration, FeatureLevel, Index, Member, Raft, RestoreError};
+use raft_sim_oracles::oracle::is_quorum;
 
 use super::{End, Loss, OfProcess, Promises, Record, Rules, Verdict, broken, holds, needs, place_of};
 use crate::disk::DiskError;
@@ -180,6 +181,11 @@ impl Rules {
         let node = place_of(member);
         self.records.iter().enumerate().all(|(other, record)| other == node || record.losses.is_empty())
             && !self.live().any(|it| needs(it, node))
+    }
+
+    /// Whether no node has lost data, and each configuration that counts has a majority without the nodes with these bits.
+    pub(in crate::walk) fn has_quorum_without(&self, nodes: u8) -> bool {
+        self.is_whole() && self.live().all(|it| is_quorum(it, |member| nodes >> place_of(member) & 1 == 0))
     }
 
     pub(in crate::walk) fn would_notice_rollback(&self, member: Member) -> bool {
