@@ -172,8 +172,12 @@ impl Cluster<'_> {
                 .filter(|_| what == Move::Commands && !self.settings.replica.forwarding)
                 .unwrap_or(self.member_from(entry));
             if !self.rules.requests.has_open(node) {
+                let commands = self.rules.requests.commands();
                 self.ask(what, node)?;
                 self.flow(u64::MAX)?;
+                if what == Move::Commands && self.rules.requests.commands() > commands {
+                    self.check_replicated_time()?;
+                }
             }
             if self.rules.requests.served() > served {
                 return Ok(());
@@ -182,6 +186,14 @@ impl Cluster<'_> {
         }
         self.rules.check_survivable()?;
         broken("liveness", node, "serves no request in a cluster without faults")
+    }
+
+    /// A command was applied at the moment of its proposal, so the leader's state shows how far the replicated time is behind.
+    fn check_replicated_time(&mut self) -> Verdict {
+        let Some(leader) = self.leader() else { return Ok(()) };
+        let Some(process) = &mut self.nodes[leader].process else { return Ok(()) };
+        let Some(time) = Ledger::of(&mut process.applier).time else { return Ok(()) };
+        self.rules.check_lag(leader, process.replica.raft().term(), self.log.now - time.as_micros())
     }
 
     /// The first node from this one on that is a member, and knows the others.

@@ -25,6 +25,8 @@ use crate::disk_ops::{SEGMENTS, SNAPSHOTS, Unreadable, perform};
 const ODDS: (u64, u64) = (256, 48);
 /// One drill in this many is a migration.
 const MIGRATIONS: u64 = 8;
+/// One drill in this many first fills the ring of hard states, which takes dozens of starts.
+const WRAP_ODDS: u64 = 128;
 /// A larger disk takes longer to read, and shows nothing new.
 const BYTES_MAX: u64 = 256 << 10;
 /// A read that fails is among this many first reads of a recovery.
@@ -97,6 +99,9 @@ impl Spare<'_> {
         }
         let is_founder = self.d.one_in(5) && self.found_anew()?;
         let Ok((before, _)) = self.start(OnDamage::Refuse) else { return Ok(()) };
+        if self.d.one_in(WRAP_ODDS) {
+            return self.drill_wrapped(before);
+        }
         let harm = self.harm(other);
         if self.d.one_in(8) {
             self.check(verdicts::of_tools(&self.disk, &self.config))?;
@@ -110,6 +115,22 @@ impl Spare<'_> {
         if !is_founder {
             self.check_commit(&after)?;
         }
+        self.compare(&before, &after, harm)
+    }
+
+    /// The records of the hard state form a ring, and few walks write enough of them to reach its end. Each start writes one.
+    fn drill_wrapped(&mut self, mut before: Restored) -> Verdict {
+        let slots = self.disk.read(HARD_STATE_FILES[0]).map_or(0, <[u8]>::len) / SECTOR;
+        for _ in 0..slots {
+            if self.newest_record == 0 {
+                break;
+            }
+            let Ok((later, _)) = self.start(OnDamage::Refuse) else { return Ok(()) };
+            before = later;
+        }
+        self.steps.push("starts until the ring of hard states wraps around".to_owned());
+        let harm = Harm { may_refuse: self.ruin_hard_state(), may_abstain: true };
+        let after = self.start_with_crashes(true);
         self.compare(&before, &after, harm)
     }
 

@@ -154,6 +154,8 @@ struct OfProcess {
     lacks_target: bool,
     /// With this acknowledgement it says that it is repaired.
     target: Option<(Term, Index)>,
+    /// The last term in which it led, and how far the replicated time was behind then.
+    lag: Option<(Term, u64)>,
     /// The nodes that its rollback check must ask, and those that it has asked, as bits.
     must_ask: u8,
     has_asked: u8,

@@ -26,6 +26,7 @@ impl Spare<'_> {
     /// Does any harm, or none. `other` is the disk of another member.
     pub(super) fn harm(&mut self, other: &VirtualDisk) -> Harm {
         let (may_refuse, may_abstain) = match self.d.below(24) {
+            15 => (self.split_hard_state(), true),
             16..18 => (false, false),
             18 => (self.raise_version(), false),
             19..22 => (self.ruin_hard_state(), true),
@@ -76,6 +77,19 @@ impl Spare<'_> {
         let what = if kind >= 5 { "a cut" } else { "a flipped bit" };
         self.steps.push(format!("{what} at sector {sector} of both copies of the hard state"));
         true
+    }
+
+    /// One copy of the hard state loses its end, and the other its newest record. Together they lack nothing, so a start may not refuse.
+    fn split_hard_state(&mut self) -> bool {
+        let first = self.d.place(2);
+        let (short, flipped, sector) =
+            (HARD_STATE_FILES[first], HARD_STATE_FILES[1 - first], self.newest_record);
+        self.disk.cut_short(short, sector + 1);
+        self.disk.rot(flipped, sector, &mut |bytes| bytes[SECTOR / 2] ^= 1);
+        self.steps.push(format!(
+            "a cut after sector {sector} of {short}, and a flipped bit in that sector of {flipped}"
+        ));
+        false
     }
 
     /// The operator copies a file of another member into the directory. A start may refuse that.

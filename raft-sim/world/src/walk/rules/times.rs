@@ -49,6 +49,17 @@ impl Rules {
         }
     }
 
+    /// The replicated time is `lag` behind the true time. It may lose time when the leader changes, but not within a term.
+    pub(in crate::walk) fn check_lag(&mut self, leader: usize, term: Term, lag: u64) -> Verdict {
+        let process = &mut self.records[leader].process;
+        match process.lag.replace((term, lag)) {
+            Some((then, before)) if then == term && before < lag && !process.has_bad_clock => {
+                broken("replicated-time", leader, &format!("has lost {} us within its term", lag - before))
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
     /// A lease needs a majority that has followed within an election timeout.
     pub(super) fn check_lease(&self, node: usize, raft: &Raft, reading: Instant, now: u64) -> Verdict {
         if !raft.has_lease(reading) {
