@@ -125,7 +125,9 @@ impl Cluster<'_> {
         lack: &str,
         is_reached: &mut dyn FnMut(&mut Self) -> Result<bool, End>,
     ) -> Verdict {
-        for beat in 1..=BEATS_MAX {
+        // A vote waits behind the entries that a disk has yet to write, and a batch may hold only one of them.
+        let writing = if outage.has_slow_disks { 2 * SLOW_DISK_BEATS * self.longest_log() } else { 0 };
+        for beat in 1..=BEATS_MAX + writing {
             if !self.rules.has_quorum_without(outage.minority) || is_reached(self)? {
                 return Ok(());
             }
@@ -135,6 +137,12 @@ impl Cluster<'_> {
             self.wait(1)?;
         }
         fails_in(outage, lack)
+    }
+
+    /// The number of entries in the longest log. No disk has more to write.
+    fn longest_log(&self) -> u64 {
+        let statuses = (0..self.nodes.len()).filter_map(|node| Some(self.replica(node)?.raft().status()));
+        statuses.map(|it| it.last.index.next().0 - it.log_start.0).max().unwrap_or(0)
     }
 
     /// Returns whether the leader has served a request at once.
