@@ -22,6 +22,9 @@ use crate::steps::Move;
 /// After so many heartbeat intervals, no fault counts against a member any more.
 const FORGIVEN: u64 = 2 * ELECTION_TIMEOUT / HEARTBEAT;
 
+/// A disk is full for so many heartbeat intervals. Half of that is four times a leader's longest pause between two tries.
+const FULL_DISK_BEATS: u64 = 64 * ELECTION_TIMEOUT / HEARTBEAT;
+
 /// A round of a scrubber reads a disk at so many bytes a second.
 const SCRUB_RATE: u64 = 1 << 16;
 
@@ -49,7 +52,7 @@ impl Cluster<'_> {
             2 if is_spare => self.check_damaged_source(leader, node),
             9 => self.check_repair(self.member_from(entry)),
             8 if self.rules.can_spare(self.nodes[leader].member) => self.check_rollback(leader),
-            7 if is_spare => self.check_pin(leader, node),
+            7 if is_spare => self.check_pin(leader, node).and_then(|()| self.check_full_disk(leader, node)),
             5 if is_spare => {
                 self.check_restart(leader, node).and_then(|()| self.check_lost_append(leader, node))
             }
@@ -250,6 +253,19 @@ impl Cluster<'_> {
         self.pass(HEARTBEAT * 3 / 2)?;
         self.flow(u64::MAX)?;
         self.wait(FORGIVEN)
+    }
+
+    /// A follower has had no room for a snapshot for long. Its leader backs off, but must still notice soon that there is room again.
+    fn check_full_disk(&mut self, leader: usize, node: usize) -> Verdict {
+        self.configure(leader, |it| it.trailing_entries = 0);
+        self.inputs.lasting.full_disks = 1 << node;
+        self.leave_behind(leader, node, Chunks::Intact)?;
+        self.wait(FULL_DISK_BEATS)?;
+        self.inputs.lasting.full_disks = 0;
+        let covered = self.at(leader).raft().snapshot_last().index;
+        self.wait(FULL_DISK_BEATS / 2)?;
+        let has_snapshot = self.at(node).raft().status().last.index >= covered;
+        demand(has_snapshot, "liveness", node, "gets no snapshot soon after its disk has room again")
     }
 
     /// A faulty leader names too low a last entry for its snapshot, which the snapshot's digest does not cover. The snapshot has later

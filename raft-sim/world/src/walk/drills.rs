@@ -130,7 +130,8 @@ impl Spare<'_> {
         }
         self.steps.push("starts until the ring of hard states wraps around".to_owned());
         let harm = Harm { may_refuse: self.ruin_hard_state(), may_abstain: true };
-        let after = self.start_with_crashes(true);
+        // A further start would hide that this one uses a boot number again.
+        let after = self.start(OnDamage::Abstain);
         self.compare(&before, &after, harm)
     }
 

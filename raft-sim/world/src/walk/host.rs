@@ -410,7 +410,8 @@ impl Cluster<'_> {
     fn room_for(&mut self, node: usize, ops: &[DiskOp]) -> Option<usize> {
         let is_cramped = self.inputs.is_cramped && !self.inputs.is_calm() && node == self.inputs.focus;
         let needs_room = |op: &DiskOp| matches!(op, DiskOp::Create { .. } | DiskOp::Write { .. });
-        ops.iter().position(|op| is_cramped && needs_room(op) && self.dice.one_in(4))
+        let is_full = self.inputs.lasting.full_disks >> node & 1 == 1;
+        ops.iter().position(|op| needs_room(op) && (is_full || (is_cramped && self.dice.one_in(4))))
     }
 
     pub(super) fn perform(&mut self, node: usize, ops: &[DiskOp]) -> Verdict {

@@ -167,6 +167,8 @@ pub(super) struct Lasting {
     pub(super) hung_disks: u8,
     /// Its batches wait for [`Inputs::finish_slow_batches`].
     pub(super) slow_disks: u8,
+    /// No snapshot finds room.
+    pub(super) full_disks: u8,
 }
 
 pub(super) struct Inputs {
@@ -271,6 +273,12 @@ impl Inputs {
             let (to, envelope) = &self.kept[d.place(self.kept.len())];
             self.due.extend((*to == node).then(|| (node, Input::Message(envelope.clone()))));
         }
+    }
+
+    /// The latest of the messages that were kept for a node reaches it again.
+    pub(super) fn echo_latest(&mut self, node: usize) {
+        let latest = self.kept.iter().rfind(|(to, _)| *to == node);
+        self.due.extend(latest.map(|(_, envelope)| (node, Input::Message(envelope.clone()))));
     }
 
     /// No message that a node has sent so far arrives, and none that was sent to it.

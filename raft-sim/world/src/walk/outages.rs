@@ -1,7 +1,7 @@
 //! Progress without healing: a minority of the nodes has a lasting fault, and the others must elect a leader and serve.
 //!
 //! Healing hides many defects, because the node that returns has the log or casts the vote that was missing. So an outage begins in the
-//! middle of the random faults, and ends all of those, but not its own.
+//! middle of the random faults, and ends all of those, but not its own. Some outages strike an idle cluster instead.
 
 use raft_core::Raft;
 
@@ -13,8 +13,8 @@ use super::settings::{ELECTION_TIMEOUT, HEARTBEAT, MACHINES_MAX};
 use crate::counts::Tally;
 use crate::steps::Move;
 
-/// A batch of a slow disk takes up to so many heartbeat intervals, which is more than an election timeout.
-const SLOW_DISK_BEATS: u64 = ELECTION_TIMEOUT / HEARTBEAT + 2;
+/// A batch of a slow disk takes up to so many heartbeat intervals, which is more than a candidate's longest timeout.
+const SLOW_DISK_BEATS: u64 = 2 * ELECTION_TIMEOUT / HEARTBEAT + 2;
 /// Sustained service is measured for so many heartbeat intervals.
 const SERVICE_BEATS: u64 = 60;
 
@@ -63,12 +63,23 @@ impl Outage {
     fn lasting(self) -> Lasting {
         let of = |fault| if self.fault == fault { self.minority } else { 0 };
         let slow_disks = if self.has_slow_disks { u8::MAX } else { 0 };
-        Lasting { loses_entries: of(Fault::LostEntries), hung_disks: of(Fault::HungDisk), slow_disks }
+        Lasting {
+            loses_entries: of(Fault::LostEntries),
+            hung_disks: of(Fault::HungDisk),
+            slow_disks,
+            full_disks: 0,
+        }
     }
 }
 
 impl Cluster<'_> {
     pub(super) fn endure_outage(&mut self, first: usize) -> Verdict {
+        let is_idle = self.settings.replica.raft.quiescence && self.dice.one_in(2);
+        if is_idle {
+            self.come_to_rest(first)?;
+            self.wait(ELECTION_TIMEOUT / HEARTBEAT)?;
+        }
+        let first = self.leader().filter(|_| is_idle).unwrap_or(first);
         let Some(outage) = self.draw_outage(first) else { return Ok(()) };
         self.log.counts.tally(Tally::WalkOutages);
         for node in (0..self.nodes.len()).filter(|node| outage.strikes(*node)) {
@@ -79,12 +90,7 @@ impl Cluster<'_> {
         self.mend_stores()?;
         self.free_disk_space()?;
         if self.settings.replica.raft.quiescence {
-            // Only a request shows an idle cluster that it has no leader. Old messages must not put it back to sleep.
-            for node in (0..self.nodes.len()).filter(|node| !outage.strikes(*node)) {
-                self.ask(Move::Query, node)?;
-                self.make(Move::Echo, node)?;
-            }
-            self.flow(u64::MAX)?;
+            self.wake_majority(outage, is_idle)?;
         }
         self.await_in(outage, "elects no leader", &mut |it| Ok(it.leader_in(outage).is_some()))?;
         let before = self.rules.requests.served();
@@ -103,6 +109,21 @@ impl Cluster<'_> {
             }
         }
         Ok(())
+    }
+
+    /// An idle cluster cannot see that it has no leader, so the hosts wake their nodes. Recent messages that arrive again must not put
+    /// those back to sleep. If all nodes know the members, one voter is enough.
+    fn wake_majority(&mut self, outage: Outage, know_members: bool) -> Verdict {
+        let is_voter = |node: &usize| self.rules.members().is_voter(self.nodes[*node].member);
+        let mut healthy = (0..self.nodes.len()).filter(|node| !outage.strikes(*node));
+        let woken = if know_members { Vec::from_iter(healthy.find(is_voter)) } else { healthy.collect() };
+        for node in woken {
+            let now = self.reading(node);
+            self.nodes[node].process.iter_mut().for_each(|it| it.replica.wake(now));
+            self.poll_soon(node)?;
+            self.inputs.echo_latest(node);
+        }
+        self.flow(u64::MAX)
     }
 
     /// None if the cluster can spare no node.
