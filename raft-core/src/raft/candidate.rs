@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use super::Node;
 use super::votes::Votes;
 use crate::message::{Message, PreVote, RequestVote};
-use crate::types::{Index, Instant, LogId, Member, Round};
+use crate::types::{Index, Instant, LogId, Member, Round, Span};
 use crate::write::WriteNumber;
 
 /// A round trip is long from this part of an election timeout on.
@@ -116,7 +116,10 @@ impl Candidate {
         }
         let member = self.to_ask.pop_front()?;
         node.assert_candidacy();
-        let voter_takes = node.durability.last_took().min(node.disk_timeout());
+        // The voter may have to finish another write first, such as that of the new term alone. The timeout covers a part of that.
+        let write = node.durability.last_took().0;
+        let writes = Span(write + write.saturating_sub(node.config.election_timeout.0));
+        let voter_takes = writes.min(node.disk_timeout());
         let deadline = node.random_deadline().plus(voter_takes);
         self.election_deadline.get_or_insert(deadline);
         self.asked.get_or_insert(node.now);

@@ -93,9 +93,17 @@ impl Cluster<'_> {
             self.wake_majority(outage, is_idle)?;
         }
         self.await_in(outage, "elects no leader", &mut |it| Ok(it.leader_in(outage).is_some()))?;
-        let before = self.rules.requests.served();
+        // Two slow batches can outlast `proposal_timeout`, so it is enough that a command is applied then.
+        let done = |it: &Self| {
+            if outage.has_slow_disks {
+                it.rules.requests.commands() as u64
+            } else {
+                it.rules.requests.served()
+            }
+        };
+        let before = done(self);
         self.await_in(outage, "serves no command", &mut |it| {
-            it.try_command(outage).map(|_| it.rules.requests.served() > before)
+            it.try_command(outage).map(|_| done(it) > before)
         })?;
         // Priorities must not cost the service, although the preferred voter cannot lead.
         if self.settings.priorities != [0; MACHINES_MAX] && !outage.has_slow_disks {
