@@ -198,12 +198,13 @@ impl<S: StateMachine> Replica<S> {
         let (tried_at, tried_index) = rounds.tried;
         let (raft, config) = (&self.raft, &self.config.raft);
         let backed_off = |wait: Span| Span(wait.0.saturating_mul(1 << rounds.repeats.min(DOUBLINGS_MAX)));
+        let is_repeat = tried_index == raft.last_index();
         if rounds.is_joining {
             let is_urgent = rounds.must_copy || tried_index == Index(0);
             let due = if is_urgent { self.now } else { tried_at.plus(backed_off(config.heartbeat_interval)) };
-            return (!raft.is_quiet() || rounds.repeats <= DOUBLINGS_MAX).then_some(due);
+            // An idle member gives up after some tries, but not if the log has grown since: those tries may have had no leader.
+            return (!raft.is_quiet() || !is_repeat || rounds.repeats <= DOUBLINGS_MAX).then_some(due);
         }
-        let is_repeat = tried_index == raft.last_index();
         if let Some(asker) = rounds.asked_by.filter(|_| raft.is_leader()) {
             let is_free = asker == Asker::Joining || self.digest_at(raft.last_index()).is_some();
             let due = tried_at.plus(Span(config.heartbeat_interval.0 / 2));
