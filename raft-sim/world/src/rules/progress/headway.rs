@@ -36,6 +36,8 @@ struct Headway {
     receives_in: Term,
     /// When a part last grew, or a fault last struck the node.
     since: u64,
+    /// It lacked nothing at the last look.
+    was_level: bool,
 }
 
 impl Headway {
@@ -143,7 +145,9 @@ impl Headways {
             // wait as long as any node makes progress.
             let is_its_leader =
                 |other: &View| other.leads && (other.last, other.commit) == (view.last, view.commit);
-            if view.leads || (views.iter().any(is_its_leader) && durable >= view.last.index) {
+            // In an idle cluster the looks are far apart, and a node that was level has lacked nothing until the others went on.
+            let was_level = std::mem::replace(&mut headway.was_level, is_level);
+            if was_level || view.leads || (views.iter().any(is_its_leader) && durable >= view.last.index) {
                 headway.restart(newest);
             }
             if is_level {
