@@ -185,7 +185,7 @@ pub const RULES: &[Rule] = &[
         "A node neither votes nor acknowledges entries until its startup check for a disk rollback has ended. If a member did not answer that check and has come up since, the node asks it again before it votes.",
         OWN, "rules/replica/promises.rs"),
     rule("replicated-time", "Replicated time differs, goes back or runs ahead",
-        "All members see the same replicated time at a given entry, and that time is never ahead of every node's clock. It loses no time within a term.", OWN, "walk/rules/requests.rs"),
+        "All members see the same replicated time at a given entry, and that time is never ahead of every node's clock. Within a term, it keeps pace with the leader's clock, unless that is set back.", OWN, "walk/rules/requests.rs"),
     rule("scrub", "Damage not repaired, or reported falsely",
         "Scrubbing (rereading files in the background) finds the same damaged files as a restart would. The node replaces them, and reports no other file as damaged.", OWN, "walk/checkups.rs"),
     rule("disk-reserve", "Disk reserve used up",

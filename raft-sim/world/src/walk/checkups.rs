@@ -22,7 +22,8 @@ use crate::steps::Move;
 /// After so many heartbeat intervals, no fault counts against a member any more.
 const FORGIVEN: u64 = 2 * ELECTION_TIMEOUT / HEARTBEAT;
 
-/// A disk is full for so many heartbeat intervals. Half of that is four times a leader's longest pause between two tries.
+/// How long a disk stays full, in heartbeat intervals. The follower then gets half as long to catch up, which is four times the
+/// leader's longest back-off.
 const FULL_DISK_BEATS: u64 = 64 * ELECTION_TIMEOUT / HEARTBEAT;
 
 /// A round of a scrubber reads a disk at so many bytes a second.

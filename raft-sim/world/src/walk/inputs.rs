@@ -21,7 +21,7 @@ const STEP_TURNS: u64 = 4;
 const ELSEWHERE: u64 = 8;
 /// One message in so many may come again at any later time.
 const KEPT: u64 = 4;
-/// No walk reaches an input that is delayed by so many turns, unless a calm releases it.
+/// A delay, in turns, that is longer than any walk. Such an input stays queued until it is released or the faults are healed.
 const NEVER: u64 = 1 << 40;
 pub(super) const KINDS: usize = MESSAGE_KINDS as usize + 15;
 

@@ -13,9 +13,9 @@ use super::settings::{ELECTION_TIMEOUT, HEARTBEAT, MACHINES_MAX};
 use crate::counts::Tally;
 use crate::steps::Move;
 
-/// A batch of a slow disk takes up to so many heartbeat intervals, which is more than a candidate's longest timeout.
+/// The longest write latency of a slow disk, in heartbeat intervals. It exceeds the longest randomized election timeout.
 const SLOW_DISK_BEATS: u64 = 2 * ELECTION_TIMEOUT / HEARTBEAT + 2;
-/// Sustained service is measured for so many heartbeat intervals.
+/// How long availability is measured, in heartbeat intervals. One command is sent in each.
 const SERVICE_BEATS: u64 = 60;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
