@@ -102,7 +102,7 @@ pub(crate) struct Basis {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ReplicaReport {
     pub(crate) member: Member,
-    /// It follows a leader that is present, or it leads and a majority is present.
+    /// It follows a leader that is present. Or a majority is present, and the replica leads or an election may be under way.
     pub(crate) has_leader: bool,
     /// Its log is neither damaged nor a file copy. If it is stopped, a restart is enough.
     pub(crate) can_vote: bool,

@@ -70,7 +70,8 @@ impl<S: StateMachine> Groups<S> {
     ///   them, so repeat it, at least once in 16 election timeouts. The error persists while one of those replicas
     ///   has a leader, or while a majority of the newest configuration that any of them knows is present and able to
     ///   vote. A voter with a damaged log is unable to vote, but an election gets eight election timeouts to succeed
-    ///   after each change. You also get the error during the first eight election timeouts after the node's start.
+    ///   after each change, also if only one of those replicas reaches a majority. You also get the error during the
+    ///   first eight election timeouts after the node's start.
     /// - [`GroupError::NoData`] if the replica has no data to keep.
     /// - Another [`GroupError`] if the replica is unknown, starting or being removed.
     pub fn force_bootstrap(

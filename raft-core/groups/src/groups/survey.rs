@@ -72,17 +72,20 @@ impl<S: StateMachine> Group<S> {
         let is_present = |it: Member| {
             it == self.seat.member || (node.peers.present.contains(&it.id) && !self.moves.is_missing(it))
         };
+        let is_unsettled =
+            self.replica().is_some() && is_recent(node, self.role_changed.max(node.presence_changed));
         let has_leader = self.replica().map(|replica| replica.raft()).is_some_and(|raft| {
+            let has_quorum = raft.configuration().is_quorum(is_present);
             // An idle leader stays in office without its majority, and so does the absent leader of an idle follower.
-            raft.leader().is_some_and(is_present)
-                && (!raft.is_leader() || raft.configuration().is_quorum(is_present))
+            let is_led = raft.leader().is_some_and(is_present) && (!raft.is_leader() || has_quorum);
+            // The asking node may reach too few of the voters to see that they are electing a leader.
+            is_led || (is_unsettled && has_quorum)
         });
         Some(ReplicaReport {
             member: self.seat.member,
             has_leader,
             can_vote: !disk.hard_state.abstaining && !disk.hard_state.copied,
-            is_unsettled: self.replica().is_some()
-                && is_recent(node, self.role_changed.max(node.presence_changed)),
+            is_unsettled,
             last: (disk.identity.epoch, disk.last),
             configuration: last_configuration(disk),
         })
