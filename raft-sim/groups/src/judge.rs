@@ -11,7 +11,9 @@ use std::sync::Weak;
 
 use raft_core::message::{Envelope, Message, SnapshotChunk, VoteDecision};
 use raft_core::replica::{SessionId, StopReason, Ticket, Time};
-use raft_core::{Configuration, FeatureLevel, Incarnation, Index, Member, NodeId, Severity, Violation};
+use raft_core::{
+    Configuration, FeatureLevel, Incarnation, Index, LogId, Member, NodeId, Severity, Violation,
+};
 use raft_groups::{EnterRefusal, Event, GroupId, Tapped};
 use raft_sim_oracles::failure::Breach;
 use raft_sim_oracles::oracle::{self, Oracles};
@@ -57,6 +59,8 @@ pub(crate) struct GroupRecord {
     exemption: Option<&'static str>,
     /// The group has come to rest since.
     has_rested: bool,
+    /// The last entry that an only voter has lost, unless the group has since been at rest with a log that has passed it.
+    reusable_through: Option<LogId>,
     /// A rule has failed in between. The group is judged no more.
     pub(crate) is_void: bool,
 }
@@ -139,6 +143,7 @@ impl Judge {
                 diverges: false,
                 exemption: None,
                 has_rested: false,
+                reusable_through: None,
                 is_void: false,
             });
         }

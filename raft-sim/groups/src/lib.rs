@@ -105,12 +105,20 @@
 //! - A replica can lose a vote or an acknowledged entry without noticing, for example through a rollback. Its group is
 //!   excused if the replica then votes, acknowledges or forwards a command before a peer has reported the loss, or if it
 //!   is the only voter. Until the group is at rest, only `tickets`, `removed`, `only-the-hit`, `set-back` and the rules
-//!   about whole nodes apply. Linearizability, `stale-read` and `freshness` remain excused for the rest of the run. If
-//!   the group violates an excused rule, it is deleted and the run continues.
+//!   about whole nodes apply. Linearizability, `stale-read` and `freshness` remain excused for the rest of the run. An
+//!   only voter can reuse the term and index of an entry that it has lost, so `log-matching` remains excused until the
+//!   group is at rest with a log that has passed the lost entries. If the group violates an excused rule, it is deleted
+//!   and the run continues.
 //! - If a node has less than 256 bytes of memory for each replica, `memory` ignores the entries that leaders append by
 //!   themselves.
 //! - A group's only voter may have a wrong state, which outvotes each newcomer. The group is then excused from `moves`,
 //!   and the operator restarts that voter.
+//!
+//! # Known defects
+//!
+//! Three open defects make `availability` fail in the last stages. `known.rs` recognises them, and `cargo groups run`
+//! counts such a run by the name of its defect instead of failing. The run continues, and any other failure takes
+//! precedence.
 //!
 //! # Not covered
 //!

@@ -150,7 +150,7 @@ impl Judge {
                 && !new.state.abstaining
             {
                 seat.is_suspect = true;
-                group.lose_promise(node, new, SILENT_LOSS);
+                group.lose_promise(node, new, old.last, SILENT_LOSS);
                 group.oracles.set_back(node);
             }
         }
@@ -231,10 +231,10 @@ impl Judge {
             let promises = |row: &Row| (row.state, row.last, row.is_removed);
             let seat = group.seat(node, row.identity.member);
             (seat.hit, seat.is_suspect) = (Some(env.now), true);
-            let lacks_promise = was_unaware
-                || later.medium.find(seat.member).is_none_or(|(_, newest)| promises(newest) != promises(row));
+            let newest = later.medium.find(seat.member).map(|(_, newest)| newest);
+            let lacks_promise = was_unaware || newest.is_none_or(|newest| promises(newest) != promises(row));
             if lacks_promise && (!is_copy || group.is_only_voter(row)) {
-                group.lose_promise(node, row, UNNOTICED_ROLLBACK);
+                group.lose_promise(node, row, newest.unwrap_or(row).last, UNNOTICED_ROLLBACK);
             }
             group.oracles.set_back(node);
         }

@@ -6,14 +6,15 @@
 //! - A group need not make progress while one of its possible configurations cannot elect a leader.
 //! - A replica can lose a promise by a rollback or without a trace. Once it makes a new promise or forwards a command before a peer has told
 //!   it of the loss (at once, for an only voter), its group is exempt from all rules but `tickets`, `removed`, `only-the-hit`, `set-back`
-//!   and those of a node, until the group has come to rest. It stays exempt from linearizability, `stale-read` and `freshness`. If it
-//!   violates one of these rules, it is deleted, and the run continues.
+//!   and those of a node, until the group has come to rest. It stays exempt from linearizability, `stale-read` and `freshness`. An
+//!   only voter can give the term and index of a lost entry to another entry, so its group stays exempt from `log-matching` until it rests
+//!   with a log that has passed the lost entries. If a group violates one of these rules, it is deleted, and the run continues.
 //! - While a node has less than 256 bytes of memory for each replica, `memory` ignores the entries that leaders append themselves.
 //! - While a group's only voter has a wrong state, which outvotes each newcomer, the group is exempt from `moves`. The operator restarts
 //!   that voter.
 
 use raft_core::message::{Envelope, Message};
-use raft_core::{Index, Nonce, Raft};
+use raft_core::{Index, LogId, Nonce, Raft};
 use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_world::trace::What;
 
@@ -39,12 +40,13 @@ pub(super) struct Unaware {
 }
 
 impl GroupRecord {
-    /// A replica that does not run has this row again, which lacks a promise. An only voter has nobody to ask.
-    pub(super) fn lose_promise(&mut self, node: usize, row: &Row, exemption: &'static str) {
+    /// A replica that does not run has this row again, which lacks a promise. Its log had ended at `lost`. An only voter has nobody to ask.
+    pub(super) fn lose_promise(&mut self, node: usize, row: &Row, lost: LogId, exemption: &'static str) {
         let unaware = Unaware { exemption, nonce: None, is_told: false, has_gone_on: false };
         self.seats[node].iter_mut().for_each(|seat| seat.unaware = Some(unaware));
         if self.is_only_voter(row) {
             (self.exemption, self.has_rested) = (Some(exemption), false);
+            self.reusable_through = self.reusable_through.max((lost > row.last).then_some(lost));
         }
     }
 
@@ -91,7 +93,14 @@ impl GroupRecord {
         self.demand(env, has_all, "committed-never-lost", node, || {
             "leads an idle group, but its log differs from the committed entries".into()
         });
+        // An only voter sends nothing, so after a rollback its snapshot may already cover the place at which its history has forked.
+        if let Some(index) = self.oracles.first_committed_lost(node) {
+            self.demand(env, false, "committed-never-lost", node, || {
+                format!("leads an idle group, but its history lacks {index}, which was committed")
+            });
+        }
         self.has_rested = true;
+        self.reusable_through.take_if(|lost| *lost <= leader.status().last);
         self.seats.iter_mut().flatten().for_each(|seat| seat.unaware = None);
     }
 
@@ -103,7 +112,9 @@ impl GroupRecord {
         // These rules remember what was committed before the rest.
         let is_of_history = failure.kind == FailureKind::Linearizability
             || ["stale-read", "freshness", "settled"].contains(&&*failure.oracle);
-        let may_follow = (!self.has_rested || is_of_history) && !NEVER_EXCUSED.contains(&&*failure.oracle);
+        let is_of_reuse = self.reusable_through.is_some() && failure.oracle == "log-matching";
+        let may_follow =
+            (!self.has_rested || is_of_history || is_of_reuse) && !NEVER_EXCUSED.contains(&&*failure.oracle);
         match self.exemption.filter(|_| may_follow) {
             _ if self.is_void => {}
             None => env.fail(Some(self.number), failure),

@@ -119,6 +119,12 @@ impl Oracles {
         self.takes_as_committed(self.places[node], index)
     }
 
+    /// The first committed entry that a node's durable history lacks. That history includes the entries that its snapshot covers.
+    #[must_use]
+    pub fn first_committed_lost(&self, node: usize) -> Option<Index> {
+        self.ghost.committed.first_lost_in(&self.models[self.places[node]].image.log)
+    }
+
     fn next_record(&self, place: usize, medium: &OnMedium<'_>) -> HardRecord {
         let sequence = self.models[place].image.hard.map_or(0, |hard| hard.sequence + 1);
         HardRecord { sequence, boot: medium.boot, state: medium.state }
