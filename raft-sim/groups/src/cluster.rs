@@ -50,6 +50,8 @@ pub(crate) struct Cluster<'a> {
     pub(crate) is_resting: bool,
     /// Of all healthy links.
     pub(crate) rate: Option<Rate>,
+    /// The option for the next start of any node.
+    pub(crate) segment_bytes: u64,
     /// By sender and receiver: when the queue of that link is empty.
     busy_until: Vec<u64>,
     /// By time and number: the node, and what happens there.
@@ -162,6 +164,7 @@ impl<'a> Cluster<'a> {
             replies: Vec::new(),
             is_resting: false,
             rate: plan.rate,
+            segment_bytes: plan.settings.segment_bytes,
             busy_until: vec![0; plan.nodes() * plan.nodes()],
             queue: BTreeMap::new(),
             events: 0,
@@ -291,9 +294,20 @@ impl<'a> Cluster<'a> {
 
     /// The fit node that leads a group in the newest term.
     pub(crate) fn leader(&self, group: usize) -> Option<usize> {
-        let fit = (0..self.machines.len()).filter(|node| self.machines[*node].is_fit_for(group));
+        self.leader_among(
+            group,
+            (0..self.machines.len()).filter(|node| self.machines[*node].is_fit_for(group)),
+        )
+    }
+
+    /// The node that leads a group in the newest term, even if it has a fault.
+    pub(crate) fn newest_leader(&self, group: usize) -> Option<usize> {
+        self.leader_among(group, 0..self.machines.len())
+    }
+
+    fn leader_among(&self, group: usize, nodes: impl Iterator<Item = usize>) -> Option<usize> {
         let term_led = |node| self.raft(node, group).filter(|raft| raft.is_leader()).map(Raft::term);
-        fit.filter_map(|node| Some((term_led(node)?, node))).max().map(|(_, node)| node)
+        nodes.filter_map(|node| Some((term_led(node)?, node))).max().map(|(_, node)| node)
     }
 
     /// Tells the judge that a group has come to rest.
@@ -310,7 +324,11 @@ impl<'a> Cluster<'a> {
 
     fn poll(&mut self, node: usize) {
         self.events += 1;
-        self.call(node, |groups, now| (groups.next_tick() <= now).then(|| groups.tick(now)));
+        let is_low = self.machines[node].has(Trouble::LowDisk);
+        self.call(node, |groups, now| {
+            groups.handle_disk_low(is_low);
+            (groups.next_tick() <= now).then(|| groups.tick(now))
+        });
         self.tick_services(node);
         for actions in 0.. {
             if actions == ACTIONS_MAX || self.events > EVENTS_MAX + self.plan.storm / 10 {

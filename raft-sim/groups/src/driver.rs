@@ -41,7 +41,7 @@ pub fn report(
         kind: Plan::KIND,
         plan: plan.to_json(),
         group: own.group,
-        known_defect: None,
+        known_defect: own.known_defect,
         caveats: Vec::from_iter(is_excused.then_some(EXCUSED)),
         is_exempt: is_excused,
         story: own.story(detailed),

@@ -13,6 +13,9 @@ use crate::plan::{Kind, Rate, TIMEOUT};
 /// No run reaches this time. A healing through it ends the lasting fault of a node, and not those of groups.
 pub(crate) const NODE_FAULT_ENDS: u64 = u64::MAX - 1;
 
+/// The kinds of fault that can last.
+const LASTING: [Kind; 5] = [Kind::Machine, Kind::FullDisk, Kind::Threads, Kind::Links, Kind::State];
+
 pub(crate) struct Faults {
     /// Most damage is at this node, so that most groups keep a majority.
     frail: usize,
@@ -121,7 +124,7 @@ pub(crate) fn heal(cluster: &mut Cluster<'_>) {
 /// Until the next healing, one node has a fault, and some groups are stuck on all nodes, in a command or in a snapshot.
 pub(crate) fn begin_lasting(cluster: &mut Cluster<'_>) {
     let (dice, nodes) = (&mut cluster.env.dice, cluster.plan.nodes());
-    let kind = dice.pick(&[Kind::Machine, Kind::FullDisk, Kind::Threads, Kind::Links, Kind::State]);
+    let kind = dice.pick(&LASTING);
     let node = dice.place(nodes);
     draw_trouble(cluster, kind, node, NODE_FAULT_ENDS);
     let hung = cluster.env.dice.pick(&[12, 3]);
@@ -133,6 +136,31 @@ pub(crate) fn begin_lasting(cluster: &mut Cluster<'_>) {
                 cluster.afflict(node, Trouble::HungWriter(group), u64::MAX);
                 cluster.command(node, group, &Groups::take_snapshot);
             }
+        }
+    }
+}
+
+/// Gives each of two nodes a fault until the next healing. Half of the time, the first one loses its links to half of the other nodes.
+/// The second fault is then often one that keeps a voter of `group` from appending.
+pub(crate) fn begin_pair(cluster: &mut Cluster<'_>, group: usize, [first, second]: [usize; 2]) {
+    let (dice, nodes) = (&mut cluster.env.dice, cluster.plan.nodes());
+    let (kinds, start) = ([(); 2].map(|()| dice.pick(&LASTING)), dice.place(nodes));
+    let far = (start..start + nodes).map(|node| node % nodes).filter(|node| ![first, second].contains(node));
+    let bits = far.take((nodes - 1) / 2).fold(0, |bits, node| bits | 1 << node);
+    let troubles = [
+        dice.one_in(2).then_some(Trouble::Cut { to: bits, from: bits }),
+        dice.pick(&[
+            Some(Trouble::LowDisk),
+            Some(Trouble::HungDisk),
+            Some(Trouble::Stuck(group)),
+            None,
+            None,
+        ]),
+    ];
+    for ((node, kind), trouble) in [first, second].into_iter().zip(kinds).zip(troubles) {
+        match trouble {
+            Some(trouble) => cluster.afflict(node, trouble, u64::MAX),
+            None => draw_trouble(cluster, kind, node, u64::MAX),
         }
     }
 }

@@ -92,6 +92,10 @@
 //! - `fair-share`: in the stage `busy-follower`, a short write takes at most 4 election timeouts.
 //! - `recovery`: a lost group comes back, and each of its replicas has the state from before the loss. No other rule
 //!   checks that group from then on. In the stage `needless-bootstrap`, a group that serves refuses a forced bootstrap.
+//!   In the stage `partial-partition`, so does each replica that reaches a member of a healthy majority, even during an election.
+//! - `removed`: in the stage `partial-partition`, a voter is not removed without force.
+//! - `availability`: in the stage `restarts-on-full-disks`, a running majority answers reads. In the stage
+//!   `partial-partition`, both ends of a cut serve once the operator has moved the leader to a voter that reaches them.
 //! - `scrub`: in the stage `idle-damage`, scrubbing repairs all damage that the next start would find.
 //! - `copies`: in the stage `growth`, the copies of databases on the disk are counted too.
 //! - `log-length`: in the stage `stuck-follower`, the live bytes grow by at most three times `log_bytes_max`.
@@ -132,6 +136,7 @@
 //! - File descriptors, and the root cluster itself: a node only gets a new identity from it. Tests of raft-net-groups
 //!   have both.
 //! - In `recovery`, the survivor is intact and has no uncommitted entries. Tests of raft-groups have the other cases.
+//! - A handover to a voter that reaches more members, which groups lack. In `partial-partition`, the operator does that.
 //! - Damage to free space, reads that hang for one group alone, and reads that are slow on all nodes. Tests of
 //!   raft-groups have the first, and slow reads at a leader.
 //! - Damage that lies more than 64 KiB after the last batch of a log, because the simulated segments are shorter than
@@ -154,6 +159,7 @@ mod faults;
 mod hosted;
 mod judge;
 mod keys;
+mod known;
 mod load;
 mod medium;
 mod operator;

@@ -14,6 +14,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use self::sessions::{OPENING, Sessions};
 use crate::cluster::Cluster;
 use crate::judge::node_of;
+use crate::known;
 use crate::plan::{PADDING_BYTES_MAX, TIMEOUT};
 use crate::service::{Ended, Request, Wish};
 
@@ -33,6 +34,41 @@ pub(crate) struct Load {
     pub(crate) is_closing: bool,
     sessions: Sessions,
     pub(crate) is_flood_due: bool,
+    pub(crate) scope: Scope,
+    /// The first known defect that has kept a demand from being met, with its group and the failure.
+    pub(crate) defect: Option<(&'static str, usize, Breach)>,
+}
+
+/// The members at which a demand is tried, and must be met.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Scope {
+    /// Any healthy member, while those are a majority.
+    #[default]
+    Healthy,
+    /// Any running member, while those are a majority. The only faults are full disks.
+    FullDisks,
+    /// This member, while the healthy members are a majority and one member reaches all the others.
+    At(usize),
+}
+
+impl Scope {
+    fn includes(self, cluster: &Cluster<'_>, group: usize, node: usize) -> bool {
+        match self {
+            Scope::Healthy => cluster.machines[node].is_fit_for(group),
+            Scope::FullDisks => cluster.machines[node].process.is_some(),
+            Scope::At(only) => node == only,
+        }
+    }
+
+    fn must_serve(self, cluster: &Cluster<'_>, group: usize) -> bool {
+        let record = &cluster.judge.groups[group];
+        let Scope::At(node) = self else {
+            return record.has_majority(&|node| self.includes(cluster, group, node));
+        };
+        cluster.has_majority(group)
+            && record.members().into_iter().any(|member| node_of(member) == node)
+            && !cluster.fully_connected_members(group).is_empty()
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -93,7 +129,10 @@ impl Load {
     /// Whether a demand from this time or before is still to be met.
     pub(crate) fn owes(&self, cluster: &Cluster<'_>, time: u64) -> bool {
         let is_owed = |demand: &Option<Demand>| demand.is_some_and(|it| it.began <= time);
-        self.demands.iter().enumerate().any(|(group, demand)| is_owed(demand) && cluster.has_majority(group))
+        self.demands
+            .iter()
+            .enumerate()
+            .any(|(group, demand)| is_owed(demand) && self.scope.must_serve(cluster, group))
     }
 
     pub(crate) fn forget_demands(&mut self) {
@@ -105,17 +144,15 @@ impl Load {
         let now = cluster.env.now;
         for group in 0..self.demands.len() {
             let Some(mut demand) = self.demands[group] else { continue };
-            if !cluster.has_majority(group) {
+            if !self.scope.must_serve(cluster, group) {
                 demand.since = now;
             } else if now > demand.since + AVAILABILITY_TIMEOUTS * TIMEOUT {
-                let (since, wish) = (demand.since / 1_000, demand.wish);
-                let what = format!("it has had a healthy majority since {since} ms, and no {wish:?} is done");
-                cluster.judge.groups[group]
-                    .fail(&mut cluster.env, Breach::new(FailureKind::Liveness, "availability", what));
+                self.fail(cluster, group, demand);
+                continue;
             } else if demand.again <= now {
                 let members = cluster.judge.groups[group].members().into_iter().map(node_of);
                 let fit: Vec<usize> =
-                    members.filter(|node| cluster.machines[*node].is_fit_for(group)).collect();
+                    members.filter(|node| self.scope.includes(cluster, group, *node)).collect();
                 let node = cluster.env.dice.pick(&fit);
                 demand.again = now + TIMEOUT / 2;
                 if !self.ask(cluster, group, node, demand.wish, 0) {
@@ -125,6 +162,24 @@ impl Load {
             }
             self.demands[group] = Some(demand);
         }
+    }
+
+    /// A demand is overdue. After a known defect it is dropped, so that the rest of the run is still checked.
+    fn fail(&mut self, cluster: &mut Cluster<'_>, group: usize, Demand { wish, since, .. }: Demand) {
+        let (majority, place) = match self.scope {
+            Scope::Healthy => ("healthy majority", String::new()),
+            Scope::FullDisks => ("running majority", " on full disks".into()),
+            Scope::At(node) => ("healthy majority", format!(" at n{}", node + 1)),
+        };
+        let what =
+            format!("it has had a {majority} since {} ms, and no {wish:?} is done{place}", since / 1_000);
+        let failure = Breach::new(FailureKind::Liveness, "availability", what);
+        let Some(name) = known::defect(cluster, group, wish, self.scope) else {
+            return cluster.judge.groups[group].fail(&mut cluster.env, failure);
+        };
+        cluster.env.record(group, None, || What::Note { about: "known defect", detail: name.into() });
+        self.demands[group] = None;
+        self.defect.get_or_insert((name, group, failure));
     }
 
     /// Returns false if all clients of the group are busy.

@@ -127,7 +127,7 @@ const KINDS: [(Kind, u64); 15] = [
     (Kind::Rollback, 5),
 ];
 
-/// A stage that may follow the phase of random faults. Half of the seeds have one of the stages after `Overload`.
+/// A stage that may follow the phase of random faults. A seed has at most one of the stages from `Overload` on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Stage {
@@ -178,6 +178,14 @@ pub(crate) enum Stage {
     IdleDamage,
     /// A follower starts from a file copy that lacks a write, while the only other member that has the write is down.
     OldCopy,
+    /// All disks are full, and all nodes restart ten times, together or in turn. Reads must be answered each time. In half of the runs,
+    /// the nodes first restart with longer segments.
+    RestartsOnFullDisks,
+    /// A leader's node loses its links to some of the others, in one direction or both. The operator tries to bootstrap and to remove
+    /// its replicas, and then moves the leaders to voters that reach all members. Both ends of the cut must then serve.
+    PartialPartition,
+    /// Twice, two faults last until each group with a healthy majority has served writes and reads. One of them strikes a leader.
+    TwoFaults,
 }
 
 /// The stages that come after the histories were checked. A seed has at most one of them.
@@ -197,6 +205,10 @@ pub(crate) const BAD_DAYS: [Stage; 14] = [
     Stage::IdleDamage,
     Stage::OldCopy,
 ];
+
+/// The stages that demand progress while their faults last. Only a seed without an overload or one of [`BAD_DAYS`] may have one.
+pub(crate) const UNHEALED: [Stage; 3] =
+    [Stage::RestartsOnFullDisks, Stage::PartialPartition, Stage::TwoFaults];
 
 impl Plan {
     /// The plan of a seed for a user's state machine. The two sizes are those of its longest command, and of its state at the end of a run.
@@ -266,6 +278,12 @@ impl Plan {
         (plan.has_services, plan.applies_in_place) = (dice.one_in(2), dice.one_in(2));
         plan.faults.extend(dice.one_in(4).then_some(Kind::BadSector));
         plan.faults.extend(dice.one_in(4).then_some(Kind::FileCopy));
+        if !has_bad_day && !plan.stages.contains(&Stage::Overload) {
+            let [restarts, partition, pair] = UNHEALED.map(Some);
+            // Only five nodes keep a majority beside two faulty ones.
+            let spare = pair.filter(|_| plan.nodes() == 5);
+            plan.stages.extend(dice.pick(&[restarts, partition, partition, pair, spare, spare]));
+        }
         plan
     }
 

@@ -26,6 +26,8 @@ pub struct Report {
     pub failure: Option<Breach>,
     /// The group of the failure, counted from 0. None if the rule is about a node as a whole.
     pub group: Option<usize>,
+    /// The name of the known defect that explains the failure. The run has then broken no other rule.
+    pub known_defect: Option<&'static str>,
     /// The microseconds of virtual time.
     pub ended: u64,
     /// How often each thing has happened.

@@ -4,6 +4,7 @@ mod bad_days;
 mod guards;
 mod recovery;
 mod sharing;
+mod unhealed;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -19,7 +20,7 @@ use crate::faults::{self, Faults};
 use crate::keys::Keys;
 use crate::load::Load;
 use crate::operator::Operator;
-use crate::plan::{BAD_DAYS, Plan, Rate, Stage, TIMEOUT};
+use crate::plan::{BAD_DAYS, Plan, Rate, Stage, TIMEOUT, UNHEALED};
 use crate::progress::{self, Lack};
 use crate::report::Report;
 use crate::service::{Service, Wish};
@@ -96,7 +97,13 @@ impl Run<'_> {
             self.overload()?;
         }
         self.verdicts()?;
-        BAD_DAYS.into_iter().filter(|stage| has(*stage)).try_for_each(|stage| self.bad_day(stage))
+        let mut last_stages = BAD_DAYS.into_iter().chain(UNHEALED).filter(|stage| has(*stage));
+        last_stages.try_for_each(|stage| self.bad_day(stage))?;
+        if let Some((name, group, failure)) = self.load.defect.take() {
+            self.cluster.env.fail(Some(group), failure);
+            self.cluster.env.report.known_defect = Some(name);
+        }
+        Some(())
     }
 
     fn bad_day(&mut self, stage: Stage) -> Option<()> {
@@ -104,7 +111,9 @@ impl Run<'_> {
         self.drain(None)?;
         match stage {
             // Shrinking takes nodes away, and these stages cannot happen without them.
-            Stage::Growth | Stage::NeedlessBootstrap | Stage::OldCopy if self.cluster.plan.nodes() < 3 => {
+            Stage::Growth | Stage::NeedlessBootstrap | Stage::OldCopy | Stage::PartialPartition
+                if self.cluster.plan.nodes() < 3 =>
+            {
                 Some(())
             }
             Stage::BusyFollower | Stage::OtherState if self.cluster.plan.nodes() < 2 => Some(()),
@@ -122,6 +131,9 @@ impl Run<'_> {
             Stage::NeedlessBootstrap => self.bootstrap_needlessly(),
             Stage::IdleDamage => self.damage_idle_log(),
             Stage::OldCopy => self.start_from_old_copy(),
+            Stage::RestartsOnFullDisks => self.restart_on_full_disks(),
+            Stage::PartialPartition => self.partition_partially(),
+            Stage::TwoFaults => self.combine_faults(),
             Stage::Lasting | Stage::Rest | Stage::Outage | Stage::PowerLoss | Stage::Overload => Some(()),
         }?;
         self.verdicts()

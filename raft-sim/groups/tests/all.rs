@@ -30,7 +30,8 @@ fn long_the_first_seeds_pass_and_meet_what_the_rules_are_about() {
             .sum::<u64>();
         serving += report.counts.get("judged: a group that serves at the end").unwrap_or(&0);
         met.extend(report.counts.into_keys());
-        failed.extend(report.failure.map(|failure| (seed, failure)));
+        failed
+            .extend(report.failure.filter(|_| report.known_defect.is_none()).map(|failure| (seed, failure)));
     });
     assert_eq!(failed, []);
     assert!(4 * exempt < serving, "{exempt} groups are exempt, and {serving} serve");
@@ -48,7 +49,11 @@ fn long_the_first_seeds_pass_and_meet_what_the_rules_are_about() {
         "judged: a bounded read",
         "judged: a drain",
         "judged: a membership call at any member",
+        "judged: a mistaken call",
         "judged: a page of a feed",
+        "judged: reads after a restart on full disks",
+        "judged: requests at one end of a cut",
+        "judged: two faults at once",
         "judged: a replacement beside lasting faults",
         "judged: a group that a return must not wake",
         "judged: a quiet group has lost its leader",

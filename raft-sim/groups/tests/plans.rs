@@ -45,6 +45,11 @@ fn the_plans_of_fixed_defects_pass() {
     }
 }
 
+fn defect(name: &str) -> Plan {
+    let path = format!("{}/../bugs/defects/groups/{name}.json", env!("CARGO_MANIFEST_DIR"));
+    Plan::from_json(&std::fs::read_to_string(path).expect("the defect has a plan")).expect("it is valid")
+}
+
 #[test]
 fn long_the_plans_of_known_defects_fail() {
     for (name, rule) in [
@@ -52,18 +57,55 @@ fn long_the_plans_of_known_defects_fail() {
         ("light-group-loses-its-leader", "fair-share"),
         ("overload-outlasts-its-cause", "succession"),
     ] {
-        let path = format!("{}/../bugs/defects/groups/{name}.json", env!("CARGO_MANIFEST_DIR"));
-        let plan = Plan::from_json(&std::fs::read_to_string(&path).unwrap()).unwrap();
-        assert_eq!(run(&plan).failure.map(|failure| failure.oracle).as_deref(), Some(rule), "{path}");
+        let Report { failure, known_defect, .. } = run(&defect(name));
+        assert_eq!((failure.map(|it| it.oracle).as_deref(), known_defect), (Some(rule), None), "{name}");
     }
+}
+
+#[test]
+fn a_known_defect_that_seeds_meet_is_named_and_documented() {
+    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/known-issues.md");
+    let page = std::fs::read_to_string(page).unwrap();
+    for name in ["balancing-ignores-reach", "cut-leader-needs-a-low-disk", "restarts-use-up-the-reserve"] {
+        let report = raft_sim_groups::report(&defect(name), None, false, 0..0);
+        assert_eq!(report.trace.world.known_defect, Some(name));
+        assert_eq!(report.failure.unwrap().oracle, "availability");
+        assert!(page.contains(&format!("(`{name}`)")), "{name}");
+    }
+}
+
+#[test]
+fn both_ends_of_a_cut_serve_without_balancing() {
+    let plan = edited(&defect("balancing-ignores-reach"), &[("/settings/balances_leaders", json!(false))]);
+    let report = run(&plan.unwrap());
+    assert_eq!((report.failure, report.counts["judged: requests at one end of a cut"]), (None, 2));
+}
+
+#[test]
+fn a_known_defect_does_not_hide_a_later_failure() {
+    let plan = defect("balancing-ignores-reach");
+    let run = |digits: &mut Digits| run_recorded(&plan, Some(digits), false).1;
+    let mut sound = Digits::default();
+    assert!(run(&mut sound).known_defect.is_some());
+    let report = run(&mut Digits { wrong_verdict: Some(sound.verdicts), ..Digits::default() });
+    assert_eq!((&*report.failure.unwrap().oracle, report.known_defect), ("clients", None));
 }
 
 /// Otherwise the shrinker would take the lack of a node for a smaller form of the failure.
 #[test]
 fn a_stage_does_not_fail_for_lack_of_nodes() {
-    for stage in
-        ["growth", "busy-follower", "other-state", "empty-disk", "recovery", "needless-bootstrap", "old-copy"]
-    {
+    for stage in [
+        "growth",
+        "busy-follower",
+        "other-state",
+        "empty-disk",
+        "recovery",
+        "needless-bootstrap",
+        "old-copy",
+        "restarts-on-full-disks",
+        "partial-partition",
+        "two-faults",
+    ] {
         for nodes in 1..=2 {
             let changes = [
                 ("/stages", json!([stage])),
@@ -72,7 +114,8 @@ fn a_stage_does_not_fail_for_lack_of_nodes() {
                 ("/settings/segment_bytes", json!(32_768)),
                 ("/storm", json!(600_000)),
             ];
-            assert_eq!(run(&edited(&calm(1), &changes).unwrap()).failure, None, "{stage} on {nodes}");
+            let Report { failure, known_defect, .. } = run(&edited(&calm(1), &changes).unwrap());
+            assert_eq!(failure.filter(|_| known_defect.is_none()), None, "{stage} on {nodes}");
         }
     }
 }
@@ -175,6 +218,9 @@ struct Digits {
     has_flaw: bool,
     /// The verdict of this group fails.
     wrong_group: Option<usize>,
+    /// The verdict with this number fails, counted from 1 over all groups.
+    wrong_verdict: Option<u64>,
+    verdicts: u64,
     /// Each group has so many closing operations. With `is_closing_refused`, they are too long for any replica.
     closing_operations: u64,
     is_closing_refused: bool,
@@ -214,7 +260,12 @@ impl Service for Digits {
 
     fn verdict(&mut self, group: usize) -> Result<(), Failure> {
         let failure = Failure::new(FailureKind::Invariant, "clients", "a token is given twice".into());
-        if self.wrong_group == Some(group) { Err(failure) } else { Ok(()) }
+        self.verdicts += 1;
+        if self.wrong_group == Some(group) || self.wrong_verdict == Some(self.verdicts) {
+            Err(failure)
+        } else {
+            Ok(())
+        }
     }
 
     fn begin_closing(&mut self, group: usize) {

@@ -75,7 +75,13 @@ impl Directory for Disk {
 impl Disk {
     /// The bytes of all files.
     pub(crate) fn used(&self) -> u64 {
-        self.files.names().filter_map(|file| self.files.read(file)).map(|bytes| bytes.len() as u64).sum()
+        self.bytes_of("")
+    }
+
+    /// The bytes of the files whose names begin with `prefix`.
+    pub(crate) fn bytes_of(&self, prefix: &str) -> u64 {
+        let names = self.files.names().filter(|file| file.starts_with(prefix));
+        names.filter_map(|file| self.files.read(file)).map(|bytes| bytes.len() as u64).sum()
     }
 
     /// The bytes that an operation adds.

@@ -23,6 +23,7 @@ impl Cluster<'_> {
         let incarnation = Incarnation(2 * machine.disk.number + u64::from(is_replaced));
         let owner = Member { id: id_of(node), incarnation };
         let mut options = self.plan.settings.options();
+        options.segment_bytes = self.segment_bytes;
         // As while a rolling restart turns leases on or off.
         options.replica.raft.lease_drift_ppm.take_if(|_| self.env.dice.one_in(2));
         match Recovery::start(options, owner, &machine.disk) {
@@ -171,6 +172,14 @@ impl Cluster<'_> {
         if let Some((file, written)) = torn {
             env.note(None, node, "fault: a sector is torn");
             self.judge.damaged(env, node, &file, &written, files.read(&file), false);
+        }
+        // A removed file may return although a new file has taken its space. No real disk holds more than its capacity, so the rule
+        // `full-disk` must not demand a start from that state.
+        let machine = &mut self.machines[node];
+        for (trouble, _) in machine.troubles.iter_mut().filter(|_| self.is_resting) {
+            if let Trouble::FullDisk(capacity) = trouble {
+                *capacity = machine.disk.used().max(*capacity);
+            }
         }
     }
 }

@@ -1,13 +1,14 @@
 //! The way of a datagram: cuts, a queue in front of a limited rate, and noise.
 
 use super::{Cluster, Event, Trouble};
+use crate::judge::node_of;
 use crate::plan::TIMEOUT;
 
 impl Cluster<'_> {
     pub(super) fn send(&mut self, from: usize, to: usize, bytes: &[u8]) {
         self.env.hash(bytes);
         let (sender, receiver, mut delay) = (&self.machines[from], &self.machines[to], self.plan.delay);
-        if sender.cuts(|cut, _| cut >> to & 1 == 1) || receiver.cuts(|_, cut| cut >> from & 1 == 1) {
+        if self.is_cut(from, to) {
             return self.env.count("fault: a datagram meets a cut");
         }
         let is_bad = sender.has(Trouble::BadLinks) || receiver.has(Trouble::BadLinks);
@@ -29,6 +30,26 @@ impl Cluster<'_> {
             }
         }
         self.schedule_after(left, to, delay, Event::Datagram(from, bytes.to_vec()));
+    }
+
+    fn is_cut(&self, from: usize, to: usize) -> bool {
+        self.machines[from].cuts(|cut, _| cut >> to & 1 == 1)
+            || self.machines[to].cuts(|_, cut| cut >> from & 1 == 1)
+    }
+
+    /// Whether neither direction between two nodes is cut.
+    pub(crate) fn are_connected(&self, one: usize, other: usize) -> bool {
+        one == other || !(self.is_cut(one, other) || self.is_cut(other, one))
+    }
+
+    /// The nodes of the members that are connected to all members.
+    pub(crate) fn fully_connected_members(&self, group: usize) -> Vec<usize> {
+        let nodes = Vec::from_iter(self.judge.groups[group].members().into_iter().map(node_of));
+        nodes
+            .iter()
+            .copied()
+            .filter(|one| nodes.iter().all(|other| self.are_connected(*one, *other)))
+            .collect()
     }
 
     /// When all that is in the queues to and from a node has left them.

@@ -13,6 +13,8 @@ pub(crate) enum Trouble {
     Paused,
     HungDisk,
     SlowDisk,
+    /// The host reports that the disk has little free space. All operations still succeed.
+    LowDisk,
     /// Other programs have filled the disk, so the node's files can have only this many bytes.
     FullDisk(u64),
     /// The jobs of this kind find no thread, but for those of the log as a whole.
@@ -56,6 +58,7 @@ impl Trouble {
             Trouble::Paused => "pause".into(),
             Trouble::HungDisk => "hung disk".into(),
             Trouble::SlowDisk => "slow disk".into(),
+            Trouble::LowDisk => "low disk".into(),
             Trouble::FullDisk(bytes) => format!("full disk ({bytes} bytes)"),
             Trouble::Starved(kind) => format!("no thread for {kind:?} jobs"),
             Trouble::BadLinks => "lossy links".into(),

@@ -1,12 +1,9 @@
 //! Stages that test what protects a healthy cluster: the refusal of a needless forced bootstrap, the distrust of a file copy, and scrubbing.
 
-use std::time::Duration;
-
 use raft_core::{Incarnation, Member, Target};
 use raft_groups::{Groups, Recovery};
 
 use super::Run;
-use super::recovery::TIME_OF_DAY;
 use crate::cluster::Trouble;
 use crate::faults::{self, DiskCopy, NODE_FAULT_ENDS};
 use crate::judge::id_of;
@@ -44,17 +41,8 @@ impl Run<'_> {
             self.pass(TIMEOUT)?;
             let reaches_other =
                 self.cluster.call(victim, |groups, _| groups.present().contains(&id_of(other)));
-            if reaches_other == Some(true)
-                && self.cluster.command(victim, group, &|groups, now, id| {
-                    groups.force_bootstrap(now, id, TIME_OF_DAY, Duration::ZERO)
-                })
-            {
-                self.cluster.env.breach(
-                    "recovery",
-                    group,
-                    victim,
-                    "accepts a forced bootstrap of a group that serves",
-                );
+            if reaches_other == Some(true) {
+                self.refuse_bootstrap(victim, group);
             }
         }
         self.heal(u64::MAX)

@@ -11,7 +11,7 @@ pub(super) const RULES: &[Rule] = &[
     rule("only-the-hit", "Damage reported without cause", "A replica abstains or reports damage only if its own data was damaged.", OWN, "groups/judge.rs"),
     rule("stopped", "Replica stopped without cause", "A replica stops only after a fault of its disk or its state machine.", OWN, "groups/judge.rs"),
     rule("set-back", "Rollback ignored", "A replica abstains once it or its node knows that the disk was rolled back.", OWN, "groups/judge.rs"),
-    rule("removed", "Removal is not final", "A removed replica never returns, and leaves no file or store.", OWN, "groups/judge.rs"),
+    rule("removed", "Removal is not final", "A removed replica never returns, and leaves no file or store. Only force removes a voter.", OWN, "groups/judge.rs"),
     rule("exactly-once", "Command applied twice", "A command in a session is applied at one index.", OWN, "groups/judge.rs"),
     rule("tickets", "Request did not end once", "Each request completes exactly once, even if its replica stops.", OWN, "groups/judge.rs"),
     rule("freshness", "Bounded read or backup is too old", "A bounded-staleness read or a backup reflects all commands that its bound requires.", OWN, "groups/judge/answers.rs"),

@@ -1,0 +1,62 @@
+//! The open defects that seeds meet. `docs/reference/known-issues.md` lists them, and `raft-sim/bugs/defects/groups` has a plan for each.
+//!
+//! Each is recognised by the state of the cluster when a request is overdue. The run continues, and any other failure takes precedence.
+
+use raft_core::LeaveReason;
+
+use crate::cluster::{Cluster, Trouble};
+use crate::load::Scope;
+use crate::service::Wish;
+
+/// The known defect that explains why a group does not serve.
+pub(crate) fn defect(cluster: &Cluster<'_>, group: usize, wish: Wish, scope: Scope) -> Option<&'static str> {
+    match scope {
+        Scope::Healthy => (wish == Wish::Write && leader_needs_low_disk(cluster, group))
+            .then_some("cut-leader-needs-a-low-disk"),
+        Scope::At(node) => {
+            was_balanced_out_of_reach(cluster, group, node).then_some("balancing-ignores-reach")
+        }
+        Scope::FullDisks => starts_took_reserve(cluster, group).then_some("restarts-use-up-the-reserve"),
+    }
+}
+
+/// The leader has space, and the voters that it reaches are a majority only with a node that has none. The faults of the earlier stages
+/// are too short for that.
+fn leader_needs_low_disk(cluster: &Cluster<'_>, group: usize) -> bool {
+    let record = &cluster.judge.groups[group];
+    let is_low = |node: usize| {
+        cluster.machines[node]
+            .troubles
+            .iter()
+            .any(|(it, _)| matches!(it, Trouble::LowDisk | Trouble::FullDisk(_)))
+    };
+    cluster.newest_leader(group).is_some_and(|leader| {
+        cluster.is_resting
+            && !is_low(leader)
+            && record.has_majority(&|node| cluster.are_connected(leader, node))
+            && !record.has_majority(&|node| cluster.are_connected(leader, node) && !is_low(node))
+    })
+}
+
+/// Balancing is on, the leader does not reach this node, and a voter that reaches all members has transferred the leadership away.
+fn was_balanced_out_of_reach(cluster: &Cluster<'_>, group: usize, node: usize) -> bool {
+    let has_transferred = |hub| {
+        let end = cluster.raft(hub, group).and_then(|raft| raft.last_leadership_end());
+        end.is_some_and(|end| end.reason == LeaveReason::Requested)
+    };
+    cluster.plan.settings.balances_leaders
+        && cluster.newest_leader(group).is_some_and(|leader| !cluster.are_connected(leader, node))
+        && cluster.fully_connected_members(group).into_iter().any(has_transferred)
+}
+
+/// Every majority needs a node whose reserve has turned into segments, which are still too few for collection to begin.
+fn starts_took_reserve(cluster: &Cluster<'_>, group: usize) -> bool {
+    let is_exhausted = |node: usize| {
+        let (machine, segment) = (&cluster.machines[node], cluster.segment_bytes);
+        let Some(figures) = machine.process.as_ref().map(|it| it.groups.figures()) else { return false };
+        // Entries may not use the space for two more tables, and for one refill.
+        machine.disk.bytes_of("reserve-") <= 2 * machine.disk.bytes_of("table-") + segment / 2
+            && (2 * segment..=2 * figures.live_bytes + 4 * segment).contains(&figures.log_bytes)
+    };
+    !cluster.judge.groups[group].has_majority(&|node| !is_exhausted(node))
+}
