@@ -82,11 +82,11 @@ impl<S: Machine> GroupNode<S> {
     ///
     /// # Errors
     /// - [`GroupError::HasMajority`] if the group needs no bootstrap, for example because an earlier call has
-    ///   succeeded. The node asks all nodes that it reaches. You get this error if one of their replicas has a leader,
-    ///   or if a majority of the newest voters that any of them knows is reachable and has intact logs. If those
-    ///   voters are stopped, [`restart`](Group::restart) them. If you get the error when you repeat an interrupted
-    ///   bootstrap, the old voters have returned, so [`force_remove`](GroupNode::force_remove) the stopped replica,
-    ///   and [`enter`](GroupNode::enter) the group again.
+    ///   succeeded. The node asks all nodes that it reaches. You get this error if one of their replicas has a leader
+    ///   or may be electing one, or if a majority of the newest voters that any of them knows is reachable and has
+    ///   intact logs. If those voters are stopped, [`restart`](Group::restart) them. If you get the error when you
+    ///   repeat an interrupted bootstrap, the old voters have returned, so [`force_remove`](GroupNode::force_remove)
+    ///   the stopped replica, and [`enter`](GroupNode::enter) the group again.
     /// - [`GroupError::Stopped`] with the reason, or [`GroupError::NoData`], if the replica has no usable state.
     /// - [`GroupError::Unknown`] if this node has no replica of the group.
     pub async fn force_bootstrap(
