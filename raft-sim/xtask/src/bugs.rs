@@ -105,9 +105,7 @@ impl BugsArguments {
     ) -> Result<Finding, String> {
         let is_caught = !self.explore || explore(bug, planted)?;
         let Some(simulator) = self.simulator(bug) else { return Ok(Finding { is_caught, shrunk: None }) };
-        let Some(Catch { run, schedule, rule }) =
-            hunter.first_catch(planted, simulator, None, 0..SEEDS_MAX)?
-        else {
+        let Some(Catch { run, schedule, rule }) = hunter.first_catch(planted, simulator)? else {
             out!("       NOT CAUGHT by `{simulator}`, which tries at most {SEEDS_MAX} runs");
             return Ok(Finding::default());
         };

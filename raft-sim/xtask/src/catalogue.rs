@@ -12,17 +12,6 @@
 //! - W: mistakes that this code had or could have, and rules of the paper, the thesis and RFCs.
 //!
 //! The faults of `cargo outside` and `cargo groups` were developed with these bugs in view, and several were written for one bug each.
-//! Some bugs need circumstances that seeds rarely draw. These plans in `bugs/regressions/outside` catch them:
-//!
-//! - A02: `quorum-with-low-disks-beside-a-voter-of-equal-reach`
-//! - A07: `leader-with-a-narrow-disk`
-//! - A11: `removal-of-the-leader-between-two-voters`
-//! - A12: `far-leader`
-//! - A13 and A14: `command-waits-at-a-follower-and-at-the-leader`
-//! - A17: `feed-beside-repeated-commands`
-//! - A27: `low-leader`
-//! - A30: `leader-dies-beside-a-far-voter`
-//! - A32: `repair-beside-a-newcomer-without-space`
 
 use std::fmt;
 use std::fs;

@@ -10,6 +10,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use raft_sim_cli::shared::out;
+use raft_sim_oracles::failure::FailureKind;
 use serde_json::Value;
 
 use crate::catalogue::Simulator;
@@ -28,14 +29,14 @@ pub(crate) const ENDLESS: &str = "endless-run";
 /// A run that catches a bug.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Catch {
-    /// The seed, or the file name of a fixed plan of `speed`.
+    /// The seed, the file name of a fixed plan of `speed`, or the path of another plan from `raft-sim/bugs`.
     pub(crate) run: String,
     /// `timed` or `walk`. A run that does not end reports neither, and has `-`.
     pub(crate) schedule: String,
     pub(crate) rule: String,
 }
 
-enum Outcome {
+pub(crate) enum Outcome {
     Passed,
     Failed(Catch),
     /// A failure that does not count as a catch.
@@ -54,20 +55,24 @@ impl<'a> Hunter<'a> {
         Hunter { control, passes: Mutex::default() }
     }
 
-    /// The `known` run comes first, and then all others in order. Tries those at these `positions`.
+    /// The first of a simulator's own runs that catches a bug.
     pub(crate) fn first_catch(
         &self,
         planted: &Planted<'_>,
         simulator: Simulator,
+    ) -> Result<Option<Catch>, String> {
+        self.first_among(planted, simulator, runs_of(planted, simulator)?, None, 0..SEEDS_MAX)
+    }
+
+    /// The `known` run comes first, and then all other `runs` in order. Tries those at these `positions`.
+    pub(crate) fn first_among(
+        &self,
+        planted: &Planted<'_>,
+        simulator: Simulator,
+        runs: Vec<String>,
         known: Option<&str>,
         positions: Range<usize>,
     ) -> Result<Option<Catch>, String> {
-        let runs = match simulator {
-            Simulator::Speed => speed::plan_names(&planted.source_root())?,
-            Simulator::Sim | Simulator::Outside | Simulator::Groups => {
-                (0..SEEDS_MAX).map(|seed| seed.to_string()).collect()
-            }
-        };
         first_confirmed(
             runs,
             known,
@@ -77,7 +82,8 @@ impl<'a> Hunter<'a> {
         )
     }
 
-    fn passes(&self, simulator: Simulator, run: &str) -> Result<bool, String> {
+    /// Whether a run passes without a bug.
+    pub(crate) fn passes(&self, simulator: Simulator, run: &str) -> Result<bool, String> {
         let (key, known) = ((simulator, run.to_owned()), || self.passes.lock().expect("no hunt panics"));
         if let Some(passes) = known().get(&key) {
             return Ok(*passes);
@@ -87,6 +93,16 @@ impl<'a> Hunter<'a> {
             out!("warning: run {run} of `{simulator}` fails without a planted bug, so it catches none");
         }
         Ok(passes)
+    }
+}
+
+/// The seeds of a simulator, or the fixed plans of `speed`.
+pub(crate) fn runs_of(planted: &Planted<'_>, simulator: Simulator) -> Result<Vec<String>, String> {
+    match simulator {
+        Simulator::Speed => speed::plan_names(&planted.source_root()),
+        Simulator::Sim | Simulator::Outside | Simulator::Groups => {
+            Ok((0..SEEDS_MAX).map(|seed| seed.to_string()).collect())
+        }
     }
 }
 
@@ -109,13 +125,14 @@ fn first_confirmed(
 }
 
 /// Performs one run in a process of its own.
-fn outcome(planted: &Planted<'_>, simulator: Simulator, run: &str) -> Result<Outcome, String> {
+pub(crate) fn outcome(planted: &Planted<'_>, simulator: Simulator, run: &str) -> Result<Outcome, String> {
     let mut command = planted.program(simulator.program());
     match run.parse::<u64>() {
         Ok(seed) => {
             command.args(["run", "--json", "/dev/stdout", "--seeds", &format!("{seed}..{}", seed + 1)])
         }
-        Err(_) => command.args(["speed", "--plan", run]),
+        Err(_) if simulator == Simulator::Speed => command.args(["speed", "--plan", run]),
+        Err(_) => command.arg("replay").arg(planted.source_root().join("raft-sim/bugs").join(run)),
     };
     let failed = |schedule: &str, rule: &str| {
         Outcome::Failed(Catch { run: run.to_owned(), schedule: schedule.to_owned(), rule: rule.to_owned() })
@@ -129,15 +146,34 @@ fn outcome(planted: &Planted<'_>, simulator: Simulator, run: &str) -> Result<Out
     if simulator == Simulator::Speed {
         return Ok(if output.status.success() { Outcome::Passed } else { failed("timed", "speed") });
     }
-    let report = text.lines().find_map(|line| serde_json::from_str(line).ok().filter(Value::is_object));
-    let report = report.ok_or_else(|| format!("{command:?} printed no report"))?;
-    let schedule = report["schedule"].as_str().unwrap_or("-");
-    Ok(match (report["failure"]["oracle"].as_str(), report["failure"]["kind"] == "panic") {
+    let (schedule, rule, is_panic) = if run.parse::<u64>().is_ok() {
+        let report = text.lines().find_map(|line| serde_json::from_str(line).ok().filter(Value::is_object));
+        let report = report.ok_or_else(|| format!("{command:?} printed no report"))?;
+        let text = |value: &Value| value.as_str().map(str::to_owned);
+        (text(&report["schedule"]), text(&report["failure"]["oracle"]), report["failure"]["kind"] == "panic")
+    } else if output.status.success() {
+        return Ok(Outcome::Passed);
+    } else {
+        let (schedule, rule) =
+            replayed(&text).ok_or_else(|| format!("{command:?} failed, but named no rule"))?;
+        let is_panic = output.status.code() == Some(FailureKind::Panic.exit_code().into());
+        (Some(schedule.to_owned()), Some(rule.to_owned()), is_panic)
+    };
+    let schedule = schedule.as_deref().unwrap_or("-");
+    Ok(match (rule.as_deref(), is_panic) {
         (None, _) => Outcome::Passed,
         (Some(rule), false) => failed(schedule, rule),
         (Some(_), true) if simulator == Simulator::Sim => Outcome::Crashed,
         (Some(_), true) => failed(schedule, "panic"),
     })
+}
+
+/// The schedule and the violated rule in the output of `replay`, which has no JSON report. A heading ends with the rule in brackets.
+fn replayed(text: &str) -> Option<(&str, &str)> {
+    let mut bracketed = text.lines().filter_map(|line| Some(line.strip_suffix(']')?.rsplit_once(" [")?.1));
+    let is_name =
+        |rule: &&str| !rule.is_empty() && rule.chars().all(|it| it.is_ascii_lowercase() || it == '-');
+    Some((if text.contains(": a walk of ") { "walk" } else { "timed" }, bracketed.find(is_name)?))
 }
 
 #[cfg(test)]
@@ -167,6 +203,14 @@ mod tests {
     fn a_crash_or_a_failure_of_the_control_is_no_catch() {
         assert_eq!(hunt(0..400, None), (Some("3".to_owned()), "0123".to_owned()));
         assert_eq!(hunt(0..3, None), (None, "012".to_owned()));
+    }
+
+    #[test]
+    fn a_replay_names_its_schedule_and_its_rule() {
+        let walk = "seed 13: a walk of 83 steps\nvoters [1, 2]\n\nCluster does not recover [liveness]\n";
+        assert_eq!(replayed(walk), Some(("walk", "liveness")));
+        assert_eq!(replayed("seed 1: 3 voters\nEarly answer [ack-durable]"), Some(("timed", "ack-durable")));
+        assert_eq!(replayed("seed 1: 3 voters\nok"), None);
     }
 
     #[test]

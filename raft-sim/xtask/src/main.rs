@@ -10,6 +10,7 @@ mod hunt;
 mod matrix;
 mod mutants;
 mod process;
+mod regressions;
 mod replay;
 mod shares;
 mod speed;
@@ -29,6 +30,11 @@ use clap::Parser;
 enum Command {
     /// Records which run and rule first catch each planted bug, or checks that each is still caught.
     Matrix(matrix::MatrixArguments),
+    /// Checks that each regression plan fails with its planted bug, or renews the plans that no longer do.
+    Regressions(regressions::RegressionsArguments),
+    /// Searches the variants of a plan, for `regressions --renew`.
+    #[command(hide = true)]
+    Vary(regressions::renewal::VaryArguments),
     /// Plants bugs one by one and hunts for each; can also shrink the failing run.
     Bugs(bugs::BugsArguments),
     /// Mutation testing: measures how many of the changes that cargo-mutants makes to the core are caught.
@@ -48,6 +54,8 @@ enum Command {
 fn main() -> ExitCode {
     raft_sim_cli::shared::exit(match Command::parse() {
         Command::Matrix(arguments) => matrix::main(&arguments),
+        Command::Regressions(arguments) => regressions::main(&arguments),
+        Command::Vary(arguments) => regressions::renewal::vary(&arguments),
         Command::Bugs(arguments) => bugs::main(&arguments),
         Command::Mutants(arguments) => mutants::main(&arguments),
         Command::Coverage(arguments) => coverage::main(&arguments),

@@ -1,5 +1,8 @@
 //! `matrix`: records the first run and the rule that catch each planted bug, and checks that a change loses none of these bugs.
 //!
+//! The runs are the seeds, and then the regression plans that are recorded for the bug. So a row names a plan only if the seeds before it
+//! have missed the bug.
+//!
 //! Each row is written as soon as it is known. An interrupted recording therefore resumes with the bugs that have no row, and a
 //! repeated check needs only one run for each bug that the first check has reached.
 
@@ -18,12 +21,13 @@ use raft_sim_world::seeds::cores;
 
 use crate::catalogue::{Bug, Catalogue, Simulator};
 use crate::checkout::source_root;
-use crate::hunt::{Catch, Hunter, SEEDS_MAX};
+use crate::hunt::{Catch, Hunter, SEEDS_MAX, runs_of};
+use crate::regressions::records::Records;
 use crate::workspace::{Rejected, Workspace};
 use table::{Row, Table};
 
 /// All bugs get the runs of one round before any gets those of the next, so that a few long hunts do not delay most results.
-const ROUNDS: [Range<usize>; 4] = [0..5, 5..25, 25..100, 100..SEEDS_MAX];
+const ROUNDS: [Range<usize>; 4] = [0..5, 5..25, 25..100, 100..usize::MAX];
 
 /// Which rows to record or check.
 #[derive(Args, Clone, Debug)]
@@ -37,6 +41,9 @@ pub(crate) struct MatrixArguments {
     /// Delete the rows of these bugs first. Without this flag, only bugs without a row are recorded
     #[arg(long, conflicts_with = "check")]
     fresh: bool,
+    /// Try the regression plans of a bug after this many seeds, which spares a long search for a rare bug
+    #[arg(long, value_name = "N", default_value_t = SEEDS_MAX)]
+    plans_after: usize,
     /// The table [default: raft-sim/bugs/matrix.tsv]
     #[arg(long, value_name = "FILE")]
     table: Option<PathBuf>,
@@ -110,6 +117,7 @@ impl MatrixArguments {
         bugs: &[&Bug],
         table: &mut Table,
     ) -> Result<Vec<String>, String> {
+        let records = Records::of_checkout(catalogue)?;
         let workspace = Workspace::new("bugs")?;
         let programs: Vec<_> = bugs.iter().map(|bug| bug.simulator.program()).collect();
         let build = catalogue.build(&workspace, &programs)?;
@@ -119,7 +127,7 @@ impl MatrixArguments {
         let lock = || progress.lock().expect("no hunt panics");
         for round in ROUNDS {
             // A bug with a build of its own gets all its runs in the last round.
-            let is_last = round.end == SEEDS_MAX;
+            let is_last = round.end == usize::MAX;
             let is_due = |bug: &&Bug| {
                 !lock().finished.contains(&bug.number) && (is_last || build.is_switched(bug.number))
             };
@@ -135,8 +143,11 @@ impl MatrixArguments {
                     }
                 };
                 let known = lock().table.row(&bug.name).and_then(|row| Some(row.catch.as_ref()?.run.clone()));
-                let runs = if planted.is_switched() { round.clone() } else { 0..SEEDS_MAX };
-                let catch = hunter.first_catch(planted, bug.simulator, known.as_deref(), runs)?;
+                let mut runs = runs_of(planted, bug.simulator)?;
+                let at = self.plans_after.min(runs.len());
+                runs.splice(at..at, records.runs(&bug.name, bug.simulator));
+                let positions = if planted.is_switched() { round.clone() } else { 0..usize::MAX };
+                let catch = hunter.first_among(planted, bug.simulator, runs, known.as_deref(), positions)?;
                 if catch.is_some() || is_last { lock().finish(bug, catch) } else { Ok(()) }
             })?;
         }
@@ -171,10 +182,13 @@ fn record(table: &mut Table, name: &str, row: Row) -> Result<Option<String>, Str
 
 fn print_summary(bugs: &[&Bug], table: &Table) {
     for simulator in Simulator::ALL {
-        let (mut caught, mut missed, mut unrecorded) = (0, Vec::new(), Vec::new());
+        let (mut caught, mut by_plan, mut missed, mut unrecorded) = (0, Vec::new(), Vec::new(), Vec::new());
         for bug in bugs.iter().filter(|bug| bug.simulator == simulator) {
             match table.row(&bug.name) {
-                Some(Row { catch: Some(_), .. }) => caught += 1,
+                Some(Row { catch: Some(Catch { run, .. }), .. }) => {
+                    caught += 1;
+                    by_plan.extend(run.starts_with("regressions/").then_some(&*bug.name));
+                }
                 Some(Row { catch: None, .. }) => missed.push(&*bug.name),
                 None => unrecorded.push(&*bug.name),
             }
@@ -185,7 +199,8 @@ fn print_summary(bugs: &[&Bug], table: &Table) {
         let all = caught + missed.len() + unrecorded.len();
         if all > 0 {
             out!(
-                "{simulator}: {caught} of {all} caught{}{}",
+                "{simulator}: {caught} of {all} caught{}{}{}",
+                list("by a regression plan", &by_plan),
                 list("missed", &missed),
                 list("no row", &unrecorded)
             );

@@ -1,4 +1,4 @@
-//! The flags and refusals of `bugs`, `mutants`, `shares`, `explore` and `replay`.
+//! The flags and refusals of `bugs`, `regressions`, `mutants`, `shares`, `explore` and `replay`.
 
 use std::fs;
 use std::path::Path;
@@ -17,6 +17,10 @@ fn wrong_usage_is_refused() {
         ("bugs B01 nothing --explore --shrink 1s --why 1s", "no bug is called nothing"),
         ("bugs G04 --explore", "none of these bugs names a model"),
         ("bugs B35", "B35 cannot be planted"),
+        ("regressions nothing", "no row of regressions.tsv has the plan, bug or simulator nothing"),
+        ("regressions spare-that-is-cut-off-is-a-fault", "nothing would be checked"),
+        ("regressions --for 1m", "--renew"),
+        ("regressions B01 --renew --for 1m", "can't run cargo"),
         ("mutants --shard 25/25", "shards count from 0"),
         ("mutants raft.rs --shard 0/25 --seeds 0..9 --no-tests --timeout 60s", "can't run cargo"),
         ("explore election nothing", "no world is called nothing"),

@@ -22,6 +22,13 @@ fn a_recording_resumes_with_the_bugs_that_have_no_row() {
 }
 
 #[test]
+fn the_summary_names_the_bugs_that_a_plan_caught() {
+    let folder = folder("plans");
+    fs::write(folder.join("t.tsv"), format!("{TABLE}B02\tsim\tregressions/a.json\twalk\tseal\n")).unwrap();
+    xtask(&folder, "matrix B01 B02 --table t.tsv", 0, "sim: 2 of 2 caught; by a regression plan: B02\n");
+}
+
+#[test]
 fn a_check_takes_only_the_bugs_that_were_caught() {
     let folder = folder("check");
     fs::write(folder.join("t.tsv"), TABLE).unwrap();
