@@ -11,19 +11,19 @@ use std::time::{Duration, Instant as WallClock};
 use raft_sim_inspect::page;
 use raft_sim_inspect::shrink::Shrunk;
 use raft_sim_inspect::story::Story;
-use raft_sim_inspect::worlds::{World, WorldPlan as _};
+use raft_sim_inspect::worlds::WorldPlan as _;
 use raft_sim_world::run::{RunReport, WorldKind};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::layout::with_spinner;
 use super::replay::{counters, headline, lines_of};
-use super::{hint, setup};
+use super::{Presets, hint, setup};
 
 /// A failing run is made small for so long at most.
 const SHRINK: Duration = Duration::from_mins(1);
 
 /// Writes the folder for a run of this seed or file.
-pub(super) fn write(world: &dyn World, folder: &Path, what: &str, report: &RunReport) -> Result<(), String> {
+pub(super) fn write(presets: &Presets, folder: &Path, what: &str, report: &RunReport) -> Result<(), String> {
     let broken =
         |error: std::io::Error| format!("can't write to {}: {error}; name another folder", folder.display());
     fs::create_dir_all(folder).map_err(broken)?;
@@ -40,7 +40,7 @@ pub(super) fn write(world: &dyn World, folder: &Path, what: &str, report: &RunRe
     files.push(("setup.json", &again, plan));
     let history = report.history.clone().unwrap_or_default();
     files.push(("history.jsonl", "the clients' operations, for `raft-sim check`", history));
-    if let Some(small) = small(world, what, report)? {
+    if let Some(small) = small(presets, what, report)? {
         let sentence = "the shrunk run: a smaller run that fails in the same way";
         files.push(("shrunk.json", sentence, small.report.plan_text()));
     }
@@ -58,14 +58,14 @@ pub(super) fn write(world: &dyn World, folder: &Path, what: &str, report: &RunRe
 }
 
 /// A smaller run with the same failure, if this one fails.
-fn small(world: &dyn World, what: &str, report: &RunReport) -> Result<Option<Shrunk>, String> {
+fn small(presets: &Presets, what: &str, report: &RunReport) -> Result<Option<Shrunk>, String> {
     if report.failure.is_none() {
         return Ok(None);
     }
     let began = WallClock::now();
     with_spinner("shrinking the run, for at most a minute", |_| {
         setup::with(Path::new(what), |source| {
-            world.shrink(source, &|| began.elapsed() >= SHRINK, &mut |_| {})
+            presets.shrink(source, &|| began.elapsed() >= SHRINK, &mut |_| {})
         })
     })
 }

@@ -1,15 +1,14 @@
 //! `diff`: the first thing that two runs do differently.
 
 use clap::Args;
-use raft_sim_inspect::worlds::World;
 use raft_sim_world::run::RunReport;
 
-use super::{EXIT_OK, out, replay};
+use super::{EXIT_OK, Presets, out, replay};
 
 /// The runs to compare.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct DiffArguments {
-    /// A seed, or a plan file
+    /// A seed, or a plan file; a seed that is compared with a file has the preset of that file
     #[arg(value_name = "SEED|FILE")]
     one: String,
     /// The seed or plan file to compare it with
@@ -22,9 +21,13 @@ const LINES: (usize, usize) = (8, 12);
 /// The exit code when the runs differ, as that of the program `diff`.
 const EXIT_DIFFERENT: u8 = 1;
 
-pub(crate) fn main(world: &dyn World, arguments: &DiffArguments) -> Result<u8, String> {
-    let (one, other) =
-        (replay::run(world, &arguments.one, false)?, replay::run(world, &arguments.other, false)?);
+pub(crate) fn main(presets: &Presets, arguments: &DiffArguments) -> Result<u8, String> {
+    let (one, other) = if arguments.one.parse::<u64>().is_ok() {
+        let (other, one) = run_both(presets, &arguments.other, &arguments.one)?;
+        (one, other)
+    } else {
+        run_both(presets, &arguments.one, &arguments.other)?
+    };
     let pairs = one.trace.records.iter().zip(&other.trace.records);
     let same = pairs.take_while(|(one, other)| one == other).count();
     if same == one.trace.records.len() && same == other.trace.records.len() {
@@ -42,6 +45,13 @@ pub(crate) fn main(world: &dyn World, arguments: &DiffArguments) -> Result<u8, S
     out!("\n{}:", arguments.other);
     print(&other, same, same + LINES.1);
     Ok(EXIT_DIFFERENT)
+}
+
+/// If `second` is a seed, it runs in the preset of `first`.
+fn run_both(presets: &Presets, first: &str, second: &str) -> Result<(RunReport, RunReport), String> {
+    let first = replay::run(presets, first, false)?;
+    let presets = Presets { chosen: first.trace.world.kind.into(), ..presets.clone() };
+    Ok((first, replay::run(&presets, second, false)?))
 }
 
 fn print(report: &RunReport, from: usize, to: usize) {

@@ -1,37 +1,45 @@
 //! Commands that the output suggests, ready to be pasted into a shell.
 
 use std::path::Path;
-use std::sync::OnceLock;
+use std::sync::Mutex;
 
 use raft_sim_world::run::WorldKind;
 
-use super::checkout;
 use super::output::quoted;
+use super::{Preset, checkout};
 
-/// The command in a checkout.
-const ALIAS: &str = "cargo sim";
+/// The preset of the seeds that the output names.
+static PRESET: Mutex<Preset> = Mutex::new(Preset::Replica);
 
-/// The world that this program runs. `main` sets it.
-pub(crate) static WORLD: OnceLock<WorldKind> = OnceLock::new();
-
-pub(crate) fn world() -> WorldKind {
-    WORLD.get().copied().unwrap_or_default()
+pub(crate) fn choose(preset: Preset) {
+    *PRESET.lock().expect("no holder of the lock panics") = preset;
 }
 
-/// This program, as the user called it. Of the two aliases, only `cargo sim` turns on the feature.
+pub(crate) fn preset() -> Preset {
+    *PRESET.lock().expect("no holder of the lock panics")
+}
+
+/// This program with its preset, as the user called it. Of the aliases, only `cargo sim` turns on the feature.
 pub(crate) fn program() -> String {
     program_for(!cfg!(feature = "as-in-tests"))
 }
 
-/// This program. In a checkout, `full_speed` selects the alias of the release build, which long runs should use.
+/// This program with its preset. In a checkout, `full_speed` selects an alias of the release build, which long runs should use.
 pub(crate) fn program_for(full_speed: bool) -> String {
-    if world() != WorldKind::Replica {
-        return world().command().to_owned();
-    }
-    if checkout::is_started_by_cargo() && checkout::has_alias() {
-        return if full_speed { "cargo sim-release" } else { ALIAS }.to_owned();
-    }
-    std::env::args_os().next().map_or_else(|| "raft-sim".to_owned(), |name| path(Path::new(&name)))
+    let program = match (checkout::is_started_by_cargo() && checkout::has_alias(), full_speed, preset()) {
+        (false, ..) => {
+            std::env::args_os().next().map_or_else(|| "raft-sim".to_owned(), |name| path(Path::new(&name)))
+        }
+        (true, false, _) => "cargo sim".to_owned(),
+        (true, true, Preset::Replica) => "cargo sim-release".to_owned(),
+        (true, true, Preset::Lasting | Preset::Groups) => return alias().to_owned(),
+    };
+    if preset() == Preset::Replica { program } else { format!("{program} --preset {}", preset()) }
+}
+
+/// The command of the preset in a checkout.
+fn alias() -> &'static str {
+    WorldKind::from(preset()).command()
 }
 
 /// A file as an argument.
@@ -42,7 +50,7 @@ pub fn path(file: &Path) -> String {
 /// A `FAILED` line for the terminal. Scripts read it, so its command changes only where the alias would not
 /// run this program. In files, it never changes.
 pub(crate) fn failed_line(line: &str) -> String {
-    match line.rsplit_once(&format!(" | {ALIAS} ")) {
+    match line.rsplit_once(&format!(" | {} ", alias())) {
         Some((failure, rest)) if !checkout::has_alias() => format!("{failure} | {} {rest}", program()),
         Some(_) | None => line.to_owned(),
     }

@@ -1,7 +1,6 @@
-//! `raft-sim`: runs seeds, replays a seed or an edited setup, and checks a history.
+//! The command line of `raft-sim`: runs seeds, replays, shrinks and explains a run, and checks a history.
 //!
-//! `cargo outside` and `cargo groups` are this command line too, with their own [`World`]. This crate names neither, so `cargo sim` does not build
-//! them. It is not optimised.
+//! This crate is not optimised.
 
 mod bundle;
 mod check;
@@ -16,6 +15,7 @@ mod labels;
 mod layout;
 mod merge;
 mod output;
+mod presets;
 mod replay;
 mod results;
 mod run;
@@ -33,9 +33,12 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
-use raft_sim_inspect::worlds::{self, World};
-use raft_sim_world::Plan;
-use raft_sim_world::run::run_plan;
+// Only its features are needed; see `as-in-tests` in the manifest.
+#[cfg(feature = "as-in-tests")]
+use indexmap as _;
+
+use presets::Presets;
+pub use presets::{Preset, Worlds};
 
 /// What `cargo xtask` shares with this command line.
 #[doc(hidden)]
@@ -59,104 +62,64 @@ pub const EXIT_OK: u8 = 0;
 /// Wrong flags, or a file that can't be read.
 pub(crate) const EXIT_USAGE: u8 = 2;
 
-/// Tests a Raft cluster by deterministic simulation. Without a command: `run --seeds 0..1000`.
-///
-/// Exit codes: 0 ok, 1 two runs differ, 2 wrong usage or input, 3 invariant, 4 linearizability, 5 liveness,
-/// 6 a run or a recording is not reproducible, 7 panic, 8 coverage below its minimum, 9 undecided.
-#[derive(Parser, Debug)]
-#[command(name = "raft-sim", version, about = ABOUT, args_conflicts_with_subcommands = true)]
-struct Arguments {
-    #[command(subcommand)]
-    command: Option<Command>,
-    /// Print the full tables of fault effects, rare situations reached, and costs
-    #[arg(long)]
-    details: bool,
-}
-
-#[derive(Subcommand, Debug)]
-enum Command {
-    #[command(flatten)]
-    Shared(Shared),
-    /// Estimates which event made a failure almost certain.
-    Why(why::WhyArguments),
-    /// Checks a recorded client history for linearizability.
-    Check(check::CheckArguments),
-}
-
-/// The commands that each world has.
-#[derive(Subcommand, Debug)]
-enum Shared {
-    /// Runs many seeds, checking safety at every step, and linearizability and liveness at the end of each run.
-    Run(run::RunArguments),
-    /// Adds up the results of `run --shard` into one report; exit code 2 if a shard is missing.
-    Merge(merge::MergeArguments),
-    /// Runs one seed again, or a plan file, and prints the results.
-    Replay(replay::ReplayArguments),
-    /// Reduces a failing run to fewer faults, nodes, clients and events.
-    Shrink(shrink::ShrinkArguments),
-    /// Shows the first event in which two runs differ.
-    Diff(diff::DiffArguments),
-    /// Prints the plan of a seed (its settings, load and faults) as JSON to edit and replay.
-    Setup(setup::SetupArguments),
-}
-
-/// The command line of the whole node and of multi-Raft.
 #[derive(Parser, Debug)]
 #[command(
     name = "raft-sim",
     version,
-    after_help = "Exit codes: 0 ok, or only known issues; 1 two runs differ; 2 wrong usage or input; 3 invariant; \
-    4 linearizability; 5 availability or progress; 6 a run is not reproducible; 7 panic; 9 undecided."
+    about = ABOUT,
+    after_help = "Exit codes: 0 ok, 1 two runs differ, 2 wrong usage or input, 3 invariant, 4 linearizability, 5 liveness,\n\
+    6 a run or a recording is not reproducible, 7 panic, 8 coverage below its minimum, 9 undecided."
 )]
-enum OtherCommand {
-    #[command(flatten)]
-    Shared(Shared),
+struct Arguments {
+    #[command(subcommand)]
+    command: Option<Command>,
+    /// What a seed simulates; a file of a plan or of results has its own preset [default: replica]
+    #[arg(long, global = true)]
+    preset: Option<Preset>,
 }
 
-/// Makes the world of a program. Its story has every detail of these microseconds, unless its trace has them.
-pub type Worlds<'a> = &'a dyn Fn(Range<u64>) -> Box<dyn World>;
-
-/// Parses the command line and runs the command, in the world of replicas.
-pub fn main() -> ExitCode {
-    let matches = Arguments::command().bin_name(hint::program()).get_matches();
-    let Arguments { command, details } =
-        Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
-    let standard = || Command::Shared(Shared::Run(run::RunArguments::standard(details)));
-    exit(command.unwrap_or_else(standard).run(&|_| replicas()))
+#[derive(Subcommand, Debug)]
+enum Command {
+    /// Runs many seeds, checking safety at every step, and linearizability and liveness at the end of each run.
+    Run(run::RunArguments),
+    /// Runs one seed again, or a plan file, and prints the results.
+    Replay(replay::ReplayArguments),
+    /// Reduces a failing run to fewer faults, nodes, clients and events.
+    Shrink(shrink::ShrinkArguments),
+    /// Estimates which event made a failure almost certain. Supports only the preset `replica`.
+    Why(why::WhyArguments),
+    /// Prints the plan of a seed (its settings, load and faults) as JSON to edit and replay.
+    Setup(setup::SetupArguments),
+    /// Shows the first event in which two runs differ.
+    Diff(diff::DiffArguments),
+    /// Adds up the results of `run --shard` into one report; exit code 2 if a shard is missing.
+    Merge(merge::MergeArguments),
+    /// Checks a recorded client history for linearizability.
+    Check(check::CheckArguments),
 }
 
-/// The same for another world. `about` is the first line of the help.
-pub fn main_of(worlds: Worlds<'_>, about: &'static str) -> ExitCode {
-    let kind = *hint::WORLD.get_or_init(|| worlds(0..0).kind());
-    let matches = OtherCommand::command().bin_name(kind.command()).about(about).get_matches();
-    let OtherCommand::Shared(command) =
-        OtherCommand::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
-    exit(Command::Shared(command).run(worlds))
-}
-
-/// Our replicas with the built-in key-value store.
-fn replicas() -> Box<dyn World> {
-    worlds::new(Plan::of_seed, |plan, mut options| {
-        // `replay` names the listed decisions that a run did not take.
-        options.lists_decisions |= options.trace && plan.setup().decisions.is_some();
-        run_plan(plan, &options)
+/// Parses the command line and runs the command.
+pub fn main(worlds: Worlds) -> ExitCode {
+    let mut parser = Arguments::command().bin_name(hint::program());
+    let Arguments { command, preset } =
+        Arguments::from_arg_matches(&parser.get_matches_mut()).unwrap_or_else(|error| error.exit());
+    let Some(command) = command else {
+        // A script that lacks its command has tested nothing, so it must not succeed.
+        complain(parser.render_help().to_string().trim_end());
+        return ExitCode::from(EXIT_USAGE);
+    };
+    let presets = &Presets { worlds, chosen: preset.unwrap_or_default(), detailed: 0..0 };
+    hint::choose(presets.chosen);
+    exit(match command {
+        Command::Run(arguments) => run::main(presets, &arguments),
+        Command::Replay(arguments) => replay::main(presets, &arguments),
+        Command::Shrink(arguments) => shrink::main(presets, &arguments),
+        Command::Why(arguments) => why::main(presets, &arguments),
+        Command::Setup(arguments) => setup::main(presets, &arguments),
+        Command::Diff(arguments) => diff::main(presets, &arguments),
+        Command::Merge(arguments) => merge::main(&arguments),
+        Command::Check(arguments) => check::main(&arguments),
     })
-}
-
-impl Command {
-    fn run(self, worlds: Worlds<'_>) -> Result<u8, String> {
-        let world = &*worlds(0..0);
-        match self {
-            Command::Shared(Shared::Run(arguments)) => run::main(world, &arguments),
-            Command::Shared(Shared::Merge(arguments)) => merge::main(&arguments),
-            Command::Shared(Shared::Replay(arguments)) => replay::main(worlds, &arguments),
-            Command::Shared(Shared::Shrink(arguments)) => shrink::main(world, &arguments),
-            Command::Shared(Shared::Diff(arguments)) => diff::main(world, &arguments),
-            Command::Shared(Shared::Setup(arguments)) => setup::main(world, &arguments),
-            Command::Why(arguments) => why::main(world, &arguments),
-            Command::Check(arguments) => check::main(&arguments),
-        }
-    }
 }
 
 /// Ends a command with its exit code, or reports its error.

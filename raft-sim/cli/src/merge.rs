@@ -4,10 +4,10 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::hint;
 use super::layout::range;
 use super::results::{self, Found, Header};
 use super::summary::{Occasion, Totals};
+use super::{Preset, hint};
 
 /// The files to merge.
 #[derive(Args, Clone, Debug)]
@@ -22,8 +22,9 @@ pub(crate) struct MergeArguments {
 
 pub(crate) fn main(arguments: &MergeArguments) -> Result<u8, String> {
     let (shards, totals) = read_all(&arguments.files)?;
-    let Header { build, seeds, shard, .. } =
+    let Header { preset, build, seeds, shard, .. } =
         &shards.first().expect("the command line asks for a file").header;
+    hint::choose(*preset);
     let missing = missing(&shards, shard.count);
     let whole = shards.iter().filter(|shard| shard.is_whole).count();
     let code = totals.conclude(&Occasion {
@@ -49,7 +50,15 @@ pub(crate) fn main(arguments: &MergeArguments) -> Result<u8, String> {
 
 /// The text of `shares.txt` for the seed sweep whose results are in these files.
 pub fn shares(files: &[PathBuf]) -> Result<String, String> {
-    Ok(read_all(files)?.1.shares())
+    let (shards, totals) = read_all(files)?;
+    match shards.iter().find(|shard| shard.header.preset != Preset::Replica) {
+        Some(Found { path, header, .. }) => Err(format!(
+            "{} is of the preset {}, which has no coverage minimums",
+            path.display(),
+            header.preset
+        )),
+        None => Ok(totals.shares()),
+    }
 }
 
 /// The shards in order, and their sum.
@@ -69,13 +78,13 @@ fn read_all(files: &[PathBuf]) -> Result<(Vec<Found>, Totals), String> {
 /// Two files can be added up if they are different shards of one hunt.
 fn check_pair(one: &Found, other: &Found) -> Result<(), String> {
     let hunt = |found: &Found| {
-        let Header { build, seeds, shard, .. } = &found.header;
-        format!("seeds {}..{} in {} shards, run by build {build}", seeds.start, seeds.end, shard.count)
+        let Header { preset, build, seeds, shard, .. } = &found.header;
+        format!("seeds {seeds:?} of the preset {preset} in {} shards, run by build {build}", shard.count)
     };
     let (one_name, other_name) = (one.path.display(), other.path.display());
     if hunt(one) != hunt(other) {
         return Err(format!(
-            "{one_name} has {}, but {other_name} has {}; merge only shards of one seed range that were run by the same simulator binary",
+            "{one_name} has {}, but {other_name} has {}; merge only shards of one seed range and preset that were run by the same simulator binary",
             hunt(one),
             hunt(other)
         ));

@@ -11,14 +11,13 @@ use clap::Args;
 use raft_check::{export_edn, read_history};
 use raft_core::replica::recording::Head;
 use raft_sim_inspect::page;
-use raft_sim_inspect::worlds::World;
 use raft_sim_oracles::recording;
 use raft_sim_world::header::header;
-use raft_sim_world::run::{RunOptions, RunReport, WorldKind};
+use raft_sim_world::run::{RunReport, WorldKind};
 use raft_sim_world::trace::{Kind, Record};
 
 use super::output::{Output, check_distinct};
-use super::{EXIT_OK, EXIT_USAGE, Worlds, bundle, checkout, complain, hint, out, parse_seeds, setup};
+use super::{EXIT_OK, EXIT_USAGE, Presets, bundle, checkout, complain, hint, out, parse_seeds, setup};
 
 pub(super) use report::{counters, headline};
 
@@ -79,7 +78,7 @@ pub(crate) struct Part {
     last: Option<usize>,
 }
 
-pub(crate) fn main(worlds: Worlds<'_>, arguments: &ReplayArguments) -> Result<u8, String> {
+pub(crate) fn main(presets: &Presets, arguments: &ReplayArguments) -> Result<u8, String> {
     let file = Path::new(&arguments.what);
     if let Some(head) = recording::head(file) {
         let head = head.map_err(|error| format!("{}: {error}", file.display()))?;
@@ -92,8 +91,8 @@ pub(crate) fn main(worlds: Worlds<'_>, arguments: &ReplayArguments) -> Result<u8
     let open = |path: &Option<PathBuf>| path.as_deref().map(Output::at).transpose();
     let (html, jsonl, shiviz) = (open(html)?, open(jsonl)?, open(shiviz)?);
     let operations = open(history)?;
-    let world = &*worlds(arguments.part.microseconds().unwrap_or(0..0));
-    let report = run(world, &arguments.what, arguments.details)?;
+    let presets = &Presets { detailed: arguments.part.microseconds().unwrap_or(0..0), ..presets.clone() };
+    let report = run(presets, &arguments.what, arguments.details)?;
     if let Some(file) = html {
         file.write(&page::of_run(&report))?;
     }
@@ -107,11 +106,11 @@ pub(crate) fn main(worlds: Worlds<'_>, arguments: &ReplayArguments) -> Result<u8
         file.write(&report.trace.shiviz())?;
     }
     if let Some(folder) = &arguments.bundle {
-        bundle::write(world, folder, &arguments.what, &report)?;
+        bundle::write(presets, folder, &arguments.what, &report)?;
     }
     report.trace.world.story.iter().for_each(|line| out!("{line}"));
     // The trace of multi-Raft is that of one group, so its story has the messages of all groups.
-    let is_in_story = world.kind() == WorldKind::Groups && arguments.part.messages.is_some();
+    let is_in_story = report.trace.world.kind == WorldKind::Groups && arguments.part.messages.is_some();
     if arguments.text || (arguments.part.is_wanted() && !is_in_story) {
         arguments.part.print(&report);
     }
@@ -139,8 +138,8 @@ fn history_for(file: &Path, report: &RunReport) -> Result<String, String> {
 }
 
 /// Runs a seed or the setup in a file, and records it.
-pub(crate) fn run(world: &dyn World, what: &str, details: bool) -> Result<RunReport, String> {
-    let report = setup::with(Path::new(what), |source| world.run(source, RunOptions::traced()))?;
+pub(crate) fn run(presets: &Presets, what: &str, details: bool) -> Result<RunReport, String> {
+    let report = setup::with(Path::new(what), |source| presets.trace(source))?;
     tell_unused(what, &report, details);
     Ok(report)
 }

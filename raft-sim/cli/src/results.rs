@@ -36,7 +36,7 @@
 //!
 //! # The lines of `run --json`
 //!
-//! Each line describes one seed, with its `world`, its `schedule` (`walk` if the reported run is a random walk, otherwise `timed`),
+//! Each line describes one seed, with its preset (`world`), its `schedule` (`walk` if the reported run is a random walk, otherwise `timed`),
 //! its counts, its `exemptions` and its `known_defect`. A `failure` names its rule (`oracle`), and the
 //! `node` and `group` that violated it. `act` is what that node did, with the `other` node, the `term` and the `index` where they apply. `act` is
 //! `null` if no single action violated the rule, and `node` is `null` if the rule is about the whole cluster.
@@ -46,8 +46,6 @@ use std::io::{BufWriter, Write as _};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use raft_sim_inspect::worlds::other_world;
-use raft_sim_world::run::WorldKind;
 use raft_sim_world::text_file;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -56,7 +54,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::failures::FailedSeed;
 use super::shard::Shard;
 use super::summary::Totals;
-use super::{create, hint};
+use super::{Preset, create, hint};
 
 const FORMAT: &str = "raft-sim-results";
 /// Grows when a reader of the version before would misunderstand a file.
@@ -67,9 +65,9 @@ const VERSION: u32 = 1;
 pub(crate) struct Header {
     format: String,
     version: u32,
-    /// Older files lack it, and are all of the world of replicas.
-    #[serde(default)]
-    world: WorldKind,
+    /// Older files lack it, and are all of the default preset.
+    #[serde(default, rename = "world")]
+    pub(crate) preset: Preset,
     /// A hash of the program.
     pub(crate) build: String,
     /// The seeds of the whole hunt.
@@ -95,12 +93,17 @@ pub(crate) struct Writer {
 
 impl Writer {
     /// Begins the file of a shard of `seeds`.
-    pub(crate) fn begin(path: &PathBuf, seeds: Range<u64>, shard: Shard) -> Result<Writer, String> {
+    pub(crate) fn begin(
+        path: &PathBuf,
+        preset: Preset,
+        seeds: Range<u64>,
+        shard: Shard,
+    ) -> Result<Writer, String> {
         let mut writer = Writer { file: create(path)?, path: path.clone() };
         writer.write(&Header {
             format: FORMAT.to_owned(),
             version: VERSION,
-            world: hint::world(),
+            preset,
             build: build()?,
             seeds,
             shard,
@@ -154,9 +157,6 @@ pub(crate) fn read(path: &Path) -> Result<(Found, Totals), String> {
     let mut lines = (1..).zip(text.split_inclusive('\n'));
     let header = lines.next().map_or("", |(_, line)| line);
     let header = read_header(header).map_err(|error| format!("{name}:1: {error}"))?;
-    if header.world != hint::world() {
-        return Err(other_world(path, header.world, hint::world()));
-    }
     let mut failures = Vec::new();
     let mut end = None;
     for (number, line) in lines {

@@ -12,9 +12,8 @@ use std::time::{Duration, Instant as WallClock};
 
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
-use raft_sim_inspect::worlds::World;
 use raft_sim_oracles::failure::FailureKind;
-use raft_sim_world::run::{RunOptions, RunReport, WorldKind};
+use raft_sim_world::run::RunReport;
 use raft_sim_world::seeds::{cores, sweep};
 
 use super::failures::FailedSeed;
@@ -23,15 +22,15 @@ use super::output::check_distinct;
 use super::results::Writer;
 use super::shard::Shard;
 use super::summary::{Occasion, Totals, verdict};
-use super::{EXIT_OK, complain, create, hint, out, parse_duration, parse_seeds};
+use super::{EXIT_OK, Preset, Presets, complain, create, hint, out, parse_duration, parse_seeds};
 
 /// Somebody pressed Ctrl-C, or the results can't be written. The runs under way end, and the report is printed.
 static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
 /// The seeds to run, and the output.
-#[derive(Args, Clone, Debug, Default)]
+#[derive(Args, Clone, Debug)]
 pub(crate) struct RunArguments {
-    /// The seeds to run, as A..B (B is excluded) [default: 0..1000; 0..100 for `cargo outside`, 0..200 for `cargo groups`]
+    /// The seeds to run, as A..B (B is excluded) [default: 0..1000; 0..100 for the preset lasting, 0..200 for groups]
     #[arg(long, value_parser = parse_seeds, value_name = "A..B")]
     seeds: Option<Range<u64>>,
     /// Run seeds for this long instead: 90s, 10m, 8h
@@ -46,7 +45,7 @@ pub(crate) struct RunArguments {
     /// Write the results to this file as JUnit XML, for CI servers
     #[arg(long, value_name = "FILE")]
     junit: Option<PathBuf>,
-    /// Stop at the first failure that is not a known issue; in `cargo sim`, panics of the core are only counted
+    /// Stop at the first failure that is not a known issue; in the preset replica, panics of the core are only counted
     #[arg(long)]
     until_caught: bool,
     /// Run one part of the seeds: 0/8 is the first of eight, 7/8 the last. `merge` puts the results together
@@ -60,21 +59,14 @@ pub(crate) struct RunArguments {
     details: bool,
 }
 
-impl RunArguments {
-    /// The hunt without a command.
-    pub(crate) fn standard(details: bool) -> RunArguments {
-        RunArguments { details, ..RunArguments::default() }
-    }
-}
-
-pub(crate) fn main(world: &dyn World, arguments: &RunArguments) -> Result<u8, String> {
+pub(crate) fn main(presets: &Presets, arguments: &RunArguments) -> Result<u8, String> {
     let outputs = [&arguments.json, &arguments.junit, &arguments.results];
     check_distinct(outputs.map(|file| file.as_deref()))?;
-    let default_end = match world.kind() {
+    let default_end = match presets.chosen {
         _ if arguments.time.is_some() => u64::MAX,
-        WorldKind::Replica => 1_000,
-        WorldKind::Lasting => 100,
-        WorldKind::Groups => 200,
+        Preset::Replica => 1_000,
+        Preset::Lasting => 100,
+        Preset::Groups => 200,
     };
     let all_seeds = arguments.seeds.clone().unwrap_or(0..default_end);
     let shard = arguments.shard.unwrap_or(Shard::WHOLE);
@@ -92,16 +84,20 @@ pub(crate) fn main(world: &dyn World, arguments: &RunArguments) -> Result<u8, St
         totals: Totals::default(),
         json: arguments.json.as_ref().map(create).transpose()?,
         junit: arguments.junit.as_ref().map(begin_junit).transpose()?,
-        shard: arguments.results.as_ref().map(|path| Writer::begin(path, all_seeds, shard)).transpose()?,
+        shard: arguments
+            .results
+            .as_ref()
+            .map(|path| Writer::begin(path, presets.chosen, all_seeds, shard))
+            .transpose()?,
     };
     let (started, mut written) = (WallClock::now(), Ok(()));
     let is_last = |report: &RunReport| {
-        let is_catch = |kind| kind != FailureKind::Panic || world.kind() != WorldKind::Replica;
+        let is_catch = |kind| kind != FailureKind::Panic || presets.chosen != Preset::Replica;
         (arguments.until_caught && report.failure.iter().any(|failure| is_catch(failure.kind)))
             || arguments.time.is_some_and(|time| started.elapsed() >= time)
             || IS_INTERRUPTED.load(Ordering::Relaxed)
     };
-    sweep(jobs, seeds.clone(), &|seed| run_seed(world, seed, arguments, &bar), &is_last, &mut |report| {
+    sweep(jobs, seeds.clone(), &|seed| run_seed(presets, seed, arguments, &bar), &is_last, &mut |report| {
         written = written.clone().and_then(|()| results.add(&report));
         IS_INTERRUPTED.fetch_or(written.is_err(), Ordering::Relaxed);
     });
@@ -133,17 +129,17 @@ const EXIT_INTERRUPTED: u8 = 130;
 const REPEATED_EVERY: u64 = 64;
 
 /// Runs a seed, and tells its failure at once. A known defect is only counted.
-fn run_seed(world: &dyn World, seed: u64, arguments: &RunArguments, bar: &ProgressBar) -> RunReport {
-    let mut report = world.run_seed(seed, RunOptions::default());
+fn run_seed(presets: &Presets, seed: u64, arguments: &RunArguments, bar: &ProgressBar) -> RunReport {
+    let mut report = presets.run_seed(seed);
     if seed.is_multiple_of(REPEATED_EVERY) {
-        report.compare(&world.run_seed(seed, RunOptions::default()));
+        report.compare(&presets.run_seed(seed));
     }
     let is_known = report.trace.world.known_defect.is_some();
     if let Some(line) = report.failure_line().filter(|_| !is_known || arguments.details) {
-        match world.kind() {
-            WorldKind::Replica if arguments.until_caught => {}
-            WorldKind::Replica => bar.suspend(|| complain(&hint::failed_line(&line))),
-            WorldKind::Lasting | WorldKind::Groups => bar.suspend(|| out!("{}", verdict(&report))),
+        match presets.chosen {
+            Preset::Replica if arguments.until_caught => {}
+            Preset::Replica => bar.suspend(|| complain(&hint::failed_line(&line))),
+            Preset::Lasting | Preset::Groups => bar.suspend(|| out!("{}", verdict(&report))),
         }
     }
     report.failure.take_if(|_| is_known);

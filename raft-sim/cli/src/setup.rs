@@ -1,23 +1,23 @@
-//! `setup`: prints the setup of a seed as JSON. `replay` runs an edited setup.
+//! `setup`: prints the plan of a seed as JSON. `replay` runs an edited plan.
 
 use std::path::Path;
 
 use clap::Args;
-use raft_sim_inspect::worlds::{Source, World, load};
+use raft_sim_inspect::worlds::{Source, load};
 use raft_sim_world::Plan;
 use raft_sim_world::text_file;
 
-use super::{EXIT_OK, hint, out};
+use super::{EXIT_OK, Presets, hint, out};
 
-/// The seed whose setup is printed.
+/// The seed whose plan is printed.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct SetupArguments {
     /// The seed
     seed: u64,
 }
 
-pub(crate) fn main(world: &dyn World, arguments: &SetupArguments) -> Result<u8, String> {
-    out!("{}", world.plan(arguments.seed));
+pub(crate) fn main(presets: &Presets, arguments: &SetupArguments) -> Result<u8, String> {
+    out!("{}", presets.plan(arguments.seed).trim_end());
     Ok(EXIT_OK)
 }
 
@@ -27,15 +27,15 @@ fn command_of_check(text: &str) -> Option<String> {
     setup["again"].as_str().map(str::to_owned)
 }
 
-/// Passes a seed or the file of a printed setup, which may have been edited, to a function that runs it.
+/// Passes a seed or the file of a printed plan, which may have been edited, to a function that runs it.
 pub(crate) fn with<T>(path: &Path, run: impl FnOnce(Source<'_>) -> Result<T, String>) -> Result<T, String> {
     if let Some(seed) = path.to_str().and_then(|what| what.parse().ok()) {
         return run(Source::Seed(seed));
     }
     let (what, program) = (path.display(), hint::program());
-    let compare = format!("`{program} setup SEED` prints a setup to compare with");
+    let compare = format!("`{program} setup SEED` prints a plan to compare with");
     let text = text_file::read(path).map_err(|error| {
-        format!("can't read {what}: {error}; give a seed, or the file of a setup\n{compare}")
+        format!("can't read {what}: {error}; give a seed, or the file of a plan\n{compare}")
     })?;
     if text.contains("\"explored\"") {
         let path = hint::path(path);
@@ -51,7 +51,7 @@ pub(crate) fn with<T>(path: &Path, run: impl FnOnce(Source<'_>) -> Result<T, Str
     run(Source::File(path, &text)).map_err(|error| format!("{error}\n{compare}"))
 }
 
-/// The plan of a seed or a file in the world of replicas.
+/// The plan of a seed or a file of the preset `replica`.
 pub fn read(what: &Path) -> Result<Plan, String> {
     with(what, |source| load(source, &Plan::of_seed))
 }

@@ -9,12 +9,12 @@ use std::time::{Duration, Instant as WallClock};
 use clap::Args;
 use indicatif::ProgressBar;
 use raft_sim_inspect::shrink::{Shrunk, place};
-use raft_sim_inspect::worlds::{IsOver, World};
-use raft_sim_world::run::{RunReport, WorldKind};
+use raft_sim_inspect::worlds::IsOver;
+use raft_sim_world::run::RunReport;
 
 use super::layout::with_spinner;
 use super::output::Output;
-use super::{EXIT_OK, EXIT_USAGE, complain, hint, out, parse_duration, setup};
+use super::{EXIT_OK, EXIT_USAGE, Presets, hint, out, parse_duration, setup};
 
 /// The run to make small, and the output.
 #[derive(Args, Clone, Debug)]
@@ -22,7 +22,7 @@ pub(crate) struct ShrinkArguments {
     /// A failing seed or a plan file; pass the output of an earlier `shrink` to continue it
     #[arg(value_name = "SEED|FILE")]
     what: String,
-    /// Where to write the smallest plan so far [default: shrunk-SEED.json or shrunk-FILE; standard output for `cargo outside` and `cargo groups`]
+    /// Where to write the smallest plan so far [default: shrunk-SEED.json or shrunk-FILE]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     /// Stop after this time: 90s, 10m, 8h
@@ -30,56 +30,44 @@ pub(crate) struct ShrinkArguments {
     time: Duration,
 }
 
-pub(crate) fn main(world: &dyn World, arguments: &ShrinkArguments) -> Result<u8, String> {
-    let file = match world.kind() {
-        WorldKind::Replica => Some(arguments.out.clone().unwrap_or_else(|| default_output(&arguments.what))),
-        WorldKind::Lasting | WorldKind::Groups => arguments.out.clone(),
-    };
-    // Without a file, the standard output is the plan and nothing else.
-    let say = |line: &str| if file.is_some() { out!("{line}") } else { complain(line) };
-    let output = file.as_deref().map(Output::at).transpose()?;
+pub(crate) fn main(presets: &Presets, arguments: &ShrinkArguments) -> Result<u8, String> {
+    let file = arguments.out.clone().unwrap_or_else(|| default_output(&arguments.what));
+    let output = Output::at(&file)?;
     let began = WallClock::now();
     let is_over = || began.elapsed() >= arguments.time;
-    let Some(shrunk) = shrink_setup(world, &arguments.what, &is_over, output.as_ref())? else {
-        say("the run does not fail: there is nothing to shrink");
+    let Some(shrunk) = shrink_setup(presets, &arguments.what, &is_over, &output)? else {
+        out!("the run does not fail: there is nothing to shrink");
         return Ok(EXIT_USAGE);
     };
-    say(&format!("{}\nwhere:  {}", shrunk.paragraph(), place(&shrunk.report)));
-    say(&format!("seconds: {}", began.elapsed().as_secs()));
-    if file.is_none() {
-        say("the plan is on the standard output; for the commands below, save it with `--out FILE`");
-    }
-    let file = file.clone().unwrap_or_else(|| "FILE".into());
+    out!("{}\nwhere:  {}", shrunk.paragraph(), place(&shrunk.report));
+    out!("seconds: {}", began.elapsed().as_secs());
     let (program, name) = (hint::program(), hint::path(&file));
     if is_over() {
-        say(&format!("the time was up: `{program} shrink {name}` goes on from there"));
+        out!("the time was up: `{program} shrink {name}` goes on from there");
     }
-    say(&format!("see it: {program} replay {name} --html {}", hint::path(&file.with_extension("html"))));
+    out!("see it: {program} replay {name} --html {}", hint::path(&file.with_extension("html")));
     Ok(EXIT_OK)
 }
 
 /// Writes each smaller setup, and returns the smallest run. None if the run does not fail.
 fn shrink_setup(
-    world: &dyn World,
+    presets: &Presets,
     what: &str,
     is_over: IsOver<'_>,
-    output: Option<&Output>,
+    output: &Output,
 ) -> Result<Option<Shrunk>, String> {
     let on_progress = |bar: &ProgressBar, report: &RunReport| {
         bar.set_message(format!("nodes: {}, events: {}", report.setup.nodes(), report.events));
         // If the reason lasts, the last write tells it.
-        if let Some(output) = output.filter(|output| !output.is_stream()) {
+        if !output.is_stream() {
             let _ = output.write(&report.plan_text());
         }
     };
     let shrunk = with_spinner("", |bar| {
-        setup::with(Path::new(what), |source| world.shrink(source, is_over, &mut |it| on_progress(bar, it)))
+        setup::with(Path::new(what), |source| presets.shrink(source, is_over, &mut |it| on_progress(bar, it)))
     });
     let Some(shrunk) = shrunk? else { return Ok(None) };
-    match output {
-        Some(output) => output.write(&shrunk.report.plan_text())?,
-        None => out!("{}", shrunk.report.plan_text().trim_end()),
-    }
+    output.write(&shrunk.report.plan_text())?;
     Ok(Some(shrunk))
 }
 

@@ -10,15 +10,16 @@ use std::time::{Duration, Instant as WallClock};
 use clap::Args;
 use raft_sim_inspect::page;
 use raft_sim_inspect::why::{Jump, NoAnswer, Why, memories, why};
-use raft_sim_inspect::worlds::World;
+use raft_sim_inspect::worlds::load;
 use raft_sim_oracles::failure::FailureKind;
+use raft_sim_world::Plan;
 use raft_sim_world::run::RunReport;
 use raft_sim_world::seeds::cores;
 use raft_sim_world::trace::plain;
 
 use super::layout::with_spinner;
 use super::output::{Output, check_distinct, quoted};
-use super::{EXIT_OK, EXIT_USAGE, hint, out, parse_duration, parse_seeds, replay, setup};
+use super::{EXIT_OK, EXIT_USAGE, Preset, Presets, hint, out, parse_duration, parse_seeds, replay, setup};
 
 /// The run, and how closely to look.
 #[derive(Args, Clone, Debug)]
@@ -53,8 +54,15 @@ pub fn lost_at(line: &str) -> Option<u64> {
     line.strip_prefix(LOST)?.split('.').next()?.parse().ok()
 }
 
-pub(crate) fn main(world: &dyn World, arguments: &WhyArguments) -> Result<u8, String> {
-    let start = setup::read(Path::new(&arguments.what))?;
+pub(crate) fn main(presets: &Presets, arguments: &WhyArguments) -> Result<u8, String> {
+    let start = setup::with(Path::new(&arguments.what), |source| match presets.preset_of(source) {
+        Preset::Replica => load(source, &Plan::of_seed).map(Ok),
+        other @ (Preset::Lasting | Preset::Groups) => Ok(Err(other)),
+    })?;
+    let start = start.map_err(|preset| {
+        let shrink = format!("{} shrink {}", hint::program(), quoted(&arguments.what));
+        format!("`why` does not support the preset {preset}; `{shrink}` leaves only what the failure needs")
+    })?;
     if let Some(events) = arguments.memories.clone() {
         memories(&start, events).for_each(|(event, hash)| out!("{event} {hash:016x}"));
         return Ok(EXIT_OK);
@@ -76,7 +84,7 @@ pub(crate) fn main(world: &dyn World, arguments: &WhyArguments) -> Result<u8, St
         }
     };
     out!("[{}] {}: {}\n", found.failure.kind.name(), found.failure.oracle, plain(&found.failure.what));
-    let report = replay::run(world, &arguments.what, false)?;
+    let report = replay::run(presets, &arguments.what, false)?;
     if report.trace.walk.is_some() {
         let shrink = format!("{} shrink {}", hint::program(), quoted(&arguments.what));
         return Err(format!(

@@ -152,11 +152,10 @@ pub fn kind_of(text: &str) -> Option<WorldKind> {
 }
 
 /// The error for a file of the world `found`, where one of `wanted` is needed.
-pub fn other_world(file: &Path, found: WorldKind, wanted: WorldKind) -> String {
-    let (file, command) = (file.display(), found.command());
-    let (found, wanted) = (found.name(), wanted.name());
+fn other_world(file: &Path, found: WorldKind, wanted: WorldKind) -> String {
+    let (file, found, wanted) = (file.display(), found.name(), wanted.name());
     format!(
-        "{file} is from a simulation of {found}, and this one simulates {wanted}; give the file to the test that wrote it, or to `{command}`"
+        "{file} is from a simulation of {found}, and this one simulates {wanted}; give the file to the test that wrote it, or to `cargo sim replay`"
     )
 }
 

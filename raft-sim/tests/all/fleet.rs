@@ -170,8 +170,8 @@ fn what_cant_be_merged_is_refused_with_its_place() {
         (second.replacen("1/3", "3/3", 1), "shards count from 0"),
         (format!("{second}{second}"), "other.jsonl:3: something follows the last line"),
         (first.clone(), "are both shard 0/3"),
-        (second.replacen("\"end\":5", "\"end\":9", 1), "has seeds 1..9 in 3 shards"),
-        (second.replacen("1/3", "1/4", 1), "has seeds 1..5 in 4 shards"),
+        (second.replacen("\"end\":5", "\"end\":9", 1), "has seeds 1..9 of the preset replica in 3 shards"),
+        (second.replacen("1/3", "1/4", 1), "has seeds 1..5 of the preset replica in 4 shards"),
         (second.replacen("\"build\":\"", "\"build\":\"0", 1), "the same simulator binary"),
     ];
     for (text, words) in cases {

@@ -26,6 +26,8 @@ mod modes;
 mod page;
 mod plans;
 #[cfg(feature = "cli")]
+mod presets;
+#[cfg(feature = "cli")]
 mod program;
 mod readme;
 mod redb;

@@ -18,6 +18,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
+use raft_sim_cli::Preset;
 use raft_sim_cli::shared::read;
 
 use crate::checkout::source_root;
@@ -142,10 +143,17 @@ impl Simulator {
 
     pub(crate) fn program(self) -> Program {
         match self {
-            Simulator::Sim => Program::Sim,
+            Simulator::Sim | Simulator::Outside | Simulator::Groups => Program::Sim,
             Simulator::Speed => Program::Xtask,
-            Simulator::Outside => Program::Outside,
-            Simulator::Groups => Program::Groups,
+        }
+    }
+
+    /// The preset of `raft-sim` in which its runs take place.
+    pub(crate) fn preset(self) -> Preset {
+        match self {
+            Simulator::Sim | Simulator::Speed => Preset::Replica,
+            Simulator::Outside => Preset::Lasting,
+            Simulator::Groups => Preset::Groups,
         }
     }
 }

@@ -129,6 +129,7 @@ pub(crate) fn outcome(planted: &Planted<'_>, simulator: Simulator, run: &str) ->
     let mut command = planted.program(simulator.program());
     match run.parse::<u64>() {
         Ok(seed) => {
+            command.arg(format!("--preset={}", simulator.preset()));
             command.args(["run", "--json", "/dev/stdout", "--seeds", &format!("{seed}..{}", seed + 1)])
         }
         Err(_) if simulator == Simulator::Speed => command.args(["speed", "--plan", run]),

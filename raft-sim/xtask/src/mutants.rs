@@ -11,6 +11,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use clap::Args;
+use raft_sim_cli::Preset;
 use raft_sim_cli::shared::{EXIT_OK, Shard, out, parse_duration, parse_seeds};
 use raft_sim_oracles::failure::FailureKind;
 use serde::Deserialize;
@@ -39,6 +40,9 @@ pub(crate) struct MutantsArguments {
     /// The seeds to run for each mutant; coverage below its minimum also counts as catching it
     #[arg(long, value_parser = parse_seeds, value_name = "A..B", default_value = "0..60")]
     seeds: Range<u64>,
+    /// The presets in which those seeds run, in this order, as in replica,groups,lasting
+    #[arg(long = "preset", value_name = "PRESET", value_delimiter = ',', default_value = "replica")]
+    presets: Vec<Preset>,
     /// Do not run the core's tests on mutants that the seeds missed
     #[arg(long)]
     no_tests: bool,
@@ -159,17 +163,26 @@ impl MutantsArguments {
         Ok(mutants)
     }
 
-    /// Runs the hunt, and then the tests. Adds the fingerprint of each run that passes.
+    /// Runs the seeds of each preset, and then the tests. Adds the fingerprint of each run that passes.
     fn judge(&self, planted: &Planted<'_>, fingerprints: &mut Vec<Value>) -> Result<Option<Catch>, String> {
-        match self.hunt(planted, fingerprints)? {
-            None if !self.no_tests => self.test(planted),
-            catch => Ok(catch),
+        for preset in &self.presets {
+            if let Some((fate, how)) = self.hunt(planted, *preset, fingerprints)? {
+                return Ok(Some((fate, format!("{preset}: {how}"))));
+            }
         }
+        if self.no_tests { Ok(None) } else { self.test(planted) }
     }
 
-    fn hunt(&self, planted: &Planted<'_>, fingerprints: &mut Vec<Value>) -> Result<Option<Catch>, String> {
+    fn hunt(
+        &self,
+        planted: &Planted<'_>,
+        preset: Preset,
+        fingerprints: &mut Vec<Value>,
+    ) -> Result<Option<Catch>, String> {
         let mut hunt = planted.program(Program::Sim);
+        hunt.arg(format!("--preset={preset}"));
         hunt.args(["run", "--json", "/dev/stdout", "--seeds", &format!("{:?}", self.seeds)]);
+        let earlier = fingerprints.len();
         let end = watch(&hunt, self.timeout, |line| {
             let report: Value = serde_json::from_str(line).ok()?;
             let Some(oracle) = report["failure"]["oracle"].as_str() else {
@@ -179,7 +192,7 @@ impl MutantsArguments {
             let fate = if report["failure"]["kind"] == "panic" { Fate::Panic } else { Fate::Rule };
             Some((fate, format!("{oracle}, seed {}", report["seed"])))
         })?;
-        let seed = self.seeds.start + fingerprints.len() as u64;
+        let seed = self.seeds.start + (fingerprints.len() - earlier) as u64;
         Ok(match end {
             End::Found(catch) => Some(catch),
             End::Hung => Some((Fate::Hang, format!("seed {seed} does not end"))),

@@ -43,8 +43,6 @@ pub(super) struct Rejected(pub(super) String);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Program {
     Sim,
-    Outside,
-    Groups,
     Xtask,
 }
 
@@ -83,14 +81,12 @@ pub(super) fn cargo() -> Command {
 }
 
 impl Program {
-    const ALL: [Program; 4] = [Program::Sim, Program::Outside, Program::Groups, Program::Xtask];
+    const ALL: [Program; 2] = [Program::Sim, Program::Xtask];
 
     /// The name of the binary, and of its package.
     fn name(self) -> &'static str {
         match self {
             Program::Sim => "raft-sim",
-            Program::Outside => "raft-sim-outside",
-            Program::Groups => "raft-sim-groups",
             Program::Xtask => "xtask",
         }
     }
@@ -181,7 +177,7 @@ impl Workspace {
         copy_sources(&self.root, &self.tree(), change)?;
         let mut arguments = vec!["build"];
         for program in Program::ALL {
-            // All packages are named, so that the libraries have the same features for any set of programs and are built only once.
+            // Both packages are named, so that the libraries have the same features for any set of programs and are built only once.
             arguments.extend(["--package", program.name()]);
             if programs.contains(&program) {
                 arguments.extend(["--bin", program.name()]);

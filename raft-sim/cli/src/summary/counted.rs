@@ -7,7 +7,7 @@ use raft_sim_world::run::{RunReport, WorldKind};
 use serde::{Deserialize, Serialize};
 
 use super::Totals;
-use crate::{hint, out};
+use crate::{Preset, hint, out};
 
 /// Begins the name of the count of a known defect.
 const KNOWN: &str = "runs with the known defect ";
@@ -47,7 +47,7 @@ impl Totals {
 
     /// Prints the counts, the failures and the verdict.
     pub(super) fn print_counted(&self, details: bool) {
-        let shows_all = details || hint::world() == WorldKind::Groups;
+        let shows_all = details || hint::preset() == Preset::Groups;
         out!("{:>10} {:>8} {:>11}", "times", "runs", "first seed");
         for (name, (times, runs, first)) in &self.counted.0 {
             if shows_all || name.contains("judged") || name.starts_with(KNOWN) {
@@ -58,7 +58,7 @@ impl Totals {
         first_failed.inspect(|_| out!("{}", self.failed(details).join("\n")));
         let known = self.counted.0.iter().filter(|(name, _)| name.starts_with(KNOWN));
         let (known, failed) = (known.map(|(_, (_, runs, _))| runs).sum::<u64>(), self.failures.len() as u64);
-        let names_known = known > 0 || hint::world() == WorldKind::Lasting;
+        let names_known = known > 0 || hint::preset() == Preset::Lasting;
         let excused = if names_known { format!("{known} have a known defect, ") } else { String::new() };
         out!(
             "{} seeds: {} pass, {excused}{failed} fail",

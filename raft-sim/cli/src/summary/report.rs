@@ -5,12 +5,11 @@ use std::ops::Range;
 
 use raft_sim_oracles::failure::FailureKind;
 use raft_sim_world::counts::Tally;
-use raft_sim_world::run::WorldKind;
 
 use super::Totals;
 use crate::failures::alike;
 use crate::layout::{LINES_MAX, amount, group, item, span, wrap};
-use crate::{EXIT_OK, families, hint, out};
+use crate::{EXIT_OK, Preset, families, hint, out};
 
 /// Ways of failing that are printed in full; the others are only counted.
 const FAILURES_SHOWN: usize = 5;
@@ -32,7 +31,7 @@ impl Totals {
     pub(crate) fn conclude(&self, occasion: &Occasion) -> u8 {
         let (seconds, tenths) = (self.milliseconds / 1_000, self.milliseconds % 1_000 / 100);
         out!("{} seeds in {seconds}.{tenths} s, {}", group(self.seeds), occasion.how);
-        if hint::world() != WorldKind::Replica {
+        if hint::preset() != Preset::Replica {
             self.print_counted(occasion.details);
             if self.failures.is_empty() && occasion.seeds.is_some() && !self.is_conclusive() {
                 out!("gate: every run was exempt from a rule or ended by a known defect; run more seeds");

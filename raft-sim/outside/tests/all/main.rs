@@ -5,12 +5,10 @@ mod flaws;
 #[path = "../../../tests/all/length.rs"]
 mod length;
 mod plans;
-mod program;
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use raft_sim_inspect::story::Story;
 use raft_sim_oracles::failure::Breach;

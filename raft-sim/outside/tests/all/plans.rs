@@ -234,3 +234,9 @@ fn a_second_fault_in_the_same_moment_excuses_a_slow_succession() {
     ];
     assert_eq!(failure(&run_node(&Plan { seconds: 6, faults, ..plain() })), "");
 }
+
+#[test]
+fn a_value_out_of_range_is_refused_with_its_range() {
+    let many = plain().to_json().replace("\"voters\": 3", "\"voters\": 99");
+    assert_eq!(Plan::from_json(&many), Err("voters is 99; give a number from 1 to 7".to_owned()));
+}

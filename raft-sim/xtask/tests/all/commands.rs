@@ -22,7 +22,11 @@ fn wrong_usage_is_refused() {
         ("regressions --for 1m", "--renew"),
         ("regressions B01 --renew --for 1m", "can't run cargo"),
         ("mutants --shard 25/25", "shards count from 0"),
-        ("mutants raft.rs --shard 0/25 --seeds 0..9 --no-tests --timeout 60s", "can't run cargo"),
+        (
+            "mutants raft.rs --shard 0/25 --seeds 0..9 --preset replica,groups --no-tests --timeout 60s",
+            "can't run cargo",
+        ),
+        ("mutants --preset replica,nothing", "possible values: replica, lasting, groups"),
         ("explore election nothing", "no world is called nothing"),
         ("shares nothing.jsonl", "can't read nothing.jsonl"),
     ] {
