@@ -15,7 +15,7 @@ use crate::length::short_or_full;
 /// fingerprints change and why, since seeds in old reports then show other runs. A change that is not meant to (a
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
-    (0, 0x63aa_3f85_c30f_706b, 0x953f_31eb_c021_e388),
+    (0, 0x1830_1136_63d5_aade, 0x4cd1_eb71_f9a6_ae71),
     (1, 0xcb16_028c_4bd8_6fc0, 0xe97b_97ec_fa39_7406),
     (2, 0xb4b1_8c65_886d_8c97, 0x4bbc_e16f_63ac_c034),
     (3, 0x65a8_b52d_53a0_3a65, 0x28a0_bb25_8fa1_3c3b),

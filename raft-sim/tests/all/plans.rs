@@ -83,3 +83,13 @@ fn an_unknown_version_is_refused_as_such() {
     later["new"] = json!(1);
     assert!(parse(&later.to_string()).unwrap_err().starts_with("plan.json has version 3"));
 }
+
+#[test]
+fn seed_0_is_small_enough_to_read_and_each_of_its_faults_costs_a_leader() {
+    assert_eq!(Plan::of_seed(0).validate(), Ok(()));
+    let report = run_seed(0, &RunOptions::default());
+    assert_eq!((report.failure_line(), report.setup.nodes()), (None, 3));
+    assert!(report.events < 3_000 && report.operations().0 >= 20, "{report}");
+    let elections = report.to_json()["counts"]["elections won"].as_u64();
+    assert!(elections > Some(report.setup.faults.len() as u64), "{report}");
+}

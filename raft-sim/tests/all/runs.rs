@@ -18,7 +18,8 @@ fn assert_passes(report: &RunReport) {
 #[test]
 fn seeds_pass_and_do_something() {
     let (mut operations, mut idle) = (Vec::new(), 0);
-    for seed in 0..40 {
+    // Seed 0 is the small example.
+    for seed in 1..41 {
         let report = run_seed(seed, &short());
         assert_passes(&report);
         let (answered, ..) = report.operations();

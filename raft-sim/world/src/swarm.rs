@@ -11,6 +11,7 @@
 pub(crate) mod catalogue;
 mod changes;
 mod environment;
+mod example;
 mod faults;
 mod further;
 mod membership;
@@ -73,16 +74,17 @@ impl Wishes {
     }
 }
 
-/// Generates the setup of a seed. [`Plan::of_seed`] also generates the seed's additions.
+/// Generates a random setup. [`Plan::of_seed`] also generates the seed's additions, and has a fixed plan for seed 0.
 #[must_use]
 pub fn draw(seed: u64, choices: &mut Choices) -> Setup {
-    draw_as(seed, choices, &Wishes::default()).setup
+    Plan::from(draw_spec(seed, choices, &Wishes::default())).setup
 }
 
 /// Draws the plan of a seed, as far as it is not decided.
 #[doc(hidden)]
 pub fn draw_as(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Plan {
-    draw_spec(seed, choices, wishes).into()
+    let is_example = seed == 0 && *wishes == Wishes::default();
+    if is_example { example::spec() } else { draw_spec(seed, choices, wishes) }.into()
 }
 
 pub(crate) fn draw_spec(seed: u64, choices: &mut Choices, wishes: &Wishes) -> Spec {

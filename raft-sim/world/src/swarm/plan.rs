@@ -64,7 +64,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Returns the plan that a seed generates.
+    /// Returns the plan that a seed generates. Seed 0 is a small example with three nodes and three faults.
     #[must_use]
     pub fn of_seed(seed: u64) -> Plan {
         draw_as(seed, &mut Choices::seeded(seed), &Wishes::default())
