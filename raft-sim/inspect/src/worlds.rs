@@ -52,8 +52,11 @@ impl WorldPlan for Plan {
         })
     }
 
+    /// Unlike [`Plan::to_text`], this has all keys, so that the file keeps its meaning when a default changes.
     fn text(&self) -> String {
-        serde_json::to_string_pretty(self).expect("a plan has only numbers, names and lists")
+        fold_deep_lines(
+            &serde_json::to_string_pretty(self).expect("a plan has only numbers, names and lists"),
+        )
     }
 
     fn shrink(
@@ -64,6 +67,26 @@ impl WorldPlan for Plan {
     ) -> Option<Shrunk> {
         shrink_with(run, self, is_over, on_progress)
     }
+}
+
+/// Joins the lines of indented JSON below its second level, so that each setting and each fault has one line.
+fn fold_deep_lines(json: &str) -> String {
+    const SECOND_LEVEL: &str = "    ";
+    let mut folded = String::new();
+    for line in json.lines() {
+        match line.strip_prefix(SECOND_LEVEL) {
+            Some(rest) if rest.starts_with([' ', '}', ']']) => {
+                folded.pop();
+                if folded.ends_with(',') {
+                    folded.push(' ');
+                }
+                folded.push_str(rest.trim_start());
+            }
+            Some(_) | None => folded.push_str(line),
+        }
+        folded.push('\n');
+    }
+    folded
 }
 
 /// Where a plan comes from.

@@ -163,7 +163,12 @@ fn a_setup_is_printed_edited_and_run_again() {
     assert_eq!((unchanged.code, unchanged.line("fingerprint")), (Some(0), of_the_seed.line("fingerprint")));
 
     let mut edited: Value = serde_json::from_str(&printed.out).expect("what was printed is JSON");
-    assert!(edited["faults"].as_array().is_some_and(|faults| !faults.is_empty()));
+    let faults = edited["faults"].as_array().expect("the faults are a list").len();
+    assert!(
+        faults > 0 && printed.out.lines().count() < faults + 200,
+        "a fault has one line: {}",
+        printed.out
+    );
     edited["faults"] = Value::Array(Vec::new());
     fs::write(&file, edited.to_string()).expect("the file can be written");
     let changed = raft_sim(&["replay", words(&file)]);
