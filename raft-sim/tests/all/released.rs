@@ -62,7 +62,7 @@ fn a_shrunk_plan_is_read_whole_and_runs() {
     let plan: Plan = serde_json::from_str(&text).expect("it is a plan");
     assert_eq!(json(&plan.to_text()), without_retired_settings(&text));
     let ended = raft_sim(&["replay", &released_by("d62c3969", "shrunk-far.json")]);
-    ended.assert_says(&["seed 17: 3 voters, Swarm, 1 fault planned", "far nodes", "\nfingerprint "]);
+    ended.assert_says(&["seed 17: 3 voters, Swarm, 1 fault planned", "distant nodes", "\nfingerprint "]);
 }
 
 /// Merges the two shards of a release, which must name its build.

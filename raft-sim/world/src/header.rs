@@ -52,8 +52,10 @@ pub fn header(report: &RunReport) -> String {
         events: report.events,
         time: report.virtual_time,
         lives: walk.map_or(setup.lives.max(1), |_| 1),
-        deployment: walk
-            .map_or_else(|| report.trace.deployment.parts(), |_| vec!["one walk alone".to_owned()]),
+        deployment: walk.map_or_else(
+            || report.trace.deployment.parts(),
+            |_| vec!["only one random-interleaving test".to_owned()],
+        ),
         fingerprint: format!("{:016x}", report.fingerprint),
     })
 }

@@ -54,8 +54,7 @@ pub(super) fn weight(setup: &Setup, deployment: &Deployment) -> u64 {
         turn_off(&mut plain);
         plain != before
     });
-    let large =
-        usize::from(setup.nodes()) + setup.faults.len() + setup.lives as usize + deployment.parts().len();
+    let large = usize::from(setup.nodes()) + setup.faults.len() + setup.lives as usize + deployment.count();
     let small = features.count() + setup.load.clients as usize;
     (20 * large + 3 * small + setup.settings.changed().len()) as u64
 }

@@ -33,13 +33,13 @@ pub(crate) enum Further {
 impl Further {
     pub(crate) fn words(self) -> &'static str {
         match self {
-            Further::Reroute(_) => "other routes",
-            Further::FoundAnew(_) => "founding anew",
+            Further::Reroute(_) => "a lasting change of latency",
+            Further::FoundAnew(_) => "a forced bootstrap",
             Further::SkipRecall => "starts without the rollback check",
-            Further::SpreadWrongState => "a wrong state that spreads",
-            Further::Drill(_) => "a restore drill",
-            Further::NextRelease => "a release with other responses",
-            Further::ResetLinks(_) => "a reset of links",
+            Further::SpreadWrongState => "a diverged state that spreads",
+            Further::Drill(_) => "an event without an action",
+            Further::NextRelease => "an upgrade that changes the response type",
+            Further::ResetLinks(_) => "connection resets",
         }
     }
 }

@@ -106,40 +106,42 @@ impl Deployment {
                 all.push((words.to_owned(), without));
             }
         };
-        add(&format!("links {} us longer", self.distance), &|it| it.distance = 0);
-        add("far nodes", &|it| (it.far, it.far_distance) = (0, 0));
-        add("links", &|it| it.linked = 0);
-        add("an expected loss", &|it| it.loss_percent = 0);
-        add("rare long commands", &|it| it.long_ppm = 0);
+        add(&format!("{} us of extra network latency", self.distance), &|it| it.distance = 0);
+        add("distant nodes", &|it| (it.far, it.far_distance) = (0, 0));
+        add("reliable links between nodes", &|it| it.linked = 0);
+        add("links tuned for packet loss", &|it| it.loss_percent = 0);
+        add("occasional large commands", &|it| it.long_ppm = 0);
         add(&format!("a state of {} bytes", self.state_bytes), &|it| it.state_bytes = 0);
-        add("a limit for snapshots", &|it| it.snapshot_bytes_max = None);
+        add("a size limit for snapshots", &|it| it.snapshot_bytes_max = None);
         add("long addresses", &|it| it.address_bytes = 0);
-        add("founding learners", &|it| it.learners = 0);
-        add("absent learners", &|it| it.absent_learners = 0);
-        add("members with other settings", &|it| it.varied = 0);
-        add("steady load", &|it| (it.steady, it.steady_more) = (0, 0));
-        add("catching up under load", &|it| (it.catch_up_bytes, it.catches_up_by_log) = (0, false));
-        add("steady queries", &|it| it.steady_reads = 0);
+        add("initial learners", &|it| it.learners = 0);
+        add("learners that never start", &|it| it.absent_learners = 0);
+        add("members with different settings", &|it| it.varied = 0);
+        add("continuous writes", &|it| (it.steady, it.steady_more) = (0, 0));
+        add("a follower that catches up under load", &|it| {
+            (it.catch_up_bytes, it.catches_up_by_log) = (0, false)
+        });
+        add("continuous reads", &|it| it.steady_reads = 0);
         add("a slow state machine", &|it| it.apply_time = 0);
-        add("detached state machines", &|it| it.is_detached = false);
-        add("slow work", &|it| it.work_time = 0);
+        add("state machines on their own threads", &|it| it.is_detached = false);
+        add("slow batches on those threads", &|it| it.work_time = 0);
         add("replicated time", &|it| it.wakes_after = None);
-        add("scrubbing", &|it| it.scrub_pause = None);
-        add("states on disk", &|it| it.is_on_disk = false);
-        add("failing stores", &|it| it.has_failing_stores = false);
-        add("lost stores", &|it| it.loses_stores = 0);
+        add("disk scrubbing", &|it| it.scrub_pause = None);
+        add("on-disk state machines", &|it| it.is_on_disk = false);
+        add("I/O errors in state stores", &|it| it.has_failing_stores = false);
+        add("lost state stores", &|it| it.loses_stores = 0);
         add("small disks", &|it| it.disk_bytes = None);
         add("flaky disks", &|it| it.has_flaky_disks = false);
-        add("snapshots that are put off", &|it| it.puts_off_snapshots = false);
-        add("racing snapshots", &|it| it.has_racing_snapshots = false);
-        add("wrong answers", &|it| it.has_wrong_answers = false);
-        add("damage beyond repair", &|it| it.is_reckless = false);
-        add("damage before repair", &|it| it.damages_again = false);
-        add("further changes of the members", &|it| it.is_managed = false);
-        add("walks", &|it| it.has_walks = false);
-        add("one walk alone", &|it| it.walk = None);
-        add("late polls", &|it| it.polls_late = false);
-        add("shared sessions", &|it| it.shares_sessions = false);
+        add("snapshots postponed on a full disk", &|it| it.puts_off_snapshots = false);
+        add("concurrent local and incoming snapshots", &|it| it.has_racing_snapshots = false);
+        add("diverged states that answer clients", &|it| it.has_wrong_answers = false);
+        add("disk damage beyond repair", &|it| it.is_reckless = false);
+        add("repeated disk damage", &|it| it.damages_again = false);
+        add("extra membership changes", &|it| it.is_managed = false);
+        add("random-interleaving tests after the run", &|it| it.has_walks = false);
+        add("only one random-interleaving test", &|it| it.walk = None);
+        add("inputs handled in batches", &|it| it.polls_late = false);
+        add("clients that share sessions", &|it| it.shares_sessions = false);
         for (place, fault) in self.further.iter().enumerate() {
             add(fault.what.words(), &|it| _ = it.further.remove(place));
         }
@@ -152,10 +154,19 @@ impl Deployment {
         none.into_iter().chain(self.additions().into_iter().map(|(_, without)| without)).collect()
     }
 
-    /// Each addition that is on, in words. The shrinker counts each one like a fault.
+    /// The number of additions that are on. The shrinker counts each one like a fault.
+    pub fn count(&self) -> usize {
+        self.additions().len()
+    }
+
+    /// Each kind of addition that is on, in words.
     pub fn parts(&self) -> Vec<String> {
-        let mut parts: Vec<String> = self.additions().into_iter().map(|(words, _)| words).collect();
-        parts.dedup();
+        let mut parts = Vec::new();
+        for (words, _) in self.additions() {
+            if !parts.contains(&words) {
+                parts.push(words);
+            }
+        }
         parts
     }
 }
