@@ -72,7 +72,7 @@ fn a_report_keeps_the_additions_and_its_hash_covers_them() {
     let (with, without) = (run_plan(&far(), &brief()), run_plan(&plain(), &brief()));
     assert_eq!(with.plan(), far());
     assert_ne!(with.configuration_hash, without.configuration_hash);
-    assert!(with.headline().to_string().contains("\ndeployment: "));
+    assert!(with.headline().to_string().contains("\nalso simulated: "));
 }
 
 #[test]

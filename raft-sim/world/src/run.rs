@@ -357,7 +357,7 @@ impl RunReport {
     #[doc(hidden)]
     pub fn deployment_line(&self) -> String {
         let parts = self.trace.deployment.parts();
-        if parts.is_empty() { String::new() } else { format!("deployment: {}\n", parts.join(", ")) }
+        if parts.is_empty() { String::new() } else { format!("also simulated: {}\n", parts.join(", ")) }
     }
 
     /// Compares this run with a second run of the same seed. If they differ, a nondeterminism failure replaces any
