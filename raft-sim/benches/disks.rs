@@ -7,7 +7,7 @@
 mod common;
 
 use common::{rate, run, setup};
-use raft_sim::counts::Tally;
+use raft_sim::counts;
 use raft_sim::run::RunReport;
 use raft_sim::swarm::Setup;
 
@@ -50,6 +50,6 @@ fn print(setup: &Setup, disk: &str) {
         "{:<8} {disk:>12} {:>10} {:>10}",
         setup.voters,
         rate(middle),
-        middle.counts.tallied(Tally::Elections)
+        middle.counts.get(counts::ELECTIONS)
     );
 }

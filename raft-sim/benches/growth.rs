@@ -11,7 +11,7 @@ mod common;
 use std::process::Command;
 use std::time::Instant;
 
-use raft_sim::counts::Tally;
+use raft_sim::counts;
 use raft_sim::swarm::Setup;
 
 const PAIRS: usize = 5;
@@ -95,6 +95,6 @@ fn run((_, _, set): &Row, size: u64) {
         "{} {} {} {peak}",
         began.elapsed().as_micros(),
         report.events,
-        report.counts.tallied(Tally::OpsOk)
+        report.counts.get(counts::OPERATIONS_ANSWERED)
     );
 }

@@ -8,7 +8,7 @@
 mod common;
 
 use common::{rate, run, setup, with_links};
-use raft_sim::counts::Tally;
+use raft_sim::counts;
 use raft_sim::run::{RunOptions, RunReport, run_plan};
 use raft_sim::swarm::{NetworkSetup, Setup};
 use raft_sim::trace::What;
@@ -52,13 +52,13 @@ fn print(voters: u8, rows: &[(String, Setup)]) {
         reports.sort_by_key(rate);
         let middle = &reports[reports.len() / 2];
         let median = rate(middle);
-        let writes = middle.counts.tallied(Tally::OpsOk).max(1);
+        let writes = middle.counts.get(counts::OPERATIONS_ANSWERED).max(1);
         let spread = format!("{}-{}", rate(&reports[0]), rate(&reports[reports.len() - 1]));
         println!(
             "{voters:<8} {name:>10} {median:>12} {spread:>16} {:>9} {:>14} {:>10} {:>15}",
             median * 1_000 / *best.get_or_insert(median.max(1)),
-            middle.counts.tallied(Tally::Messages) / writes,
-            middle.counts.tallied(Tally::Elections),
+            middle.counts.get(counts::MESSAGES_HANDLED) / writes,
+            middle.counts.get(counts::ELECTIONS),
             longest_gap(setup),
         );
     }

@@ -2,13 +2,13 @@
 
 use raft_sim::Plan;
 use raft_sim::choices::Choices;
-use raft_sim::counts::Tally;
+use raft_sim::counts;
 use raft_sim::run::{RunOptions, RunReport, run_plan};
 use raft_sim::swarm::{self, CrashSetup, DiskSetup, LoadSetup, Mode, NetworkSetup, Setup};
 
 /// Answered operations in a virtual second.
 pub(crate) fn rate(report: &RunReport) -> u64 {
-    report.counts.tallied(Tally::OpsOk) * 1_000_000 / report.virtual_time.max(1)
+    report.counts.get(counts::OPERATIONS_ANSWERED) * 1_000_000 / report.virtual_time.max(1)
 }
 
 /// The plan in which the hosts of this setup have links, as those of raft-net do.

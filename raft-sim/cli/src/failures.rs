@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use raft_sim_oracles::failure::FailureKind;
-use raft_sim_world::marks::{MARKS, Mark};
 use raft_sim_world::run::RunReport;
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +14,7 @@ pub(crate) struct FailedSeed {
     /// The oracle or the check that found it.
     pub(crate) oracle: String,
     /// The situations that came about in the event at which it failed.
-    pub(crate) marks: BTreeSet<Mark>,
+    pub(crate) marks: BTreeSet<String>,
     /// The cost of the run.
     pub(crate) events: u64,
     /// What happened, and the command that runs the seed again.
@@ -30,7 +29,7 @@ impl FailedSeed {
             seed: report.seed,
             kind: failure.kind,
             oracle: failure.oracle.clone(),
-            marks: report.marks.latest(),
+            marks: report.last_marks.iter().copied().map(str::to_owned).collect(),
             events: report.events,
             line: report.failure_line()?,
         })
@@ -62,7 +61,7 @@ pub(crate) fn alike(failures: &[FailedSeed]) -> Vec<Alike<'_>> {
 impl Alike<'_> {
     /// The others in words, and what they have in common; none if there are no others.
     pub(crate) fn others(&self) -> Option<String> {
-        let situations: Vec<&str> = self.cheapest.marks.iter().map(|mark| MARKS[*mark as usize].2).collect();
+        let situations: Vec<&str> = self.cheapest.marks.iter().map(String::as_str).collect();
         let when = if situations.is_empty() {
             String::new()
         } else {
@@ -74,12 +73,13 @@ impl Alike<'_> {
 
 #[cfg(test)]
 mod tests {
-    use raft_sim_world::marks::Mark::{SplitVote, TwoLeaders};
-
     use super::*;
 
-    fn failed(seed: u64, kind: FailureKind, oracle: &str, marks: &[Mark], events: u64) -> FailedSeed {
-        let (oracle, marks) = (oracle.to_owned(), marks.iter().copied().collect());
+    const TWO_LEADERS: &str = "a leader was elected while another of an older term still led";
+    const SPLIT_VOTE: &str = "an election ended without a leader";
+
+    fn failed(seed: u64, kind: FailureKind, oracle: &str, marks: &[&str], events: u64) -> FailedSeed {
+        let (oracle, marks) = (oracle.to_owned(), marks.iter().copied().map(str::to_owned).collect());
         FailedSeed { seed, kind, oracle, marks, events, line: String::new() }
     }
 
@@ -88,10 +88,10 @@ mod tests {
         let (liveness, invariant) = (FailureKind::Liveness, FailureKind::Invariant);
         let failures = [
             failed(1, liveness, "liveness", &[], 10),
-            failed(2, invariant, "log-matching", &[TwoLeaders], 900),
-            failed(3, invariant, "log-matching", &[TwoLeaders, SplitVote], 800),
-            failed(4, invariant, "log-matching", &[TwoLeaders], 300),
-            failed(5, invariant, "log-matching", &[TwoLeaders], 300),
+            failed(2, invariant, "log-matching", &[TWO_LEADERS], 900),
+            failed(3, invariant, "log-matching", &[TWO_LEADERS, SPLIT_VOTE], 800),
+            failed(4, invariant, "log-matching", &[TWO_LEADERS], 300),
+            failed(5, invariant, "log-matching", &[TWO_LEADERS], 300),
         ];
         let ways = alike(&failures);
         let told: Vec<_> = ways.iter().map(|way| (way.cheapest.seed, way.others)).collect();

@@ -1,15 +1,14 @@
-//! The coverage minimums: how many seeds of a hunt must reach each effect and each situation.
+//! The coverage minimums: how many seeds of a hunt must hit each counter.
 //!
 //! `shares.txt` says how many of 1,000 seeds reached each one in a long hunt, and a later hunt must reach half of that. A change
-//! that silently disables a fault therefore fails the hunt. `cargo xtask shares` writes the file; see CONTRIBUTING.md.
-
-use serde::{Deserialize, Serialize};
+//! that silently disables a fault therefore fails the hunt. A counter that the file does not list has no minimum.
+//! `cargo xtask shares` writes the file; see CONTRIBUTING.md.
 
 /// Each line has a share in seeds per 1,000, a space and a name.
 const SHARES: &str = include_str!("shares.txt");
 
 /// The seeds that were run, and those among them that reached something.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Share {
     pub(crate) possible: u64,
     pub(crate) reached: u64,
@@ -24,18 +23,6 @@ const EXPECTED_FOR_ONE: u64 = 20;
 const ALLOWED_MIN: u64 = 90;
 
 impl Share {
-    /// Adds a seed.
-    pub(crate) fn add(&mut self, is_reached: bool) {
-        self.possible += 1;
-        self.reached += u64::from(is_reached);
-    }
-
-    /// Adds the seeds of another shard.
-    pub(crate) fn add_all(&mut self, other: Share) {
-        self.possible = self.possible.saturating_add(other.possible);
-        self.reached = self.reached.saturating_add(other.reached);
-    }
-
     /// How many seeds must reach it, if the measured share is `per_mille`; 0 while chance may decide.
     pub(crate) fn floor(self, per_mille: u64) -> u64 {
         let expected = self.possible.saturating_mul(per_mille) / 1_000;
@@ -52,21 +39,20 @@ impl Share {
     }
 }
 
-/// How many of 1,000 seeds reached the effect or situation with this name. One that was never measured has no minimum.
-pub(crate) fn measured(name: &str) -> u64 {
-    let mut rows = SHARES.lines().filter_map(|line| line.split_once(' '));
-    rows.find(|(_, own)| *own == name).and_then(|(share, _)| share.parse().ok()).unwrap_or(0)
+/// The counters that were measured, each with the number of seeds in 1,000 that hit it.
+pub(crate) fn measured() -> impl Iterator<Item = (&'static str, u64)> {
+    let rows = SHARES.lines().filter_map(|line| line.split_once(' '));
+    rows.filter_map(|(share, name)| Some((name, share.parse().ok()?)))
 }
 
-/// The line of `shares.txt` for an effect or a situation.
+/// The line of `shares.txt` for a counter.
 pub(crate) fn line(name: &str, share: Share) -> String {
     format!("{} {name}\n", share.reached.saturating_mul(1_000) / share.possible.max(1))
 }
 
 #[cfg(test)]
 mod tests {
-    use raft_sim_world::counts::COUNTS;
-    use raft_sim_world::marks::MARKS;
+    use std::collections::BTreeMap;
 
     use super::*;
 
@@ -81,12 +67,14 @@ mod tests {
 
     #[test]
     fn the_file_has_each_name_once_and_most_have_a_minimum_in_a_thousand_seeds() {
-        let names: Vec<&str> = COUNTS.iter().map(|it| it.1).chain(MARKS.iter().map(|it| it.2)).collect();
-        let written: String =
-            names.iter().map(|name| line(name, Share { possible: 1_000, reached: measured(name) })).collect();
-        assert!(written.lines().eq(SHARES.lines()), "write shares.txt again, as CONTRIBUTING.md describes");
+        let shares: BTreeMap<&str, u64> = measured().collect();
+        assert_eq!(
+            shares.len(),
+            SHARES.lines().count(),
+            "write shares.txt again, as CONTRIBUTING.md describes"
+        );
         let of_thousand = Share { possible: 1_000, reached: 0 };
-        let gated = names.iter().filter(|name| of_thousand.floor(measured(name)) > 0);
-        assert!(gated.count() * 10 > names.len() * 7);
+        let gated = shares.values().filter(|per_mille| of_thousand.floor(**per_mille) > 0);
+        assert!(gated.count() * 10 > shares.len() * 7);
     }
 }

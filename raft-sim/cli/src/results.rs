@@ -7,10 +7,10 @@
 //! `start` to before `end`:
 //!
 //! ```json
-//! {"format":"raft-sim-results","version":1,"build":"ae9e14d25675716a","seeds":{"start":0,"end":8000},"shard":"0/8"}
+//! {"format":"raft-sim-results","version":2,"build":"ae9e14d25675716a","seeds":{"start":0,"end":8000},"shard":"0/8"}
 //! ```
 //!
-//! The version grows when a reader of the version before would misunderstand a file.
+//! The version grows when a reader of the version before would misunderstand a file. `summary/early.rs` reads the counters of version 1.
 //!
 //! For each seed that failed, there is a line like this one. `marks` are the situations of the event at which it
 //! failed, and `events` is the length of the run:
@@ -27,9 +27,7 @@
 //! | field of `totals` | meaning |
 //! |---|---|
 //! | `seeds`, `milliseconds`, `virtual_seconds` | how many runs, how long they took, and how much time passed in them |
-//! | `effects` | for each fault and each outcome of an operation: `times`, and `seeds` in which it was `possible` and that `reached` it |
-//! | `marks` | the same for each situation, with `hits` and how often its question was `evaluated` |
-//! | `exemptions` | for each exemption: `seeds`, of which `reached` of `possible` needed it, and its `ceiling` per 1,000 |
+//! | `counters` | by name: the `times` that it was counted, the number of `seeds` that hit it, and the `first_seed` of those; the name of an exemption begins with `exempt: ` |
 //! | `events`, `operations` | a histogram: for each value, the number of runs that had it |
 //! | `measures` | the same for each cost, in % of what is allowed |
 //! | `longest_still` | the longest stall of a healthy node, in % of the bound |
@@ -37,7 +35,7 @@
 //! # The lines of `run --json`
 //!
 //! Each line describes one seed, with its preset (`world`), its `schedule` (`walk` if the reported run is a random walk, otherwise `timed`),
-//! its counts, its `exemptions` and its `known_defect`. A `failure` names its rule (`oracle`), and the
+//! its `counts` (those that are not zero), its `exemptions` and its `known_defect`. A `failure` names its rule (`oracle`), and the
 //! `node` and `group` that violated it. `act` is what that node did, with the `other` node, the `term` and the `index` where they apply. `act` is
 //! `null` if no single action violated the rule, and `node` is `null` if the rule is about the whole cluster.
 
@@ -58,7 +56,7 @@ use super::{Preset, create, hint};
 
 const FORMAT: &str = "raft-sim-results";
 /// Grows when a reader of the version before would misunderstand a file.
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
 
 /// The first line: which hunt this is, and which part of it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -197,9 +195,9 @@ fn read_header(line: &str) -> Result<Header, String> {
     if begin.format != FORMAT {
         return Err(foreign);
     }
-    if begin.version != VERSION {
+    if !(1..=VERSION).contains(&begin.version) {
         return Err(format!(
-            "these results have version {}, and this program reads version {VERSION}; merge with the program that ran the shards",
+            "these results have version {}, and this program reads version 1 to {VERSION}; merge with the program that ran the shards",
             begin.version
         ));
     }

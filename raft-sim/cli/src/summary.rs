@@ -1,17 +1,17 @@
 //! The summary at the end of `run` and `merge`, and the gates that decide whether a hunt proved anything.
 
 mod counted;
+mod early;
 mod report;
 mod tables;
 
 use std::collections::BTreeMap;
 
 use raft_sim_oracles::failure::FailureKind;
-use raft_sim_world::counts::{COUNTS, Tally};
-use raft_sim_world::exemptions::EXEMPTIONS;
-use raft_sim_world::marks::MARKS;
+use raft_sim_world::counts::OPERATIONS_ANSWERED;
+use raft_sim_world::exemptions::{EXEMPT, EXEMPTIONS, Exemption};
 use raft_sim_world::measures::{MEASURES, Measure};
-use raft_sim_world::run::RunReport;
+use raft_sim_world::run::{RunReport, WorldKind};
 use serde::{Deserialize, Serialize};
 
 use super::failures::FailedSeed;
@@ -19,8 +19,8 @@ use super::floors::{self, Share};
 use super::layout::group;
 use super::spread::Spread;
 
-use counted::Counted;
 pub(crate) use counted::verdict;
+use early::Early;
 pub(crate) use report::Occasion;
 
 /// With fewer seeds than this, chance decides the distributions, and their gates stay open. The floors allow for chance themselves.
@@ -62,52 +62,40 @@ pub(crate) struct Totals {
     /// Answered operations.
     operations: Spread,
     measures: BTreeMap<Measure, Spread>,
-    /// By the name of their counter.
-    effects: BTreeMap<String, EffectTotal>,
-    /// By name, because a saved shard can have marks that this version no longer counts.
-    marks: BTreeMap<String, MarkTotal>,
-    /// Saved shards of 0.1 have some of the effects under this key. [`Totals::add_all`] joins them with the others.
-    #[serde(default, skip_serializing)]
-    tallies: BTreeMap<String, EffectTotal>,
+    /// By name. A counter that no seed has hit is here only if the build that ran them has a measured share for it.
     #[serde(default)]
-    exemptions: BTreeMap<String, ExemptionTotal>,
-    #[serde(default, skip_serializing_if = "Counted::is_empty")]
-    counted: Counted,
+    counters: BTreeMap<String, Total>,
+    /// [`Totals::add_all`] moves these into `counters`.
+    #[serde(flatten, skip_serializing)]
+    early: Early,
     /// In files, each has a line of its own.
     #[serde(skip)]
     pub(crate) failures: Vec<FailedSeed>,
 }
 
-/// An effect in all seeds.
+/// A counter in all seeds.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
-struct EffectTotal {
+struct Total {
     times: u64,
-    seeds: Share,
+    /// The number of seeds that hit it.
+    seeds: u64,
+    /// The lowest of those seeds.
+    first_seed: Option<u64>,
 }
 
-/// A situation in all seeds.
-#[derive(Clone, Copy, Default, Serialize, Deserialize)]
-struct MarkTotal {
-    hits: u64,
-    /// How often the question came up.
-    evaluated: u64,
-    seeds: Share,
-}
-
-/// An exemption in all seeds.
-#[derive(Clone, Copy, Default, Serialize, Deserialize)]
-struct ExemptionTotal {
-    /// All runs, and those that needed it.
-    seeds: Share,
-    /// In runs per thousand, for the readers of a shard's file. The gate takes the ceiling of this build.
-    ceiling: u64,
+impl Total {
+    fn add_all(&mut self, other: Total) {
+        self.times = self.times.saturating_add(other.times);
+        self.seeds = self.seeds.saturating_add(other.seeds);
+        self.first_seed = self.first_seed.into_iter().chain(other.first_seed).min();
+    }
 }
 
 impl Totals {
     pub(crate) fn add(&mut self, report: &RunReport) {
         self.seeds += 1;
         self.events.add(report.events);
-        self.operations.add(report.counts.tallied(Tally::OpsOk));
+        self.operations.add(report.counts.get(OPERATIONS_ANSWERED));
         self.virtual_seconds += report.virtual_time / 1_000_000;
         self.longest_still = self.longest_still.max(report.longest_still);
         for (measure, ..) in MEASURES {
@@ -115,24 +103,14 @@ impl Totals {
                 self.measures.entry(measure).or_default().add(figure);
             }
         }
-        for (mark, _, name) in MARKS {
-            let (total, hits) = (self.marks.entry((*name).to_owned()).or_default(), report.marks.hits(*mark));
-            total.hits += hits;
-            total.evaluated += report.marks.evaluated(*mark);
-            total.seeds.add(hits > 0);
+        if self.counters.is_empty() && report.trace.world.kind == WorldKind::Replica {
+            self.counters.extend(floors::measured().map(|(name, _)| (name.to_owned(), Total::default())));
         }
-        for (tally, name) in COUNTS {
-            let (total, times) =
-                (self.effects.entry((*name).to_owned()).or_default(), report.counts.tallied(*tally));
-            total.times += times;
-            total.seeds.add(times > 0);
+        let counts = report.counts.to_map().into_iter().map(|(name, times)| (name.to_owned(), times));
+        for (name, times) in counts.chain(counted::excuses(report).map(|name| (name, 1))) {
+            let of_seed = Total { times, seeds: 1, first_seed: Some(report.seed) };
+            self.counters.entry(name).or_default().add_all(of_seed);
         }
-        for (exemption, name, ceiling, _) in EXEMPTIONS {
-            let total = self.exemptions.entry((*name).to_owned()).or_default();
-            total.seeds.add(report.counts.is_exempt(*exemption));
-            total.ceiling = *ceiling;
-        }
-        self.counted.add(report);
         self.failures.extend(FailedSeed::of(report));
     }
 
@@ -157,23 +135,9 @@ impl Totals {
         for (measure, spread) in other.measures {
             self.measures.entry(measure).or_default().add_all(&spread);
         }
-        for (name, more) in other.effects.into_iter().chain(other.tallies) {
-            let total = self.effects.entry(name).or_default();
-            add(&mut total.times, more.times);
-            total.seeds.add_all(more.seeds);
+        for (name, more) in other.counters.into_iter().chain(other.early.into_counters()) {
+            self.counters.entry(name).or_default().add_all(more);
         }
-        for (mark, more) in other.marks {
-            let total = self.marks.entry(mark).or_default();
-            add(&mut total.hits, more.hits);
-            add(&mut total.evaluated, more.evaluated);
-            total.seeds.add_all(more.seeds);
-        }
-        for (name, more) in other.exemptions {
-            let total = self.exemptions.entry(name).or_default();
-            total.seeds.add_all(more.seeds);
-            total.ceiling = more.ceiling;
-        }
-        self.counted.add_all(other.counted);
         self.failures.extend(other.failures);
     }
 
@@ -182,29 +146,35 @@ impl Totals {
         self.failures.iter().map(|failure| failure.kind).min_by_key(|kind| kind.exit_code())
     }
 
-    fn effect(&self, tally: Tally) -> EffectTotal {
-        self.effects.get(COUNTS[tally as usize].1).copied().unwrap_or_default()
+    fn counter(&self, name: &str) -> Total {
+        self.counters.get(name).copied().unwrap_or_default()
     }
 
-    /// The runs that needed an exemption.
-    fn exempt(&self, name: &str) -> Share {
-        self.exemptions.get(name).map(|total| total.seeds).unwrap_or_default()
+    /// The seeds that hit a counter. If the build that ran them did not have the counter, none of them could hit it.
+    fn share(&self, name: &str) -> Share {
+        let share = |total: &Total| Share { possible: self.seeds, reached: total.seeds };
+        self.counters.get(name).map(share).unwrap_or_default()
     }
 
-    fn mark(&self, name: &str) -> MarkTotal {
-        self.marks.get(name).copied().unwrap_or_default()
+    /// The seeds that needed an exemption.
+    fn exempt(&self, exemption: Exemption) -> Share {
+        Share { possible: self.seeds, reached: self.counter(exemption.counter()).seeds }
     }
 
     fn figures(&self, measure: Measure) -> Spread {
         self.measures.get(&measure).cloned().unwrap_or_default()
     }
 
-    /// What a hunt should reach: each effect and situation with its name, the seeds that reached it, and the
-    /// measured share.
-    fn targets(&self) -> impl Iterator<Item = (&'static str, Share, u64)> {
-        let effects = COUNTS.iter().map(|(it, name)| (*name, self.effect(*it).seeds));
-        let marks = MARKS.iter().map(|(.., name)| (*name, self.mark(name).seeds));
-        effects.chain(marks).map(|(name, share)| (name, share, floors::measured(name)))
+    /// What a hunt should reach: each counter with its name, the seeds that hit it, and the measured share. Those without a measured
+    /// share come last.
+    fn targets(&self) -> impl Iterator<Item = (&str, Share, u64)> {
+        let mut targets: Vec<(&str, u64)> = floors::measured().collect();
+        for (name, total) in &self.counters {
+            if total.seeds > 0 && !name.starts_with(EXEMPT) && targets.iter().all(|(own, _)| own != name) {
+                targets.push((name, 0));
+            }
+        }
+        targets.into_iter().map(|(name, per_mille)| (name, self.share(name), per_mille))
     }
 
     /// The text of `shares.txt` that makes this hunt the standard for later ones.
@@ -216,7 +186,7 @@ impl Totals {
     fn ceilings(&self) -> Vec<String> {
         EXEMPTIONS
             .iter()
-            .filter_map(|(_, name, ceiling, _)| too_many(name, self.exempt(name), *ceiling))
+            .filter_map(|(exemption, name, ceiling, _)| too_many(name, self.exempt(*exemption), *ceiling))
             .collect()
     }
 
@@ -266,9 +236,9 @@ mod tests {
 
     /// A shard in which so many runs needed the first exemption, as `merge` reads it.
     fn exempt_shard(reached: u64, possible: u64) -> Totals {
-        let (_, name, ceiling, _) = EXEMPTIONS[0];
-        let total = ExemptionTotal { seeds: Share { possible, reached }, ceiling };
-        let totals = Totals { exemptions: [(name.to_owned(), total)].into(), ..Totals::default() };
+        let total = Total { times: reached, seeds: reached, first_seed: None };
+        let counters = [(EXEMPTIONS[0].0.counter().to_owned(), total)].into();
+        let totals = Totals { seeds: possible, counters, ..short_hunt() };
         serde_json::from_str(&serde_json::to_string(&totals).unwrap()).unwrap()
     }
 
@@ -300,19 +270,25 @@ mod tests {
     }
 
     fn gates_of(reached: u64) -> Vec<String> {
-        let seeds = Share { possible: GATED_SEEDS_MIN, reached };
-        let effects = COUNTS
-            .iter()
-            .map(|(_, name)| ((*name).to_owned(), EffectTotal { seeds, ..EffectTotal::default() }));
-        let marks =
-            MARKS.iter().map(|(.., name)| ((*name).to_owned(), MarkTotal { seeds, ..MarkTotal::default() }));
-        Totals { effects: effects.collect(), marks: marks.collect(), ..short_hunt() }.gates()
+        let total = Total { seeds: reached, ..Total::default() };
+        let counters = floors::measured().map(|(name, _)| (name.to_owned(), total)).collect();
+        Totals { counters, ..short_hunt() }.gates()
     }
 
     #[test]
     fn a_hunt_without_faults_proves_nothing() {
         assert!(gates_of(0).iter().any(|gate| gate.starts_with("power losses: in 0 of 500 seeds")));
         assert_eq!(gates_of(GATED_SEEDS_MIN), Vec::<String>::new());
+    }
+
+    #[test]
+    fn a_new_counter_has_no_minimum_until_its_share_is_recorded() {
+        let total = Total { times: 7, seeds: GATED_SEEDS_MIN / 4, first_seed: None };
+        let names = ["something new", EXEMPTIONS[0].0.counter()];
+        let totals = Totals { counters: names.map(|name| (name.to_owned(), total)).into(), ..short_hunt() };
+        assert_eq!(totals.gates(), Vec::<String>::new());
+        let shares = totals.shares();
+        assert!(shares.ends_with("\n250 something new\n") && !shares.contains(EXEMPT), "{shares}");
     }
 
     #[test]

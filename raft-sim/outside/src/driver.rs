@@ -37,7 +37,6 @@ pub fn report(plan: &Plan, trace: bool, run: &Recorder<'_>) -> RunReport {
         known_defect: (!plan.is_bare).then(|| known_defect(plan, &own, &|plan| run(plan, false).1)).flatten(),
         caveats: Vec::from_iter((own.judged() == 0).then_some(unjudged)),
         is_exempt: own.judged() == 0,
-        counts: own.counts,
         story: own.story,
     })
 }

@@ -48,7 +48,7 @@ pub fn known_defect(plan: &Plan, report: &Report, run: &Runner<'_>) -> Option<&'
     let explains = |defect: &&KnownDefect| {
         let mut others = vec![plan.clone(); defect.needs.len()];
         others.iter_mut().zip(defect.needs).for_each(|(other, take_out)| take_out(other));
-        let fits = defect.stops_all || !report.counts.contains_key(OUTAGE);
+        let fits = defect.stops_all || report.counts.get(OUTAGE) == 0;
         fits && !others.contains(plan) && others.iter().all(|other| run(other).failure.is_none())
     };
     KNOWN_DEFECTS.iter().find(explains).map(|defect| defect.name)

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_world::choices::{Choices, Draw, Stream};
-use raft_sim_world::counts::Tally;
+use raft_sim_world::counts;
 use raft_sim_world::subject::{Reply, Request};
 use raft_sim_world::trace::{OperationEnd, What};
 
@@ -228,17 +228,17 @@ impl World<'_> {
         else {
             return;
         };
-        let (name, tally, outcome) = match reply {
-            Reply::Done(_) => ("requests done", Tally::OpsOk, OperationEnd::Ok),
-            Reply::Refused => ("requests refused", Tally::OpsFailed, OperationEnd::Failed),
+        let (name, counter, outcome) = match reply {
+            Reply::Done(_) => ("requests done", counts::OPERATIONS_ANSWERED, OperationEnd::Ok),
+            Reply::Refused => ("requests refused", counts::OPERATIONS_WITHOUT_EFFECT, OperationEnd::Failed),
             Reply::Unknown | _ => {
-                ("requests with an unknown outcome", Tally::OpsUnknown, OperationEnd::Unknown)
+                ("requests with an unknown outcome", counts::OPERATIONS_UNKNOWN, OperationEnd::Unknown)
             }
         };
         self.count(name);
         self.clients.free_lanes.insert(client);
         let (operations, env) = (&mut self.clients.operations, self.cluster.env());
-        env.counts.tally(tally);
+        env.counts.hit(counter);
         env.record(None, || What::Ended {
             client,
             operation,

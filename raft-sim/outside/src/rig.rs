@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use raft_sim_world::choices::Stream;
+use raft_sim_world::counts::Counts;
 use raft_sim_world::disk_ops::is_sync;
 use raft_sim_world::subject::driven::{self, Deed, Env};
 use raft_sim_world::subject::{DiskOp, Fact, Io};
@@ -30,7 +31,7 @@ pub(crate) struct Rig {
     cues: u32,
     /// What processes have done during the present event.
     pub(crate) heard: VecDeque<Event>,
-    pub(crate) counts: BTreeMap<&'static str, u64>,
+    pub(crate) counts: Counts,
     /// Each line with its time.
     pub(crate) story: Vec<(u64, String)>,
 }
@@ -139,7 +140,7 @@ impl Rig {
     }
 
     pub(crate) fn count(&mut self, what: &'static str) {
-        *self.counts.entry(what).or_default() += 1;
+        self.counts.hit(what);
     }
 }
 

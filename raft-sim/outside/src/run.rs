@@ -1,9 +1,8 @@
 //! Sets up the environment of a plan, runs it, and reports the result.
 
-use std::collections::BTreeMap;
-
 use raft_sim_oracles::failure::Breach;
 use raft_sim_world::choices::Choices;
+use raft_sim_world::counts::Counts;
 use raft_sim_world::run::{FailureReport, RunReport};
 use raft_sim_world::subject::Capabilities;
 use raft_sim_world::subject::driven::{Clock, Driven, Start};
@@ -28,7 +27,7 @@ pub struct Report {
     /// The first rule that was broken.
     pub failure: Option<Breach>,
     /// How often each thing has happened.
-    pub counts: BTreeMap<&'static str, u64>,
+    pub counts: Counts,
     /// Faults, tasks, leaders and copies, each with its time.
     pub story: Vec<String>,
 }
@@ -37,7 +36,7 @@ impl Report {
     /// How many requests a healthy majority had to serve. With none, the run says nothing about availability, which is no failure.
     #[must_use]
     pub fn judged(&self) -> u64 {
-        self.counts.get("requests judged: each must be done").copied().unwrap_or(0)
+        self.counts.get("requests judged: each must be done")
     }
 }
 
@@ -75,9 +74,8 @@ pub fn run_recorded(
 
     let story = rig.story.iter().map(|(time, what)| format!("{:>10}  {what}", seconds(*time))).collect();
     let mut counts = std::mem::take(&mut rig.counts);
-    counts.extend(
-        env.counts.to_map().into_iter().filter(|(_, count)| *count > 0).chain([("events", env.events)]),
-    );
+    counts.add_all(&env.counts);
+    counts.add("events", env.events);
 
     setup.load.clients = world.clients.lanes;
     let run = RunReport {
@@ -87,7 +85,7 @@ pub fn run_recorded(
         fingerprint: env.fingerprint.0,
         events: env.events,
         virtual_time: env.now,
-        counts: env.counts.clone(),
+        counts: counts.clone(),
         failure: failure.map(|failure| FailureReport::of(failure, env.events, env.now)),
         history: trace.is_on().then(|| world.clients.operations.history()).flatten(),
         ..RunReport::of_steps((0, 0), trace, None)

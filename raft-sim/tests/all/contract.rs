@@ -16,18 +16,6 @@ use crate::program::{
 };
 use crate::released::without_retired_settings;
 
-/// Removes the counters and marks of that release whose mechanisms are gone.
-fn remove_retired(by_name: &mut Value) {
-    let retired = [
-        "membership changes left out because of damaged disks",
-        "messages that an earlier version could not read",
-        "sessions that could not be closed yet: the feature level is too low",
-        "an entry was committed before the leader's own disk had it",
-        "an append that filled a gap brought in what was in the reorder buffer",
-    ];
-    by_name.as_object_mut().expect("figures by name").retain(|name, _| !retired.contains(&name.as_str()));
-}
-
 /// Each field of `old` is in `new`, with the same type. Keys that are numbers are data, not fields.
 #[track_caller]
 fn assert_has_fields(new: &Value, old: &Value, place: &str) {
@@ -71,9 +59,10 @@ fn a_hunt_takes_its_flags_and_writes_its_fields() {
     assert_eq!(ended.last_line(), "no violation in 1 seeds");
 
     let mut old = json(released_text("contract/run.jsonl").lines().next().expect("a seed that passes"));
-    // A run has only the measures that it met.
+    // A run has only the measures and the counters that it met, and its marks are among those counters.
     old["measures"] = serde_json::json!({});
-    ["counts", "marks"].into_iter().for_each(|key| remove_retired(&mut old[key]));
+    old["counts"] = serde_json::json!({ "elections won": 1 });
+    old.as_object_mut().expect("a seed is an object").remove("marks");
     let new = json(&folder.read("run.jsonl"));
     assert_has_fields(&new, &old, "--json");
     assert_eq!((&new["v"], &new["seed"]), (&1.into(), &1.into()));
@@ -91,12 +80,16 @@ fn a_hunt_takes_its_flags_and_writes_its_fields() {
     let new: Vec<Value> = folder.read("shard.jsonl").lines().map(json).collect();
     let old: Vec<Value> = released_text("shard-0.jsonl").lines().map(json).collect();
     assert_has_fields(&new[0], &old[0], "--results");
-    for field in ["format", "version", "shard"] {
+    for field in ["format", "shard"] {
         assert_eq!(new[0][field], old[0][field]);
     }
     let mut totals = old[1].clone();
     totals["totals"]["measures"] = serde_json::json!({ "memory": {} });
-    ["effects", "marks"].into_iter().for_each(|key| remove_retired(&mut totals["totals"][key]));
+    // Version 2 has one table of counters.
+    let fields = totals["totals"].as_object_mut().expect("the totals are an object");
+    fields.retain(|key, _| !["effects", "marks"].contains(&key.as_str()));
+    let counter = serde_json::json!({ "times": 1, "seeds": 1, "first_seed": 1 });
+    totals["totals"]["counters"] = serde_json::json!({ "elections won": counter });
     assert_has_fields(new.last().expect("a header, and totals"), &totals, "--results");
 
     run_in(&folder, "merge shard.jsonl").assert_refused(&["missing or were cut off: 1"]);

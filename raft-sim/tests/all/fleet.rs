@@ -146,8 +146,7 @@ fn a_merged_hunt_that_met_too_little_is_told_so() {
         let (header, totals) = text.split_once('\n').expect("a file has a header and totals");
         let mut totals: Value = serde_json::from_str(totals).expect("each line is JSON");
         totals["totals"]["seeds"] = 200.into();
-        totals["totals"]["effects"]["power losses"] =
-            json!({ "times": 0, "seeds": { "possible": 200, "reached": 0 } });
+        totals["totals"]["counters"] = json!({ "power losses": { "times": 0, "seeds": 0 } });
         let file = format!("{index}.jsonl");
         folder.write(&file, format!("{header}\n{totals}\n"));
         files.push(file);
@@ -165,7 +164,7 @@ fn what_cant_be_merged_is_refused_with_its_place() {
     let cases = [
         (String::new(), "other.jsonl is empty"),
         ("seed,failed\n".to_owned(), "other.jsonl:1: these are not the results of a shard"),
-        (second.replacen("\"version\":1", "\"version\":2", 1), "merge with the program that ran the shards"),
+        (second.replacen("\"version\":2", "\"version\":3", 1), "merge with the program that ran the shards"),
         (second.replacen("\n", "\n{\"failure\":{\"seed\":1\n", 1), "other.jsonl:2: this line is damaged"),
         (second.replacen("1/3", "3/3", 1), "shards count from 0"),
         (format!("{second}{second}"), "other.jsonl:3: something follows the last line"),

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use crate::marks::measured_counters;
+
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
@@ -101,4 +103,12 @@ fn no_fault_judges_or_talks_to_a_rule() {
 #[test]
 fn only_rules_say_what_a_replica_has_broken() {
     assert!(!code(&root().join("raft-sim/world/src/replicas")).contains("Breach::new"));
+}
+
+/// A line of `shares.txt` without a counter would fail each long seed sweep, and is found sooner here.
+#[test]
+fn each_measured_counter_is_named_in_the_source() {
+    let code = code(&root().join("raft-sim/world/src"));
+    let missing: Vec<_> = measured_counters().filter(|name| !code.contains(&format!("{name:?}"))).collect();
+    assert_eq!(missing, [""; 0], "rename or delete these in raft-sim/cli/src/shares.txt");
 }

@@ -2,7 +2,6 @@
 //! exceeds it.
 
 use raft_sim::choices::Choices;
-use raft_sim::counts::Tally;
 use raft_sim::run::{RunOptions, RunReport, run_seed};
 use raft_sim::schedule::{Deception, Fault, FaultKind, Target};
 use raft_sim::swarm::{self, Mode, Setup};
@@ -54,7 +53,7 @@ fn a_leader_whose_clock_slows_down_answers_stale_reads() {
 fn nothing_but_reads_under_a_lease_is_wrong_then() {
     let is_stale = |report: RunReport| {
         assert_eq!(report.failure_line(), None);
-        report.counts.tallied(Tally::StaleReads) > 0
+        report.counts.get("stale reads under a lease that the clocks had outlived") > 0
     };
     assert!(runs(|setup| setup.excuses_stale_reads = true).any(is_stale));
 }

@@ -1,7 +1,7 @@
 //! Clusters whose members change, without any other fault: each operation does what its name says.
 
 use raft_sim::choices::Choices;
-use raft_sim::counts::Tally;
+use raft_sim::counts::{self, Counter};
 use raft_sim::run::{RunOptions, RunReport, run_seed};
 use raft_sim::schedule::{Change, Fault, FaultKind, Target};
 use raft_sim::swarm::{self, Mode, Setup};
@@ -32,8 +32,8 @@ fn run(operations: &[FaultKind]) -> RunReport {
 }
 
 /// How often each of these effects happened.
-fn counts<const N: usize>(report: &RunReport, effects: [Tally; N]) -> [u64; N] {
-    effects.map(|effect| report.counts.tallied(effect))
+fn counts<const N: usize>(report: &RunReport, effects: [Counter; N]) -> [u64; N] {
+    effects.map(|effect| report.counts.get(effect))
 }
 
 #[test]
@@ -44,21 +44,29 @@ fn a_cluster_grows_shrinks_and_moves_to_other_nodes() {
         FaultKind::Change(Change::Remove(0)),
         FaultKind::Change(Change::To { voters: 0b11_1000, learners: 0b00_0001 }),
     ]);
-    let ended = counts(&report, [Tally::ChangesBegun, Tally::ChangesDone, Tally::ChangesCutOff]);
+    let ended = counts(
+        &report,
+        [
+            "membership changes begun",
+            counts::MEMBERSHIP_CHANGES,
+            "membership changes cut off by a new leader",
+        ],
+    );
     assert_eq!(ended, [4, 4, 0], "{report}");
 }
 
 #[test]
 fn a_node_without_its_disk_is_replaced_by_itself() {
     let report = run(&[FaultKind::Wipe(Target::Nodes(0b010)), FaultKind::Wipe(Target::Leader)]);
-    let [wiped, done] = counts(&report, [Tally::Wiped, Tally::ChangesDone]);
+    let [wiped, done] = counts(&report, ["disks wiped", counts::MEMBERSHIP_CHANGES]);
     assert_eq!((wiped, done), (2, 2), "{report}");
 }
 
 #[test]
 fn a_removed_leader_hands_over() {
     let report = run(&[FaultKind::Change(Change::RemoveLeader), FaultKind::Change(Change::RemoveLeader)]);
-    let [done, handed] = counts(&report, [Tally::ChangesDone, Tally::HandoversDone]);
+    let [done, handed] =
+        counts(&report, [counts::MEMBERSHIP_CHANGES, "leaders elected at the wish of their predecessor"]);
     assert_eq!((done, handed), (2, 2), "{report}");
 }
 
@@ -66,6 +74,10 @@ fn a_removed_leader_hands_over() {
 fn a_leader_hands_over_when_it_is_asked_to() {
     let report = run(&[FaultKind::Transfer(None), FaultKind::Transfer(None)]);
     // Once more at the end of the run, when nothing can go wrong any more.
-    let effects = [Tally::HandoversAsked, Tally::HandoversDone, Tally::Successions];
+    let effects = [
+        counts::TRANSFERS_REQUESTED,
+        "leaders elected at the wish of their predecessor",
+        "leaders of the healed core that handed over to the wanted successor",
+    ];
     assert_eq!(counts(&report, effects), [2, 3, 1], "{report}");
 }

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use raft_sim::Plan;
+use raft_sim::counts;
 use raft_sim::run::{RunOptions, run_plan, run_seed};
 use raft_sim::swarm::Setup;
 use raft_sim_world::text_file;
@@ -90,6 +91,6 @@ fn seed_0_is_small_enough_to_read_and_each_of_its_faults_costs_a_leader() {
     let report = run_seed(0, &RunOptions::default());
     assert_eq!((report.failure_line(), report.setup.nodes()), (None, 3));
     assert!(report.events < 3_000 && report.operations().0 >= 20, "{report}");
-    let elections = report.to_json()["counts"]["elections won"].as_u64();
-    assert!(elections > Some(report.setup.faults.len() as u64), "{report}");
+    let elections = report.counts.get(counts::ELECTIONS);
+    assert!(elections > report.setup.faults.len() as u64, "{report}");
 }

@@ -159,7 +159,8 @@ pub(crate) fn erase_coverage(file: &str) {
     let (before, totals) = text.trim_end().rsplit_once('\n').expect("a header, and totals");
     let mut totals = json(totals);
     for total in totals["totals"]["effects"].as_object_mut().expect("effects by name").values_mut() {
-        total["seeds"] = serde_json::json!({ "possible": 400, "reached": 0 });
+        total["seeds"]["reached"] = 0.into();
     }
+    totals["totals"]["seeds"] = 400.into();
     fs::write(file, format!("{before}\n{totals}\n")).expect("the results can be written");
 }

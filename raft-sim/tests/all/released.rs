@@ -79,12 +79,12 @@ fn shards_are_merged_with_their_figures_and_name_their_build() {
     merge_shards_of("b0c71e6", &[]).assert_says(&[
         "4 seeds in 8.7 s, added up over 2 of 2 shards",
         "110,291 events, 65 elections, 1,145 client operations",
-        "851 processes killed, 114 power losses",
+        "processes killed: 851; power losses: 114",
     ]);
     merge_shards_of("ef7c1de1", &[]).assert_says(&[
         "4 seeds in 2.1 s, added up over 2 of 2 shards",
         "130,648 events, 117 elections, 426 client operations",
-        "195 processes killed, 54 power losses",
+        "processes killed: 195; power losses: 54",
     ]);
     let failed = raft_sim(&["merge", &released("shard-failed.jsonl")]).exits(3);
     failed.assert_says(&["FAILED [invariant] paper-log: the log of n2 ended at entry 7"]);
@@ -100,7 +100,7 @@ fn shards_with_tallies_and_exemptions_are_merged_with_them() {
     merged.assert_says(&[
         "4 seeds in 1.3 s, added up over 2 of 2 shards",
         "127,302 events, 73 elections, 1,249 client operations",
-        "427 processes killed, 118 power losses",
+        "processes killed: 427; power losses: 118",
     ]);
     let exemption = merged.out.lines().find(|line| line.ends_with("clocks-beyond-bound"));
     assert!(exemption.is_some_and(|line| line.contains(" 0 / 4 ")), "{}", merged.out);
@@ -129,8 +129,8 @@ fn a_file_of_a_later_version_is_refused_as_such() {
         .map(|file| raft_sim(&["replay", &file]).exits(0).line("fingerprint").to_owned());
     assert_eq!(with, without);
 
-    let later = released_text("shard-0.jsonl").replacen("\"version\":1", "\"version\":2", 1);
-    raft_sim(&["merge", &folder.write("shard.jsonl", later)]).assert_refused(&["have version 2"]);
+    let later = released_text("shard-0.jsonl").replacen("\"version\":1", "\"version\":3", 1);
+    raft_sim(&["merge", &folder.write("shard.jsonl", later)]).assert_refused(&["have version 3"]);
     let later = "{\"format\":\"raft-sim-history\",\"version\":9,\"new\":1}\n";
     raft_sim(&["check", &folder.write("history.jsonl", later), "--model", "kv"])
         .assert_refused(&["has version 9"]);

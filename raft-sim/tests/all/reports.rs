@@ -4,9 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use raft_sim::counts::COUNTS;
-use raft_sim_world::marks::MARKS;
-
+use crate::marks::measured_counters;
 use crate::program::{
     Ended, Folder, SIMULATOR, erase_coverage, failed_hunt, failing_run, json, raft_sim, released,
     released_text, short_run,
@@ -29,8 +27,8 @@ fn a_hunt_fits_on_a_screen_and_has_its_tables_on_request() {
     ended.assert_says(&[" cargo sim replay 1 ", " cargo sim-release run --seeds 2..1002"]);
 
     let tables = raft_sim(&["merge", &released("shard-0.jsonl"), &released("shard-1.jsonl"), "--details"]);
-    tables.assert_says(&["p50", "p99", "hits / evaluations", "disk rollbacks"]);
-    assert!(tables.out.lines().count() > COUNTS.len() + MARKS.len());
+    tables.assert_says(&["p50", "p99", "power losses", "an election ended without a leader", "quorum-lost"]);
+    assert!(tables.out.lines().count() > measured_counters().count());
     assert!(tables.out.lines().all(|line| line.len() <= 110), "{}", tables.out);
     assert_eq!(tables.last_line(), "no violation in 4 seeds");
 }

@@ -4,6 +4,7 @@ use raft_sim::run::{RunOptions, RunReport, run_seed};
 use raft_sim::story::Story;
 use raft_sim::trace::What;
 use raft_sim::{Ask, Draw};
+use raft_sim_world::exemptions::Exemption;
 
 use crate::sum::{self, Flaw};
 
@@ -24,7 +25,7 @@ fn seeds_pass_and_do_something() {
         assert_passes(&report);
         let (answered, ..) = report.operations();
         // Where everything goes wrong at once, so short a run is hardly more than its end.
-        let has_quorum = !report.counts.is_exempt(raft_sim_world::exemptions::Exemption::QuorumLost);
+        let has_quorum = report.counts.get(Exemption::QuorumLost.counter()) == 0;
         assert!(report.events > 4_000, "{report}");
         idle += u32::from(answered < 5 && has_quorum);
         operations.push(answered);

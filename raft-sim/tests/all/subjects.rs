@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use raft_sim::FailureKind;
-use raft_sim::counts::Tally;
+use raft_sim::counts;
 use raft_sim::story::Story;
 use raft_sim::subject::{Capabilities, Fact, Io, Reply, Request, Store, Subject, Wal};
 use raft_sim::{Hardship, Hunt, Plan};
@@ -85,18 +85,18 @@ fn a_careful_subject_passes_and_each_fault_of_a_machine_strikes_it() {
     assert!(hunt.run().operations > 10_000);
     let reports: Vec<_> = (0..60).map(|seed| hunt.replay(&hunt.plan(seed))).collect();
     for effect in [
-        Tally::Kill,
-        Tally::PowerLoss,
-        Tally::CrashAtAction,
-        Tally::CrashAtDiskOp,
-        Tally::KillInWrite,
-        Tally::SectorsLost,
-        Tally::SyncErrors,
-        Tally::WriteErrors,
-        Tally::DiskFull,
-        Tally::ClockJumps,
+        counts::KILLS,
+        counts::POWER_LOSSES,
+        counts::CRASHES_AT_ACTION,
+        counts::CRASHES_AT_DISK_OPERATION,
+        "processes killed inside a write",
+        "unsynced sectors lost",
+        "failed syncs that stopped a node",
+        counts::WRITE_ERRORS,
+        counts::FULL_DISKS,
+        "clock jumps",
     ] {
-        assert!(reports.iter().any(|report| report.counts.tallied(effect) > 0), "{effect:?}");
+        assert!(reports.iter().any(|report| report.counts.get(effect) > 0), "{effect:?}");
     }
 }
 

@@ -1,8 +1,7 @@
 //! The random walks that follow a run.
 
-use std::collections::BTreeMap;
-
 use raft_sim::Plan;
+use raft_sim::counts::Counts;
 use raft_sim::run::{FailureReport, RunOptions, RunReport, run_plan, run_seed};
 use raft_sim::trace::What;
 use serde_json::{Value, json};
@@ -24,24 +23,20 @@ fn traced(plan: &Plan) -> RunReport {
 
 #[test]
 fn walks_change_much_and_hardly_ever_end_early() {
-    let mut counts = BTreeMap::new();
+    let mut counts = Counts::default();
     for seed in 0..4 {
         let report = run_seed(seed, &RunOptions::default());
         assert_eq!(report.failure_line(), None);
-        report
-            .counts
-            .to_map()
-            .into_iter()
-            .for_each(|(name, count)| *counts.entry(name).or_insert(0) += count);
+        counts.add_all(&report.counts);
     }
-    let walks = counts["random walks"];
+    let walks = counts.get("random walks");
     assert!(walks >= 4 * 8, "{walks}");
     for name in
         ["elections in walks", "snapshots restored in walks", "calms in which the cluster of a walk settled"]
     {
-        assert!(counts[name] >= 2 * walks, "{} {name}", counts[name]);
+        assert!(counts.get(name) >= 2 * walks, "{} {name}", counts.get(name));
     }
-    assert!(counts.get("walks that ended since an only voter lost data").unwrap_or(&0) * 20 <= walks);
+    assert!(counts.get("walks that ended since an only voter lost data") * 20 <= walks);
 }
 
 #[test]
@@ -74,10 +69,10 @@ fn a_walk_goes_on_in_the_cluster_that_replaces_a_lost_one() {
         &one_walk(false, &["Calm", "Commands", "Calm", "Refound", "Join", "Commands", "Calm"]).unwrap(),
     );
     assert_eq!(report.failure_line(), None);
-    let counts = report.counts.to_map();
-    let restores = counts["drills that restored a backup"]
-        + counts["drills that forced a bootstrap from a copy of a disk"];
-    assert_eq!((restores, counts["calms in which the cluster of a walk settled"]), (1, 4));
+    let counts = &report.counts;
+    let restores = counts.get("drills that restored a backup")
+        + counts.get("drills that forced a bootstrap from a copy of a disk");
+    assert_eq!((restores, counts.get("calms in which the cluster of a walk settled")), (1, 4));
 }
 
 #[test]

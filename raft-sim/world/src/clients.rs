@@ -15,7 +15,6 @@ use slab::Slab;
 use turn::Turn;
 
 use crate::choices::Stream;
-use crate::counts::Tally;
 use crate::env::{Env, Event};
 use crate::erased::{AnyWorkload, AskOf, Value};
 use crate::trace::counted;
@@ -238,7 +237,7 @@ impl<'s> Clients<'s> {
     pub(crate) fn check_history(&self, env: &mut Env) -> Result<(), Breach> {
         if !self.is_history_cut {
             let witnessed = self.workload.verdict(!env.setup.skips_healing && self.are_finished())?;
-            env.counts.tally_many(Tally::ReadsOfOthers, witnessed.reads_of_others);
+            env.counts.add("reads that saw another client's write", witnessed.reads_of_others);
         }
         env.violation.take().map_or(Ok(()), Err)
     }

@@ -1,88 +1,145 @@
 //! Counters of what happened in a run. They count actual effects, so an injected fault that changes nothing is not
 //! counted.
+//!
+//! A counter needs no declaration. It is named where it is counted, and reports list it under that name:
+//!
+//! ```
+//! let mut counts = raft_sim::counts::Counts::default();
+//! let (entries, bytes) = (1, 512);
+//! counts.hit("appends");
+//! counts.sometimes("appends with several entries", entries > 1);
+//! counts.add("bytes appended", bytes);
+//! assert_eq!(Vec::from_iter(counts.to_map()), [("appends", 1), ("bytes appended", 512)]);
+//! ```
 
-mod names;
+mod shared;
 
 use std::collections::BTreeMap;
+use std::fmt;
 
-use crate::exemptions::{EXEMPTIONS, Exemption};
+use crate::exemptions::{EXEMPT, Exemption};
 
-pub use names::{COUNTS, Tally};
+pub use shared::*;
 
-/// The places in [`Counts`]: first the counts, then the exemptions.
-const FIRST_EXEMPTION: usize = COUNTS.len();
-const PLACES: usize = FIRST_EXEMPTION + EXEMPTIONS.len();
+/// The name of a counter.
+pub type Counter = &'static str;
 
-/// How often each effect happened.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Counts([u64; PLACES]);
+/// The size of the hash table. Names are literals, and a run meets a few hundred of them at most.
+const SLOTS: usize = 1_024;
+/// A slot without an entry.
+const FREE: u16 = u16::MAX;
 
-impl Default for Counts {
-    fn default() -> Counts {
-        Counts([0; PLACES])
-    }
+/// How often each thing happened.
+///
+/// A run counts several times in each event, so a counter is found by the address of its name, without comparing text. One name
+/// can have several addresses, and every reader adds those up. No result therefore depends on an address.
+#[derive(Clone)]
+pub struct Counts {
+    /// One entry for each address. Invariant: no count is zero.
+    entries: Vec<(Counter, u64)>,
+    /// A hash table with linear probing, from an address to its position in `entries`. Invariant: at least one slot is free.
+    slots: [u16; SLOTS],
 }
 
 impl Counts {
-    /// Counts a datagram that is lost at once, and returns the reason.
-    pub(crate) fn lost(&mut self, why: Tally) -> Option<Tally> {
-        self.tally(why);
-        Some(why)
+    /// Counts one occurrence.
+    #[inline]
+    pub fn hit(&mut self, name: Counter) {
+        self.add(name, 1);
+    }
+
+    /// Counts one occurrence if the condition holds.
+    #[inline]
+    pub fn sometimes(&mut self, name: Counter, condition: bool) {
+        self.add(name, condition.into());
+    }
+
+    /// Adds an amount.
+    #[inline(always)]
+    pub fn add(&mut self, name: Counter, amount: u64) {
+        if amount > 0 {
+            self.increase(name, amount);
+        }
     }
 
     /// Adds the counts of another run.
     pub fn add_all(&mut self, other: &Counts) {
-        for (own, more) in self.0.iter_mut().zip(other.0) {
-            *own += more;
+        for (name, amount) in &other.entries {
+            self.add(name, *amount);
         }
     }
 
-    /// Counts one.
-    #[doc(hidden)]
-    pub fn tally(&mut self, tally: Tally) {
-        self.tally_many(tally, 1);
-    }
-
-    /// Counts many.
-    #[doc(hidden)]
-    pub fn tally_many(&mut self, tally: Tally, count: u64) {
-        self.0[tally as usize] += count;
-    }
-
-    /// How often something happened.
-    #[doc(hidden)]
+    /// The value of a counter, which is zero if it was never counted. This searches all counters.
     #[must_use]
-    pub fn tallied(&self, tally: Tally) -> u64 {
-        self.0[tally as usize]
+    pub fn get(&self, name: &str) -> u64 {
+        self.entries.iter().filter(|(own, _)| *own == name).map(|(_, count)| count).sum()
     }
 
-    /// Marks the run as one that needed an exemption. To do so again changes nothing.
+    /// The counters that are not zero, by name.
+    #[must_use]
+    pub fn to_map(&self) -> BTreeMap<Counter, u64> {
+        let mut map = BTreeMap::new();
+        for (name, count) in &self.entries {
+            *map.entry(*name).or_default() += count;
+        }
+        map
+    }
+
+    /// Counts a datagram that is lost at once, and returns the reason.
+    pub(crate) fn lost(&mut self, why: Counter) -> Option<Counter> {
+        self.hit(why);
+        Some(why)
+    }
+
+    /// Marks the run as one that needed an exemption.
     pub(crate) fn exempt(&mut self, exemption: Exemption) {
-        self.0[FIRST_EXEMPTION + exemption as usize] = 1;
-    }
-
-    /// Whether the run needed an exemption, in any of its lives.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_exempt(&self, exemption: Exemption) -> bool {
-        self.0[FIRST_EXEMPTION + exemption as usize] > 0
+        self.hit(exemption.counter());
     }
 
     /// The names of the exemptions that the run needed.
     pub(crate) fn exemptions(&self) -> Vec<&'static str> {
-        EXEMPTIONS
-            .iter()
-            .filter(|(exemption, ..)| self.is_exempt(*exemption))
-            .map(|(_, name, ..)| *name)
-            .collect()
+        self.to_map().into_keys().filter_map(|name| name.strip_prefix(EXEMPT)).collect()
     }
 
-    /// All counters by name, including those that are zero.
-    #[must_use]
-    pub fn to_map(&self) -> BTreeMap<&'static str, u64> {
-        let mut map = BTreeMap::new();
-        map.extend(COUNTS.iter().map(|(count, name)| (*name, self.tallied(*count))));
-        map
+    fn increase(&mut self, name: Counter, amount: u64) {
+        // Few names are shorter than eight bytes, so the lowest bits of an address would not tell more of them apart.
+        let mut slot = name.as_ptr().addr() / 8 % SLOTS;
+        while let Some((own, count)) = self.entries.get_mut(usize::from(self.slots[slot])) {
+            if std::ptr::eq(*own, name) {
+                *count += amount;
+                return;
+            }
+            slot = (slot + 1) % SLOTS;
+        }
+        self.insert(slot, name, amount);
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn insert(&mut self, slot: usize, name: Counter, amount: u64) {
+        assert!(self.entries.len() + 1 < SLOTS, "a run has too many counters; raise `SLOTS`");
+        self.slots[slot] = self.entries.len() as u16;
+        self.entries.push((name, amount));
+    }
+}
+
+impl Default for Counts {
+    fn default() -> Counts {
+        Counts { entries: Vec::new(), slots: [FREE; SLOTS] }
+    }
+}
+
+impl PartialEq for Counts {
+    fn eq(&self, other: &Counts) -> bool {
+        self.to_map() == other.to_map()
+    }
+}
+
+impl Eq for Counts {}
+
+impl fmt::Debug for Counts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.to_map().fmt(f)
     }
 }
 
@@ -91,20 +148,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tallies_and_exemptions_add_up_over_lives() {
+    fn counts_and_exemptions_add_up_over_lives() {
         let (mut life, mut run) = (Counts::default(), Counts::default());
-        life.tally(Tally::FarLinks);
-        life.tally_many(Tally::FarLinks, 2);
+        life.hit(SYNCS);
+        life.add(SYNCS, 2);
+        life.sometimes(KILLS, false);
         life.exempt(Exemption::ClocksBeyondBound);
         assert!(run.exemptions().is_empty());
         run.add_all(&life);
         run.add_all(&life);
-        assert_eq!((run.tallied(Tally::FarLinks), run.exemptions()), (6, vec!["clocks-beyond-bound"]));
-        assert_eq!(run.to_map().values().sum::<u64>(), 6);
+        assert_eq!((run.get(SYNCS), run.exemptions()), (6, vec!["clocks-beyond-bound"]));
+        assert!(!run.to_map().contains_key(KILLS));
     }
 
     #[test]
-    fn no_two_counts_have_one_name() {
-        assert_eq!(Counts::default().to_map().len(), COUNTS.len());
+    fn a_counter_is_identified_by_its_text_and_not_by_its_address() {
+        // All of these begin in the same few slots, and the last two at the same address.
+        let text: Counter = "abab";
+        let (mut counts, mut reversed) = (Counts::default(), Counts::default());
+        let names = [&text[2..], &text[..2], text];
+        names.iter().for_each(|name| counts.hit(name));
+        names.iter().rev().for_each(|name| reversed.hit(name));
+        assert_eq!(Vec::from_iter(counts.to_map()), [("ab", 2), ("abab", 1)]);
+        assert_eq!((counts.get("ab"), counts.get("a")), (2, 0));
+        assert_eq!(counts, reversed);
     }
 }

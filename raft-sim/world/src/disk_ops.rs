@@ -6,7 +6,7 @@ use std::cell::Cell;
 use raft_core::journal::{Directory, DiskOp, ReadFailed};
 use raft_sim_oracles::oracle::Medium;
 
-use crate::counts::Tally;
+use crate::counts::{self, Counter};
 use crate::disk::{DiskError, VirtualDisk};
 use crate::env::Env;
 use crate::trace::{DiskAction, What};
@@ -158,13 +158,13 @@ pub(crate) fn shortfall(env: &Env, node: usize, op: &DiskOp) -> u64 {
 }
 
 /// The fault that makes an operation fail, if there is one. The operation may then have had a part of its effect.
-pub(crate) fn fault_of(env: &mut Env, node: usize, op: &DiskOp) -> Option<Tally> {
+pub(crate) fn fault_of(env: &mut Env, node: usize, op: &DiskOp) -> Option<Counter> {
     match op {
-        _ if shortfall(env, node, op) > 0 => Some(Tally::DiskFull),
+        _ if shortfall(env, node, op) > 0 => Some(counts::FULL_DISKS),
         DiskOp::Write { file, offset, bytes } => {
-            env.fails_write(node, file, *offset, bytes).then_some(Tally::WriteErrors)
+            env.fails_write(node, file, *offset, bytes).then_some(counts::WRITE_ERRORS)
         }
-        DiskOp::Sync { file } => env.fails_sync(node, file).then_some(Tally::SyncErrors),
+        DiskOp::Sync { file } => env.fails_sync(node, file).then_some("failed syncs that stopped a node"),
         DiskOp::Create { .. } | DiskOp::Remove { .. } | DiskOp::SyncDirectory => None,
     }
 }
@@ -175,7 +175,7 @@ pub(crate) fn interrupt(env: &mut Env, node: usize, op: &DiskOp) {
     match op {
         DiskOp::Write { file, offset, bytes } => {
             let is_torn = env.write_part(node, file, *offset, bytes);
-            env.counts.tally_many(Tally::KillInWrite, is_torn.into());
+            env.counts.sometimes("processes killed inside a write", is_torn);
         }
         DiskOp::Create { .. } | DiskOp::Remove { .. } => {
             if env.choices.below(env.machines[node].disk_stream, 2) == 1 {

@@ -14,7 +14,7 @@ mod records;
 use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::choices::{Choices, Stream};
-use crate::counts::{Counts, Tally};
+use crate::counts::{Counter, Counts};
 use crate::schedule::FaultKind;
 use crate::swarm::Spec;
 use crate::trace::{Fingerprint, Trace};
@@ -142,7 +142,7 @@ impl Env {
         if !self.is_paused(node) {
             return None;
         }
-        self.counts.tally(Tally::Pauses);
+        self.counts.hit("pauses during which something arrived");
         let until = self.machines[node].condition.paused_until;
         let at = until + self.choices.below(self.wake_stream, self.wake_spread);
         self.plan(at, self.present);
@@ -156,13 +156,13 @@ impl Env {
     }
 
     /// Sends a datagram. Returns an effect if it is lost at once.
-    pub(crate) fn send(&mut self, out: &Outgoing<'_>) -> Option<Tally> {
+    pub(crate) fn send(&mut self, out: &Outgoing<'_>) -> Option<Counter> {
         let delay = self.machines[out.from].slowness(self.now) * self.setup.network.latency / 8;
         self.send_at(self.now + delay, out)
     }
 
     /// The same for a datagram that leaves its machine at this time.
-    pub(crate) fn send_at(&mut self, leaves: u64, out: &Outgoing<'_>) -> Option<Tally> {
+    pub(crate) fn send_at(&mut self, leaves: u64, out: &Outgoing<'_>) -> Option<Counter> {
         let Env { network, choices, counts, queue, .. } = self;
         network
             .send(choices, counts, leaves, out, &mut |at, packet| queue.push(at, Event::Deliver { packet }))

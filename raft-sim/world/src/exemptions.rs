@@ -15,6 +15,9 @@
 //! - `lost-state`, by taking the state from a learner, or from a log that still has all entries;
 //! - `two-epochs`, by having no forced bootstrap.
 
+/// Begins the name of each counter that records an exemption.
+pub const EXEMPT: &str = "exempt: ";
+
 macro_rules! exemptions {
     ($($variant:ident $name:literal $ceiling:literal $words:literal),* $(,)?) => {
         /// A case that a cluster does not survive.
@@ -24,6 +27,13 @@ macro_rules! exemptions {
 
         /// The exemptions in order: the name in reports, the ceiling in runs per thousand, and the case in words.
         pub const EXEMPTIONS: &[(Exemption, &str, u64, &str)] = &[$((Exemption::$variant, $name, $ceiling, $words)),*];
+
+        impl Exemption {
+            /// The counter that is above zero in a run that needed this exemption.
+            pub fn counter(self) -> &'static str {
+                match self { $(Exemption::$variant => concat!("exempt: ", $name)),* }
+            }
+        }
     };
 }
 

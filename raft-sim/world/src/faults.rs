@@ -6,7 +6,6 @@
 use raft_sim_oracles::failure::Breach;
 
 use crate::clients::Context;
-use crate::counts::Tally;
 use crate::env::{Crash, Env, Event, number};
 use crate::schedule::{Deception, Fault, FaultKind, Shape, Target, nodes_of};
 use crate::trace::What;
@@ -79,12 +78,12 @@ fn strike_processes<'s>(
         FaultKind::Kill(target) | FaultKind::KillThenPowerLoss(target) => (target, Crash::Kill { down }),
         FaultKind::PowerLoss(target) => (target, Crash::PowerLoss { down }),
         FaultKind::ClusterPowerLoss => {
-            context.env.counts.tally(Tally::ClusterPowerLoss);
+            context.env.counts.hit("power losses of the whole cluster");
             (Target::Nodes(u16::MAX), Crash::PowerLoss { down })
         }
         FaultKind::ClockJump(target, by) => {
             for node in targets(context.env, processes.leader(), target) {
-                context.env.counts.tally(Tally::ClockJumps);
+                context.env.counts.hit("clock jumps");
                 context.env.machines[node].clock.jump(by);
                 processes.clock_jumped(context, node)?;
             }
@@ -130,7 +129,7 @@ fn strike_environment(env: &mut Env, leader: Option<usize>, number: u32, fault: 
         (FaultKind::StaleLeader(Deception::Pause), Some(leader)) => {
             env.machines[leader].condition.paused_until = until;
         }
-        (FaultKind::Slow(..), _) => env.counts.tally(Tally::SlowNodes),
+        (FaultKind::Slow(..), _) => env.counts.hit("slow nodes"),
         _ => {}
     }
     let Some(target) = fault.what.target() else { return };

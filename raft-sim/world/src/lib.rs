@@ -23,7 +23,7 @@
 //! | walk | a random-interleaving test, whose events are ordered without regard to time |
 //! | drill | in a walk: a recovery from a damaged copy of a disk, or the restore of a lost cluster |
 //! | decision | one random choice, such as a delay or a loss; it has a stream and a number |
-//! | mark, situation | a named state or event that a run did or did not reach |
+//! | mark, situation | a counter of a rare state or event of the protocol |
 //! | floor, gate | the minimum share of seeds that must reach a fault or a situation |
 //! | future | a continuation of a run with other decisions, in `why` |
 //! | script, cue | what may happen in a scripted model of `explore`, and one such event |
@@ -51,7 +51,7 @@ pub mod kv;
 #[doc(hidden)]
 pub mod lease;
 pub mod machine;
-pub mod marks;
+mod marks;
 pub mod measures;
 #[doc(hidden)]
 pub mod moment;

@@ -37,20 +37,56 @@ pub enum Measure {
     Transfers,
 }
 
-/// All metrics in order, each with its name in reports and the meaning of the value 100.
+/// All metrics in order, each with its key in JSON, and its description with the meaning of the value 100.
 pub const MEASURES: [(Measure, &str, &str); 12] = [
-    (Measure::SlowestAnswer, "slowest answer with a leader in reach", "what should do"),
-    (Measure::EntriesAgain, "bytes of entries sent beyond once, without a fault", "the bound"),
-    (Measure::Messages, "messages without a fault", "the bound"),
-    (Measure::ReadAgain, "bytes read from the disk beyond once", "the bound"),
-    (Measure::Overflow, "bytes that a full link dropped", "the bound"),
-    (Measure::Throughput, "answers before losses, for those long after them", "twice as many"),
-    (Measure::Memory, "memory of a node", "the bound"),
-    (Measure::FirstLeader, "from the beginning to a leader, without a fault", "an election timeout"),
-    (Measure::LeaderAfterHealing, "from the healing to a leader of the whole core", "an election timeout"),
-    (Measure::VainElections, "elections in vain before a leader, at first and after the healing", "one"),
-    (Measure::NeedlessCampaigns, "campaigns in the healed core while it had a leader", "one"),
-    (Measure::Transfers, "snapshots that leaders began to send", "those installed"),
+    (
+        Measure::SlowestAnswer,
+        "slowest answer with a leader in reach",
+        "slowest response with a reachable leader, % of the expected time",
+    ),
+    (
+        Measure::EntriesAgain,
+        "bytes of entries sent beyond once, without a fault",
+        "entry bytes retransmitted without a fault, % of the bound",
+    ),
+    (Measure::Messages, "messages without a fault", "messages without a fault, % of the bound"),
+    (
+        Measure::ReadAgain,
+        "bytes read from the disk beyond once",
+        "bytes read again from disk, % of the bound",
+    ),
+    (Measure::Overflow, "bytes that a full link dropped", "bytes that a full link dropped, % of the bound"),
+    (
+        Measure::Throughput,
+        "answers before losses, for those long after them",
+        "throughput before loss / after recovery, % of the bound of 2",
+    ),
+    (Measure::Memory, "memory of a node", "memory of a node, % of the bound"),
+    (
+        Measure::FirstLeader,
+        "from the beginning to a leader, without a fault",
+        "time to the first leader without a fault, % of an election timeout",
+    ),
+    (
+        Measure::LeaderAfterHealing,
+        "from the healing to a leader of the whole core",
+        "time to a leader of the healed quorum, % of an election timeout",
+    ),
+    (
+        Measure::VainElections,
+        "elections in vain before a leader, at first and after the healing",
+        "failed elections at startup and after the faults, 100 for each",
+    ),
+    (
+        Measure::NeedlessCampaigns,
+        "campaigns in the healed core while it had a leader",
+        "campaigns in a healed quorum that had a leader, 100 for each",
+    ),
+    (
+        Measure::Transfers,
+        "snapshots that leaders began to send",
+        "snapshot transfers begun, % of those installed",
+    ),
 ];
 
 /// The metrics of a run. A metric that was never measured has no value.

@@ -5,7 +5,7 @@ use raft_core::message::Message;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::counts::Tally;
+use crate::counts::Counter;
 
 /// One fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -293,18 +293,18 @@ impl Shape {
     /// The effect that counts a datagram dropped by this partition.
     #[must_use]
     #[doc(hidden)]
-    pub(crate) fn tally(self) -> Tally {
+    pub(crate) fn counter(self) -> Counter {
         match self {
-            Shape::Isolate => Tally::DroppedIsolate,
-            Shape::Halves => Tally::DroppedHalves,
-            Shape::OneWay => Tally::DroppedOneWay,
-            Shape::Bridge => Tally::DroppedBridge,
-            Shape::Ring => Tally::DroppedRing,
-            Shape::Leader => Tally::DroppedLeader,
-            Shape::Kinds => Tally::DroppedKind,
-            Shape::Overtake => Tally::DroppedOvertake,
-            Shape::Unheard => Tally::DroppedUnheard,
-            Shape::BadLink => Tally::DroppedBadLink,
+            Shape::Isolate => "datagrams dropped: isolate one",
+            Shape::Halves => "datagrams dropped: halves",
+            Shape::OneWay => "datagrams dropped: one way",
+            Shape::Bridge => "datagrams dropped: bridge",
+            Shape::Ring => "datagrams dropped: ring",
+            Shape::Leader => "datagrams dropped: leader cut off",
+            Shape::Kinds => "datagrams dropped: by message kind",
+            Shape::Overtake => "datagrams dropped: leader overtaken",
+            Shape::Unheard => "datagrams dropped: leader not heard",
+            Shape::BadLink => "datagrams dropped: a bad link of the healed core",
         }
     }
 }

@@ -14,12 +14,11 @@ use raft_sim_oracles::failure::{Breach, FailureKind, panic_message};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::clients::{Clients, Context, Request, Servers};
-use crate::counts::Tally;
+use crate::counts::Counter;
 use crate::env::network::Arrival;
 use crate::env::{Crash, Env, Event, Period};
 use crate::erased::AnyWorkload;
 use crate::faults::{self, Processes};
-use crate::marks::Marks;
 use crate::measures::Measures;
 use crate::schedule::Shape;
 use crate::trace::seconds;
@@ -106,7 +105,7 @@ pub(crate) trait Hosts<'s>: Servers + Processes<'s> + Sized {
 /// What hosts add to the report of a run.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
-    pub(crate) marks: Marks,
+    pub(crate) last_marks: Vec<Counter>,
     pub(crate) measures: Measures,
     pub(crate) longest_still: u64,
     pub(crate) converged_in: u64,
@@ -230,7 +229,7 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
         }
         let until = env.now + env.setup.outage;
         env.trace(None, "outage", || format!("no node reaches another one until {}", seconds(until)));
-        env.counts.tally(Tally::Outages);
+        env.counts.hit("long times without a majority before the healing");
         env.period = Period::Outage { until };
         let cut = (0..env.machines.len()).map(|node| env.all() & !(1 << node)).collect();
         env.network.cut(u32::MAX, Shape::Isolate, cut, u32::MAX);
@@ -298,7 +297,7 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
         match env.network.arrive(env.now, packet, &mut env.counts) {
             Arrival::Held(until) => env.plan(until, env.present),
             Arrival::Dropped(effect) => {
-                env.counts.tally(effect);
+                env.counts.hit(effect);
                 env.record_fate(packet, effect);
                 env.network.release(packet);
             }

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use raft_sim_cli::shared::{EXIT_OK, Output, out, read_plan};
 use raft_sim_oracles::failure::FailureKind;
-use raft_sim_world::counts::Tally;
+use raft_sim_world::counts;
 use raft_sim_world::measures::Measure;
 use raft_sim_world::run::{RunOptions, RunReport, run_plan};
 use raft_sim_world::text_file;
@@ -29,12 +29,12 @@ type Figure = (&'static str, fn(&RunReport) -> u64, u64);
 
 const FIGURES: [Figure; 9] = [
     ("operations answered", |run| run.operations().0, 20),
-    ("elections", |run| run.counts.tallied(Tally::Elections), 0),
+    ("elections", |run| run.counts.get(counts::ELECTIONS), 0),
     ("time to converge, % of an election timeout", |run| run.converged_in, 20),
-    ("milliseconds to catch up", |run| run.counts.tallied(Tally::CatchUpTime) / 1_000, 20),
-    ("% of steady writes committed", |run| run.counts.tallied(Tally::CatchUpCommits), 0),
-    ("datagrams delivered", |run| run.counts.tallied(Tally::Delivered), 200),
-    ("datagrams dropped by full queues", |run| run.counts.tallied(Tally::DroppedQueue), 200),
+    ("milliseconds to catch up", |run| run.counts.get(counts::CATCH_UP_MICROSECONDS) / 1_000, 20),
+    ("% of steady writes committed", |run| run.counts.get(counts::CATCH_UP_COMMIT_PERCENT), 0),
+    ("datagrams delivered", |run| run.counts.get(counts::DATAGRAMS_DELIVERED), 200),
+    ("datagrams dropped by full queues", |run| run.counts.get(counts::LOST_AT_FULL_QUEUE), 200),
     (
         "slowest answer, % of the expected time",
         |run| run.measures.get(Measure::SlowestAnswer).unwrap_or(0),

@@ -54,8 +54,8 @@ fn the_same_bytes_are_the_same_run_and_none_is_a_calm_one() {
     assert_eq!((one.fingerprint, one.trace), (two.fingerprint, two.trace));
     let calm = run(&[]);
     assert!(calm.operations().0 >= 5, "{calm}");
-    for (name, count) in calm.counts.to_map() {
+    for name in calm.counts.to_map().into_keys() {
         let is_fault = ["lost", "crash", "killed", "power", "cut"].iter().any(|word| name.contains(word));
-        assert!(!is_fault || count == 0, "{name} in a calm run:\n{calm}");
+        assert!(!is_fault, "{name} in a calm run:\n{calm}");
     }
 }

@@ -132,14 +132,15 @@ fn the_seeds_of_core_steps_reach_every_situation() {
 /// A change needs a leader, an operator and time: the fuzzer is given whole ones.
 #[test]
 fn the_seeds_of_cluster_change_the_members() {
-    use raft_sim::counts::{Counts, Tally};
+    use raft_sim::counts::{self, Counts};
     let mut all = Counts::default();
     for (_, file) in inputs("seeds").into_iter().filter(|(target, _)| target == "cluster") {
         let input = fs::read(&file).expect("it can be read");
         all.add_all(&fuzz_harness::cluster::simulate(&input, false).counts);
     }
     let [changes, handovers, wipes] =
-        [Tally::ChangesDone, Tally::HandoversDone, Tally::Wiped].map(|effect| all.tallied(effect));
+        [counts::MEMBERSHIP_CHANGES, "leaders elected at the wish of their predecessor", "disks wiped"]
+            .map(|effect| all.get(effect));
     assert!(
         changes >= 2 && handovers >= 1 && wipes >= 1,
         "{changes} changes, {handovers} transfers, {wipes} wipes"

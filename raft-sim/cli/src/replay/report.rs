@@ -5,9 +5,6 @@ use std::path::Path;
 
 use raft_sim_inspect::shrink::place;
 use raft_sim_inspect::story::{Fact, Story};
-use raft_sim_world::counts::COUNTS;
-use raft_sim_world::exemptions::EXEMPTIONS;
-use raft_sim_world::marks::MARKS;
 use raft_sim_world::run::{RunReport, WorldKind};
 use raft_sim_world::trace::plain;
 
@@ -15,7 +12,7 @@ use super::ReplayArguments;
 use crate::layout::{group, item, wrap};
 use crate::output::quoted;
 use crate::summary::verdict;
-use crate::{families, hint, labels, out};
+use crate::{floors, hint, out, overview};
 
 pub(super) fn print(report: &RunReport, arguments: &ReplayArguments) {
     out!("{}", headline(report));
@@ -31,9 +28,12 @@ pub(super) fn print(report: &RunReport, arguments: &ReplayArguments) {
         None => {
             // A walk has none of these counters.
             if report.trace.walk.is_none() {
-                let reached = MARKS.iter().filter(|(mark, ..)| report.marks.hits(*mark) > 0).count();
-                out!("{}", families::lines(|effect| report.counts.tallied(effect)).join("\n"));
-                out!("{}\n", item("coverage", &format!("{reached} of {} situations reached", MARKS.len())));
+                let counts = report.counts.to_map();
+                let reached = floors::measured().filter(|(name, _)| counts.contains_key(name)).count();
+                let coverage =
+                    format!("{reached} of {} effects and situations reached", floors::measured().count());
+                out!("{}", overview::faults(&Vec::from_iter(counts)).join("\n"));
+                out!("{}\n", item("coverage", &coverage));
             }
             let verdict = report.failure_line().map_or("ok".to_owned(), |line| hint::failed_line(&line));
             out!("{next}\n\n{verdict}");
@@ -53,16 +53,9 @@ pub(crate) fn headline(report: &RunReport) -> String {
     format!("requests: {done} done, {refused} refused, {unknown} with an unknown outcome\n")
 }
 
-/// A line for each effect that happened in the run, and for each exemption that it needed.
+/// A line for each counter that is not zero.
 pub(crate) fn counters(report: &RunReport) -> String {
-    let counts = COUNTS.iter().map(|(tally, _)| (report.counts.tallied(*tally), labels::of_tally(*tally)));
-    let exemptions = EXEMPTIONS.iter().filter(|(exemption, ..)| report.counts.is_exempt(*exemption));
-    counts
-        .chain(report.trace.world.counts.iter().map(|(name, count)| (*count, *name)))
-        .filter(|(count, _)| *count > 0)
-        .map(|(count, name)| format!("{:>13} {name}\n", group(count)))
-        .chain(exemptions.map(|(_, name, ..)| format!("{:>13} {name}\n", "exemption")))
-        .collect()
+    report.counts.to_map().into_iter().map(|(name, count)| format!("{:>13} {name}\n", group(count))).collect()
 }
 
 /// The rule that was broken, and the facts that contradict each other.

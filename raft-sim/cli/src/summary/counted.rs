@@ -1,12 +1,9 @@
-//! The end of a run of the whole node or of multi-Raft. These worlds count by name, and have no coverage minimums. Scripts read the
+//! The end of a run of the whole node or of multi-Raft. These presets have no coverage minimums. Scripts read the
 //! `seed N fails` lines and the line that counts the seeds, so these keep their words.
 
-use std::collections::BTreeMap;
-
 use raft_sim_world::run::{RunReport, WorldKind};
-use serde::{Deserialize, Serialize};
 
-use super::Totals;
+use super::{Total, Totals};
 use crate::{Preset, hint, out};
 
 /// Begins the name of the count of a known defect.
@@ -14,50 +11,33 @@ const KNOWN: &str = "runs with the known defect ";
 /// The name of the count of runs whose pass is no evidence.
 const INCONCLUSIVE: &str = "runs that were exempt from a rule, or ended by a known defect";
 
-/// By name: how often something happened, in how many runs, and the lowest seed that has it.
-#[derive(Default, Serialize, Deserialize)]
-pub(super) struct Counted(BTreeMap<String, (u64, u64, u64)>);
-
-impl Counted {
-    pub(super) fn add(&mut self, report: &RunReport) {
-        let world = &report.trace.world;
-        let counts = world.counts.iter().map(|(name, times)| (name.to_string(), *times));
-        let counts = counts.chain(world.known_defect.map(|name| (format!("{KNOWN}{name}"), 1)));
-        let counts = counts.chain((!world.is_conclusive()).then(|| (INCONCLUSIVE.to_owned(), 1)));
-        self.add_all(Counted(counts.map(|(name, times)| (name, (times, 1, report.seed))).collect()));
-    }
-
-    pub(super) fn add_all(&mut self, other: Counted) {
-        for (name, (times, runs, first)) in other.0 {
-            let own = self.0.entry(name).or_insert((0, 0, first));
-            *own = (own.0.saturating_add(times), own.1.saturating_add(runs), own.2.min(first));
-        }
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
+/// The counters that say why the end of a run is neither a failure nor evidence.
+pub(super) fn excuses(report: &RunReport) -> impl Iterator<Item = String> {
+    let world = &report.trace.world;
+    let known = world.known_defect.map(|name| format!("{KNOWN}{name}"));
+    known.into_iter().chain((!world.is_conclusive()).then(|| INCONCLUSIVE.to_owned()))
 }
 
 impl Totals {
     /// Whether any run was checked in full.
     pub(super) fn is_conclusive(&self) -> bool {
-        self.counted.0.get(INCONCLUSIVE).map_or(0, |(_, runs, _)| *runs) < self.seeds
+        self.counter(INCONCLUSIVE).seeds < self.seeds
     }
 
     /// Prints the counts, the failures and the verdict.
     pub(super) fn print_counted(&self, details: bool) {
         let shows_all = details || hint::preset() == Preset::Groups;
         out!("{:>10} {:>8} {:>11}", "times", "runs", "first seed");
-        for (name, (times, runs, first)) in &self.counted.0 {
+        for (name, Total { times, seeds, first_seed }) in &self.counters {
+            let Some(first) = first_seed else { continue };
             if shows_all || name.contains("judged") || name.starts_with(KNOWN) {
-                out!("{times:>10} {runs:>8} {first:>11}  {name}");
+                out!("{times:>10} {seeds:>8} {first:>11}  {name}");
             }
         }
         let first_failed = self.failures.iter().map(|failure| failure.seed).min();
         first_failed.inspect(|_| out!("{}", self.failed(details).join("\n")));
-        let known = self.counted.0.iter().filter(|(name, _)| name.starts_with(KNOWN));
-        let (known, failed) = (known.map(|(_, (_, runs, _))| runs).sum::<u64>(), self.failures.len() as u64);
+        let known = self.counters.iter().filter(|(name, _)| name.starts_with(KNOWN));
+        let (known, failed) = (known.map(|(_, total)| total.seeds).sum::<u64>(), self.failures.len() as u64);
         let names_known = known > 0 || hint::preset() == Preset::Lasting;
         let excused = if names_known { format!("{known} have a known defect, ") } else { String::new() };
         out!(

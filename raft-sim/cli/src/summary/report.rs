@@ -4,12 +4,12 @@
 use std::ops::Range;
 
 use raft_sim_oracles::failure::FailureKind;
-use raft_sim_world::counts::Tally;
+use raft_sim_world::counts;
 
 use super::Totals;
 use crate::failures::alike;
 use crate::layout::{LINES_MAX, amount, group, item, span, wrap};
-use crate::{EXIT_OK, Preset, families, hint, out};
+use crate::{EXIT_OK, Preset, hint, out, overview};
 
 /// Ways of failing that are printed in full; the others are only counted.
 const FAILURES_SHOWN: usize = 5;
@@ -68,18 +68,19 @@ impl Totals {
 
     fn overview(&self, occasion: &Occasion, missed: usize) -> Vec<String> {
         let rate = |count: u64| amount(count.saturating_mul(1_000) / self.milliseconds.max(1));
-        let times = |effect| self.effect(effect).times;
+        let times = |name| self.counter(name).times;
         let size = format!(
             "{} events, {} elections, {} client operations, {} of simulated time",
             amount(self.events.sum()),
-            amount(times(Tally::Elections)),
-            amount(times(Tally::OpsOk)),
+            amount(times(counts::ELECTIONS)),
+            amount(times(counts::OPERATIONS_ANSWERED)),
             span(self.virtual_seconds)
         );
         let (events, faster) = (rate(self.events.sum()), rate(self.virtual_seconds));
         let speed = format!("{events} events a second, {faster} times as fast as real time");
         let mut lines = vec![item("size", &size), item("speed", &speed)];
-        lines.extend(families::lines(times));
+        let counts = self.counters.iter().map(|(name, total)| (name.as_str(), total.times));
+        lines.extend(overview::faults(&Vec::from_iter(counts)));
         lines.push(item("coverage", &self.coverage(occasion, missed)));
         lines.extend(occasion.other_build.iter().map(|build| {
             item(

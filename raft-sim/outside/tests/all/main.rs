@@ -60,7 +60,7 @@ fn failure(report: &Report) -> String {
 }
 
 fn count(report: &Report, what: &str) -> u64 {
-    report.counts.get(what).copied().unwrap_or(0)
+    report.counts.get(what)
 }
 
 fn task(second: u64, what: Work) -> Task {

@@ -18,12 +18,14 @@ use super::client::{Asking, Doing};
 use super::records::record_reply;
 use super::{Body, Clients, OutcomeOf, Reply, Request, Servers};
 use crate::choices::{Draw, Stream};
-use crate::counts::Tally;
+use crate::counts::{self, Counter};
 use crate::env::{Env, Event, Period};
 use crate::erased::{AnswerOf, AskOf};
 use crate::swarm::USUAL_PADDING;
 use crate::trace::OperationEnd;
 use crate::workload::{Answer, Ask, At};
+
+const TIMEOUTS: Counter = "attempts without an answer in time";
 
 /// How often the timeout of a client doubles at most.
 const DOUBLINGS_MAX: u32 = 6;
@@ -54,11 +56,11 @@ impl<'s> Turn<'_, 's> {
         match doing {
             Doing::Thinking => self.next_operation(client),
             Doing::Opening => {
-                self.env.counts.tally(Tally::OpsTimedOut);
+                self.env.counts.hit(TIMEOUTS);
                 self.clients.think(self.env, client);
             }
             Doing::Closing => {
-                self.env.counts.tally(Tally::OpsTimedOut);
+                self.env.counts.hit(TIMEOUTS);
                 self.clients.all[client].session = None;
                 self.clients.think(self.env, client);
             }
@@ -67,7 +69,7 @@ impl<'s> Turn<'_, 's> {
                     asking.resting = false;
                     self.attempt(client, asking);
                 } else {
-                    self.env.counts.tally(Tally::OpsTimedOut);
+                    self.env.counts.hit(TIMEOUTS);
                     self.clients.all[client].vain += 1;
                     asking.maybe = true;
                     self.again_or_give_up(client, asking, false);
@@ -130,7 +132,10 @@ impl<'s> Turn<'_, 's> {
                 unanswered = unanswered.min(request.sequence);
             }
         }
-        self.env.counts.tally_many(Tally::SharedCommands, (unanswered < sequence).into());
+        self.env.counts.sometimes(
+            "commands sent before an earlier one of their session was answered",
+            unanswered < sequence,
+        );
         SessionRequest { session, sequence, unanswered: unanswered.min(sequence) }
     }
 
@@ -148,7 +153,7 @@ impl<'s> Turn<'_, 's> {
     fn attempt(&mut self, client: usize, mut asking: Box<Asking<'s>>) {
         asking.attempts += 1;
         if asking.attempts > 1 {
-            self.env.counts.tally(Tally::OpsRetried);
+            self.env.counts.hit("attempts beyond the first");
         }
         let body = Body::Ask(asking.ask.clone(), asking.request);
         self.clients.all[client].doing = Doing::Asking(asking);
@@ -225,7 +230,7 @@ impl<'s> Turn<'_, 's> {
 
     fn opened(&mut self, client: usize, outcome: Option<&OutcomeOf<'s>>) {
         if let Some(Outcome::Opened(session)) = outcome {
-            self.env.counts.tally(Tally::SessionsOpened);
+            self.env.counts.hit("sessions opened");
             self.clients.all[client].session = Some(*session);
             self.clients.all[client].sequence = 0;
         } else {
@@ -237,7 +242,7 @@ impl<'s> Turn<'_, 's> {
     /// A client does not care whether its session is closed, or expires some day.
     fn closed(&mut self, client: usize, outcome: Option<&OutcomeOf<'s>>) {
         let is_closed = matches!(outcome, Some(Outcome::Closed));
-        self.env.counts.tally_many(Tally::SessionsClosed, is_closed.into());
+        self.env.counts.sometimes("sessions closed", is_closed);
         self.clients.all[client].session = None;
         self.clients.think(self.env, client);
     }
@@ -246,23 +251,28 @@ impl<'s> Turn<'_, 's> {
         let Some(outcome) = reply.outcome else { return self.refused(client, asking) };
         match outcome {
             Outcome::Done(response) => {
-                self.env.counts.tally_many(Tally::CommandsOnFollowers, u64::from(!reply.from_leader));
+                self.env.counts.sometimes("commands that a follower answered", !reply.from_leader);
                 self.succeeded(client, &asking, &Answer::Response(response));
             }
             Outcome::Answer(answer, basis) => {
-                self.env.counts.tally_many(Tally::ReadsByLease, u64::from(basis == ReadBasis::Lease));
+                self.env.counts.sometimes(
+                    "reads that a leader answered alone, under a lease",
+                    basis == ReadBasis::Lease,
+                );
                 if !reply.from_leader {
-                    self.env.counts.tally(Tally::ReadsOnFollowers);
+                    self.env.counts.hit("reads answered by a node that does not lead");
                 }
                 self.succeeded(client, &asking, &Answer::Answer(answer));
             }
             Outcome::Lost => {
-                self.env.counts.tally(Tally::OpsLost);
+                self.env.counts.hit("answers: lost");
                 self.again_or_give_up(client, asking, true);
             }
             Outcome::Refused(why) => {
                 let is_below = matches!(why, Refused::Busy(Limit::DiskReserve));
-                self.env.counts.tally_many(Tally::BelowReserve, u64::from(is_below));
+                self.env
+                    .counts
+                    .sometimes("commands refused because only the reserve of a disk was left", is_below);
                 if let (Ask::Command(_), Refused::NotLeader(Some(leader))) = (&asking.ask, why)
                     && self.env.setup.settings.forwarding
                 {
@@ -274,12 +284,12 @@ impl<'s> Turn<'_, 's> {
                 self.refused(client, asking);
             }
             Outcome::Unknown => {
-                self.env.counts.tally(Tally::OpsAnsweredUnknown);
+                self.env.counts.hit("answers: unknown");
                 asking.maybe = true;
                 self.again_or_give_up(client, asking, true);
             }
             Outcome::Expired => {
-                self.env.counts.tally(Tally::OpsExpired);
+                self.env.counts.hit("answers: session expired");
                 // The others of its session learn that from it.
                 let session = self.clients.all[client].session;
                 self.clients
@@ -309,16 +319,16 @@ impl<'s> Turn<'_, 's> {
 
     /// The request has no effect: the node refused it, or no process listens.
     fn refused(&mut self, client: usize, asking: Box<Asking<'s>>) {
-        self.env.counts.tally(Tally::OpsRefused);
+        self.env.counts.hit("answers: refused");
         self.leave(client);
         self.again_or_give_up(client, asking, true);
     }
 
     fn succeeded(&mut self, client: usize, asking: &Asking<'s>, answer: &AnswerOf<'s>) {
-        self.env.counts.tally(Tally::OpsOk);
+        self.env.counts.hit(counts::OPERATIONS_ANSWERED);
         self.clients.all[client].vain = 0;
         if asking.request.is_none() && matches!(asking.ask, Ask::Command(_)) {
-            self.env.counts.tally(Tally::OpsWithoutSession);
+            self.env.counts.hit("mutations without a session answered");
         }
         self.clients.workload.answered(asking.operation, answer, self.at());
         self.clients.record_ended(self.env, client, asking, OperationEnd::Ok, Some(answer));
@@ -352,13 +362,13 @@ impl<'s> Turn<'_, 's> {
 
     fn give_up(&mut self, client: usize, asking: &Asking<'s>) {
         if asking.maybe && matches!(asking.ask, Ask::Command(_)) {
-            self.env.counts.tally(Tally::OpsUnknown);
+            self.env.counts.hit(counts::OPERATIONS_UNKNOWN);
             self.clients.workload.unknown(asking.operation);
             self.clients.record_ended(self.env, client, asking, OperationEnd::Unknown, None);
             self.clients.all[client].process = self.clients.processes;
             self.clients.processes += 1;
         } else {
-            self.env.counts.tally(Tally::OpsFailed);
+            self.env.counts.hit(counts::OPERATIONS_WITHOUT_EFFECT);
             self.clients.workload.failed(asking.operation);
             self.clients.record_ended(self.env, client, asking, OperationEnd::Failed, None);
         }

@@ -1,7 +1,6 @@
 //! Disk operations take time, and can fail.
 
 use super::{Env, Machine};
-use crate::counts::Tally;
 use crate::disk::SECTOR;
 
 impl Env {
@@ -9,13 +8,13 @@ impl Env {
     pub(crate) fn disk_time(&mut self, node: usize, syncs: bool, bytes: u64) -> u64 {
         let (stream, setup) = (self.machines[node].disk_stream, &self.setup.disk);
         let latency = if syncs {
-            self.counts.tally_many(Tally::SlowSyncs, u64::from(setup.sync_steady > 0));
+            self.counts.sometimes("syncs on disks that are slow all the time", setup.sync_steady > 0);
             1 + self.choices.exponential(stream, setup.sync_latency) + setup.sync_steady
         } else {
             1 + self.choices.below(stream, setup.write_latency + 1)
         };
         let for_bytes = (bytes * 1_000_000).checked_div(setup.bytes_per_second).unwrap_or(0);
-        self.counts.tally_many(Tally::DiskTimeByBytes, for_bytes);
+        self.counts.add("microseconds that disk operations took for their bytes", for_bytes);
         self.now + (latency + for_bytes) * (1 + self.machines[node].slowness(self.now))
     }
 
@@ -36,7 +35,7 @@ impl Env {
         }
         let stalled_until = self.machines[node].condition.stalled_until;
         if self.now < stalled_until {
-            self.counts.tally(Tally::Stalls);
+            self.counts.hit("disk operations that a stall held up");
             self.plan(stalled_until, self.present);
         }
         self.now >= stalled_until

@@ -2,7 +2,7 @@
 
 use super::{Env, Event};
 use crate::choices::{Choices, PPM, Stream};
-use crate::counts::Tally;
+use crate::counts;
 use crate::disk::{Loss, VirtualDisk};
 use crate::swarm::Spec;
 use crate::trace::What;
@@ -106,7 +106,7 @@ impl Env {
 
     /// The process of a node ends, perhaps with the power. The next one starts after `down`, or after a time that is drawn.
     pub(crate) fn end_process(&mut self, node: usize, loses_power: bool, down: Option<u64>) {
-        self.counts.tally(if loses_power { Tally::PowerLoss } else { Tally::Kill });
+        self.counts.hit(if loses_power { counts::POWER_LOSSES } else { counts::KILLS });
         self.struck = self.struck.max(self.now);
         let loss = loses_power.then(|| self.lose_power(node));
         self.record(Some(node), || match loss {
@@ -148,8 +148,8 @@ impl Env {
             3 => true,
             _ => choices.below(*disk_stream, 2) == 1,
         });
-        counts.tally_many(Tally::SectorsLost, loss.sectors);
-        counts.tally_many(Tally::NamesLost, loss.names);
+        counts.add("unsynced sectors lost", loss.sectors);
+        counts.add("unsynced creations and removals lost", loss.names);
         loss
     }
 }

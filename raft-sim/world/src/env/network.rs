@@ -5,7 +5,7 @@ mod kept;
 use std::collections::VecDeque;
 
 use crate::choices::{Choices, Stream};
-use crate::counts::{Counts, Tally};
+use crate::counts::{self, Counter, Counts};
 use crate::schedule::{Shape, kinds};
 use crate::swarm::{NetworkSetup, Noise};
 
@@ -28,7 +28,7 @@ pub(crate) struct Packet {
     pub(crate) duplicate: bool,
     pub(crate) corrupted: bool,
     /// Why it was held back, if it was.
-    held: Option<Tally>,
+    held: Option<Counter>,
     /// The link took much longer than usual.
     slow: bool,
     /// The number of its message in the trace.
@@ -48,7 +48,7 @@ pub(crate) enum Arrival {
     /// The node receives it.
     Delivered,
     /// No node receives it.
-    Dropped(Tally),
+    Dropped(Counter),
     /// The datagram is held back until then.
     Held(u64),
 }
@@ -180,7 +180,7 @@ impl Network {
         now: u64,
         out: &Outgoing<'_>,
         deliver: &mut dyn FnMut(u64, u32),
-    ) -> Option<Tally> {
+    ) -> Option<Counter> {
         if let Some(kept) = self.kept.get_mut(out.to) {
             kept.add(out);
         }
@@ -199,7 +199,7 @@ impl Network {
         let fate = Fate::draw(setup, choices, stream);
         let latency = (setup.latency + choices.below(stream, setup.jitter + 1)) * link.factor;
         let Some(left) = link.leave(setup, counts, now, out.bytes.len() as u64) else {
-            return counts.lost(Tally::DroppedQueue);
+            return counts.lost(counts::LOST_AT_FULL_QUEUE);
         };
         let mut at = left + latency.max(1) + link.distance;
         let mut packet = Packet {
@@ -214,8 +214,8 @@ impl Network {
         let mut flipped = None;
         match fate {
             Fate::Plain => {}
-            Fate::Lost if healed => return counts.lost(Tally::DroppedNoise),
-            Fate::Lost => return counts.lost(Tally::DroppedLoss),
+            Fate::Lost if healed => return counts.lost(counts::LOST_AFTER_HEALING),
+            Fate::Lost => return counts.lost(counts::LOST_AT_RANDOM),
             Fate::Doubled => {
                 let again = at + choices.below(stream, latency * 4 + 2);
                 deliver(again, self.store(Packet { duplicate: true, ..packet.clone() }, out.bytes));
@@ -269,32 +269,32 @@ impl Network {
         let cut = self.cuts(now, (from, to), kind);
         let (packet, link) = (&mut self.packets[id as usize], &mut self.links[from * self.nodes + to]);
         if link.severed || packet.order <= link.lost_through {
-            return Arrival::Dropped(Tally::DroppedForEver);
+            return Arrival::Dropped("datagrams dropped: outside of the core");
         }
         if let Some(effect) = cut {
             return Arrival::Dropped(effect);
         }
         if now < link.clogged_until {
-            packet.held = Some(Tally::BurstAfterClog);
+            packet.held = Some("datagrams delivered late by a clog");
             return Arrival::Held(link.clogged_until);
         }
         let holds = |hold: &&Hold| hold.from >> from & 1 == 1 && hold.messages >> packet.kind & 1 == 1;
         if let Some(hold) = self.holds.iter().filter(|hold| now < hold.until).find(holds) {
-            packet.held = Some(Tally::BurstAfterHold);
+            packet.held = Some("datagrams delivered late with their kind");
             return Arrival::Held(hold.until);
         }
         let stretches = |stretch: &&Stretch| stretch.to == to && stretch.since < now && packet.held.is_none();
         if let Some(late) = self.stretches.iter().find(stretches).map(|stretch| stretch.late(now))
             && late > now
         {
-            packet.held = Some(Tally::LateToLeader);
+            packet.held = Some("datagrams delivered ever later to a leader");
             return Arrival::Held(late);
         }
         if let Some(effect) = packet.held {
-            counts.tally(effect);
+            counts.hit(effect);
         }
         if packet.order < link.arrived && !packet.duplicate {
-            counts.tally(Tally::Reordered);
+            counts.hit("datagrams that overtook another");
         }
         link.arrived = link.arrived.max(packet.order);
         Arrival::Delivered
@@ -317,13 +317,13 @@ impl Network {
     }
 
     /// The effect of a cut that drops this kind of message between two nodes now.
-    pub(crate) fn cuts(&self, now: u64, (from, to): (usize, usize), kind: u8) -> Option<Tally> {
+    pub(crate) fn cuts(&self, now: u64, (from, to): (usize, usize), kind: u8) -> Option<Counter> {
         let hits = |cut: &&Cut| {
             cut.cut.get(from).is_some_and(|row| row >> to & 1 == 1)
                 && cut.since <= now
                 && cut.messages >> kind & 1 == 1
         };
-        self.cuts.iter().find(hits).map(|cut| cut.shape.tally())
+        self.cuts.iter().find(hits).map(|cut| cut.shape.counter())
     }
 
     /// Frees the place of a datagram that was delivered or dropped.
@@ -448,7 +448,7 @@ impl Link {
                 self.overflowed += bytes;
                 return None;
             }
-            counts.tally_many(Tally::BytesQueued, bytes);
+            counts.add("bytes that waited in the queue of a link", bytes);
         }
         self.busy_until = self.busy_until.max(now) + takes(bytes);
         self.passed += bytes;
@@ -518,9 +518,12 @@ mod tests {
         let slow = NetworkSetup { latency: 10, asymmetry: 1, bytes_per_second: 1_000, ..Default::default() };
         let (_, due, counts) = sent(NetworkSetup { queue_bytes: 100, ..slow.clone() }, 50);
         assert_eq!(due.iter().map(|(at, _)| *at).collect::<Vec<_>>(), [40_010, 80_010, 120_010]);
-        assert_eq!((counts.tallied(Tally::DroppedQueue), counts.tallied(Tally::BytesQueued)), (47, 80));
+        assert_eq!(
+            (counts.get(counts::LOST_AT_FULL_QUEUE), counts.get("bytes that waited in the queue of a link")),
+            (47, 80)
+        );
         let (_, due, counts) = sent(NetworkSetup { queue_bytes: 1 << 20, ..slow }, 50);
-        assert_eq!((due.len(), due[49].0, counts.tallied(Tally::DroppedQueue)), (50, 2_000_010, 0));
+        assert_eq!((due.len(), due[49].0, counts.get(counts::LOST_AT_FULL_QUEUE)), (50, 2_000_010, 0));
     }
 
     #[test]
@@ -534,12 +537,12 @@ mod tests {
             ..NetworkSetup::default()
         };
         let (mut network, due, mut counts) = sent(setup, 10_000);
-        assert!((800..1_200).contains(&counts.tallied(Tally::DroppedLoss)));
+        assert!((800..1_200).contains(&counts.get(counts::LOST_AT_RANDOM)));
         assert!((10_500..11_500).contains(&due.len()));
         for (at, id) in due {
             network.arrive(at, id, &mut counts);
         }
-        assert!(counts.tallied(Tally::Reordered) > 300);
+        assert!(counts.get("datagrams that overtook another") > 300);
     }
 
     #[test]
@@ -548,13 +551,13 @@ mod tests {
         let (mut network, due, mut counts) = sent(setup, 3);
         network.cut(0, Shape::OneWay, vec![0b010, 0, 0], 1 << 4);
         let dropped = network.arrive(11, due[0].1, &mut counts);
-        assert!(matches!(dropped, Arrival::Dropped(Tally::DroppedOneWay)));
+        assert!(matches!(dropped, Arrival::Dropped("datagrams dropped: one way")));
         network.mend(0);
         network.cut(1, Shape::Kinds, vec![0b010, 0, 0], 1 << 5);
         assert!(matches!(network.arrive(12, due[1].1, &mut counts), Arrival::Delivered));
         network.clog(0, 1, 100);
         assert!(matches!(network.arrive(13, due[2].1, &mut counts), Arrival::Held(100)));
         assert!(matches!(network.arrive(100, due[2].1, &mut counts), Arrival::Delivered));
-        assert_eq!(counts.tallied(Tally::BurstAfterClog), 1);
+        assert_eq!(counts.get("datagrams delivered late by a clog"), 1);
     }
 }

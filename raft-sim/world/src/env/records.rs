@@ -4,7 +4,7 @@ use raft_sim_oracles::failure::Failure;
 
 use super::Env;
 use super::network::{NO_MESSAGE, Packet};
-use crate::counts::Tally;
+use crate::counts::Counter;
 use crate::schedule::nodes_of;
 use crate::trace::{Arrival, Loss, Record, What};
 
@@ -28,14 +28,14 @@ impl Env {
     }
 
     /// Records that a datagram was dropped.
-    pub(crate) fn record_lost(&mut self, from: usize, message: u32, effect: Tally) {
+    pub(crate) fn record_lost(&mut self, from: usize, message: u32, effect: Counter) {
         if message != NO_MESSAGE {
             self.record(Some(from), || What::Lost { message, why: Loss::of(effect) });
         }
     }
 
     /// Records that a datagram reached the end of its link in vain.
-    pub(crate) fn record_fate(&mut self, packet: u32, effect: Tally) {
+    pub(crate) fn record_fate(&mut self, packet: u32, effect: Counter) {
         let Packet { from, message, .. } = *self.network.packet(packet);
         self.record_lost(from.into(), message, effect);
     }

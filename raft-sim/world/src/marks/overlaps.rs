@@ -3,7 +3,8 @@
 
 use raft_sim_oracles::sorted::Map;
 
-use super::Mark;
+use crate::counts::Counter;
+use Situation::{Abstention, Change, Installation, Renewal, Rollback, SetBack, Transfer, Versions};
 
 /// A situation that begins at a node, and ends there later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,29 +28,29 @@ pub(crate) enum Situation {
 }
 
 /// Each pair in order, with its mark. The other overlaps with a change of the members have marks of their own.
-const PAIRS: [(Situation, Situation, Mark); 22] = [
-    (Situation::Change, Situation::Rollback, Mark::ChangeAndRollback),
-    (Situation::Transfer, Situation::Installation, Mark::TransferAndInstallation),
-    (Situation::Transfer, Situation::Abstention, Mark::TransferAndAbstention),
-    (Situation::Transfer, Situation::Renewal, Mark::TransferAndRenewal),
-    (Situation::Transfer, Situation::Rollback, Mark::TransferAndRollback),
-    (Situation::Installation, Situation::Abstention, Mark::InstallationAndAbstention),
-    (Situation::Installation, Situation::Renewal, Mark::InstallationAndRenewal),
-    (Situation::Installation, Situation::Rollback, Mark::InstallationAndRollback),
-    (Situation::Abstention, Situation::Renewal, Mark::AbstentionAndRenewal),
-    (Situation::Abstention, Situation::Rollback, Mark::AbstentionAndRollback),
-    (Situation::Renewal, Situation::Rollback, Mark::RenewalAndRollback),
-    (Situation::SetBack, Situation::Change, Mark::SetBackAndChange),
-    (Situation::SetBack, Situation::Transfer, Mark::SetBackAndTransfer),
-    (Situation::SetBack, Situation::Installation, Mark::SetBackAndInstallation),
-    (Situation::SetBack, Situation::Renewal, Mark::SetBackAndRenewal),
-    (Situation::SetBack, Situation::Versions, Mark::SetBackAndVersions),
-    (Situation::Versions, Situation::Change, Mark::VersionsAndChange),
-    (Situation::Versions, Situation::Transfer, Mark::VersionsAndTransfer),
-    (Situation::Versions, Situation::Installation, Mark::VersionsAndInstallation),
-    (Situation::Versions, Situation::Abstention, Mark::VersionsAndAbstention),
-    (Situation::Versions, Situation::Renewal, Mark::VersionsAndRenewal),
-    (Situation::Versions, Situation::Rollback, Mark::VersionsAndRollback),
+const PAIRS: [(Situation, Situation, Counter); 22] = [
+    (Change, Rollback, "the members changed while a log had a configuration that was removed later"),
+    (Transfer, Installation, "a leader handed over while a snapshot came in"),
+    (Transfer, Abstention, "a leader handed over while a node abstained"),
+    (Transfer, Renewal, "a leader handed over while a wiped disk was replaced"),
+    (Transfer, Rollback, "a leader handed over while a log had a configuration that was removed later"),
+    (Installation, Abstention, "a snapshot came in while a node abstained"),
+    (Installation, Renewal, "a snapshot came in while a wiped disk was replaced"),
+    (Installation, Rollback, "a snapshot came in while a log had a configuration that was removed later"),
+    (Abstention, Renewal, "a node abstained while a wiped disk was replaced"),
+    (Abstention, Rollback, "a node abstained while a log had a configuration that was removed later"),
+    (Renewal, Rollback, "a wiped disk was replaced while a log had a configuration that was removed later"),
+    (SetBack, Change, "the members changed while a node ran on an old copy of its disk"),
+    (SetBack, Transfer, "a leader handed over while a node ran on an old copy of its disk"),
+    (SetBack, Installation, "a snapshot came in while a node ran on an old copy of its disk"),
+    (SetBack, Renewal, "a wiped disk was replaced while a node ran on an old copy of its disk"),
+    (SetBack, Versions, "a node ran on an old copy of its disk among nodes of two versions"),
+    (Versions, Change, "the members changed among nodes of two versions"),
+    (Versions, Transfer, "a leader handed over among nodes of two versions"),
+    (Versions, Installation, "a snapshot came in among nodes of two versions"),
+    (Versions, Abstention, "a node abstained among nodes of two versions"),
+    (Versions, Renewal, "a wiped disk was replaced among nodes of two versions"),
+    (Versions, Rollback, "a log had a configuration that was removed later, among nodes of two versions"),
 ];
 
 /// The situations of a run. Times are numbers of events here: each begin and each end is one.
@@ -85,7 +86,7 @@ impl Overlaps {
     }
 
     /// A situation ends at a node. Returns the mark of each pair, and whether the other situation was there meanwhile.
-    pub(super) fn end(&mut self, what: Situation, node: usize) -> Vec<(Mark, bool)> {
+    pub(super) fn end(&mut self, what: Situation, node: usize) -> Vec<(Counter, bool)> {
         let Some(began) = self.open.remove(&(what, node)) else { return Vec::new() };
         self.clock += 1;
         self.ended.insert(what, self.clock);
@@ -94,7 +95,7 @@ impl Overlaps {
             let is_there = other != Situation::Rollback && self.is_there(other);
             is_there || self.ended.get(&other).is_some_and(|ended| *ended > began)
         };
-        let other = |(one, two, mark): &(Situation, Situation, Mark)| match (*one == what, *two == what) {
+        let other = |(one, two, mark): &(Situation, Situation, Counter)| match (*one == what, *two == what) {
             (true, _) => Some((*mark, was_there(*two))),
             (_, true) => Some((*mark, was_there(*one))),
             (false, false) => None,
@@ -110,17 +111,21 @@ mod tests {
     #[test]
     fn two_overlap_if_neither_ended_before_the_other_began() {
         let mut overlaps = Overlaps::default();
-        let hits = |marks: Vec<(Mark, bool)>| -> Vec<Mark> {
+        let hits = |marks: Vec<(Counter, bool)>| -> Vec<Counter> {
             marks.into_iter().filter(|(_, is_hit)| *is_hit).map(|(mark, _)| mark).collect()
         };
         overlaps.begin(Situation::Renewal, 1);
-        assert_eq!(hits(overlaps.end(Situation::Renewal, 1)), [], "alone");
+        assert_eq!(hits(overlaps.end(Situation::Renewal, 1)), [""; 0], "alone");
         overlaps.begin(Situation::Transfer, 0);
-        assert_eq!(hits(overlaps.end(Situation::Transfer, 0)), [], "the other one was over");
+        assert_eq!(hits(overlaps.end(Situation::Transfer, 0)), [""; 0], "the other one was over");
         overlaps.begin(Situation::Transfer, 0);
         overlaps.begin(Situation::Rollback, 0);
-        assert_eq!(hits(overlaps.end(Situation::Transfer, 0)), [], "nobody has removed it yet");
-        assert_eq!(hits(overlaps.end(Situation::Rollback, 0)), [Mark::TransferAndRollback], "meanwhile");
+        assert_eq!(hits(overlaps.end(Situation::Transfer, 0)), [""; 0], "nobody has removed it yet");
+        assert_eq!(
+            hits(overlaps.end(Situation::Rollback, 0)),
+            ["a leader handed over while a log had a configuration that was removed later"],
+            "meanwhile"
+        );
         assert_eq!(overlaps.end(Situation::Rollback, 0), [], "it was not there");
     }
 }

@@ -29,9 +29,7 @@ use rollbacks::Rollbacks;
 use crate::clients::Clients;
 use crate::cluster::phase::Phase;
 use crate::cluster::{Cluster, Scene};
-use crate::counts::Tally;
 use crate::env::Env;
-use crate::exemptions::Exemption;
 use crate::marks::Watch;
 use crate::rules::Rules;
 use crate::rules::fact::Fact;
@@ -77,21 +75,15 @@ impl Observers {
 
     /// The run is over.
     pub(super) fn findings(self, env: &mut Env, phase: &Phase) -> Findings {
-        let (transfers, counts) = (self.watch.transfers, &mut env.counts);
         let Figures { counts: of_rules, measures, longest_still } = self.rules.into_figures();
-        counts.add_all(&of_rules);
-        counts.tally_many(Tally::TransfersOfTen, transfers.begun);
-        counts.tally_many(Tally::TransfersInterrupted, transfers.interrupted);
-        counts.tally_many(Tally::TransfersFinished, transfers.finished);
-        if counts.tallied(Tally::StaleReads) > 0 {
-            counts.exempt(Exemption::ClocksBeyondBound);
-        }
+        env.counts.add_all(&of_rules);
+        env.counts.add_all(&self.watch.marks.counts);
         let took = match *phase {
             Phase::Faults => 0,
             Phase::Closing { since, converged, .. } => converged.unwrap_or(env.now) - since,
         };
         let converged_in = took * 100 / env.setup.settings.election_timeout;
-        Findings { marks: self.watch.marks, measures, longest_still, converged_in }
+        Findings { last_marks: self.watch.marks.latest, measures, longest_still, converged_in }
     }
 }
 

@@ -15,7 +15,7 @@ use raft_sim_oracles::failure::Act;
 use super::reads::Reads;
 use crate::acts;
 use crate::clients::{Asker, OutcomeOf};
-use crate::counts::Tally;
+use crate::counts::Counter;
 use crate::exemptions::Exemption;
 use crate::machine::Applied;
 use crate::store::Mishap;
@@ -118,7 +118,7 @@ facts! {
         /// A message of any process on this machine leaves, with this number in the trace.
         Leaves { node, to: usize, number: u32, envelope: &'a Envelope },
         /// It is lost at once.
-        Lost { node, number: u32, why: Tally },
+        Lost { node, number: u32, why: Counter },
         /// It is too long to leave.
         Unencodable { node, message: &'a Message, error: &'a dyn Debug },
         /// A process has taken a datagram, or has refused it.
@@ -126,7 +126,7 @@ facts! {
         /// A datagram has completed a message on a link.
         Joined { node, packet: u32, envelope: &'a Envelope },
         /// A datagram or its message has reached a machine in vain.
-        Dropped { node, packet: u32, why: Tally },
+        Dropped { node, packet: u32, why: Counter },
         /// A datagram has brought a message to a process that can read it.
         Received { node, packet: u32, envelope: &'a Envelope },
         /// A process is about to handle any message.
@@ -220,7 +220,7 @@ facts! {
         /// An operation fails, since the disk is too small by so many bytes.
         DiskFull { node, shortfall: u64 },
         /// A failed operation ends the process.
-        DiskFailed { node, why: Tally },
+        DiskFailed { node, why: Counter },
         /// A host seals its journal.
         SealAsked { node },
         /// After that, all actions are performed.
@@ -230,7 +230,7 @@ facts! {
         /// A scrubber has reported a file that is in use.
         FoundDamage { node, damaged: &'a DamagedFile, has_failed: bool },
         /// A fault has damaged a disk.
-        Damaged { node, kind: Tally, how: &'a str, until: Until<'a> },
+        Damaged { node, kind: Counter, how: &'a str, until: Until<'a> },
         /// A disk has lost the end of its log, and nothing on it may show that.
         Shortened { node },
         /// A fault has taken a part of a log, and not its store.

@@ -1,7 +1,7 @@
 //! What rules add to the report of a run.
 
-use crate::counts::{Counts, Tally};
-use crate::marks::{Mark, Situation, Watch};
+use crate::counts::{Counter, Counts};
+use crate::marks::{Situation, Watch};
 use crate::measures::{Measure, Measures};
 
 /// The counts and measures of all rules.
@@ -24,8 +24,8 @@ impl<'a> Notes<'a> {
         Notes { figures, watch }
     }
 
-    pub(super) fn tally(&mut self, tally: Tally) {
-        self.figures.counts.tally(tally);
+    pub(super) fn hit(&mut self, name: Counter) {
+        self.figures.counts.hit(name);
     }
 
     pub(super) fn measure(&mut self, measure: Measure, hundredths: u64) {
@@ -36,8 +36,8 @@ impl<'a> Notes<'a> {
         self.figures.longest_still = self.figures.longest_still.max(hundredths);
     }
 
-    pub(super) fn mark(&mut self, mark: Mark, is_hit: bool) {
-        self.watch.marks.see(mark, is_hit);
+    pub(super) fn mark(&mut self, mark: Counter, is_hit: bool) {
+        self.watch.marks.sometimes(mark, is_hit);
     }
 
     pub(super) fn begin(&mut self, situation: Situation, node: usize) {

@@ -8,7 +8,7 @@ use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use super::{Role, Subjects};
 use crate::clients::Context;
-use crate::counts::Tally;
+use crate::counts;
 use crate::env::{Condition, Env, Period};
 use crate::rules::raft::View;
 use crate::schedule::nodes_of;
@@ -118,7 +118,7 @@ impl Subjects<'_, '_> {
     /// The operator asks only a leader whose members it knows. Without these facts, a hunt would pass and have tested nothing.
     fn check_facts(&self, env: &Env) -> Result<(), Breach> {
         let (needs_leader, needs_members) = self.capabilities.needs();
-        let lacking = if needs_leader && env.counts.tallied(Tally::Elections) == 0 {
+        let lacking = if needs_leader && env.counts.get(counts::ELECTIONS) == 0 {
             "Role"
         } else if needs_members && self.view.nodes.iter().all(|node| node.members.is_none()) {
             "Members"

@@ -8,7 +8,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::driven::{self, Deed, Rig};
 use super::machine::{End, Port, end};
 use super::{Capabilities, DiskOp, Fact, Reply, records};
-use crate::counts::Tally;
+use crate::counts;
 use crate::disk::VirtualDisk;
 use crate::env::network::{NO_MESSAGE, Outgoing};
 use crate::env::{Crash, Env, number};
@@ -143,7 +143,7 @@ impl Io<'_> {
         let lost = match self.rig.as_mut().map(|rig| rig.departure(self.env, from, to, bytes.len())) {
             None => self.env.send(&out),
             Some(Some(leaves)) => self.env.send_at(leaves, &out),
-            Some(None) => self.env.counts.lost(Tally::DroppedQueue),
+            Some(None) => self.env.counts.lost(counts::LOST_AT_FULL_QUEUE),
         };
         if let Some(effect) = lost {
             self.env.record_lost(from, message, effect);

@@ -10,7 +10,7 @@ use rand_chacha::rand_core::SeedableRng;
 
 use super::driven::Deed;
 use super::{DiskFailed, DiskOp, Io, Reply};
-use crate::counts::Tally;
+use crate::counts;
 use crate::disk_ops::{describe, end_of, interrupt, is_sync, perform, record};
 use crate::env::{Crash, Env, Event};
 
@@ -70,7 +70,7 @@ impl Io<'_> {
         let crash = &self.env.setup.crash;
         let ppm = crash.action_ppm.saturating_mul(if self.port.jobs.is_empty() { 1 } else { crash.hot });
         if self.env.crashes(self.node, ppm) {
-            self.env.counts.tally(Tally::CrashAtAction);
+            self.env.counts.hit(counts::CRASHES_AT_ACTION);
             end(End::Crash(Crash::Drawn));
         }
     }
@@ -108,18 +108,18 @@ impl Io<'_> {
     pub(super) fn complete(&mut self, op: &DiskOp) -> Result<(), DiskFailed> {
         let (env, node) = (&mut *self.env, self.node);
         if env.crashes(node, env.setup.crash.disk_ppm.saturating_mul(env.setup.crash.hot)) {
-            env.counts.tally(Tally::CrashAtDiskOp);
+            env.counts.hit(counts::CRASHES_AT_DISK_OPERATION);
             interrupt(env, node, op);
             end(End::Crash(Crash::Drawn));
         }
         let failed = crate::disk_ops::fault_of(env, node, op);
         record(env, node, op, failed.is_some());
         if let Some(effect) = failed {
-            env.counts.tally(effect);
+            env.counts.hit(effect);
             self.port.has_failed = true;
             return Err(DiskFailed);
         }
-        env.counts.tally_many(Tally::Syncs, is_sync(op).into());
+        env.counts.sometimes(counts::SYNCS, is_sync(op));
         if let Err(error) = perform(&mut env.machines[node].disk, op) {
             let what = format!("n{}: {}: {error:?}", node + 1, describe(op));
             end(End::Breach(Breach::new(FailureKind::Invariant, "disk-operation", what).at(node)));

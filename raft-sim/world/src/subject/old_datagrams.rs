@@ -10,7 +10,7 @@ use raft_sim_oracles::sorted::Map;
 
 use super::Subjects;
 use crate::clients::Context;
-use crate::counts::Tally;
+use crate::counts;
 use crate::env::{Env, Event, number};
 use crate::schedule::Shape;
 use crate::trace::{Arrival, What};
@@ -71,7 +71,7 @@ impl Subjects<'_, '_> {
         }
         let Datagram { from, message, bytes } = due.pop_front().expect("it is not empty");
         env.count_event(event, 0);
-        env.counts.tally(Tally::AnsweredAgain);
+        env.counts.hit(counts::STALE_RESPONSES);
         env.record(Some(node), || What::Received { message, from: number(from), how: Arrival::Again });
         env.plan(env.now + env.setup.faults[fault as usize].duration / (4 * KEPT as u64), event);
         self.call(context, node, |subject, io| subject.handle_datagram(io, &bytes))

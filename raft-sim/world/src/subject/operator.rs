@@ -5,7 +5,7 @@ use raft_sim_oracles::sorted::Map;
 
 use super::{Request, Subjects};
 use crate::clients::Context;
-use crate::counts::Tally;
+use crate::counts;
 use crate::env::{Crash, Env, Event};
 use crate::faults::targets;
 use crate::rules::raft::Members;
@@ -43,7 +43,7 @@ impl Subjects<'_, '_> {
         };
         for node in targets(context.env, self.view.leader(), target) {
             if !context.env.is_paused(node) {
-                context.env.counts.tally_many(Tally::SnapshotsAsked, (request == Request::Snapshot).into());
+                context.env.counts.sometimes(counts::SNAPSHOTS_REQUESTED, request == Request::Snapshot);
                 self.ask(context, node, request.clone())?;
             }
         }
@@ -66,7 +66,7 @@ impl Subjects<'_, '_> {
         match leader.map(|leader| (leader, goal, self.view.nodes[leader].members)) {
             Some((leader, Goal::Leader(to), _)) => {
                 let to = to.map_or(leader + 1, usize::from) % env.machines.len();
-                env.counts.tally(Tally::HandoversAsked);
+                env.counts.hit(counts::TRANSFERS_REQUESTED);
                 env.trace(Some(leader), "transfer", || format!("to n{}", to + 1));
                 return self.ask(context, leader, Request::Transfer { to: to as u64 + 1 });
             }

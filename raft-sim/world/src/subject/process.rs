@@ -16,7 +16,7 @@ use super::operator::Operator;
 use super::store::encode;
 use super::{Capabilities, Io, Reply, Request, Role, Subject};
 use crate::clients::{self, Asker, Body, Context, OutcomeOf, Servers};
-use crate::counts::Tally;
+use crate::counts;
 use crate::disk_ops::interrupt;
 use crate::env::{Crash, Env, Event};
 use crate::erased::Desk;
@@ -100,7 +100,7 @@ impl<'a, 's> Subjects<'a, 's> {
     /// Starts the process of a node that has none.
     pub(super) fn launch(&mut self, context: &mut Context<'_, '_>, node: usize) -> Result<(), Breach> {
         let env = &mut *context.env;
-        env.counts.tally_many(Tally::Restarts, (env.machines[node].generation > 0).into());
+        env.counts.sometimes(counts::RESTARTS, env.machines[node].generation > 0);
         env.record(Some(node), || What::Started { torn: 0, damaged: None });
         self.processes[node] =
             Some(Process { subject: None, port: Port::new(env, node), timer_at: None, overdue: 0 });
@@ -327,12 +327,12 @@ impl<'c> Hosts<'c> for Subjects<'_, '_> {
             Datagram { from: packet.from.into(), message: packet.message, bytes: packet.bytes.clone() };
         let is_again = packet.duplicate;
         if self.processes[node].is_some() {
-            env.counts.tally(Tally::Delivered);
-            env.counts.tally_many(Tally::DuplicateDelivered, is_again.into());
+            env.counts.hit(counts::DATAGRAMS_DELIVERED);
+            env.counts.sometimes(counts::DUPLICATES_DELIVERED, is_again);
             env.record_received(node, id);
         } else {
-            env.counts.tally(Tally::DroppedDown);
-            env.record_fate(id, Tally::DroppedDown);
+            env.counts.hit(counts::LOST_AT_DOWN_NODE);
+            env.record_fate(id, counts::LOST_AT_DOWN_NODE);
         }
         env.network.release(id);
         self.call(context, node, |subject, io| subject.handle_datagram(io, &datagram.bytes))?;

@@ -3,7 +3,7 @@
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Fact, Role};
-use crate::counts::Tally;
+use crate::counts;
 use crate::env::Env;
 use crate::rules::raft::View;
 use crate::trace::What;
@@ -15,11 +15,15 @@ pub(super) fn record(env: &mut Env, node: usize, fact: &Fact<'_>, view: &View) {
     let what = match *fact {
         Fact::Recovered { term, last, .. } => What::Recovered { boot, term, last },
         Fact::Role { role, term } => {
-            env.counts.tally_many(Tally::Elections, (role == Role::Leader).into());
+            env.counts.sometimes(counts::ELECTIONS, role == Role::Leader);
             What::Role { role, term, leader: None }
         }
         Fact::Restored { index, term } => {
-            env.counts.tally(if own.applied == 0 { Tally::RestoredAtStart } else { Tally::RestoredRunning });
+            env.counts.hit(if own.applied == 0 {
+                counts::RESTORES_AT_START
+            } else {
+                counts::RESTORES_WHILE_RUNNING
+            });
             What::Snapshot { through: index, term, log_start: index + 1 }
         }
         Fact::Appended { index, term, .. } => {
@@ -32,7 +36,7 @@ pub(super) fn record(env: &mut Env, node: usize, fact: &Fact<'_>, view: &View) {
         Fact::Acknowledged { through, .. } => What::Durable { through },
         Fact::Committed { through } => What::Committed { through },
         Fact::Applied { index, content } => {
-            env.counts.tally(Tally::Applied);
+            env.counts.hit(counts::COMMANDS_APPLIED);
             env.fingerprint.add(xxh3_64(content) ^ index);
             return env.record(Some(node), || What::Applied {
                 index,
@@ -40,8 +44,7 @@ pub(super) fn record(env: &mut Env, node: usize, fact: &Fact<'_>, view: &View) {
             });
         }
         Fact::Members { voters, outgoing, learners } => {
-            env.counts
-                .tally_many(Tally::ChangesDone, (own.role == Role::Leader && outgoing.is_empty()).into());
+            env.counts.sometimes(counts::MEMBERSHIP_CHANGES, own.role == Role::Leader && outgoing.is_empty());
             What::Members {
                 index: own.applied,
                 voters: ids(voters),

@@ -7,7 +7,7 @@ use raft_sim_oracles::failure::FailureKind;
 use serde::Serialize;
 
 use super::Facts;
-use crate::counts::Tally;
+use crate::counts::{self, Counter};
 
 /// What happened in one record of a trace. Nodes are counted from 1.
 ///
@@ -364,15 +364,14 @@ pub enum Loss {
 }
 
 impl Loss {
-    /// The reason behind the effect that counts a lost datagram.
-    #[allow(clippy::wildcard_enum_match_arm, reason = "all other drops are by a cut link")]
-    pub(crate) fn of(effect: Tally) -> Loss {
+    /// The reason behind the effect that counts a lost datagram. All drops that are not listed are by a cut link.
+    pub(crate) fn of(effect: Counter) -> Loss {
         match effect {
-            Tally::DroppedLoss | Tally::DroppedNoise => Loss::Link,
-            Tally::DroppedQueue => Loss::Queue,
-            Tally::DroppedDown => Loss::Down,
-            Tally::CorruptRefused => Loss::Corrupted,
-            Tally::Violations => Loss::Unreadable,
+            counts::LOST_AT_RANDOM | counts::LOST_AFTER_HEALING => Loss::Link,
+            counts::LOST_AT_FULL_QUEUE => Loss::Queue,
+            counts::LOST_AT_DOWN_NODE => Loss::Down,
+            counts::CORRUPT_DATAGRAMS => Loss::Corrupted,
+            counts::OTHER_VIOLATIONS => Loss::Unreadable,
             _ => Loss::Partition,
         }
     }

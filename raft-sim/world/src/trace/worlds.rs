@@ -1,7 +1,5 @@
 //! What the worlds of the whole node and of multi-Raft add to a report.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
 
 /// The kind of simulation, or *world*, that a run belongs to.
@@ -45,8 +43,6 @@ pub struct WorldReport {
     pub kind: WorldKind,
     /// The text of the plan's file.
     pub plan: String,
-    /// The counters that only this kind of simulation has, by name.
-    pub counts: BTreeMap<&'static str, u64>,
     /// Faults, tasks and leaders, each with its time.
     pub story: Vec<String>,
     /// The group in which the run failed.

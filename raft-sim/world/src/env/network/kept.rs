@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 
 use super::{Network, Outgoing, Packet};
-use crate::counts::Tally;
+use crate::counts::{self, Counter};
 use crate::schedule::kinds;
 
 /// Answers to one node, and commands forwarded to it: the latest ones, and old ones from the time when the node led before.
@@ -107,14 +107,14 @@ impl Network {
     pub(crate) fn answer_again(&mut self, to: usize, votes: bool) -> Vec<u32> {
         let Some(kept) = self.kept.get_mut(to) else { return Vec::new() };
         let old = std::mem::take(if votes { &mut kept.old_votes } else { &mut kept.old_others });
-        self.deliver_again(to, old, Tally::AnsweredAgain)
+        self.deliver_again(to, old, counts::STALE_RESPONSES)
     }
 
     /// Delivers the old answers to a heartbeat of this round to a node again. Returns their packets.
     pub(crate) fn round_again(&mut self, to: usize, round: u64) -> Vec<u32> {
         let Some(kept) = self.kept.get_mut(to) else { return Vec::new() };
         let old = kept.old_rounds.extract_if(.., |(of, _)| *of == round).map(|(_, old)| old).collect();
-        self.deliver_again(to, old, Tally::AnsweredAgain)
+        self.deliver_again(to, old, counts::STALE_RESPONSES)
     }
 
     /// A node restarts. The answers to its reads can be delivered again in its new boot.
@@ -129,17 +129,17 @@ impl Network {
     pub(crate) fn earlier_boot_again(&mut self, to: usize) -> Vec<u32> {
         let Some(kept) = self.kept.get_mut(to) else { return Vec::new() };
         let old = std::mem::take(&mut kept.of_earlier_boot);
-        self.deliver_again(to, old, Tally::AnsweredAgain)
+        self.deliver_again(to, old, counts::STALE_RESPONSES)
     }
 
     /// Delivers the last pieces of snapshots to a node again, in order. Returns their packets.
     pub(crate) fn snapshot_again(&mut self, to: usize) -> Vec<u32> {
         let Some(pieces) = self.pieces.get_mut(to) else { return Vec::new() };
         let old = std::mem::take(pieces);
-        self.deliver_again(to, old, Tally::SnapshotAgain)
+        self.deliver_again(to, old, "pieces of a snapshot delivered to a node with a newer one")
     }
 
-    fn deliver_again(&mut self, to: usize, old: VecDeque<KeptDatagram>, effect: Tally) -> Vec<u32> {
+    fn deliver_again(&mut self, to: usize, old: VecDeque<KeptDatagram>, effect: Counter) -> Vec<u32> {
         let mut packets = Vec::new();
         for KeptDatagram { from, kind, generation, message, bytes } in old {
             let order = self.links[from * self.nodes + to].sent;

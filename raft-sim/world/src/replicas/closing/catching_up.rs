@@ -10,7 +10,7 @@ use raft_sim_oracles::failure::Breach;
 
 use crate::choices::PPM;
 use crate::cluster::Scene;
-use crate::counts::Tally;
+use crate::counts;
 use crate::env::Crash;
 use crate::replicas::faults::Host;
 use crate::schedule::nodes_of;
@@ -87,7 +87,11 @@ pub(super) fn has_caught_up(
     let follower = host.cluster().nodes[own.follower].running();
     let (applied, snapshots) = follower.map(|it| (it.replica.applied(), it.copied.0)).unwrap_or_default();
     if applied >= own.goal.0 {
-        host.env.counts.tally(if snapshots == 0 { Tally::CaughtUpByLog } else { Tally::CaughtUp });
+        host.env.counts.hit(if snapshots == 0 {
+            "followers that caught up from the log under steady writes"
+        } else {
+            "followers that caught up from a snapshot under steady writes"
+        });
     } else if offered <= COMMANDS_MAX {
         if now > own.goal.1 {
             let timeout = host.env.setup.settings.election_timeout;
@@ -95,8 +99,10 @@ pub(super) fn has_caught_up(
         }
         return Ok(false);
     }
-    host.env.counts.tally_many(Tally::CatchUpTime, now - back_at);
-    host.env.counts.tally_many(Tally::CatchUpCommits, (committed.0 - own.committed.0) * 100 / offered.max(1));
+    host.env.counts.add(counts::CATCH_UP_MICROSECONDS, now - back_at);
+    host.env
+        .counts
+        .add(counts::CATCH_UP_COMMIT_PERCENT, (committed.0 - own.committed.0) * 100 / offered.max(1));
     host.faults.load.end();
     Ok(true)
 }

@@ -5,7 +5,6 @@ use raft_sim_oracles::failure::Breach;
 
 use crate::choices::Draw;
 use crate::cluster::phase::{Phase, Stage};
-use crate::counts::Tally;
 use crate::env::{Condition, Period};
 use crate::replicas::faults::Host;
 use crate::replicas::faults::rot::OF_LAST_WRITES;
@@ -27,7 +26,7 @@ pub(in crate::replicas) fn heal(host: &mut Host<'_, '_>) -> Result<(), Breach> {
     host.tell(Fact::ChaosEnded)?;
     let late_voter = late_news::late_voter(host);
     let core = draw_core(host, late_voter);
-    host.env.counts.tally_many(Tally::CoreSmallerThanCluster, (core != host.env.all()).into());
+    host.env.counts.sometimes("liveness with a proper subset", core != host.env.all());
     host.env.record_healing(core);
     let stage = Stage::Resting { deadline: host.scene().bound() };
     host.enter(Phase::Closing { core, stage, since: host.env.now, converged: None });

@@ -3,7 +3,6 @@
 use raft_sim_oracles::failure::Breach;
 
 use crate::cluster::phase::Leadership;
-use crate::counts::Tally;
 use crate::env::Crash;
 use crate::replicas::faults::Host;
 use crate::schedule::nodes_of;
@@ -33,9 +32,13 @@ pub(super) fn lose_leader(
             lost |= 1 << node;
         }
     }
-    host.env.counts.tally(if is_quiet { Tally::QuietLeadersLost } else { Tally::LeadersLost });
+    host.env.counts.hit(if is_quiet {
+        "quiet leaders lost for ever, and replaced at the next request"
+    } else {
+        "leaders lost for ever at the end, and replaced"
+    });
     let is_cut_off = host.env.choices.below(host.env.fault_stream, 2) == 1;
-    host.env.counts.tally_many(Tally::LeadersCutOff, is_cut_off.into());
+    host.env.counts.sometimes("leaders cut off for ever at the end, and replaced", is_cut_off);
     for node in nodes_of(lost) {
         host.env.machines[node].condition.abandoned = true;
         if !is_cut_off {

@@ -9,7 +9,6 @@ use raft_sim_oracles::failure::Breach;
 
 use super::{STAY_TIMEOUTS, stay};
 use crate::cluster::phase::{Leadership, LostQuorum, Stage};
-use crate::counts::Tally;
 use crate::env::Crash;
 use crate::exemptions::Exemption;
 use crate::replicas::faults::Host;
@@ -61,7 +60,7 @@ fn hide_founder(host: &mut Host<'_, '_>, members: u16, LostQuorum { lost, founde
     if members.count_ones() <= 1 {
         return;
     }
-    host.env.counts.tally(Tally::ReturnsWithoutFounder);
+    host.env.counts.hit("lost members that came back and did not reach the founder");
     for node in nodes_of(lost) {
         host.env.network.sever(node, founder);
         host.env.network.sever(founder, node);
@@ -82,9 +81,9 @@ fn grow_again(host: &mut Host<'_, '_>, left: usize, lost: u16) -> Result<(), Bre
     if let Some(known) = host.cluster().lost_quorum {
         host.note_lost_quorum(LostQuorum { lost: known.lost & !renewed, ..known });
     }
-    host.env.counts.tally(Tally::GrownAgain);
+    host.env.counts.hit("clusters that were founded anew and took further members");
     let change = Change::To { voters: 1 << left | renewed, learners: 0 };
-    host.env.counts.tally(Tally::GrownAtLast);
+    host.env.counts.hit("voters added to the healed core");
     operator::order_change(host, REGROWTH, change, u64::MAX)
 }
 

@@ -5,7 +5,6 @@
 use raft_sim_oracles::failure::Breach;
 
 use crate::cluster::phase::{Leadership, Succession};
-use crate::counts::Tally;
 use crate::exemptions::Exemption;
 use crate::replicas::faults::Host;
 use crate::replicas::faults::load;
@@ -56,7 +55,9 @@ pub(super) fn has_succeeded(
 ) -> Result<bool, Breach> {
     match check_succession(host.scene(), members, succession)? {
         Transfer::UnderWay => return Ok(false),
-        Transfer::Done => host.env.counts.tally(Tally::Successions),
+        Transfer::Done => {
+            host.env.counts.hit("leaders of the healed core that handed over to the wanted successor")
+        }
         Transfer::Excused => host.env.counts.exempt(Exemption::SlowTransfer),
     }
     Ok(true)

@@ -5,7 +5,6 @@
 
 use super::{Cue, Host};
 use crate::cluster::ByNode;
-use crate::counts::Tally;
 use crate::env::Event;
 use crate::schedule::FaultKind;
 
@@ -51,7 +50,7 @@ fn note_use(host: &mut Host<'_, '_>, node: usize, is_too_small: bool) {
     if host.env.machines[node].capacity == u64::MAX {
         return;
     }
-    host.env.counts.tally_many(Tally::DisksTooSmall, is_too_small.into());
+    host.env.counts.sometimes("operations for which a disk was too small", is_too_small);
     // As in raft-net, a host goes on warning while its snapshot has no room.
     if is_too_small || host.is_nearly_full(node) || host.fits_put_off(node) == Some(false) {
         host.faults.capacity.short_since[node].get_or_insert(host.env.now);

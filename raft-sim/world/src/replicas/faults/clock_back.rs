@@ -1,7 +1,6 @@
 //! Clocks that are set back.
 
 use super::{Cue, Host};
-use crate::counts::Tally;
 use crate::schedule::FaultKind;
 
 /// A clock that is set back by this many election timeouts would not catch up while the healed core must converge.
@@ -26,9 +25,9 @@ pub(in crate::replicas) fn set_back(host: &mut Host<'_, '_>, node: usize, by: u6
     if !host.clock_went_back(node) {
         return;
     }
-    host.env.counts.tally(Tally::ClocksSetBack);
+    host.env.counts.hit("clocks set back under a running node");
     if by >= FAR_TIMEOUTS * host.env.setup.settings.election_timeout {
-        host.env.counts.tally(Tally::ClocksSetBackFar);
+        host.env.counts.hit("clocks set back by a hundred election timeouts and more");
     }
 }
 

@@ -5,7 +5,7 @@ use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Host};
 use crate::cluster::node::{Job, Process};
-use crate::counts::Tally;
+use crate::counts;
 use crate::disk::SECTOR;
 use crate::env::Crash;
 use crate::replicas::host::Window;
@@ -32,8 +32,12 @@ pub(super) fn crash_in(host: &mut Host<'_, '_>, node: usize, window: Window) -> 
         return Ok(false);
     }
     let is_at_action = matches!(window, Window::Action);
-    host.env.counts.tally(if is_at_action { Tally::CrashAtAction } else { Tally::CrashAtDiskOp });
-    host.env.counts.tally_many(Tally::CrashHot, (is_at_action && is_hot).into());
+    host.env.counts.hit(if is_at_action {
+        counts::CRASHES_AT_ACTION
+    } else {
+        counts::CRASHES_AT_DISK_OPERATION
+    });
+    host.env.counts.sometimes("crashes in a hot window", is_at_action && is_hot);
     host.crash(node, Crash::Drawn).map(|()| true)
 }
 
@@ -42,7 +46,7 @@ fn crash_in_transfer(host: &mut Host<'_, '_>, from: usize, to: usize) -> Result<
     if !host.env.crashes(to, host.env.setup.crash.transfer_ppm) {
         return Ok(());
     }
-    host.env.counts.tally(Tally::CrashInTransfer);
+    host.env.counts.hit("crashes at a piece of a long transfer");
     match host.env.choices.below(host.env.machines[to].crash_stream, 3) {
         // The receiver's next sync fails, and so it ends itself.
         1 if host.env.setup.state_bytes > 0 => {

@@ -9,7 +9,7 @@ use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Fact, Host, state_damage};
 use crate::cluster::ByNode;
-use crate::counts::Tally;
+use crate::counts;
 use crate::disk_ops::SNAPSHOTS;
 use crate::replicas::host::Until;
 use crate::schedule::{FaultKind, Target, nodes_of};
@@ -54,14 +54,14 @@ fn remove_snapshots(host: &mut Host<'_, '_>, node: usize) {
         disk.names().filter(|name| name.starts_with(SNAPSHOTS)).map(str::to_owned).collect();
     if snapshots.iter().filter(|name| disk.lose(name)).count() > 0 {
         let how = "the operator removes its snapshots";
-        host.note(Fact::Damaged { node, kind: Tally::FilesGone, how, until: Until::Read });
+        host.note(Fact::Damaged { node, kind: counts::LOST_FILES, how, until: Until::Read });
     }
 }
 
 /// The state of the leader becomes wrong, and so many followers ask for it that they are a majority with it.
 pub(super) fn spread_wrong_state(host: &mut Host<'_, '_>) -> Result<(), Breach> {
     let Some(leader) = host.cluster().leader() else { return Ok(()) };
-    host.env.counts.tally(Tally::WrongLeaders);
+    host.env.counts.hit("wrong states of a leader that followers ask for");
     let number = host.env.choices.below(host.env.fault_stream, u64::MAX);
     diverge(host, Target::Leader, number);
     let members = host.cluster().members_of(host.env.all());

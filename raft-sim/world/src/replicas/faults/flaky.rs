@@ -5,7 +5,7 @@ use raft_core::journal::read::HARD_STATE_FILES;
 use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Fact, Host, rot};
-use crate::counts::Tally;
+use crate::counts;
 use crate::disk::SECTOR;
 use crate::replicas::host::Until;
 
@@ -28,7 +28,7 @@ pub(super) fn fails_in_directory(host: &mut Host<'_, '_>, node: usize, op: &Disk
     let is_of_directory = !matches!(op, DiskOp::Write { .. } | DiskOp::Sync { .. });
     let stream = host.env.machines[node].disk_stream;
     let fails = is_of_directory && is_flaky(host) && host.env.choices.below(stream, FAILS) == FAILS - 1;
-    host.env.counts.tally_many(Tally::DirectoryErrors, fails.into());
+    host.env.counts.sometimes("operations on a directory that failed", fails);
     fails
 }
 
@@ -42,8 +42,13 @@ fn tear_sector(host: &mut Host<'_, '_>, node: usize) {
     let is_written = |name: &&str| disk.unsynced_bytes(name) > 0 && *name != HARD_STATE_FILES[(node + 1) % 2];
     let Some(file) = disk.names().find(is_written).map(str::to_owned) else { return };
     if disk.tear(&file, host.env.choices.below(stream, SECTOR as u64) as usize) {
-        host.env.counts.tally(Tally::TornSectors);
-        host.note(Fact::Damaged { node, kind: Tally::Rot, how: "half a sector", until: Until::Read });
+        host.env.counts.hit("sectors that were written half");
+        host.note(Fact::Damaged {
+            node,
+            kind: counts::CORRUPT_SECTORS,
+            how: "half a sector",
+            until: Until::Read,
+        });
     }
 }
 
@@ -63,6 +68,6 @@ pub(super) fn ruin(host: &mut Host<'_, '_>, node: usize) -> Result<(), Breach> {
             is_struck |= disk.rot(file, sector as u64, &mut |bytes| bytes[place] ^= 0x10);
         }
     }
-    host.env.counts.tally_many(Tally::RuinedDisks, is_struck.into());
+    host.env.counts.sometimes("starts refused for a lost identity or hard state", is_struck);
     if is_struck { host.start_from_ruin(node, &disk, files) } else { Ok(()) }
 }

@@ -6,7 +6,6 @@ use raft_core::journal::{FoundedAnew, OnDamage, Recovery, found_anew};
 use raft_sim_oracles::failure::Breach;
 
 use super::{Fact, Host, operator};
-use crate::counts::Tally;
 use crate::disk_ops::{SNAPSHOTS, perform};
 use crate::env::Crash;
 use crate::schedule::Change;
@@ -41,7 +40,7 @@ pub(in crate::replicas) fn found_on(
         host.note(Fact::LogLost { node });
     }
     host.note_epoch(anew.epoch);
-    host.env.counts.tally(Tally::FoundedAnew);
+    host.env.counts.hit("clusters founded anew from one member, since the others were lost");
     host.env.trace(Some(node), "founded anew", || format!("epoch {}", anew.epoch.0));
     Some(anew)
 }
@@ -54,7 +53,7 @@ pub(super) fn found_in_chaos(host: &mut Host<'_, '_>, left: usize) -> Result<(),
     host.crash(left, Crash::Kill { down: None })?;
     let lacks_snapshots = host.env.choices.below(host.env.fault_stream, 3) == 2;
     let Some(anew) = found_on(host, left, lacks_snapshots) else { return Ok(()) };
-    host.env.counts.tally(Tally::FoundedInChaos);
+    host.env.counts.hit("clusters founded anew in the chaos");
     for node in (0..host.cluster().nodes.len()).filter(|node| *node != left) {
         host.crash(node, Crash::Kill { down: None })?;
         host.replace_disk(node);

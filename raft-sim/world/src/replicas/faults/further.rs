@@ -3,7 +3,6 @@
 use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Host, divergence, founding};
-use crate::counts::Tally;
 use crate::env::Event;
 use crate::schedule::nodes_of;
 use crate::swarm::{Further, Settings};
@@ -23,15 +22,18 @@ fn deploy(host: &mut Host<'_, '_>) {
     let setup = &host.env.setup;
     let prefers_far = nodes_of(setup.far).any(|node| host.scene().priority(node) > 0);
     let traits = [
-        (Tally::LargeClusters, setup.voters > 7),
-        (Tally::FarLinks, setup.far != 0),
-        (Tally::LongLinks, host.env.round_trip() > 100_000),
-        (Tally::DefaultSettings, setup.settings == Settings::default()),
-        (Tally::FoundingLearners, setup.learners != 0 || setup.absent_learners > 0),
-        (Tally::FarPriorities, prefers_far && setup.far_distance > setup.settings.election_timeout),
-        (Tally::LongSegments, setup.settings.segment_bytes >= 16 << 20),
+        ("runs with more than 7 voters", setup.voters > 7),
+        ("runs with far nodes", setup.far != 0),
+        ("runs with round trips above 100 ms", host.env.round_trip() > 100_000),
+        ("runs with the default settings", setup.settings == Settings::default()),
+        ("runs with founding learners", setup.learners != 0 || setup.absent_learners > 0),
+        (
+            "runs with a preferred voter that is too far away",
+            prefers_far && setup.far_distance > setup.settings.election_timeout,
+        ),
+        ("runs with segments of the default size", setup.settings.segment_bytes >= 16 << 20),
     ];
-    traits.into_iter().for_each(|(tally, has)| host.env.counts.tally_many(tally, has.into()));
+    traits.into_iter().for_each(|(name, has)| host.env.counts.sometimes(name, has));
     for fault in 0..host.env.setup.further.len() {
         host.env.plan(host.env.setup.further[fault].at, Event::Further { fault: fault as u32 });
     }
@@ -47,7 +49,7 @@ fn further_fault(host: &mut Host<'_, '_>, number: u32) -> Result<(), Breach> {
     host.env.struck = host.env.struck.max(host.env.now);
     match what {
         Further::Reroute(distance) => {
-            host.env.counts.tally(Tally::Reroutes);
+            host.env.counts.hit("routes that changed for good");
             host.env.network.route(distance, host.env.setup.far, host.env.setup.far_distance);
         }
         Further::FoundAnew(node) => {

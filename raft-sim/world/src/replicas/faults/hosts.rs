@@ -5,7 +5,6 @@ use raft_core::Span;
 use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Host};
-use crate::counts::Tally;
 use crate::env::Crash;
 use crate::schedule::{FaultKind, Target};
 
@@ -62,7 +61,7 @@ fn lower_bounds(host: &mut Host<'_, '_>, target: Target, by: u64) -> Result<(), 
         config.trailing_entries /= by;
         config.commit_notices = !config.commit_notices;
         host.reconfigure(node, config)?;
-        host.env.counts.tally(Tally::SettingsChanged);
+        host.env.counts.hit("nodes whose bounds were lowered while they ran");
     }
     Ok(())
 }

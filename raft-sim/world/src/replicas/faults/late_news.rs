@@ -8,7 +8,6 @@
 use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Host, operator};
-use crate::counts::Tally;
 use crate::env::Crash;
 use crate::schedule::{Change, Shape, kinds, nodes_of};
 
@@ -103,7 +102,7 @@ pub(in crate::replicas) fn need_late_voter(
     core: u16,
     node: usize,
 ) -> Result<(), Breach> {
-    host.env.counts.tally(Tally::LateVoters);
+    host.env.counts.hit("new voters that did not know it at the healing");
     for leader in nodes_of(core).filter(|other| is_unaware(host, *other, node)).collect::<Vec<_>>() {
         if host.cluster().leads(leader) {
             let down = Some(host.env.setup.settings.heartbeat_interval);

@@ -9,7 +9,6 @@ use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Host};
 use crate::choices::{Choices, Draw, Stream};
-use crate::counts::Tally;
 use crate::env::Event;
 use crate::erased::Value;
 use crate::machine::Padded;
@@ -102,7 +101,7 @@ pub(in crate::replicas) fn begin_load_in_transfer(host: &mut Host<'_, '_>) -> Re
     if !host.scene().has_load() {
         return Ok(());
     }
-    host.env.counts.tally(Tally::TransfersUnderLoad);
+    host.env.counts.hit("last transfers under steady writes");
     let round = host.faults.load.round + 1;
     (host.faults.load.round, host.faults.load.rate) =
         (round, (1, Bytes::new(), host.env.setup.settings.election_timeout.div_ceil(32)));

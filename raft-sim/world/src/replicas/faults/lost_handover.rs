@@ -3,7 +3,6 @@
 use raft_core::message::Message;
 
 use super::Host;
-use crate::counts::Tally;
 
 /// Links that lose datagrams lose all requests of a removed leader to its successor, in every other term. The others still answer such a
 /// leader, so only its own timer makes it step down. By chance alone, one of its many requests would arrive.
@@ -14,7 +13,7 @@ pub(super) fn loses_handover(host: &mut Host<'_, '_>, leader: usize, message: &M
         && host.scene().is_removed(leader);
     if is_lost {
         host.env.struck = host.env.struck.max(host.env.now);
-        host.env.counts.tally(Tally::DroppedHandover);
+        host.env.counts.hit("requests of a removed leader to its successor lost");
     }
     is_lost
 }

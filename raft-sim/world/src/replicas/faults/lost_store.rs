@@ -1,7 +1,6 @@
 //! A node loses the store of its state on disk in a power loss, and keeps its log.
 
 use super::{Cue, Host};
-use crate::counts::Tally;
 
 /// One power loss in so many does that.
 const RARITY: u64 = 8;
@@ -13,7 +12,7 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) {
         && !host.env.is_closing()
         && host.env.choices.below(host.env.fault_stream, RARITY) == RARITY - 1
     {
-        host.env.counts.tally(Tally::StoresLost);
+        host.env.counts.hit("states on disk that were lost");
         host.lose_store(node);
     }
 }

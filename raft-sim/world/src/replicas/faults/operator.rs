@@ -11,7 +11,6 @@ use raft_sim_oracles::failure::Breach;
 use super::{Cue, Fact, Host, versions, wipe};
 use crate::choices::{Choices, Stream};
 use crate::cluster::changes::UnderWay;
-use crate::counts::Tally;
 use crate::env::{Crash, Event};
 use crate::replicas::host::{self, ABSENT, address_of};
 use crate::schedule::{Change, FaultKind, Shape, Target, first_of, members_after, nodes_of};
@@ -115,7 +114,7 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach
         Cue::Elected { node, term }
             if host.faults.operator.is_successor(host.cluster().members[node], term) =>
         {
-            host.env.counts.tally(Tally::HandoversDone)
+            host.env.counts.hit("leaders elected at the wish of their predecessor")
         }
         // A cancelled change is what the operator wanted. It repeats the others.
         Cue::ChangeEnded { order, outcome: ChangeOutcome::Done | ChangeOutcome::Cancelled } => {

@@ -6,7 +6,6 @@ use raft_sim_oracles::failure::Breach;
 use super::{Cue, Host};
 use crate::cluster::ByNode;
 use crate::cluster::node::Job;
-use crate::counts::Tally;
 use crate::env::Event;
 
 /// The incoming snapshots that wait.
@@ -55,7 +54,7 @@ pub(super) fn awaits_own_snapshot(host: &mut Host<'_, '_>, node: usize) -> Resul
 /// The node's own snapshot is written. An incoming one that has waited for it goes on.
 fn resume_receiving(host: &mut Host<'_, '_>, node: usize) {
     if host.faults.racing.is_late[node] {
-        host.env.counts.tally(Tally::RacingSnapshots);
+        host.env.counts.hit("incoming snapshots that waited for the node's own");
         let generation = host.env.machines[node].generation;
         host.env.plan(host.env.now + 1, Event::ReceivingDone { node: node as u8, generation });
     }

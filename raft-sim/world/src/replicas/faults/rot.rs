@@ -7,7 +7,7 @@ use raft_sim_oracles::failure::Breach;
 use raft_sim_oracles::oracle::is_quorum;
 
 use super::{Cue, Fact, Host};
-use crate::counts::Tally;
+use crate::counts;
 use crate::disk::SECTOR;
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
 use crate::env::Crash;
@@ -48,14 +48,14 @@ pub(in crate::replicas) fn rot(
 ) -> Result<(), Breach> {
     for node in host.targets(target) {
         if !may_rot(host, node) {
-            host.env.counts.tally(Tally::RotSkipped);
+            host.env.counts.hit("rot left out because the others need the disk");
             continue;
         }
         let file = rotting_file(host, node, pick);
         let (kind, how) = if lose_file(host, node, file.as_deref(), pick) {
-            (Tally::FilesGone, "a file is gone")
+            (counts::LOST_FILES, "a file is gone")
         } else if rot_sector(host, node, file, pick) {
-            (Tally::Rot, "")
+            (counts::CORRUPT_SECTORS, "")
         } else {
             continue;
         };
@@ -72,7 +72,12 @@ fn rot_unnoticed(host: &mut Host<'_, '_>, target: Target, pick: u64) {
         let Some(file) = rotting_read_file(host, node, pick) else { continue };
         if runs && may_rot(host, node) && rot_sector(host, node, Some(file.clone()), pick) {
             let until = Until::ReadOrRemoved(&file);
-            host.note(Fact::Damaged { node, kind: Tally::RotUnnoticed, how: "unnoticed", until });
+            host.note(Fact::Damaged {
+                node,
+                kind: "sectors rotted under a running node",
+                how: "unnoticed",
+                until,
+            });
         }
     }
 }
@@ -166,7 +171,7 @@ fn vanishing(host: &Host<'_, '_>, node: usize, file: &str) -> Option<bool> {
 
 fn note_silent_loss(host: &mut Host<'_, '_>, node: usize, has_struck: bool) {
     if has_struck {
-        host.env.counts.tally(Tally::SilentLosses);
+        host.env.counts.hit("losses that nothing on the disk shows");
         host.note(Fact::Shortened { node });
     }
 }
@@ -189,7 +194,7 @@ fn rot_sector(host: &mut Host<'_, '_>, node: usize, file: Option<String>, pick: 
     let (bit, how) = (choices.below(stream, 8 * SECTOR as u64) as usize, choices.below(stream, 8));
     let how = if is_lost_write { 7 } else { how };
     let zeros = if how >= 5 { vanishing(host, node, &file) } else { None };
-    host.env.counts.tally_many(Tally::RotZeros, zeros.is_some().into());
+    host.env.counts.sometimes("sectors rotted to zeros", zeros.is_some());
     let has_struck = host.env.machines[node].disk.rot(&file, sector, &mut |bytes| match how {
         _ if zeros.is_some() => bytes.fill(0),
         4.. => bytes.fill(0xff),

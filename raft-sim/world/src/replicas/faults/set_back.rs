@@ -6,11 +6,13 @@ use raft_core::message::VoteDecision;
 use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Fact, Host, twin};
-use crate::counts::Tally;
+use crate::counts::Counter;
 use crate::disk::VirtualDisk;
 use crate::env::{Crash, Event};
 use crate::replicas::host::OldDisk;
 use crate::schedule::{FaultKind, Target};
+
+const SKIPPED: Counter = "set-backs left out because of damaged disks or a replaced member";
 
 /// Of this many disks, one is cloned, one gets copies of its files, and the others are set back as a whole.
 const KINDS: u64 = 4;
@@ -55,7 +57,7 @@ pub(super) fn handle(host: &mut Host<'_, '_>, cue: Cue<'_>) -> Result<(), Breach
 fn copy_disks(host: &mut Host<'_, '_>, fault: u32, target: Target, until: u64) {
     for node in host.targets(target) {
         if !host.scene().may_damage(node) {
-            host.env.counts.tally(Tally::SetBacksSkipped);
+            host.env.counts.hit(SKIPPED);
             continue;
         }
         let (member, disk) = (host.cluster().members[node], host.env.machines[node].disk.clone());
@@ -72,7 +74,7 @@ fn set_disks_back(host: &mut Host<'_, '_>, fault: u32) -> Result<(), Breach> {
         if host.cluster().members[node] == member {
             set_back(host, node, disk, is_damaged)?;
         } else {
-            host.env.counts.tally(Tally::SetBacksSkipped);
+            host.env.counts.hit(SKIPPED);
         }
     }
     Ok(())
@@ -88,7 +90,7 @@ pub(super) fn set_back(
     let is_spared =
         host.scene().may_damage(node) && host.scene().may_strike(node, VoteDecision::GrantedUnchecked);
     if host.env.is_closing() || !is_spared || host.env.machines[node].condition.abandoned {
-        host.env.counts.tally(Tally::SetBacksSkipped);
+        host.env.counts.hit(SKIPPED);
         return Ok(());
     }
     host.crash(node, Crash::Kill { down: None })?;
@@ -99,14 +101,14 @@ pub(super) fn set_back(
     let kind = host.env.choices.below(host.env.fault_stream, KINDS);
     let (is_cloned, is_file_copy) = (kind == 0 && !host.cluster().nodes[node].damaged, kind == 1);
     host.env.trace(Some(node), if is_cloned { "cloned" } else { "set back" }, String::new);
-    host.env.counts.tally(Tally::SetBacks);
-    host.env.counts.tally_many(Tally::DamagedSetBack, host.cluster().nodes[node].damaged.into());
+    host.env.counts.hit("disks set back to an older state");
+    host.env.counts.sometimes("damaged disks replaced by an older copy", host.cluster().nodes[node].damaged);
     let old = if is_cloned {
         OldDisk::Cloned(twin::start_twin(host, node)?)
     } else {
         host.env.machines[node].disk = disk;
-        host.env.counts.tally_many(Tally::DamagedBackups, is_damaged.into());
-        host.env.counts.tally_many(Tally::FileCopies, is_file_copy.into());
+        host.env.counts.sometimes("disks replaced by a damaged copy", is_damaged);
+        host.env.counts.sometimes("set-backs by copies of the files, which the host notices", is_file_copy);
         OldDisk::Restored { is_damaged, is_file_copy }
     };
     host.note(Fact::RolledBack { node, old });

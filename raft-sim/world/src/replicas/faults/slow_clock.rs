@@ -4,7 +4,6 @@ use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Host, operator};
 use crate::choices::PPM;
-use crate::counts::Tally;
 use crate::env::Event;
 use crate::schedule::{Deception, FaultKind, Shape};
 
@@ -32,7 +31,7 @@ fn slow_leader(host: &mut Host<'_, '_>, number: u32, factor: u32, until: u64) {
     let Some(leader) = host.cluster().leader().filter(|_| host.faults.slow_clock.active.is_none()) else {
         return;
     };
-    host.env.counts.tally(Tally::SlowClocks);
+    host.env.counts.hit("clocks that went slow under a leader");
     host.faults.slow_clock.active = Some((number, leader));
     let ppm = PPM / u64::from(factor.max(1));
     host.env.machines[leader].clock.slow_down(host.env.now, ppm as u32);

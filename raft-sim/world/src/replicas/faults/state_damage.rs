@@ -8,7 +8,6 @@ use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Host};
 use crate::cluster::node::Node;
-use crate::counts::Tally;
 use crate::env::Crash;
 use crate::schedule::FaultKind;
 
@@ -41,12 +40,14 @@ pub(super) fn damage_one_state(host: &mut Host<'_, '_>, node: usize, down: u64) 
     let Some(answer) = host.lose_state(node)? else { return Ok(()) };
     match answer {
         Ok(()) => {
-            host.env.counts.tally(Tally::StatesDamaged);
-            host.env.counts.tally_many(Tally::SecondDamagedStates, is_second.into());
+            host.env.counts.hit("damaged states for which a host asked the leader");
+            host.env.counts.sometimes("states damaged while another one was", is_second);
             host.drain(node)
         }
         Err(Refused::Leads | Refused::SoleVoter) => {
-            host.env.counts.tally(Tally::StatesRebuilt);
+            host.env
+                .counts
+                .hit("damaged states that a restart rebuilt, because no other node could send one");
             host.crash(node, Crash::Kill { down: Some(down) })
         }
         Err(why) => {

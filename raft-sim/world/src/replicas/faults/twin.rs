@@ -9,7 +9,6 @@ use raft_core::{Action, Boot, Nonce, Raft};
 use raft_sim_oracles::failure::Breach;
 
 use super::Host;
-use crate::counts::Tally;
 use crate::disk_ops::perform;
 
 /// A clone of a node that is down starts, and asks the other members what they have heard of it. Returns its boot and its nonce, if it
@@ -37,6 +36,6 @@ pub(super) fn start_twin(host: &mut Host<'_, '_>, node: usize) -> Result<Option<
     if seed.is_multiple_of(2) {
         host.env.network.deafen(node, 2);
     }
-    host.env.counts.tally_many(Tally::Twins, nonce.is_some().into());
+    host.env.counts.sometimes("disks cloned, so that two processes took one boot number", nonce.is_some());
     Ok(nonce.map(|nonce| (boot, nonce)))
 }

@@ -9,7 +9,6 @@ use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Host};
 use crate::cluster::versions::EARLIER;
-use crate::counts::Tally;
 use crate::env::Crash;
 use crate::schedule::nodes_of;
 
@@ -76,7 +75,11 @@ fn do_logs_without(host: &mut Host<'_, '_>, level: FeatureLevel) -> Result<bool,
 
 /// A node starts with another version.
 fn install(host: &mut Host<'_, '_>, node: usize, version: FeatureLevel) -> Result<(), Breach> {
-    host.env.counts.tally(if version == EARLIER { Tally::Downgrades } else { Tally::Upgrades });
+    host.env.counts.hit(if version == EARLIER {
+        "nodes started with the earlier version"
+    } else {
+        "nodes started with the newer version"
+    });
     host.install_version(node, version);
     let down = Some(host.env.setup.settings.heartbeat_interval);
     if host.cluster().nodes[node].is_down() { Ok(()) } else { host.crash(node, Crash::Kill { down }) }

@@ -4,7 +4,6 @@ use raft_core::message::VoteDecision;
 use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Fact, Host, flaky, operator};
-use crate::counts::Tally;
 use crate::env::Crash;
 use crate::schedule::{FaultKind, Target};
 
@@ -23,7 +22,7 @@ pub(super) fn wipe(host: &mut Host<'_, '_>, target: Target, down: u64) -> Result
     let mut is_lost = false;
     for node in host.targets(target) {
         if !host.scene().may_strike(node, VoteDecision::Refused) {
-            host.env.counts.tally(Tally::WipesSkipped);
+            host.env.counts.hit("wipes left out because the others need the disk");
             continue;
         }
         host.note(Fact::Wipes { node });

@@ -5,7 +5,7 @@ use raft_core::wire::{Links, from_bytes, to_bytes};
 use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Fact, Hooks, Host};
-use crate::counts::Tally;
+use crate::counts;
 use crate::env::network::Outgoing;
 use crate::schedule::message_kind;
 
@@ -37,7 +37,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         self.tell_often(Fact::Leaves { node, to, number: message, envelope })
             .expect("the rules have seen it");
         if F::loses_message(self, node, &envelope.message) {
-            return self.note(Fact::Lost { node, number: message, why: Tally::DroppedLoss });
+            return self.note(Fact::Lost { node, number: message, why: counts::LOST_AT_RANDOM });
         }
         if self.env.setup.has_links() {
             return self.send_on_link(node, twin, envelope);
@@ -75,7 +75,9 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     fn decode(&mut self, node: usize, id: u32) -> Result<Option<Envelope>, Breach> {
         let (packet, now) = (self.env.network.packet(id), self.scene().reading(node));
         let Some(running) = self.cluster.nodes[node].running_mut() else {
-            return self.tell(Fact::Dropped { node, packet: id, why: Tally::DroppedDown }).map(|()| None);
+            return self
+                .tell(Fact::Dropped { node, packet: id, why: counts::LOST_AT_DOWN_NODE })
+                .map(|()| None);
         };
         let sender = self.cluster.members[usize::from(packet.from)];
         let decoded = match &mut running.linked {
@@ -83,7 +85,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             // The host's own transport has a checksum.
             None if packet.corrupted => {
                 return self
-                    .tell(Fact::Dropped { node, packet: id, why: Tally::CorruptRefused })
+                    .tell(Fact::Dropped { node, packet: id, why: counts::CORRUPT_DATAGRAMS })
                     .map(|()| None);
             }
             None => from_bytes(&packet.bytes).map(Some),

@@ -5,7 +5,7 @@ use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Hooks, Host, Window};
 use crate::cluster::node::{Job, Process};
-use crate::counts::Tally;
+use crate::counts::{self, Counter};
 use crate::disk_ops::{SEGMENTS, end_of, fault_of, interrupt, perform, shortfall};
 use crate::env::{Crash, Event};
 use crate::rules::fact::{Fact, Input};
@@ -52,7 +52,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     }
 
     /// Performs the next operation of a job. Returns an effect if the operation failed.
-    pub(super) fn end_op(&mut self, node: usize, job: &Job) -> Result<Option<Tally>, Breach> {
+    pub(super) fn end_op(&mut self, node: usize, job: &Job) -> Result<Option<Counter>, Breach> {
         let op = &job.ops[job.next];
         let shortfall = shortfall(self.env, node, op);
         if shortfall > 0 {
@@ -61,8 +61,11 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
             self.cue(Cue::DiskUsed { node, is_too_small })?;
         }
         let is_flaky = F::fails_op(self, node, op);
-        let failed =
-            if is_flaky && shortfall == 0 { Some(Tally::WriteErrors) } else { fault_of(self.env, node, op) };
+        let failed = if is_flaky && shortfall == 0 {
+            Some(counts::WRITE_ERRORS)
+        } else {
+            fault_of(self.env, node, op)
+        };
         if failed.is_none() {
             perform(&mut self.env.machines[node].disk, op)
                 .map_err(|error| errors::invalid_op(node, op, &error))?;
@@ -90,7 +93,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
     }
 
     /// The disk reported an error. The replica must send nothing more, and its process ends.
-    pub(super) fn disk_failed(&mut self, node: usize, effect: Tally) -> Result<(), Breach> {
+    pub(super) fn disk_failed(&mut self, node: usize, effect: Counter) -> Result<(), Breach> {
         self.tell(Fact::DiskFailed { node, why: effect })?;
         self.cluster.nodes[node].job = None;
         let now = self.scene().reading(node);

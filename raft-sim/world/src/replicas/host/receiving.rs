@@ -5,7 +5,7 @@ use raft_sim_oracles::failure::Breach;
 
 use super::{Hooks, Host, Window};
 use crate::cluster::node::Job;
-use crate::counts::Tally;
+use crate::counts;
 use crate::disk_ops::end_of;
 use crate::env::Event;
 use crate::rules::fact::{Fact, Input};
@@ -39,7 +39,7 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         match self.end_op(node, &job)? {
             None => {}
             // A full disk is the only failure that does not stop the node: it goes on without this snapshot.
-            Some(Tally::DiskFull) => {
+            Some(counts::FULL_DISKS) => {
                 self.tell(Fact::NoRoom { node })?;
                 if let Some(running) = self.cluster.nodes[node].running_mut() {
                     // The written part of the snapshot is removed.

@@ -7,7 +7,7 @@ use raft_sim_oracles::failure::Breach;
 
 use super::{Cue, Hooks, Host, Window};
 use crate::cluster::node::{Job, Reading, Running, Writing};
-use crate::counts::Tally;
+use crate::counts;
 use crate::disk_ops::{Unreadable, end_of};
 use crate::env::Event;
 use crate::erased::Frozen;
@@ -46,10 +46,12 @@ impl<'s, F: Hooks<'s>> Host<'_, 's, F> {
         let Some(mut writing) = running.writing.take() else { return Ok(()) };
         match (self.end_op(node, &writing.job)?, &writing.job.ops[writing.job.next]) {
             (None, _) => {}
-            (Some(Tally::DiskFull), DiskOp::Create { file, bytes }) if self.env.setup.puts_off_snapshots => {
+            (Some(counts::FULL_DISKS), DiskOp::Create { file, bytes })
+                if self.env.setup.puts_off_snapshots =>
+            {
                 return self.put_off_snapshot(node, file, *bytes);
             }
-            (Some(Tally::DiskFull), DiskOp::Write { file, offset, bytes })
+            (Some(counts::FULL_DISKS), DiskOp::Write { file, offset, bytes })
                 if self.env.setup.puts_off_snapshots =>
             {
                 return self.put_off_snapshot(node, file, offset + bytes.len() as u64);

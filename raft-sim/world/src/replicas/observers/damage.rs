@@ -3,7 +3,7 @@
 use raft_core::replica::StopReason;
 
 use super::Audit;
-use crate::counts::Tally;
+use crate::counts;
 use crate::marks::Situation;
 use crate::rules::fact::{Fact, Until};
 
@@ -43,14 +43,14 @@ impl Audit<'_, '_> {
             }
             Fact::Crashed { node } => nodes[node].rotten.clear(),
             Fact::DirectorySynced { node } => self.note_removed_files(node),
-            Fact::DiskFailed { node, why } => nodes[node].was_full = why == Tally::DiskFull,
+            Fact::DiskFailed { node, why } => nodes[node].was_full = why == counts::FULL_DISKS,
             _ => {}
         }
     }
 
     fn note_damage(&mut self, node: usize, until: Until<'_>) {
         let one = &mut self.cluster.nodes[node];
-        self.env.counts.tally_many(Tally::SecondDamages, one.damaged.into());
+        self.env.counts.sometimes("disks damaged again before their repair", one.damaged);
         (one.damaged, one.has_lost_log) = (true, true);
         one.rot_unread |= !matches!(until, Until::Restart);
         if let Until::ReadOrRemoved(file) = until {
@@ -70,7 +70,7 @@ impl Audit<'_, '_> {
         let one = &mut self.cluster.nodes[node];
         (one.damaged, one.was_set_back) = (false, false);
         if std::mem::take(&mut one.abstained) {
-            self.env.counts.tally(Tally::AbstentionsCleared);
+            self.env.counts.hit("abstentions cleared");
             self.watch.ended(Situation::Abstention, node);
         }
     }
@@ -82,7 +82,7 @@ impl Audit<'_, '_> {
         if has_found && !one.rotten.is_empty() && one.rotten.iter().all(|file| disk.durable(file).is_none()) {
             one.rotten.clear();
             one.rot_unread = false;
-            self.env.counts.tally(Tally::ScrubRepairs);
+            self.env.counts.hit("disks that were whole again after a scrub");
         }
     }
 }

@@ -10,7 +10,6 @@ use raft_sim_oracles::oracle::Oracles;
 
 use super::Audit;
 use crate::cluster::node::{Node, Running};
-use crate::counts::Tally;
 use crate::exemptions::Exemption;
 use crate::rules::fact::Fact;
 
@@ -108,7 +107,7 @@ impl Audit<'_, '_> {
         if !self.scene().is_really_wrong(self.scene().differs(node)) {
             return Ok(());
         }
-        self.env.counts.tally(Tally::WrongAnswers);
+        self.env.counts.hit("answers from a wrong state");
         self.cut_history(Exemption::WrongAnswers)
     }
 
@@ -117,7 +116,7 @@ impl Audit<'_, '_> {
         if self.cluster.oracles.begin_epoch(node, restored, &self.env.machines[node].disk) {
             return Ok(());
         }
-        self.env.counts.tally(Tally::FoundedWithLoss);
+        self.env.counts.hit("clusters founded anew without some committed entries");
         self.cut_history(Exemption::WritesLost)
     }
 

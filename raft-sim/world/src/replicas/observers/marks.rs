@@ -6,16 +6,17 @@ use raft_core::{ChangeOutcome, Raft, ReadBasis, RoleChange, RoleName, Status};
 
 use super::Audit;
 use crate::cluster::node::Node;
-use crate::marks::{Mark, Situation};
+use crate::counts::Counter;
+use crate::marks::Situation;
 use crate::rules::fact::{Fact, Input, Order};
 use crate::schedule::nodes_of;
 
 /// What may be there when a leader answers alone.
-const LEASE_OVERLAPS: [(Situation, Mark); 4] = [
-    (Situation::Installation, Mark::LeaseAndInstallation),
-    (Situation::Abstention, Mark::LeaseAndAbstention),
-    (Situation::Renewal, Mark::LeaseAndRenewal),
-    (Situation::Versions, Mark::LeaseAndVersions),
+const LEASE_OVERLAPS: [(Situation, Counter); 4] = [
+    (Situation::Installation, "a leader answered under its lease while a snapshot came in somewhere"),
+    (Situation::Abstention, "a leader answered under its lease while a node abstained"),
+    (Situation::Renewal, "a leader answered under its lease while a wiped disk was replaced"),
+    (Situation::Versions, "a leader answered under its lease among nodes of two versions"),
 ];
 
 impl Audit<'_, '_> {
@@ -29,9 +30,9 @@ impl Audit<'_, '_> {
                     watch.overlaps.begin(Situation::Abstention, node);
                 }
             }
-            Fact::Crashes { node } if self.cluster.leads(node) => {
-                watch.marks.see(Mark::LeaderCrashedInChange, changes.waits_for(1 << node))
-            }
+            Fact::Crashes { node } if self.cluster.leads(node) => watch
+                .marks
+                .sometimes("a leader crashed while it changed the members", changes.waits_for(1 << node)),
             Fact::Crashed { node } => watch.crashed(node),
             Fact::Moved { node, by, before } => self.mark_move(node, by, before),
             Fact::ClockWentBack { node } => watch.overlaps.cancel(Situation::Transfer, node),
@@ -43,13 +44,15 @@ impl Audit<'_, '_> {
             Fact::Replied { node, outcome: Outcome::Answer(_, ReadBasis::Lease), .. } => {
                 self.mark_lease(node)
             }
-            Fact::Replied { outcome: Outcome::Expired, .. } => {
-                watch.marks.see(Mark::ExpiryAndChange, changes.is_busy())
-            }
+            Fact::Replied { outcome: Outcome::Expired, .. } => watch.marks.sometimes(
+                "a command came too late for its session while the members changed",
+                changes.is_busy(),
+            ),
             Fact::RoleAnnounced { node, change } => self.mark_role(node, change),
-            Fact::Ordered { node, order: Order::Transfer(_), refusal: None } => {
-                watch.marks.see(Mark::HandoverInChange, changes.waits_for(1 << node))
-            }
+            Fact::Ordered { node, order: Order::Transfer(_), refusal: None } => watch.marks.sometimes(
+                "a leader was asked to hand over while it changed the members",
+                changes.waits_for(1 << node),
+            ),
             Fact::Ordered { node, order: Order::Members(_) | Order::Level(_), refusal: None } => {
                 watch.overlaps.begin(Situation::Change, node)
             }
@@ -64,7 +67,9 @@ impl Audit<'_, '_> {
                     watch.overlaps.begin(Situation::Versions, 0);
                 }
             }
-            Fact::Wipes { .. } => watch.marks.see(Mark::WipedInChange, changes.is_busy()),
+            Fact::Wipes { .. } => {
+                watch.marks.sometimes("a disk was wiped while the members changed", changes.is_busy())
+            }
             Fact::Replaced { node } => {
                 for over in [Situation::Abstention, Situation::Rollback, Situation::SetBack] {
                     watch.overlaps.cancel(over, node);
@@ -83,7 +88,10 @@ impl Audit<'_, '_> {
             Input::BatchDone => self.watch.batch_done(before, after),
             Input::ReceiveDone => {
                 if after.snapshot.index > before.snapshot.index {
-                    self.watch.marks.see(Mark::InstalledInChange, self.cluster.changes.is_busy());
+                    self.watch.marks.sometimes(
+                        "a snapshot was installed while the members changed",
+                        self.cluster.changes.is_busy(),
+                    );
                 }
                 self.watch.installed(node, before, after);
             }
@@ -93,8 +101,8 @@ impl Audit<'_, '_> {
     fn mark_handover(&mut self, node: usize, envelope: &Envelope) {
         let (is_removed, is_above) =
             (self.scene().is_removed(node), self.scene().is_above(envelope.to, node));
-        self.watch.marks.see(Mark::HandoverByRemoved, is_removed);
-        self.watch.marks.see(Mark::GaveWay, is_above);
+        self.watch.marks.sometimes("a removed leader handed over", is_removed);
+        self.watch.marks.sometimes("a leader gave way to a voter with a higher priority", is_above);
     }
 
     fn mark_message(&mut self, node: usize, envelope: &Envelope, before: &Status) {
@@ -105,17 +113,25 @@ impl Audit<'_, '_> {
     fn mark_query(&mut self, node: usize) {
         if self.cluster.nodes[node].running().is_some_and(|running| running.replica.raft().is_leader()) {
             let is_replaced = self.scene().is_replaced(node);
-            self.watch.marks.see(Mark::ReadAtOldLeader, is_replaced);
+            self.watch
+                .marks
+                .sometimes("a read was asked of a leader when a newer one had committed", is_replaced);
         }
     }
 
     fn mark_lease(&mut self, node: usize) {
         let (marks, overlaps) = (&mut self.watch.marks, &self.watch.overlaps);
-        marks.see(Mark::LeaseInChange, overlaps.has(Situation::Change, node));
-        marks.see(Mark::LeaseInTransfer, overlaps.has(Situation::Transfer, node));
+        marks.sometimes(
+            "a leader answered under its lease while it changed the members",
+            overlaps.has(Situation::Change, node),
+        );
+        marks.sometimes(
+            "a leader answered under its lease after it was asked to hand over",
+            overlaps.has(Situation::Transfer, node),
+        );
         LEASE_OVERLAPS
             .into_iter()
-            .for_each(|(situation, mark)| marks.see(mark, overlaps.is_there(situation)));
+            .for_each(|(situation, mark)| marks.sometimes(mark, overlaps.is_there(situation)));
     }
 
     fn mark_role(&mut self, node: usize, change: &RoleChange) {
@@ -125,8 +141,13 @@ impl Audit<'_, '_> {
             self.cluster.nodes.iter().filter_map(Node::running).map(|other| other.replica.raft());
         let has_older = others.any(|other| other.is_leader() && other.term() < change.term);
         let configuration = elected.replica.raft().configuration();
-        self.watch.marks.see(Mark::ElectedInJoint, configuration.is_joint());
-        self.watch.marks.see(Mark::ElectedOutside, !configuration.is_voter(self.cluster.members[node]));
+        self.watch
+            .marks
+            .sometimes("a leader was elected under a joint configuration", configuration.is_joint());
+        self.watch.marks.sometimes(
+            "a leader was elected that its own configuration does not let vote",
+            !configuration.is_voter(self.cluster.members[node]),
+        );
         self.watch.elected(elected.replica.raft(), has_older);
     }
 
@@ -134,8 +155,11 @@ impl Audit<'_, '_> {
         let Some(log) = self.cluster.raft(node).map(Raft::configurations) else { return };
         let ((_, before), (_, latest)) = (&self.cluster.roll.latest[node], &log[log.len() - 1]);
         if self.cluster.roll.is_truncated(node, log) {
-            self.watch.marks.see(Mark::JointTruncated, before.is_joint());
-            self.watch.marks.see(Mark::LevelTruncated, before.feature_level != latest.feature_level);
+            self.watch.marks.sometimes("a joint configuration was removed from a log", before.is_joint());
+            self.watch.marks.sometimes(
+                "a new feature level was removed from a log",
+                before.feature_level != latest.feature_level,
+            );
             self.watch.ended(Situation::Rollback, node);
         }
     }
@@ -157,7 +181,7 @@ impl Audit<'_, '_> {
     fn mark_change(&mut self, node: usize, outcome: ChangeOutcome) {
         let abstains = |node: usize| self.scene().view(node).is_some_and(|view| view.abstains);
         let has_abstainer = nodes_of(self.cluster.members_of(self.env.all())).any(abstains);
-        self.watch.marks.see(Mark::AbstainerInChange, has_abstainer);
+        self.watch.marks.sometimes("a change of the members ended while a member abstained", has_abstainer);
         if outcome == ChangeOutcome::Done {
             self.watch.ended(Situation::Change, node);
         }

@@ -7,7 +7,7 @@ use raft_core::{MemberSet, Refused, RoleName};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Audit;
-use crate::counts::Tally;
+use crate::counts;
 use crate::disk_ops;
 use crate::env::network::NO_MESSAGE;
 use crate::env::number;
@@ -53,7 +53,7 @@ impl Audit<'_, '_> {
             Fact::Lost { node, number, why } => return env.record_lost(node, number, why),
             Fact::Dropped { packet, why, .. } => return env.record_fate(packet, why),
             Fact::Decoded { packet, is_corrupted, error: Some(_), .. } => {
-                let why = if is_corrupted { Tally::CorruptRefused } else { Tally::Violations };
+                let why = if is_corrupted { counts::CORRUPT_DATAGRAMS } else { counts::OTHER_VIOLATIONS };
                 return env.record_fate(packet, why);
             }
             Fact::Joined { packet, envelope, .. } => {

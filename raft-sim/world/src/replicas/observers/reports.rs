@@ -4,7 +4,7 @@ use raft_core::message::{Envelope, Message};
 use raft_core::{Limit, MembershipRefused, Refused, Violation};
 
 use super::Audit;
-use crate::counts::Tally;
+use crate::counts;
 use crate::rules::fact::{Fact, Order};
 
 impl Audit<'_, '_> {
@@ -39,10 +39,12 @@ impl Audit<'_, '_> {
     /// A core reports that a peer broke the protocol. The faults here cause only misaddressed and old messages.
     fn reported(&mut self, node: usize, violation: &Violation) {
         match violation {
-            Violation::Misaddressed => self.env.counts.tally(Tally::MisaddressedRefused),
-            Violation::BootWentBack { .. } => self.env.counts.tally(Tally::Violations),
+            Violation::Misaddressed => self.env.counts.hit("misaddressed messages refused"),
+            Violation::BootWentBack { .. } => self.env.counts.hit(counts::OTHER_VIOLATIONS),
             // Two incarnations of a node: one of them is no member, and does not know it.
-            Violation::Stranger(_) if self.env.has_changes => self.env.counts.tally(Tally::Strangers),
+            Violation::Stranger(_) if self.env.has_changes => {
+                self.env.counts.hit("messages of earlier incarnations refused")
+            }
             // A late digest may be from before that node stopped.
             Violation::StatesDiffer { .. } if self.cluster.has_diverged => {}
             // The operator could not reach it to raise the limit.
@@ -75,16 +77,24 @@ impl Audit<'_, '_> {
         let effect = match why {
             _ if matches!(order, Order::Members(_)) && self.scene().is_overfilled(why) => return,
             Refused::Membership(MembershipRefused::OldVersion(_)) if matches!(order, Order::Level(_)) => {
-                Tally::LevelsRefused
+                "feature levels not raised: a member does not know the new one"
             }
-            Refused::Membership(MembershipRefused::UnderWay) => Tally::ChangesRefusedUnderWay,
-            Refused::Membership(MembershipRefused::NotReady) => Tally::ChangesRefusedNotReady,
-            Refused::Membership(MembershipRefused::NoQuorum) => Tally::ChangesRefusedNoQuorum,
-            Refused::Membership(MembershipRefused::TooLate) => Tally::CancelsRefused,
-            Refused::Busy(Limit::Handover) => Tally::ChangesRefusedHandover,
-            Refused::NoSuccessor => Tally::HandoversRefused,
+            Refused::Membership(MembershipRefused::UnderWay) => {
+                "membership changes refused: another one is under way"
+            }
+            Refused::Membership(MembershipRefused::NotReady) => {
+                "membership changes refused: the leader is new"
+            }
+            Refused::Membership(MembershipRefused::NoQuorum) => {
+                "membership changes refused: too few voters heard"
+            }
+            Refused::Membership(MembershipRefused::TooLate) => "membership changes cancelled too late",
+            Refused::Busy(Limit::Handover) => "membership changes refused: the leadership is handed over",
+            Refused::NoSuccessor => "leaders without the wanted successor",
             // The host learns of a new role with the next action.
-            Refused::NotLeader(_) | Refused::Stopped => Tally::OperationsAtNoLeader,
+            Refused::NotLeader(_) | Refused::Stopped => {
+                "operations asked of a node that had just stepped down"
+            }
             Refused::Membership(
                 MembershipRefused::NoVoters
                 | MembershipRefused::Twice(_)
@@ -104,6 +114,6 @@ impl Audit<'_, '_> {
                 return;
             }
         };
-        self.env.counts.tally(effect);
+        self.env.counts.hit(effect);
     }
 }

@@ -15,10 +15,12 @@ use raft_sim_oracles::failure::{Breach, blame};
 use super::Audit;
 use crate::acts;
 use crate::cluster::ByNode;
-use crate::counts::Tally;
+use crate::counts::Counter;
 use crate::exemptions::Exemption;
 use crate::marks::Situation;
 use crate::rules::fact::{Fact, OldDisk};
+
+const DETECTED: Counter = "set-backs that the node noticed";
 
 /// A node that runs on an old copy of its disk, until it has noticed.
 #[derive(Clone, Debug, Default)]
@@ -129,11 +131,11 @@ impl Audit<'_, '_> {
             }
             // A crash may come before a node that was set back could stop.
             Fact::Recovered { node, restored, .. } if restored.hard_state().abstaining => {
-                self.env.counts.tally_many(Tally::SetBacksNoticed, self.rollbacks.end(node).into())
+                self.env.counts.sometimes(DETECTED, self.rollbacks.end(node))
             }
             Fact::Recovered { node, restored, .. } => self.note_old_start(node, restored),
             Fact::Stopped { node, .. } => {
-                self.env.counts.tally_many(Tally::SetBacksNoticed, self.rollbacks.end(node).into());
+                self.env.counts.sometimes(DETECTED, self.rollbacks.end(node));
                 self.watch.ended(Situation::SetBack, node);
             }
             Fact::Founds { node, .. } => _ = self.rollbacks.end(node),
@@ -188,7 +190,7 @@ impl Audit<'_, '_> {
         if !one.has_lost_log || !matches!(misfit, Some(Misfit::Ahead { .. })) {
             return;
         }
-        self.env.counts.tally(Tally::StoresAhead);
+        self.env.counts.hit("starts with a state on disk that was ahead of the log");
         self.rollbacks.nodes[node].iter_mut().for_each(|set_back| set_back.is_shown = true);
         self.cluster.nodes[node].damaged = true;
         self.note_quorum();
@@ -207,7 +209,7 @@ impl Audit<'_, '_> {
             self.excuse_loss(node);
         } else if set_back.is_file_copy && restored.hard_state().copied {
             // It counts as damaged until it has been repaired, and all rules apply.
-            self.env.counts.tally_many(Tally::SetBacksNoticed, self.rollbacks.end(node).into());
+            self.env.counts.sometimes(DETECTED, self.rollbacks.end(node));
             self.watch.ended(Situation::SetBack, node);
         }
     }
@@ -245,7 +247,7 @@ impl Audit<'_, '_> {
         let packet = self.env.network.packet(packet);
         let (from, generation) = (usize::from(packet.from), packet.generation);
         if generation < self.rollbacks.rolled_back[from] && message.promised_term().is_some() {
-            self.env.counts.tally(Tally::LatePromises);
+            self.env.counts.hit("promises that arrived after a rollback of their sender");
             self.excuse_all(self.exemption_of(from));
         }
     }
@@ -310,7 +312,7 @@ impl Audit<'_, '_> {
             if let Message::AppendAcknowledgement(_) = message {
                 self.rollbacks.end(node);
                 self.watch.ended(Situation::SetBack, node);
-                self.env.counts.tally(Tally::SetBacksNoticed);
+                self.env.counts.hit(DETECTED);
             }
             return Ok(());
         }
@@ -363,7 +365,11 @@ impl Audit<'_, '_> {
         };
         set_back.goes_on = true;
         let is_told = others & !set_back.told == 0;
-        self.env.counts.tally(if is_told { Tally::SetBacksWithoutLoss } else { Tally::SetBacksUnnoticed });
+        self.env.counts.hit(if is_told {
+            "set-backs after which every other member had heard nothing more"
+        } else {
+            "set-backs that those who answered could not notice"
+        });
         self.cluster.nodes[node].damaged = self.cluster.nodes[node].rot_unread; // It votes like any other.
         self.watch.ended(Situation::SetBack, node);
     }

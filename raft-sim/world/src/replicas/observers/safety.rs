@@ -10,7 +10,6 @@ use raft_sim_oracles::oracle::Failure;
 use super::Audit;
 use crate::acts;
 use crate::clients::{Asker, OutcomeOf};
-use crate::counts::Tally;
 use crate::erased::show_states;
 use crate::machine::Applied;
 use crate::rules::fact::Fact;
@@ -136,7 +135,10 @@ impl Audit<'_, '_> {
         let request = self.rules.outcomes.request_of(asker);
         let Some((request, running)) = request.zip(self.cluster.nodes[node].running()) else { return Ok(()) };
         let checked = self.cluster.oracles.expired(node, running.replica.applied(), request);
-        self.env.counts.tally_many(Tally::ExpiriesChecked, matches!(checked, Ok(true)).into());
+        self.env.counts.sometimes(
+            "answers that a session has expired, checked against the model",
+            matches!(checked, Ok(true)),
+        );
         self.judge(node, || Act::new("expired"), checked.map(drop))
     }
 

@@ -5,7 +5,7 @@ use raft_core::{Index, Instant, Term};
 
 use crate::cluster::view::View;
 use crate::cluster::{ByNode, Scene};
-use crate::marks::{Mark, Situation};
+use crate::marks::Situation;
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
 
@@ -59,7 +59,7 @@ impl Handovers {
         let goes_on = reading >= handover.until && last > handover.last;
         if goes_on || reading.0 >= handover.until.0 + further || !leads {
             self.nodes[node] = None;
-            notes.mark(Mark::TransferInVain, leads);
+            notes.mark("a leader went on after a transfer that led to no other leader", leads);
             notes.end(Situation::Transfer, node);
         }
     }

@@ -16,7 +16,6 @@ use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::view::View;
 use crate::cluster::{ByNode, Scene};
-use crate::counts::Tally;
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
 use crate::schedule::nodes_of;
@@ -118,7 +117,7 @@ impl Headways {
         {
             return Ok(());
         }
-        notes.tally(Tally::CalmLooks);
+        notes.hit("looks at clusters in the chaos that nothing had struck for long");
         self.check_headway(scene, notes, all, scene.env.struck)
     }
 

@@ -10,7 +10,6 @@ use raft_sim_oracles::failure::{Breach, FailureKind};
 
 use crate::cluster::node::Process;
 use crate::cluster::{ByNode, Scene};
-use crate::counts::Tally;
 use crate::disk::SECTOR;
 use crate::disk_ops::SEGMENTS;
 use crate::rules::fact::Fact;
@@ -96,7 +95,7 @@ fn check_full_start(
     if !matches!(one.process, Process::Recovering(_)) || one.damaged {
         return Ok(());
     }
-    notes.tally(Tally::FullAtStart);
+    notes.hit("starts that a full disk ended");
     // The header of a file is written last.
     let is_unfinished = |bytes: &[u8]| bytes.iter().take(2 * SECTOR).all(|byte| *byte == 0);
     let files = disk

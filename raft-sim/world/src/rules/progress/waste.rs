@@ -15,7 +15,7 @@ use raft_sim_oracles::failure::{Breach, FailureKind};
 use raft_sim_oracles::sorted::Map;
 
 use crate::cluster::Scene;
-use crate::counts::Tally;
+use crate::counts;
 use crate::measures::Measure;
 use crate::rules::fact::Fact;
 use crate::rules::notes::Notes;
@@ -222,7 +222,7 @@ impl Waste {
     /// The run is over.
     fn finish_waste(&mut self, scene: Scene<'_>, notes: &mut Notes<'_>) -> Result<(), Breach> {
         self.measure_overflows(scene, notes);
-        let installed = scene.env.counts.tallied(Tally::Installs);
+        let installed = scene.env.counts.get(counts::SNAPSHOTS_INSTALLED);
         if self.transfers > 0 {
             notes.measure(Measure::Transfers, self.transfers * 100 / installed.max(1));
         }

@@ -1,0 +1,53 @@
+//! The counters that more than one module counts or reads. Every other counter is named only where it is counted.
+
+#![allow(missing_docs, reason = "the value of each constant describes it")]
+
+use super::Counter;
+
+// Clients.
+pub const OPERATIONS_ANSWERED: Counter = "operations answered";
+pub const OPERATIONS_WITHOUT_EFFECT: Counter = "operations without effect";
+pub const OPERATIONS_UNKNOWN: Counter = "operations of unknown outcome";
+
+// The protocol.
+pub const ELECTIONS: Counter = "elections won";
+pub const COMMANDS_APPLIED: Counter = "commands applied";
+pub const MEMBERSHIP_CHANGES: Counter = "membership changes done";
+pub const TRANSFERS_REQUESTED: Counter = "leaders asked to hand over";
+pub const SNAPSHOTS_REQUESTED: Counter = "snapshots that a host asked for";
+pub const SNAPSHOTS_TAKEN: Counter = "snapshots taken over by the core";
+pub const SNAPSHOTS_INSTALLED: Counter = "snapshots installed";
+pub const RESTORES_AT_START: Counter = "states restored at a start";
+pub const RESTORES_WHILE_RUNNING: Counter = "states restored while running";
+pub const CATCH_UP_MICROSECONDS: Counter = "microseconds that followers took to catch up under steady writes";
+pub const CATCH_UP_COMMIT_PERCENT: Counter = "percent of those writes that were committed meanwhile";
+
+// The network.
+pub const DATAGRAMS_DELIVERED: Counter = "datagrams delivered";
+pub const DUPLICATES_DELIVERED: Counter = "duplicates delivered to a live node";
+pub const MESSAGES_HANDLED: Counter = "messages joined and handled";
+pub const STALE_RESPONSES: Counter =
+    "answers of an earlier term delivered to a node that leads or campaigns again";
+pub const LOST_AT_RANDOM: Counter = "datagrams lost";
+pub const LOST_AFTER_HEALING: Counter = "datagrams lost while the healed core was to settle";
+pub const LOST_AT_FULL_QUEUE: Counter = "datagrams dropped: full queue of a link";
+pub const LOST_AT_DOWN_NODE: Counter = "datagrams to a node that was down";
+pub const CORRUPT_DATAGRAMS: Counter = "corrupted datagrams refused";
+pub const OTHER_VIOLATIONS: Counter = "other violations reported";
+
+// Processes and disks.
+pub const KILLS: Counter = "processes killed";
+pub const POWER_LOSSES: Counter = "power losses";
+pub const CRASHES_AT_ACTION: Counter = "crashes between two actions";
+pub const CRASHES_AT_DISK_OPERATION: Counter = "crashes between two disk operations";
+pub const RESTARTS: Counter = "restarts";
+pub const SYNCS: Counter = "syncs";
+pub const FULL_DISKS: Counter = "full disks that stopped a node";
+pub const WRITE_ERRORS: Counter = "failed writes that stopped a node";
+pub const CORRUPT_SECTORS: Counter = "sectors rotted";
+pub const LOST_FILES: Counter = "files that a disk lost";
+
+// Walks.
+pub const WALK_INPUTS: Counter = "inputs in walks";
+pub const WALK_REQUESTS: Counter = "requests carried out in walks";
+pub const WALK_FLOODS: Counter = "floods in walks";
