@@ -36,7 +36,7 @@ pub fn report(
     detailed: Range<u64>,
 ) -> RunReport {
     let (report, own) = run_recorded(plan, service, trace);
-    let is_excused = [UNNOTICED_ROLLBACK, SILENT_LOSS].iter().any(|name| own.counts.contains_key(name));
+    let is_excused = [UNNOTICED_ROLLBACK, SILENT_LOSS].iter().any(|name| own.counts.get(name) > 0);
     report.in_world(WorldReport {
         kind: Plan::KIND,
         plan: plan.to_json(),
@@ -45,6 +45,5 @@ pub fn report(
         caveats: Vec::from_iter(is_excused.then_some(EXCUSED)),
         is_exempt: is_excused,
         story: own.story(detailed),
-        counts: own.counts,
     })
 }

@@ -17,7 +17,7 @@ pub(crate) struct Env {
 
 impl Env {
     pub(crate) fn count(&mut self, what: &'static str) {
-        *self.report.counts.entry(what).or_default() += 1;
+        self.report.counts.hit(what);
     }
 
     /// Counts and records something that has no kind of record of its own.

@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use raft_sim_oracles::failure::Breach;
-use raft_sim_world::counts::Tally;
+use raft_sim_world::counts::{self, Counter, Counts};
 use raft_sim_world::run::{FailureReport, RunReport};
 use raft_sim_world::trace::{Kind, Record, Trace, What};
 
 use crate::plan::Plan;
 
 /// The counts that every kind of run has, with their names here.
-const EFFECTS: [(Tally, &str); 5] = [
-    (Tally::OpsOk, "requests: done"),
-    (Tally::OpsFailed, "requests: refused"),
-    (Tally::OpsUnknown, "requests: unknown"),
-    (Tally::Kill, "fault: a process is killed"),
-    (Tally::PowerLoss, "fault: the power fails"),
+const EFFECTS: [(Counter, &str); 5] = [
+    (counts::OPERATIONS_ANSWERED, "requests: done"),
+    (counts::OPERATIONS_WITHOUT_EFFECT, "requests: refused"),
+    (counts::OPERATIONS_UNKNOWN, "requests: unknown"),
+    (counts::KILLS, "fault: a process is killed"),
+    (counts::POWER_LOSSES, "fault: the power fails"),
 ];
 
 /// What a run has shown.
@@ -31,7 +31,7 @@ pub struct Report {
     /// The microseconds of virtual time.
     pub ended: u64,
     /// How often each thing has happened.
-    pub counts: BTreeMap<&'static str, u64>,
+    pub counts: Counts,
     /// A hash of all datagrams and writes, with their times.
     pub fingerprint: u64,
     pub(crate) events: u64,
@@ -89,8 +89,9 @@ impl Report {
         report.trace.culprit = self.failure.as_ref().and_then(Breach::culprit);
         report.failure =
             self.failure.clone().map(|it| FailureReport::of(it.into_failure(), self.events, self.ended));
+        report.counts = self.counts.clone();
         for (effect, name) in EFFECTS {
-            report.counts.tally_many(effect, self.counts.get(name).copied().unwrap_or(0));
+            report.counts.add(effect, self.counts.get(name));
         }
         report
     }

@@ -17,12 +17,13 @@ fn long_the_first_seeds_pass_and_meet_what_the_rules_are_about() {
     sweep(cores(), seeds, &|seed| (seed, run_seed(seed)), &|_| false, &mut |(seed, report)| {
         exempt += report
             .counts
+            .to_map()
             .iter()
             .filter(|(what, _)| what.starts_with("exempt"))
             .map(|(_, count)| count)
             .sum::<u64>();
-        serving += report.counts.get("judged: a group that serves at the end").unwrap_or(&0);
-        met.extend(report.counts.into_keys());
+        serving += report.counts.get("judged: a group that serves at the end");
+        met.extend(report.counts.to_map().into_keys());
         failed
             .extend(report.failure.filter(|_| report.known_defect.is_none()).map(|failure| (seed, failure)));
     });

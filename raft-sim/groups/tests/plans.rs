@@ -78,7 +78,7 @@ fn a_known_defect_that_seeds_meet_is_named_and_documented() {
 fn both_ends_of_a_cut_serve_without_balancing() {
     let plan = edited(&defect("balancing-ignores-reach"), &[("/settings/balances_leaders", json!(false))]);
     let report = run(&plan.unwrap());
-    assert_eq!((report.failure, report.counts["judged: requests at one end of a cut"]), (None, 2));
+    assert_eq!((report.failure, report.counts.get("judged: requests at one end of a cut")), (None, 2));
 }
 
 #[test]
@@ -149,8 +149,11 @@ fn a_wrong_file_is_refused_with_its_key() {
 #[test]
 fn the_settings_of_a_user_apply() {
     let report = run(&calm(1));
-    assert_eq!((&report.failure, report.counts.keys().find(|name| name.starts_with("fault"))), (&None, None));
-    assert!(report.counts["requests: done"] > 10);
+    assert_eq!(
+        (&report.failure, report.counts.to_map().into_keys().find(|name| name.starts_with("fault"))),
+        (&None, None)
+    );
+    assert!(report.counts.get("requests: done") > 10);
 
     let file = |wishes| serde_json::from_str::<Value>(&Plan::new(1, &wishes, 0, 0).to_json()).unwrap();
     let (mode, events) = (Some(Mode::Everything), Some(54_000));
