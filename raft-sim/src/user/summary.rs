@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use raft_sim_world::counts::Tally;
+use raft_sim_world::counts;
 use raft_sim_world::run::RunReport;
 
 /// The totals of all runs of a test. `Display` prints them on one line.
@@ -23,12 +23,12 @@ pub struct Summary {
 impl Summary {
     /// Adds a run.
     pub(super) fn add(&mut self, report: &RunReport) {
-        let count = |effect| report.counts.tallied(effect);
+        let count = |effect| report.counts.get(effect);
         self.seeds += 1;
-        self.operations += count(Tally::OpsOk);
-        self.crashes += count(Tally::Kill) + count(Tally::PowerLoss);
-        self.snapshots += count(Tally::SnapshotsTaken);
-        self.restored += count(Tally::RestoredAtStart) + count(Tally::RestoredRunning);
+        self.operations += count(counts::OPERATIONS_ANSWERED);
+        self.crashes += count(counts::KILLS) + count(counts::POWER_LOSSES);
+        self.snapshots += count(counts::SNAPSHOTS_TAKEN);
+        self.restored += count(counts::RESTORES_AT_START) + count(counts::RESTORES_WHILE_RUNNING);
     }
 }
 

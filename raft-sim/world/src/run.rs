@@ -2,7 +2,6 @@
 
 mod walks;
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::rc::Rc;
 
@@ -11,12 +10,11 @@ use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::choices::{Choices, Decisions};
-use crate::counts::{Counts, Tally};
+use crate::counts::{self, Counter, Counts};
 use crate::env::Env;
 use crate::erased::{AnyWorkload, Desk, Program};
 use crate::kv::Kv;
 use crate::machine::Machine;
-use crate::marks::Marks;
 use crate::measures::Measures;
 use crate::replicas::Replicas;
 use crate::subject::{Capabilities, Start, Subjects};
@@ -88,8 +86,8 @@ pub struct RunReport {
     pub counts: Counts,
     /// Measurements of the run's overhead.
     pub measures: Measures,
-    /// How often each named situation occurred.
-    pub marks: Marks,
+    /// The rare situations that occurred in the last event, by the names of their counters.
+    pub last_marks: Vec<Counter>,
     /// The failure, if there was one.
     pub failure: Option<FailureReport>,
     /// The recorded events.
@@ -277,7 +275,7 @@ fn run_life<'s, H: Hosts<'s>>(mut world: World<'s, H>, events_max: u64, report: 
     report.converged_in = report.converged_in.max(findings.converged_in);
     report.failure = failure.map(|failure| FailureReport::of(failure, env.events, env.now));
     report.counts.add_all(&env.counts);
-    report.marks.add(&findings.marks);
+    report.last_marks = findings.last_marks;
     report.measures.add(&findings.measures);
     report.history = if env.trace.is_on() { clients.workload.history() } else { None };
     report.trace = env.trace;
@@ -301,7 +299,7 @@ impl RunReport {
             converged_in: 0,
             counts: Counts::default(),
             measures: Measures::default(),
-            marks: Marks::default(),
+            last_marks: Vec::new(),
             failure: None,
             trace,
             history: None,
@@ -364,7 +362,7 @@ impl RunReport {
     /// other failure in this report.
     pub fn compare(&mut self, again: &RunReport) {
         let end = |report: &RunReport| {
-            let walk_inputs = report.counts.tallied(Tally::WalkInputs);
+            let walk_inputs = report.counts.get(counts::WALK_INPUTS);
             (report.fingerprint, report.events, walk_inputs, report.failure.clone())
         };
         if end(self) == end(again) {
@@ -418,8 +416,12 @@ impl RunReport {
     /// The numbers of operations that were answered, had no effect, and have an unknown outcome.
     #[must_use]
     pub fn operations(&self) -> (u64, u64, u64) {
-        let count = |effect| self.counts.tallied(effect);
-        (count(Tally::OpsOk), count(Tally::OpsFailed), count(Tally::OpsUnknown))
+        let count = |effect| self.counts.get(effect);
+        (
+            count(counts::OPERATIONS_ANSWERED),
+            count(counts::OPERATIONS_WITHOUT_EFFECT),
+            count(counts::OPERATIONS_UNKNOWN),
+        )
     }
 
     /// The report without the trace, as one JSON object.
@@ -438,10 +440,6 @@ impl RunReport {
                 "act": self.culprit().and_then(|culprit| culprit.act),
             })
         });
-        let mut counts: BTreeMap<_, _> = self.counts.to_map();
-        counts.extend(&self.trace.world.counts);
-        let mut exemptions = self.counts.exemptions();
-        exemptions.extend(self.trace.world.counts.keys().filter_map(|name| name.strip_prefix("exempt: ")));
         json!({
             "v": 1,
             "world": self.trace.world.kind,
@@ -457,9 +455,8 @@ impl RunReport {
             "virtual_time": self.virtual_time,
             "converged_in": self.converged_in,
             "longest_still": self.longest_still,
-            "counts": counts,
-            "exemptions": exemptions,
-            "marks": self.marks.to_map(),
+            "counts": self.counts.to_map(),
+            "exemptions": self.counts.exemptions(),
             "measures": self.measures.to_map(),
             "failure": failure,
             "known_defect": self.trace.world.known_defect,
@@ -513,7 +510,7 @@ impl fmt::Display for Figures<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let report = self.0;
         write!(f, "{}", report.headline())?;
-        for (name, count) in report.counts.to_map().into_iter().filter(|(_, count)| *count > 0) {
+        for (name, count) in report.counts.to_map() {
             writeln!(f, "  {count:>9} {name}")?;
         }
         Ok(())

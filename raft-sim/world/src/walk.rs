@@ -53,7 +53,7 @@ use self::log::Log;
 use self::pair::Pair;
 use self::rules::End;
 use self::settings::Settings;
-use crate::counts::Tally;
+use crate::counts;
 use crate::steps::Walk;
 
 impl Walk {
@@ -68,13 +68,16 @@ impl Walk {
             let end = self.steps.iter().try_for_each(|step| cluster.take(step));
             let end = end.and_then(|()| cluster.replay_recordings(cluster.settings.recorded));
             let (elections, served) = (cluster.rules.elections(), cluster.rules.requests.served());
-            log.counts.tally_many(Tally::WalkElections, elections);
-            log.counts.tally_many(Tally::WalkRequests, served);
+            log.counts.add("elections in walks", elections);
+            log.counts.add(counts::WALK_REQUESTS, served);
             end
         }));
-        log.counts.tally(Tally::Walks);
-        log.counts.tally_many(Tally::WalkInputs, log.inputs);
-        log.counts.tally_many(Tally::WalksWithoutQuorum, matches!(end, Ok(Err(End::QuorumLost))).into());
+        log.counts.hit("random walks");
+        log.counts.add(counts::WALK_INPUTS, log.inputs);
+        log.counts.sometimes(
+            "walks that ended since an only voter lost data",
+            matches!(end, Ok(Err(End::QuorumLost))),
+        );
         let breach = match end {
             Ok(Ok(()) | Err(End::QuorumLost)) => None,
             Ok(Err(End::Broken(breach))) => Some(*breach),

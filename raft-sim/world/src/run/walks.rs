@@ -1,7 +1,7 @@
 //! The [walks](crate::walk) of a run. They come after its cluster has passed, and the one that fails takes that cluster's place in the report.
 
 use super::{FailureReport, RunReport};
-use crate::counts::Tally;
+use crate::counts;
 use crate::steps::Walk;
 use crate::trace::{Fingerprint, What};
 
@@ -40,7 +40,7 @@ pub(super) fn run_one(walk: &Walk, report: &mut RunReport) {
         report.failure = Some(FailureReport::of(failure, log.inputs, log.now));
     }
     let mut fingerprint = Fingerprint(report.fingerprint);
-    [log.inputs, log.counts.tallied(Tally::WalkRequests), log.now]
+    [log.inputs, log.counts.get(counts::WALK_REQUESTS), log.now]
         .into_iter()
         .for_each(|word| fingerprint.add(word));
     report.fingerprint = fingerprint.0;

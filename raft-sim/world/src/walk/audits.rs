@@ -9,7 +9,6 @@ use raft_core::{Entry, RestoreError, Restored};
 
 use super::host::Cluster;
 use super::rules::{Verdict, broken};
-use crate::counts::Tally;
 use crate::dice::Dice;
 use crate::disk::{SECTOR, VirtualDisk};
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS, Unreadable, perform};
@@ -58,7 +57,7 @@ impl Audit {
 
 impl Cluster<'_> {
     pub(super) fn after_power_loss(&mut self, mut disk: VirtualDisk) -> Result<Restored, RestoreError> {
-        self.log.counts.tally(Tally::WalkAudits);
+        self.log.counts.hit("disks audited in walks");
         disk.power_loss(&mut || false);
         Recovery::start(self.settings.journal.clone(), &disk, OnDamage::Refuse).map(|it| it.finish().1)
     }
@@ -149,7 +148,7 @@ impl Cluster<'_> {
         };
         let mut disk = self.nodes[node].disk.clone();
         disk.power_loss(&mut || false);
-        self.log.counts.tally(Tally::WalkResumptions);
+        self.log.counts.hit("half-received snapshots audited in walks");
         let directory = Unreadable::after(&disk, u64::MAX).with_room(u64::MAX);
         match Recovery::start(self.settings.journal.clone(), &directory, OnDamage::Refuse) {
             Ok(recovery) => {

@@ -7,7 +7,6 @@ use super::host::{Cluster, Node};
 use super::ledger::{Ledger, Store};
 use super::rules::{Verdict, broken};
 use super::settings::MACHINES_MAX;
-use crate::counts::Tally;
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
 use crate::steps::Move;
 
@@ -49,7 +48,7 @@ impl Cluster<'_> {
         self.settle(entry)?;
         self.rules.settled();
         self.read_back(entry)?;
-        self.log.counts.tally(Tally::WalkCalms);
+        self.log.counts.hit("calms in which the cluster of a walk settled");
         [Move::Query, Move::Commands].into_iter().try_for_each(|what| self.serve(what, entry))
     }
 

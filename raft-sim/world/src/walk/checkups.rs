@@ -16,7 +16,6 @@ use super::host::Cluster;
 use super::inputs::Chunks;
 use super::rules::{Goal, Verdict, broken, forged};
 use super::settings::{ELECTION_TIMEOUT, HEARTBEAT, MACHINES_MAX};
-use crate::counts::Tally;
 use crate::steps::Move;
 
 /// After so many heartbeat intervals, no fault counts against a member any more.
@@ -45,7 +44,7 @@ impl Cluster<'_> {
             && self.settings.priorities == [0; MACHINES_MAX];
         let Some(leader) = self.leader().filter(|_| is_steady) else { return Ok(()) };
         let node = self.member_from((entry + usize::from(entry == leader)) % self.nodes.len());
-        self.log.counts.tally(Tally::WalkCheckups);
+        self.log.counts.hit("checkups in walks");
         self.check_scrub(node)?;
         self.check_requests(leader, node)?;
         let is_spare = node != leader && is_quorum(self.rules.members(), |it| it != self.nodes[node].member);

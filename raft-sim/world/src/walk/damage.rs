@@ -13,7 +13,6 @@ use raft_core::{Configuration, Incarnation, Member};
 use super::host::{Cluster, Node};
 use super::ledger::{Ledger, Store};
 use super::rules::{Loss, Verdict};
-use crate::counts::Tally;
 use crate::dice::Dice;
 use crate::disk::{SECTOR, VirtualDisk};
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
@@ -64,7 +63,7 @@ impl Cluster<'_> {
             if let Some(harm) = rot(&mut disk, &mut self.dice)
                 && let Ok(recovery) = Recovery::start(self.settings.journal.clone(), &disk, OnDamage::Abstain)
             {
-                self.log.counts.tally(Tally::WalkDrills);
+                self.log.counts.hit("damaged copies read in walks");
                 self.rules.check_damaged(node, &recovery.finish().1, &harm)?;
             }
         }
@@ -140,7 +139,7 @@ impl Cluster<'_> {
         self.log.fault(node, name);
         self.rules.lost(node, loss);
         self.oracles.0 = None;
-        self.log.counts.tally(Tally::WalkLosses);
+        self.log.counts.hit("losses of data in walks");
     }
 }
 

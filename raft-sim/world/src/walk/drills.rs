@@ -16,7 +16,7 @@ use self::verdicts::Start;
 pub(super) use self::verdicts::epoch_of;
 use super::host::Cluster;
 use super::rules::{End, Rules, Verdict, broken};
-use crate::counts::{Counts, Tally};
+use crate::counts::Counts;
 use crate::dice::Dice;
 use crate::disk::{SECTOR, VirtualDisk};
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS, Unreadable, perform};
@@ -143,7 +143,7 @@ impl Spare<'_> {
         let translated = early::translate(disk.clone(), &self.config, &mut self.d);
         self.disk = disk;
         self.steps.push(format!("an early layout with a log through {last}"));
-        self.counts.tally(Tally::Migrations);
+        self.counts.hit("migrations of an early directory");
         self.check(verdicts::of_early((last, covered), early::COMMAND_BYTES, &found))?;
         self.check(verdicts::of_early((last, covered), 1, &translated))?;
         let may_abstain = self.d.one_in(4);
@@ -160,7 +160,7 @@ impl Spare<'_> {
     }
 
     fn compare(&mut self, before: &Restored, after: &Start, harm: Harm) -> Verdict {
-        self.counts.tally(Tally::DamageDrills);
+        self.counts.hit("starts from a damaged copy of a disk");
         self.check(verdicts::of_start(before, after, harm))
     }
 
@@ -251,7 +251,7 @@ impl Spare<'_> {
         if !files.has_failed() {
             return recovery;
         }
-        self.counts.tally(Tally::ReadErrorsInDrills);
+        self.counts.hit("failed reads in a start from a copy of a disk");
         self.steps.push(format!("an error after {reads} reads"));
         match recovery {
             Err(RestoreError::Unreadable { .. }) => {

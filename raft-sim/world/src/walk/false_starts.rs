@@ -12,7 +12,6 @@ use raft_core::replica::{ForcedBootstrap, Plain, ReplicaConfig, replay_directory
 use super::commands::Earlier;
 use super::host::Cluster;
 use super::rules::{Verdict, broken};
-use crate::counts::Tally;
 use crate::disk::VirtualDisk;
 use crate::disk_ops::{Unreadable, perform};
 use crate::machine::notes::spoiled;
@@ -26,7 +25,7 @@ impl Cluster<'_> {
         if self.inputs.is_calm() || !self.dice.one_in(ODDS) {
             return Ok(());
         }
-        self.log.counts.tally(Tally::WalkFalseStarts);
+        self.log.counts.hit("false starts in walks");
         if self.dice.one_in(ODDS) {
             return self.try_earlier_program(node).and_then(|()| self.try_earlier_bootstrap(node, recovery));
         }

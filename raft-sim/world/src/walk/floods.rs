@@ -3,7 +3,7 @@
 
 use super::host::Cluster;
 use super::rules::Verdict;
-use crate::counts::Tally;
+use crate::counts;
 use crate::dice::Dice;
 use crate::steps::Move::{self, *};
 
@@ -50,7 +50,7 @@ impl Cluster<'_> {
     pub(super) fn flood(&mut self, first: usize, d: &mut Dice) -> Verdict {
         let (what, octaves) = d.pick(&MOVES);
         let (at_once, follows_leader) = (d.octaves(octaves), matches!(what, Members | Transfer | Depose));
-        self.log.counts.tally(Tally::WalkFloods);
+        self.log.counts.hit(counts::WALK_FLOODS);
         for made in 1..=count(octaves, d) {
             let node = self.leader().filter(|_| follows_leader).unwrap_or(first);
             self.flooded += 1;

@@ -21,7 +21,6 @@ use super::recordings::Recordings;
 use super::reflexes::Reflexes;
 use super::rules::{Rules, Verdict, broken};
 use super::settings::{Settings, draw_level};
-use crate::counts::Tally;
 use crate::dice::Dice;
 use crate::disk::{Loss, VirtualDisk};
 use crate::disk_ops::{Unreadable, perform};
@@ -387,7 +386,7 @@ impl Cluster<'_> {
     fn work(&mut self, node: usize, work: Work<Erased>) -> Verdict {
         let Node { process: Some(process), disk, .. } = &mut self.nodes[node] else { return Ok(()) };
         process.has_restored = work.is_restore();
-        self.log.counts.tally_many(Tally::WalkRestores, work.is_restore().into());
+        self.log.counts.sometimes("snapshots restored in walks", work.is_restore());
         let mut read = |file: &str, offset, bytes| Directory::read(disk, file, offset, bytes);
         let unsynced = |applier: &mut AnyApplier| Store::of(applier).map_or(0, |store| store.unsynced_bytes);
         let (before, from) = (unsynced(&mut process.applier), process.applier.applied());

@@ -10,7 +10,6 @@ use raft_core::wire::Links;
 use super::host::{Cluster, place_of};
 use super::inputs::Input;
 use super::rules::{Verdict, broken};
-use crate::counts::Tally;
 
 impl Cluster<'_> {
     fn links(&mut self, node: usize) -> Option<&mut Links> {
@@ -44,7 +43,7 @@ impl Cluster<'_> {
             && let Some(links) = &mut process.links
         {
             if let Some((peer, room)) = links.poll_room() {
-                self.log.counts.tally_many(Tally::WalkLinks, room.is_some().into());
+                self.log.counts.sometimes("reports of a link's room to a replica in walks", room.is_some());
                 process.replica.handle_link(now, peer, room);
                 self.poll_soon(node)?;
             } else if let Some(envelope) = links.poll_message() {

@@ -19,7 +19,6 @@ use super::inputs::Input;
 use super::ledger::Ledger;
 use super::rules::{Asked, Goal, Verdict};
 use super::settings::{ELECTION_TIMEOUT, HEARTBEAT, SET_BACK, draw_level, filler, with_limits};
-use crate::counts::Tally;
 use crate::dice::Dice;
 use crate::machine::Written;
 use crate::steps::{Move, Place, Step};
@@ -159,7 +158,7 @@ impl Cluster<'_> {
                 requests.note_alarm(attempt, alarm.is_some());
                 let padding = filler(if d.one_in(4) { self.settings.padding + d.octaves(10) } else { 0 });
                 let flaw = d.one_in(64).then(|| d.pick(&[Flaw::Unwritable, Flaw::Unreadable]));
-                self.log.counts.tally_many(Tally::WalkFlawedCommands, flaw.is_some().into());
+                self.log.counts.sometimes("flawed commands in walks", flaw.is_some());
                 let command =
                     AnyCommand::new::<Plain<Ledger>>(Command { attempt, frees_room, alarm, padding, flaw });
                 let ticket = if d.one_in(8) {

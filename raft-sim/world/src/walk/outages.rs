@@ -10,7 +10,6 @@ use super::host::Cluster;
 use super::inputs::Lasting;
 use super::rules::{End, Verdict, broken};
 use super::settings::{ELECTION_TIMEOUT, HEARTBEAT, MACHINES_MAX};
-use crate::counts::Tally;
 use crate::steps::Move;
 
 /// The longest write latency of a slow disk, in heartbeat intervals. It exceeds the longest randomized election timeout.
@@ -81,7 +80,7 @@ impl Cluster<'_> {
         }
         let first = self.leader().filter(|_| is_idle).unwrap_or(first);
         let Some(outage) = self.draw_outage(first) else { return Ok(()) };
-        self.log.counts.tally(Tally::WalkOutages);
+        self.log.counts.hit("outages of a minority in walks");
         for node in (0..self.nodes.len()).filter(|node| outage.strikes(*node)) {
             self.log.note(node, &|| format!("{} from now on", outage.words()));
         }

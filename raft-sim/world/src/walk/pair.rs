@@ -19,7 +19,7 @@ use super::host::member;
 use super::log::Log;
 use super::rules::{Verdict, broken};
 use super::settings::{HEARTBEAT, filler};
-use crate::counts::Tally;
+use crate::counts;
 use crate::dice::Dice;
 use crate::steps::{Move, Step};
 
@@ -137,7 +137,7 @@ impl Pair<'_> {
     /// Many messages of one kind, or a few of the longest.
     fn flood(&mut self, node: usize, d: &mut Dice) -> Verdict {
         let (kind, is_long) = (d.place(URGENT + 1), d.one_in(2));
-        self.log.counts.tally(Tally::WalkFloods);
+        self.log.counts.hit(counts::WALK_FLOODS);
         for _ in 0..if is_long { d.octaves(3) } else { super::floods::count(6, d) } {
             self.send(node, kind, if is_long { (39 << 10) - d.octaves(15) } else { d.octaves(10) })?;
         }
@@ -177,7 +177,7 @@ impl Pair<'_> {
         if !(0..LANES).all(is_in_order) {
             return broken("link", 1 - node, "gets a message of a lane twice, or too early");
         }
-        self.log.counts.tally(Tally::WalkLinkCalms);
+        self.log.counts.hit("calms in which a pair of links delivered all");
         Ok(())
     }
 

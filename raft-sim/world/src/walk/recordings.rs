@@ -12,7 +12,6 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::host::Cluster;
 use super::ledger::Ledger;
 use super::rules::{Verdict, broken};
-use crate::counts::Tally;
 use crate::dice::Dice;
 use crate::machine::Written;
 
@@ -49,7 +48,7 @@ impl Cluster<'_> {
         process.replica.end();
         let mut before: Option<Replay> = None;
         for file in recordings.lock().expect("no other thread has them").iter() {
-            self.log.counts.tally(Tally::WalkReplays);
+            self.log.counts.hit("recordings replayed in walks");
             let mut played = match replay::<Plain<Ledger>>(file, None) {
                 Ok(played) => played,
                 Err(error) => {
@@ -65,7 +64,7 @@ impl Cluster<'_> {
                 }
             }
             let is_spoiled = self.dice.one_in(4) && !process.was_damaged;
-            self.log.counts.tally_many(Tally::RecordingsSpoiled, is_spoiled.into());
+            self.log.counts.sometimes("flight recordings that were cut or had a flipped bit", is_spoiled);
             if is_spoiled && !notices_damage(file, &mut self.dice) {
                 return broken("recording", node, "does not notice that its recording is damaged");
             }

@@ -20,7 +20,6 @@ use super::host::{Cluster, Node};
 use super::inputs::{Input, Inputs};
 use super::ledger::{Balance, Ledger};
 use super::rules::{End, Rules, Verdict, broken};
-use crate::counts::Tally;
 use crate::disk::VirtualDisk;
 use crate::disk_ops::{SNAPSHOTS, perform};
 use crate::machine::{Written, notes};
@@ -88,7 +87,7 @@ impl Cluster<'_> {
         if let Err(error) = self.insist_on(node, &mut survivor, way)? {
             return broken("restore", node, &format!("can't restore its backup: {error}"));
         }
-        self.log.counts.tally(Tally::BackupsRestored);
+        self.log.counts.hit("drills that restored a backup");
         self.begin_cluster(node, survivor, Some((ledger.balance(), ledger.time)), lost_time, AHEAD_LEAST)
     }
 
@@ -141,9 +140,9 @@ impl Cluster<'_> {
             let what = format!("keeps its log through {last}, although index {intact} is intact");
             return broken("restore", node, &what);
         }
-        self.log.counts.tally(Tally::CopiesRestored);
+        self.log.counts.hit("drills that forced a bootstrap from a copy of a disk");
         let is_salvaged = last.index > after.map_or(Index(0), |it| it.last().index);
-        self.log.counts.tally_many(Tally::CopiesSalvaged, is_salvaged.into());
+        self.log.counts.sometimes("drills that kept more than a start would find", is_salvaged);
         let due = self.rules.requests.state_at(last.index).filter(|_| is_committed);
         self.begin_cluster(node, survivor, due, lost_time, ahead)
     }
@@ -193,7 +192,7 @@ impl Cluster<'_> {
 
     /// The attempt must be refused with a reason, and must not leave a directory that looks like a new cluster.
     fn mislead(&mut self, node: usize, survivor: &mut Survivor, way: WayBack<'_>, with: &str) -> Verdict {
-        self.log.counts.tally(Tally::WrongSources);
+        self.log.counts.hit("restores from a damaged backup or a wrong store");
         let could_start = self.read(&survivor.disk).is_ok();
         let is_refused =
             survivor.attempt(way, &self.settings, NO_FUSES).is_err_and(|error| !error.to_string().is_empty());
@@ -217,7 +216,7 @@ impl Cluster<'_> {
             if survivor.attempt(way, &self.settings, FUSES.map(|most| self.dice.below(most))).is_ok() {
                 return Ok(Ok(()));
             }
-            self.log.counts.tally(Tally::RestoresRepeated);
+            self.log.counts.hit("attempts of drills that a crash ended");
             lose_power(&mut survivor.disk, &mut self.dice);
             match self.read(&survivor.disk) {
                 Ok(found) if is_done(&found) => return Ok(Ok(())),

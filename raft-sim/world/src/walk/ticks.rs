@@ -6,7 +6,6 @@ use super::host::Cluster;
 use super::inputs::Input;
 use super::rules::{Verdict, broken};
 use super::settings::{HEARTBEAT, SET_BACK};
-use crate::counts::Tally;
 
 /// One move of a clock in so many has a tick that is just too early.
 const EARLY_ODDS: u64 = 3;
@@ -45,7 +44,7 @@ impl Cluster<'_> {
                 // After a clock has gone back, `next_tick` may be late, and any tick may have an effect.
                 && !self.rules.has_bad_clock(node)
             {
-                self.log.counts.tally(Tally::WalkEarlyTicks);
+                self.log.counts.hit("early ticks in walks");
                 process.replica.tick(early);
                 // A recorder that begins a new recording has work of its own.
                 let is_recorded = node == self.settings.recorded;

@@ -5,7 +5,6 @@ use raft_core::journal::read::HARD_STATE_FILES;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{BYTES_MAX, Spare};
-use crate::counts::Tally;
 use crate::disk::{SECTOR, VirtualDisk};
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
 
@@ -58,7 +57,7 @@ impl Spare<'_> {
                 }
             });
         }
-        self.counts.tally_many(Tally::LaterFormats, is_raised.into());
+        self.counts.sometimes("files of a later version in a copy of a disk", is_raised);
         self.steps.extend(is_raised.then(|| format!("a later version of {file}")));
         is_raised
     }
@@ -73,7 +72,7 @@ impl Spare<'_> {
                 _ => self.disk.rot(file, sector, &mut |bytes| bytes[SECTOR / 2] ^= 1),
             };
         }
-        self.counts.tally(Tally::HardStatesRuined);
+        self.counts.hit("copies of a disk with damage in both hard states");
         let what = if kind >= 5 { "a cut" } else { "a flipped bit" };
         self.steps.push(format!("{what} at sector {sector} of both copies of the hard state"));
         true
@@ -97,7 +96,7 @@ impl Spare<'_> {
         let file = other.names().nth(self.d.place(other.names().count())).unwrap_or_default();
         let bytes = other.read(file).filter(|bytes| (1..=BYTES_MAX).contains(&(bytes.len() as u64)));
         let Some(bytes) = bytes else { return false };
-        self.counts.tally(Tally::ForeignFiles);
+        self.counts.hit("files of another member in a copy of a disk");
         self.steps.push(format!("a copy of {file} from another member"));
         self.perform(&[
             DiskOp::Create { file: file.to_owned(), bytes: bytes.len() as u64 },
