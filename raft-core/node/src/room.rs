@@ -69,7 +69,10 @@ pub(crate) struct Room {
     is_low: bool,
     /// When each peer was last heard, and when it last said that it is low.
     peers: BTreeMap<Member, (Instant, Option<Instant>)>,
+    /// The last snapshot found no room.
     is_put_off: bool,
+    /// A snapshot was put off, and the replica takes none like it until it is asked. A store's checkpoints may succeed meanwhile.
+    awaits_retry: bool,
     writes_since: Option<Instant>,
     look_at: Instant,
     report_at: Instant,
@@ -144,8 +147,10 @@ impl Room {
     /// Whether to ask for a snapshot now. Deleted data stays on the disk until there is one.
     pub(crate) fn is_snapshot_due(&mut self, now: Instant, used: DiskUse) -> bool {
         let has_shrunk = used.snapshot > used.next_snapshot.saturating_mul(2).saturating_add(SHRUNK_BYTES);
-        let is_wanted = (self.is_low || self.is_put_off || has_shrunk) && self.writes_since.is_none();
-        is_wanted && is_due(&mut self.snapshot_at, now, SNAPSHOT_PAUSE)
+        let is_wanted = (self.is_low || self.awaits_retry || has_shrunk) && self.writes_since.is_none();
+        let is_due = is_wanted && is_due(&mut self.snapshot_at, now, SNAPSHOT_PAUSE);
+        self.awaits_retry &= !is_due;
+        is_due
     }
 
     pub(crate) fn note_snapshot_begun(&mut self, now: Instant) {
@@ -155,7 +160,11 @@ impl Room {
     /// A snapshot is written or put off. Returns whether the one before it was put off.
     pub(crate) fn note_snapshot_ended(&mut self, now: Instant, is_put_off: bool) -> bool {
         let took = self.writes_since.take().map_or(0, |since| now.since(since).0);
-        self.snapshot_at = now.plus(SNAPSHOT_PAUSE.max(Span(4 * took)));
+        // Frequent checkpoints must not postpone the retry for ever.
+        if is_put_off || !self.awaits_retry {
+            self.snapshot_at = now.plus(SNAPSHOT_PAUSE.max(Span(4 * took)));
+        }
+        self.awaits_retry |= is_put_off;
         core::mem::replace(&mut self.is_put_off, is_put_off)
     }
 }
@@ -165,6 +174,19 @@ mod tests {
     use raft_core::{Incarnation, NodeId};
 
     use super::*;
+
+    #[test]
+    fn a_copy_that_was_put_off_is_asked_for_again_however_many_checkpoints_succeed() {
+        let (mut room, at) = (Room::new(0, 0, Span::from_millis(300)), |millis: u64| Instant(millis * 1_000));
+        let used = DiskUse { snapshot: 0, next_snapshot: 0, segment_room: 0 };
+        room.note_snapshot_ended(at(0), true);
+        let mut retries = Vec::new();
+        for millis in (250..3_000).step_by(250) {
+            room.note_snapshot_ended(at(millis), false);
+            retries.extend(room.is_snapshot_due(at(millis), used).then_some(millis));
+        }
+        assert_eq!(retries, [1_000]);
+    }
 
     #[test]
     fn a_voter_with_room_counts_between_two_rare_heartbeats() {
