@@ -7,10 +7,12 @@
 //! process.rs    runs a seed in a new process          history.rs           does a store come back as it says?
 //! leaks.rs      does a run depend on its seed alone?  sizes.rs             how long commands and states are
 //!
-//! lasting.rs, hosted.rs   the whole node              pool.rs              the clients of one group in both
+//! application.rs          the shuffled schedule       pool.rs              the clients of one group in these three
+//! lasting.rs, hosted.rs   faults that persist
 //! in_groups.rs            multi-Raft
 //! ```
 
+mod application;
 mod calls;
 mod clients;
 mod driver;
@@ -27,7 +29,6 @@ mod lasting;
 mod leaks;
 mod order;
 mod panics;
-#[cfg(any(feature = "outside", feature = "groups"))]
 mod pool;
 mod process;
 mod replay;
@@ -52,7 +53,7 @@ use raft_sim_world::Plan;
 use raft_sim_world::choices::{Choices, Draw};
 use raft_sim_world::machine::Machine;
 use raft_sim_world::moment::Moment;
-use raft_sim_world::run::{RunOptions, RunReport, run_with};
+use raft_sim_world::run::{RunOptions, RunReport, run_both_schedules, run_with};
 use raft_sim_world::store::{Disk, DiskMachine, Simulated, StoreError};
 use raft_sim_world::swarm::{Mode, Wishes, draw_as, scale_of};
 use raft_sim_world::workload::{AnswerOf, AskOf};
@@ -69,7 +70,11 @@ pub use summary::Summary;
 use driver::Driver;
 use kit::{Kit, Rules, specification};
 use panics::quietly;
+use pool::Pool;
 use watched::Watched;
+
+/// Unless the user gives a number, a walk adds clients while all are busy, up to this many.
+const CLIENTS_IN_WALKS: u32 = 48;
 
 /// A test that runs your state machine in simulated clusters, under crashes, partitions and disk faults.
 ///
@@ -90,16 +95,21 @@ use watched::Watched;
 /// The expected answers come from your state machine itself, so a bug that gives the same wrong answer on every replica
 /// passes. Add an [`invariant`](Check::invariant) or a [`specification`](Check::specification) to catch such a bug.
 ///
-/// [`run`](Check::run) simulates one replica on each machine. To simulate the complete node under faults that persist,
-/// enable the feature `outside` and call `lasting().run()`. For multi-Raft, enable `groups` and call `in_groups().run()`.
+/// [`run`](Check::run) gives each seed two schedules. Under the *timed* schedule, latencies and disk speeds order the events of
+/// one replica on each machine. Under the *shuffled* schedule, a few short runs (*walks*) of the complete node follow, in
+/// which any message or disk operation can be overtaken by any number of others. Each walk is a new cluster, with a new copy of
+/// your initial state and of your clients.
+///
+/// For continuous load under faults that persist, enable the feature `outside` and call `lasting().run()`. For multi-Raft, enable
+/// `groups` and call `in_groups().run()`.
 ///
 /// The simulator first measures the size of your commands and states, and scales its limits to fit them.
 ///
 /// # Limits
 ///
 /// - All nodes run the same version of your types, so the constants `COMMANDS` and `RESPONSES` are not used.
-/// - `run` has no large states, no continuous load, no faults that a cluster cannot survive, and none of the
-///   random-interleaving tests of `cargo sim`.
+/// - `run` has no large states, no continuous load, and no faults that a cluster cannot survive. Only the timed schedule
+///   damages the log and disturbs the clocks.
 /// - If your state machine always schedules another wake-up, as a periodic timer does, the simulator pauses those
 ///   wake-ups while it waits for the healed cluster to become idle.
 ///
@@ -165,7 +175,7 @@ pub enum Faults {
     Varied,
     /// Every run has every kind of fault.
     All,
-    /// There are no faults. Messages and disk operations still take time.
+    /// There are no faults, and so no walks. Messages and disk operations still take time.
     None,
 }
 
@@ -197,11 +207,13 @@ where
 impl<T> Check<Plain<T>, ()>
 where
     T: PlainMachine<
-            Command: Debug,
-            Response: Debug + PartialEq,
-            Query: Debug,
-            Answer: Clone + Debug + PartialEq,
-        > + Debug,
+            Command: Debug + Send,
+            Response: Debug + PartialEq + Send,
+            Query: Debug + Send,
+            Answer: Clone + Debug + PartialEq + Send,
+        > + Debug
+        + Send
+        + 'static,
 {
     /// Creates a check for a [`PlainMachine`], from its initial state and two closures that generate commands and queries.
     ///
@@ -434,7 +446,8 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
         self
     }
 
-    /// Sets the number of concurrent clients. By default it varies with the seed.
+    /// Sets the number of concurrent clients. By default it varies with the seed, and a walk adds clients while all are
+    /// busy, up to 48.
     ///
     /// # Panics
     /// If `clients` is not between 1 and 1,000.
@@ -447,7 +460,8 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
 
     /// Sets how many events (messages, disk operations and timers) occur before the faults end and the cluster is healed.
     ///
-    /// By default, most runs have 18,000 to 36,000 events. Shorter runs are faster, but find fewer bugs.
+    /// By default, most runs have 18,000 to 36,000 events. The walks get operations in proportion to this number. Shorter runs are
+    /// faster, but find fewer bugs.
     ///
     /// # Panics
     /// If `events` is below 1,000, because such a run would end before anything happens.
@@ -495,7 +509,12 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
 
     fn run_plan(&self, plan: &Plan, options: RunOptions) -> RunReport {
         let (setup, prototype) = (&plan.setup, Watched::new(self.prototype.clone()));
-        quietly(|| run_with(setup.seed, Some(plan), &options, prototype, |_| self.kit(setup.scale)))
+        let timed = |options: &RunOptions| {
+            run_with(setup.seed, Some(plan), options, prototype.clone(), |_| self.kit(setup.scale))
+        };
+        let clients = setup.load.clients..self.driver.wishes.clients.unwrap_or(CLIENTS_IN_WALKS);
+        let application = || Box::new(Pool::new(self, clients.clone(), setup.scale)) as _;
+        quietly(|| run_both_schedules(Some(plan), &options, &timed, Some(&application)))
     }
 
     /// Performs one run. It is exempt unless a command was answered, because queries alone never change the state.
@@ -514,13 +533,19 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
         Kit::new(self.prototype.clone(), self.clients.clone(), self.rules.clone(), scale)
     }
 
-    /// When a run was lost. Code that is not deterministic has no such event, and a world with open stores can't be copied. One thread does all: the user's commands need not be `Send`.
+    /// Finds the event that made a failure likely. Code that is not deterministic has no such event, and a timed cluster with open
+    /// stores can't be copied.
     fn why(&self, report: &RunReport, is_over: &dyn Fn() -> bool) -> Option<Why> {
         const FUTURES: u64 = 32;
-        let failure = report
-            .failure
-            .as_ref()
-            .filter(|failure| failure.kind != FailureKind::Nondeterminism && !self.driver.wishes.has_store)?;
+        let failure =
+            report.failure.as_ref().filter(|failure| failure.kind != FailureKind::Nondeterminism)?;
+        if report.trace.walk.is_some() {
+            let run = |plan: &Plan| self.run_plan(plan, RunOptions::default());
+            return why::search_walk(report, FUTURES, &run, is_over).ok();
+        }
+        if self.driver.wishes.has_store {
+            return None;
+        }
         // Every replica applies the command that breaks an invariant of the user, so it does not matter which one is first.
         let node = report.culprit().filter(|_| rule_of(&failure.oracle).is_some()).map(|it| it.node);
         let first = Moment::first(
@@ -538,7 +563,7 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
     }
 }
 
-impl<S: Machine + Send, C: Clients<S>> Check<S, C> {
+impl<S: Machine, C: Clients<S>> Check<S, C> {
     /// Runs all seeds, in parallel on all cores, and prints a one-line summary.
     ///
     /// These environment variables override the settings in the code:
@@ -593,6 +618,8 @@ impl<S: Machine + Send, C: Clients<S>> Check<S, C> {
 
 /// The world of a seed, for commands and states of this scale.
 fn plan_of(seed: u64, wishes: &Wishes, scale: u64) -> Plan {
-    let Plan { setup, deployment } = draw_as(seed, &mut Choices::seeded(seed), wishes);
+    let Plan { setup, mut deployment } = draw_as(seed, &mut Choices::seeded(seed), wishes);
+    // Walks consist of faults.
+    deployment.has_walks = setup.mode != Mode::Control;
     Plan { setup: setup.scaled(scale), deployment }
 }

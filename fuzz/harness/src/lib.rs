@@ -4,7 +4,7 @@
 //! Each takes any bytes, and panics if something that must hold does not.
 //!
 //! Inputs consist of pieces of fixed length, and missing bytes at the end mean that nothing special happens. So a mutation changes one thing
-//! and moves nothing else. In `cluster`, a byte changes one decision, and the trace before that decision stays the same.
+//! and moves nothing else. In `cluster`, a byte changes one step, and the trace before that step stays the same.
 //!
 //! # What the targets check
 //! No target may panic. In addition:
@@ -25,7 +25,7 @@
 //!   bytes and six segments.
 //! - `checker`: All algorithms agree with brute force, and each counterexample is real.
 //! - `history_read`: An error names a line of the file. The same text in UTF-16 gives the same verdict or error.
-//! - `cluster`: All safety rules hold, the history is linearizable, and the cluster makes progress after the faults are healed.
+//! - `cluster`: All rules of the shuffled schedule hold, and the cluster makes progress after the faults are healed.
 //!
 //! # Starting inputs
 //! A leader that sends a snapshot is many steps away from a fresh node, so `core_steps` has compound steps, such as "become leader" and

@@ -136,6 +136,11 @@ impl Node {
         &mut self.replica
     }
 
+    /// The links, for the calls that this type does not have.
+    pub fn links_mut(&mut self) -> &mut Links {
+        &mut self.links
+    }
+
     /// Runs all timers that are due. A call for which `is_awaited` says no gets no further try.
     pub fn tick(&mut self, now: Instant, readings: Readings<'_>, is_awaited: &dyn Fn(Call) -> bool) {
         self.room.note_space(readings.space);

@@ -85,12 +85,6 @@ pub(crate) fn main(presets: &Presets, arguments: &WhyArguments) -> Result<u8, St
     };
     out!("[{}] {}: {}\n", found.failure.kind.name(), found.failure.oracle, plain(&found.failure.what));
     let report = replay::run(presets, &arguments.what, false)?;
-    if report.trace.walk.is_some() {
-        let shrink = format!("{} shrink {}", hint::program(), quoted(&arguments.what));
-        return Err(format!(
-            "this failure is in a random-interleaving test (a walk), which `why` cannot analyze; `{shrink}` leaves only the steps that its failure needs"
-        ));
-    }
     print_shares(&found);
     if let Some(jump) = found.jump() {
         if let Some(rise) = found.earlier_rise() {

@@ -40,7 +40,7 @@ impl Env {
     ) {
         if self.is_tracing() {
             let (event, node) = (self.report.events, node.into().map(|node| node as u8 + 1));
-            self.report.trace.add(Record { event, time: self.now, node, what: what() }, 0);
+            self.report.trace.add(Record { event, time: self.now, node, what: what() });
             self.report.owners.push(group.into());
         }
     }

@@ -114,11 +114,11 @@ impl Report {
                 What::Disk { failed: false, .. } if owner.is_none() && self.group.is_some() => continue,
                 _ => {}
             }
-            trace.add(record, 0);
+            trace.add(record);
         }
         if let Some(Breach { kind, oracle, what, .. }) = self.failure.clone().filter(|_| trace.is_on()) {
             let what = What::Failed { failure: kind, oracle, found: what };
-            trace.add(Record { event: self.events, time: self.ended, node: None, what }, 0);
+            trace.add(Record { event: self.events, time: self.ended, node: None, what });
         }
         trace
     }

@@ -26,7 +26,7 @@ mod search;
 mod setups;
 mod size;
 mod sketches;
-mod walks;
+pub(crate) mod walks;
 
 use raft_sim_oracles::failure::{Wanted, wanted};
 use raft_sim_world::Plan;

@@ -10,6 +10,8 @@
 //! mistake that has already happened. They are not used for a failure that they could cause themselves, such as a
 //! needless election.
 //!
+//! A future of a walk keeps the remaining steps, and draws other random numbers for them: other nodes, delays and losses.
+//!
 //! The search goes backwards from the failure, so the long futures of early events are tried last, when the [`Jump`] is
 //! already known.
 
@@ -19,7 +21,9 @@ use std::sync::mpsc;
 
 use raft_sim_world::Plan;
 use raft_sim_world::moment::Moment;
-use raft_sim_world::run::{FailureReport, RunOptions, run_plan};
+use raft_sim_world::run::{FailureReport, RunOptions, RunReport, run_plan};
+
+use crate::shrink::walks;
 
 /// For the plot and the earlier rise, the run is divided into so many parts.
 const PARTS: u64 = 12;
@@ -155,12 +159,10 @@ pub fn why(
     is_over: &(dyn Fn() -> bool + Sync),
 ) -> Result<Why, NoAnswer> {
     let report = run_plan(plan, &RunOptions::default());
-    let (failure, node) = (report.failure.ok_or(NoAnswer::Passes)?, report.trace.culprit.map(|it| it.node));
     if report.trace.walk.is_some() {
-        // A walk has no continuations.
-        let shares = vec![Share { event: failure.event, tried: 1, failed: 1 }];
-        return Ok(Why { failure, futures: 1, shares, is_complete: false, is_surveyed: false });
+        return search_walk(&report, futures.max(1), &|plan| run_plan(plan, &RunOptions::default()), is_over);
     }
+    let (failure, node) = (report.failure.ok_or(NoAnswer::Passes)?, report.trace.culprit.map(|it| it.node));
     let (futures, jobs, failure) = (futures.max(1), jobs.max(1), &failure);
     std::thread::scope(|scope| {
         // A world stays on its thread, so each thread runs to the moments by itself.
@@ -247,9 +249,86 @@ pub fn search<'s>(
     futures: u64,
     failing: Failing<'_, 's>,
 ) -> Result<Why, NoAnswer> {
+    find(&mut Timed { moments: Moments::new(first), failing, failure }, failure, futures)
+}
+
+/// Finds out when the walk of a report was lost. `run` runs a plan.
+#[doc(hidden)]
+pub fn search_walk(
+    report: &RunReport,
+    futures: u64,
+    run: &dyn Fn(&Plan) -> RunReport,
+    is_over: &dyn Fn() -> bool,
+) -> Result<Why, NoAnswer> {
+    let failure = report.failure.as_ref().ok_or(NoAnswer::Passes)?;
+    find(&mut Shuffled { plan: walks::alone(report), run, failure, is_over }, failure, futures)
+}
+
+/// A failed run that can be continued from its events.
+trait Continued {
+    /// Prepares the futures of an event, and returns its number. That is a later one if one step had several events, and None if the
+    /// run has failed by then.
+    fn reach(&mut self, event: u64) -> Option<u64>;
+
+    /// Whether the futures of an event that was reached may lose the messages that are in flight.
+    fn disturbs(&self, event: u64) -> bool;
+
+    /// How many of these futures of an event fail as the run did. None if the time is over.
+    fn failing(&self, event: u64, futures: Range<u64>) -> Option<u64>;
+}
+
+/// Under the timed schedule, a future begins with a copy of the world.
+struct Timed<'a, 's> {
+    moments: Moments<'s>,
+    failing: Failing<'a, 's>,
+    failure: &'a FailureReport,
+}
+
+impl Continued for Timed<'_, '_> {
+    fn reach(&mut self, event: u64) -> Option<u64> {
+        self.moments.reach(event, self.failure).map(|moment| moment.event())
+    }
+
+    fn disturbs(&self, event: u64) -> bool {
+        !self.moments.0[&event].needs_calm(self.failure)
+    }
+
+    fn failing(&self, event: u64, futures: Range<u64>) -> Option<u64> {
+        (self.failing)(&self.moments.0[&event], futures)
+    }
+}
+
+/// A walk is short, so a future repeats it from its beginning.
+struct Shuffled<'a> {
+    plan: Plan,
+    run: &'a dyn Fn(&Plan) -> RunReport,
+    failure: &'a FailureReport,
+    is_over: &'a dyn Fn() -> bool,
+}
+
+impl Continued for Shuffled<'_> {
+    fn reach(&mut self, event: u64) -> Option<u64> {
+        Some(event).filter(|event| *event < self.failure.event)
+    }
+
+    fn disturbs(&self, _: u64) -> bool {
+        false
+    }
+
+    fn failing(&self, event: u64, futures: Range<u64>) -> Option<u64> {
+        let fails = |future| {
+            let mut plan = self.plan.clone();
+            plan.deployment.walk = plan.deployment.walk.map(|walk| walk.forked(event, future));
+            (self.run)(&plan).failure.is_some_and(|failure| failure.oracle == self.failure.oracle)
+        };
+        futures.map(|future| (!(self.is_over)()).then(|| u64::from(fails(future)))).sum()
+    }
+}
+
+fn find(run: &mut dyn Continued, failure: &FailureReport, futures: u64) -> Result<Why, NoAnswer> {
     let shares = vec![Share { event: failure.event, tried: futures, failed: futures }];
     let why = Why { failure: failure.clone(), futures, shares, is_complete: false, is_surveyed: false };
-    let mut search = Search { moments: Moments::new(first), failing, why };
+    let mut search = Search { run, why };
     search.why.is_complete = search.find_jump().is_some();
     if search.why.shares.len() == 1 && !search.why.is_complete {
         return Err(NoAnswer::NoTime);
@@ -261,22 +340,21 @@ pub fn search<'s>(
 }
 
 /// A search under way. The methods that measure return None if the time is over.
-struct Search<'a, 's> {
-    moments: Moments<'s>,
-    failing: Failing<'a, 's>,
+struct Search<'a> {
+    run: &'a mut dyn Continued,
     why: Why,
 }
 
-impl Search<'_, '_> {
+impl Search<'_> {
     /// Goes back in ever longer steps to an event that had a chance, and from there to the last one.
     fn find_jump(&mut self) -> Option<()> {
         let failure = self.why.failure.clone();
         let doubling = (0..u64::BITS).map(|power| failure.event.saturating_sub(1 << power));
         let mut events: BTreeSet<u64> = doubling.collect();
         // In the order of the run, which is so run only once.
-        let last = events.iter().filter_map(|event| self.reach(*event)).max().unwrap_or(0);
+        let last = events.iter().filter_map(|event| self.run.reach(*event)).max().unwrap_or(0);
         // A wrong history shows long after its cause, and a calm future loses no message.
-        if !failure.is_of_history() && !self.moments.0[&last].needs_calm(&failure) {
+        if !failure.is_of_history() && self.run.disturbs(last) {
             events.extend(failure.event.saturating_sub(LAST_EVENTS)..failure.event);
         }
         while let Some(event) = events.pop_last().filter(|_| self.why.last_chance().is_none()) {
@@ -308,23 +386,18 @@ impl Search<'_, '_> {
 
     /// Adds the share of an event, unless it is known.
     fn measure(&mut self, event: u64) -> Option<()> {
-        if let Some(event) = self.reach(event)
+        if let Some(event) = self.run.reach(event)
             && let Err(place) = self.why.shares.binary_search_by_key(&event, |share| share.event)
         {
-            let (moment, mut tried) = (&self.moments.0[&event], self.why.futures.min(FUTURES_FIRST));
-            let mut failed = (self.failing)(moment, 0..tried)?;
+            let mut tried = self.why.futures.min(FUTURES_FIRST);
+            let mut failed = self.run.failing(event, 0..tried)?;
             if (1..tried).contains(&failed) {
-                failed += (self.failing)(moment, tried..self.why.futures)?;
+                failed += self.run.failing(event, tried..self.why.futures)?;
                 tried = self.why.futures;
             }
             self.why.shares.insert(place, Share { event, tried, failed });
         }
         Some(())
-    }
-
-    /// Keeps the moment of an event, and returns its number: see [`Moments::reach`].
-    fn reach(&mut self, event: u64) -> Option<u64> {
-        self.moments.reach(event, &self.why.failure).map(|moment| moment.event())
     }
 }
 

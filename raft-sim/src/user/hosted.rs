@@ -25,11 +25,7 @@ use super::{Check, Clients, Lasting, sizes};
 /// closing operations.
 const CLIENTS: std::ops::Range<u32> = 3..48;
 
-impl<S, C> Check<S, C>
-where
-    S: Machine<Command: Send, Response: Send, Query: Send, Answer: Send> + Send + 'static,
-    C: Clients<S>,
-{
+impl<S: Machine, C: Clients<S>> Check<S, C> {
     /// Moves this check into the complete node that raft-net ships, under faults that persist: `check.lasting().run()`. It needs
     /// the feature `outside`.
     ///
@@ -63,7 +59,7 @@ where
 
     fn run_lasting(self, plan: &Plan, trace: bool) -> (RunReport, Report) {
         let hosted = Hosted(RefCell::new(Run {
-            pool: Pool::new(&self, self.driver.wishes.clients.map_or(CLIENTS, |count| count..count)),
+            pool: Pool::new(&self, self.driver.wishes.clients.map_or(CLIENTS, |count| count..count), 1),
             prototype: self.prototype,
             answers: Vec::new(),
             disks: BTreeMap::new(),
@@ -85,7 +81,7 @@ struct Run<S: Machine, C> {
     failure: Option<Breach>,
 }
 
-impl<S: Machine + 'static, C: Clients<S>> Run<S, C> {
+impl<S: Machine, C: Clients<S>> Run<S, C> {
     /// Runs code of the user outside of any process.
     fn guard<T>(&mut self, code: impl FnOnce(&mut Pool<S, C>) -> Result<T, Breach>) -> Option<T> {
         if self.failure.is_some() {
@@ -111,7 +107,7 @@ fn number_in(bytes: &[u8]) -> u64 {
     u64::from_le_bytes(*bytes.first_chunk().expect("the bytes begin with a number"))
 }
 
-impl<S: Machine + 'static, C: Clients<S>> Operations for &Hosted<S, C> {
+impl<S: Machine, C: Clients<S>> Operations for &Hosted<S, C> {
     fn ask(&mut self, now: u64, id: u64, _: Wish, draw: &mut Draw<'_>) -> Option<(bool, Vec<u8>)> {
         let ask = self.0.borrow_mut().guard(|pool| Ok(pool.ask(draw, now, id).cloned()))??;
         let length = if let Ask::Command(command) = &ask { Some(sizes::length(command)) } else { None };
@@ -160,11 +156,7 @@ impl<S: Machine + 'static, C: Clients<S>> Operations for &Hosted<S, C> {
     }
 }
 
-impl<S, C> Service for Hosted<S, C>
-where
-    S: Machine<Command: Send, Response: Send, Query: Send, Answer: Send> + Send + 'static,
-    C: Clients<S>,
-{
+impl<S: Machine, C: Clients<S>> Service for Hosted<S, C> {
     fn open(&self, io: &mut Io<'_>, detach: Detach<'_>) -> Detached {
         let has_lost_power = take_power_loss(io);
         let (id, mut survives) = (io.id(), || io.random().is_multiple_of(2));

@@ -97,7 +97,7 @@ pub struct GroupsFailure {
     pub story: Vec<String>,
 }
 
-impl<S: Machine + Send + 'static, C: Clients<S>> Check<S, C> {
+impl<S: Machine, C: Clients<S>> Check<S, C> {
     /// Moves this check into multi-Raft, with 3 to 48 groups: `check.in_groups().run()`. It needs the feature `groups`.
     ///
     /// All rules apply to each group, and [`InGroups`] says what the settings mean here. An invariant receives the last
@@ -190,13 +190,13 @@ struct Run<S: Machine, C> {
     disks: BTreeMap<Member, Disk>,
 }
 
-impl<S: Machine + 'static, C: Clients<S>> Run<S, C> {
+impl<S: Machine, C: Clients<S>> Run<S, C> {
     fn pool(&mut self, group: usize) -> &mut Pool<S, C> {
-        self.groups.entry(group).or_insert_with(|| Pool::new(&self.check, self.clients..self.clients))
+        self.groups.entry(group).or_insert_with(|| Pool::new(&self.check, self.clients..self.clients, 1))
     }
 }
 
-fn answer_in<S: Machine + 'static>(how: &Ended) -> Option<AnswerOf<S>> {
+fn answer_in<S: Machine>(how: &Ended) -> Option<AnswerOf<S>> {
     match how {
         Ended::Response(bytes) => Some(Answer::Response(
             postcard::from_bytes(bytes).expect("a response can be read back with postcard"),
@@ -206,7 +206,7 @@ fn answer_in<S: Machine + 'static>(how: &Ended) -> Option<AnswerOf<S>> {
     }
 }
 
-impl<S: Machine + 'static, C: Clients<S>> Service for Run<S, C> {
+impl<S: Machine, C: Clients<S>> Service for Run<S, C> {
     fn open(&mut self, _: usize, member: Member) -> Hosted {
         let kept = self.disks.entry(member).or_default();
         *kept = kept.for_next_process(Some(&mut || self.dice.one_in(2)));

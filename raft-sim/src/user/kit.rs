@@ -76,8 +76,8 @@ pub(super) fn specification<S: Machine, T: Clone + Send + Sync + 'static>(
 /// The clients' side of a run with the user's state machine.
 #[derive(Clone)]
 pub(super) struct Kit<S: Machine, C> {
-    prototype: S,
-    has_store: bool,
+    pub(super) prototype: S,
+    pub(super) has_store: bool,
     clients: C,
     rules: Rules<S>,
     /// See `Setup::scale`.
@@ -112,6 +112,15 @@ impl<S: Machine, C: Clients<S>> Kit<S, C> {
             }
             Ask::Query(query) => Ask::Query(query),
         }
+    }
+
+    /// A client sends an operation again, as a new one.
+    pub(super) fn repeat(&mut self, client: u32, ask: AskOf<Watched<S>>) -> AskOf<Watched<S>> {
+        self.asking = client;
+        self.numbered(match ask {
+            Ask::Command(Numbered { command, .. }) => Ask::Command(command),
+            Ask::Query(query) => Ask::Query(query),
+        })
     }
 
     pub(super) fn end(&mut self, operation: OperationHandle, outcome: Outcome<AnswerOf<S>>) {

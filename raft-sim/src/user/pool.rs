@@ -1,4 +1,4 @@
-//! The user's clients and rules for one Raft group, in a world that decides itself when requests come: the whole node, or multi-Raft.
+//! The user's clients and rules for one Raft group, in a simulation that decides itself when requests come.
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,11 +15,12 @@ use super::watched::Watched;
 use super::{Check, Clients};
 
 /// The caveat of a run with a state on disk.
+#[cfg(any(feature = "outside", feature = "groups"))]
 pub(super) const STORE_NEVER_FAILS: &str = "the store's disk could lose power, but not fail or fill up";
 
 /// A pool of clients, each with at most one open request.
 pub(super) struct Pool<S: Machine, C> {
-    kit: Kit<S, C>,
+    pub(super) kit: Kit<S, C>,
     idle: BTreeSet<u32>,
     /// Further clients, which join when all others are busy.
     reserve: Range<u32>,
@@ -27,21 +28,27 @@ pub(super) struct Pool<S: Machine, C> {
     open: BTreeMap<u64, (u32, OperationHandle, AskOf<Watched<S>>)>,
     /// Once the faults are over: by client, how many of its closing operations were answered.
     closing: Option<BTreeMap<u32, u32>>,
+    /// By client: a closing operation that has got no answer.
+    unanswered: BTreeMap<u32, AskOf<Watched<S>>>,
+    /// By client: its process in the history. After an unknown outcome, the client goes on as a new process.
+    processes: BTreeMap<u32, u64>,
     /// By node: its last state, if invariants need it.
     states: BTreeMap<usize, Watched<S>>,
     keeps_states: bool,
     events: u64,
 }
 
-impl<S: Machine + 'static, C: Clients<S>> Pool<S, C> {
+impl<S: Machine, C: Clients<S>> Pool<S, C> {
     /// The clients below `reserve` take part from the beginning.
-    pub(super) fn new(check: &Check<S, C>, reserve: Range<u32>) -> Pool<S, C> {
+    pub(super) fn new(check: &Check<S, C>, reserve: Range<u32>, scale: u64) -> Pool<S, C> {
         Pool {
-            kit: check.kit(1),
+            kit: check.kit(scale),
             idle: (0..reserve.start).collect(),
             reserve,
             open: BTreeMap::new(),
             closing: None,
+            unanswered: BTreeMap::new(),
+            processes: BTreeMap::new(),
             states: BTreeMap::new(),
             keeps_states: !check.rules.invariants.is_empty() && !check.driver.wishes.has_store,
             events: 0,
@@ -58,14 +65,22 @@ impl<S: Machine + 'static, C: Clients<S>> Pool<S, C> {
             self.idle.remove(&client);
             let Some(closing) = &mut self.closing else { break (client, self.kit.ask(draw, client)) };
             let step = *closing.entry(client).or_default();
+            if let Some(ask) = self.unanswered.remove(&client) {
+                break (client, self.kit.repeat(client, ask));
+            }
             // A client without a further closing operation has finished, and is never idle again.
             if let Some(ask) = self.kit.closing(draw, client, self.reserve.start, step) {
                 break (client, ask);
             }
         };
         let at = self.at(now);
-        let operation = self.kit.invoked(id, &ask, at);
+        let operation = self.kit.invoked(*self.processes.entry(client).or_insert(id), &ask, at);
         Some(&self.open.entry(id).or_insert((client, operation, ask)).2)
+    }
+
+    /// The client of an open request.
+    pub(super) fn client_of(&self, id: u64) -> u32 {
+        self.open[&id].0
     }
 
     /// The operation of an open request.
@@ -82,15 +97,22 @@ impl<S: Machine + 'static, C: Clients<S>> Pool<S, C> {
 
     /// Ends a request. Without an answer, `is_refused` says that it had no effect.
     pub(super) fn end(&mut self, now: u64, id: u64, answer: Option<AnswerOf<S>>, is_refused: bool) {
-        let (client, operation, _) = self.open.remove(&id).expect("each request ends once");
+        let (client, operation, ask) = self.open.remove(&id).expect("each request ends once");
         self.idle.insert(client);
         // An operation from before the closing stage does not count: its client has no entry yet.
         let step = self.closing.as_mut().and_then(|closing| closing.get_mut(&client));
-        step.into_iter().for_each(|step| *step += u32::from(answer.is_some()));
+        match step {
+            Some(step) if answer.is_some() => *step += 1,
+            Some(_) => _ = self.unanswered.insert(client, ask),
+            None => {}
+        }
         let outcome = match answer {
             Some(answer) => Outcome::Ok { answer, at: super::kit::stamp(self.at(now)) },
             None if is_refused => Outcome::Failed,
-            None => Outcome::Unknown,
+            None => {
+                self.processes.remove(&client);
+                Outcome::Unknown
+            }
         };
         self.kit.end(operation, outcome);
     }
@@ -114,6 +136,11 @@ impl<S: Machine + 'static, C: Clients<S>> Pool<S, C> {
         self.kit.applied(node, all.into_iter())?;
         self.states.extend(self.keeps_states.then(|| (node, own.clone())));
         Ok(())
+    }
+
+    /// The process of a node has ended, so invariants do not get its state until it has started again.
+    pub(super) fn forget(&mut self, node: usize) {
+        self.states.remove(&node);
     }
 
     /// Judges the history. `Clients::check` may rely on the closing operations, so it needs them answered.

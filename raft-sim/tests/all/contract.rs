@@ -2,6 +2,15 @@
 //!
 //! The expected values are those of that release's program. Additions pass. If a test here fails, a user's
 //! script fails too: change the program, not the test.
+//!
+//! The files in `released/b0c71e6/contract` are these excerpts. Further fields and other values pass.
+//!
+//! | file | excerpt of |
+//! |---|---|
+//! | `run.jsonl` | `run --json`: a seed that passes, and the `failure` of one that fails |
+//! | `trace.jsonl` | `replay --jsonl`: the header, and for each `what` the fields that all its records had |
+//! | `setup-always.json` | `setup`: the fields that all of the seeds 0..200 have |
+//! | `setup-all.json` | `setup`: the fields and the forms of faults that any of these seeds has |
 
 use std::process::Command;
 

@@ -4,10 +4,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use raft_sim::Plan;
-use raft_sim::run::{RunOptions, run_plan};
+use raft_sim::run::{RunOptions, RunReport, run_plan};
 
-/// Each plan in a folder of this crate, with its failure.
-fn run_all(folder: &str) -> Vec<(PathBuf, Option<String>)> {
+/// Each plan in a folder of this crate, with its report.
+fn run_all(folder: &str) -> Vec<(PathBuf, RunReport)> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder);
     let files =
         fs::read_dir(folder).expect("the folder is there").map(|entry| entry.expect("it can be read"));
@@ -17,25 +17,26 @@ fn run_all(folder: &str) -> Vec<(PathBuf, Option<String>)> {
     assert!(!schedules.is_empty());
     let run = |path: PathBuf| {
         let plan = Plan::read(&path).unwrap_or_else(|error| panic!("{error}"));
-        (path, run_plan(&plan, &RunOptions::default()).failure_line())
+        (path, run_plan(&plan, &RunOptions::default()))
     };
     schedules.into_iter().map(run).collect()
 }
 
 #[test]
 fn what_failed_once_does_not_fail_again() {
-    for (path, failure) in run_all("bugs/regressions") {
-        assert_eq!(failure, None, "{}", path.display());
+    for (path, report) in run_all("bugs/regressions") {
+        assert_eq!(report.failure_line(), None, "{}", path.display());
     }
 }
 
 #[test]
 fn the_plan_of_a_known_defect_still_shows_it() {
-    for (path, failure) in run_all("bugs/defects") {
+    for (path, report) in run_all("bugs/defects") {
         assert!(
-            failure.is_some(),
+            report.failure.is_some(),
             "{} passes: replace it, or take it out of docs/reference/known-issues.md",
             path.display()
         );
+        assert_eq!(report.trace.world.known_defect, path.file_stem().and_then(|name| name.to_str()));
     }
 }

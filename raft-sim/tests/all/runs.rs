@@ -60,15 +60,6 @@ fn a_setup_survives_a_file_and_runs_the_same() {
 }
 
 #[test]
-fn a_fuzzers_bytes_decide_a_run() {
-    for length in [0, 50, 5_000] {
-        let bytes = (0..length).map(|place: u32| (place * 167 % 251) as u8).collect();
-        let decisions = Some(raft_sim::choices::Choices::bytes(bytes));
-        assert_passes(&run_seed(0, &RunOptions { decisions, ..short() }));
-    }
-}
-
-#[test]
 #[should_panic(expected = "deterministic-apply")]
 fn a_state_machine_that_is_not_deterministic_is_caught() {
     sum::check(Flaw::CountsItsClones, add).seeds(0..5).events(4_000).run();

@@ -52,7 +52,13 @@ pub(crate) struct Sum {
 pub(crate) type Asker = fn(&mut Draw<'_>, u32) -> Ask<u64, ()>;
 
 pub(crate) fn check(flaw: Flaw, ask: Asker) -> Check<Sum, Drawn<Asker>> {
-    Check::new(Sum { flaw, sum: 0, count: 0, hashed: HashMap::new(), shared: Arc::default() }, ask)
+    Check::new(Sum::new(flaw), ask)
+}
+
+impl Sum {
+    pub(crate) fn new(flaw: Flaw) -> Sum {
+        Sum { flaw, sum: 0, count: 0, hashed: HashMap::new(), shared: Arc::default() }
+    }
 }
 
 /// Adds small numbers, and asks for the sum as often.

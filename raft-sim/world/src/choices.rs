@@ -45,7 +45,7 @@ const PLAIN_DRAWS_MAX: u64 = 256;
 /// The source of all decisions.
 ///
 /// Every decision has a default answer: no fault, a typical delay, or the first candidate. The default applies to a
-/// decision that is missing from a recording, and to all decisions after the end of a fuzzer's bytes. A shrinker may
+/// decision that is missing from a recording. A shrinker may
 /// therefore delete any decision.
 #[derive(Clone, Debug)]
 pub struct Choices {
@@ -61,7 +61,6 @@ pub struct Choices {
 enum Source {
     Seeded(u64),
     Recorded(Decisions),
-    Bytes { bytes: Vec<u8>, position: usize },
 }
 
 #[derive(Clone, Debug)]
@@ -94,17 +93,6 @@ impl Choices {
         Choices::of(Source::Recorded(decisions))
     }
 
-    /// Decisions from a fuzzer's bytes: one byte for each decision, in the order of the decisions. After the last byte, all
-    /// answers are default answers.
-    ///
-    /// Every decision with more than one answer takes one byte. A changed byte therefore changes one decision and moves no other
-    /// one, and earlier decisions stay the same. If a decision has more than 256 answers, the byte is scaled, and only 256 of the
-    /// answers can occur.
-    #[must_use]
-    pub fn bytes(bytes: Vec<u8>) -> Choices {
-        Choices::of(Source::Bytes { bytes, position: 0 })
-    }
-
     fn of(source: Source) -> Choices {
         Choices { source, streams: Vec::new(), life: 0, record: None }
     }
@@ -118,15 +106,6 @@ impl Choices {
     #[must_use]
     pub(crate) fn recording(&self) -> Option<&Decisions> {
         self.record.as_ref()
-    }
-
-    /// How many of a fuzzer's bytes the decisions have taken so far, including bytes past the end; 0 for other sources.
-    #[must_use]
-    pub(crate) fn bytes_asked(&self) -> usize {
-        match &self.source {
-            Source::Bytes { position, .. } => *position,
-            Source::Seeded(_) | Source::Recorded(_) => 0,
-        }
     }
 
     /// Streams that are opened from now on belong to this life, and decide differently from the streams of earlier lives. Life 0
@@ -161,7 +140,7 @@ impl Choices {
         let name = xxh3_64(&bytes);
         let seed = match &self.source {
             Source::Seeded(seed) => *seed,
-            Source::Recorded(_) | Source::Bytes { .. } => 0,
+            Source::Recorded(_) => 0,
         };
         let rng = generator(seed, name);
         let stream = u32::try_from(self.streams.len()).expect("a run has a few hundred streams");
@@ -202,7 +181,6 @@ impl Choices {
                 let listed = decisions.get(&lane.label).and_then(|listed| listed.get(&lane.ordinal));
                 listed.map_or(answers.default, |listed| answers.highest.min(*listed))
             }
-            Source::Bytes { bytes, position } => answer(from_bytes(bytes, position, count)),
         };
         if let Some(record) = self.record.as_mut().filter(|_| answer != answers.default) {
             record.entry(lane.label.clone()).or_default().insert(lane.ordinal, answer);
@@ -252,11 +230,6 @@ impl Choices {
     /// default answer is the mean.
     pub fn exponential(&mut self, stream: Stream, mean: u64) -> u64 {
         let answers = Answers { default: mean, highest: mean.saturating_mul(32) };
-        if let Source::Bytes { .. } = self.source {
-            // From an eighth of the mean to four times the mean. Zero is excluded: with default answers only, a node that crashes
-            // as it starts would restart at once, for ever.
-            return self.decide(stream, answers, 256, |draw| mean.saturating_mul(8 + draw) / 64);
-        }
         // The span doubles with probability 1/2, six times at most. On average the span is four times its first length, and the
         // result is half of the span.
         self.decide(stream, answers, 1 << 32, |draw| {
@@ -380,16 +353,6 @@ impl<'a> Draw<'a> {
     }
 }
 
-/// Scales a byte to the number of answers. A decision with one answer takes no byte.
-fn from_bytes(bytes: &[u8], position: &mut usize, count: u64) -> u64 {
-    if count == 1 {
-        return 0;
-    }
-    let byte = bytes.get(*position).copied().unwrap_or(0);
-    *position += 1;
-    ((u128::from(byte) * u128::from(count)) >> 8) as u64
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -448,16 +411,6 @@ mod tests {
         let stream = choices.stream("client", 0, 0);
         let mut draw = Draw::new(&mut choices, stream);
         assert!((0..2 * PLAIN_DRAWS_MAX).any(|_| draw.below(4) != draw.between(0, 3)));
-    }
-
-    #[test]
-    fn bytes_decide_until_they_end() {
-        let mut choices = Choices::bytes(vec![128, 1, 255, 200]);
-        let stream = choices.stream("x", 0, 0);
-        let drawn = [10, 1, 1000, 256, PPM, 10].map(|count| choices.below(stream, count));
-        assert_eq!(drawn, [5, 0, 3, 255, 781_250, 0]);
-        assert_eq!(choices.bytes_asked(), 5, "one answer is no decision, and past the end counts");
-        assert_eq!(choices.exponential(stream, 800), 100, "a default delay is short, and not nothing");
     }
 
     #[test]

@@ -47,7 +47,7 @@ pub fn header(report: &RunReport) -> String {
         seed: (!report.is_explored).then_some(report.seed),
         nodes,
         voters,
-        clients: walk.map_or(setup.load.clients, |_| 0),
+        clients: if walk.is_none_or(Walk::is_of_application) { setup.load.clients } else { 0 },
         group: report.trace.group,
         events: report.events,
         time: report.virtual_time,

@@ -4,6 +4,20 @@
 //! belongs in a crate above it. Where that is a method of a type here, and much code, it is `#[inline]`: the crate that
 //! calls it then compiles it, with its own settings.
 //!
+//! # What to change for a new part
+//!
+//! - **A fault.** Add a variant to the fault enum `Further`, or a field to `Spec`. Count its effect where it
+//!   happens. A fault that suits any Raft needs a match arm in `strike_environment` or `strike_processes`. A fault specific
+//!   to our replica goes in `replicas/faults/` and `Faults::cue`.
+//! - **A step of a walk.** Add a variant to `Move` in `steps.rs`, with a phrase there and its words in `steps/words.rs`.
+//!   Perform it in `walk/moves.rs`. It must be possible in any state, because the shrinker deletes steps freely.
+//! - **A counter.** Call `counts.hit("name")` or `counts.sometimes("name", condition)`; it needs no declaration. It gets a
+//!   coverage minimum at the next `cargo xtask shares`. If you rename or delete it, do the same in `cli/src/shares.txt`.
+//! - **A rule** (an invariant that the simulator checks). Add a file under `rules/`. If the rule holds for any Raft, list
+//!   it in `rules/raft.rs`. Otherwise, call it from `Rules::show`. A safety rule that needs only messages, disk contents
+//!   and applied commands belongs in `raft-sim/oracles/`. Describe the rule in `raft-sim/inspect/src/story/rules.rs`, and
+//!   plant a bug that it catches.
+//!
 //! # Words in the simulator's source and output
 //!
 //! | word | meaning |
@@ -75,3 +89,5 @@ pub mod workload;
 mod world;
 
 pub use swarm::plan::Plan;
+#[doc(hidden)]
+pub use walk::{Application, Failed};

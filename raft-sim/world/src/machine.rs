@@ -23,28 +23,33 @@ use self::timer::Timer;
 /// A state machine that the simulator can run.
 ///
 /// This trait is implemented automatically if the state machine can be cloned, its commands and answers can be printed,
-/// and its answers can be compared. It is enough to add `#[derive(Clone, Debug, PartialEq)]` to your types.
+/// and its answers can be compared. It is enough to add `#[derive(Clone, Debug, PartialEq)]` to your types. They must
+/// also be `Send`, as in a real node, because the simulator runs that node.
 pub trait Machine:
     StateMachine<
-        Command: Debug,
-        Response: Debug + PartialEq,
-        Query: Debug,
-        Answer: Clone + Debug + PartialEq,
+        Command: Debug + Send,
+        Response: Debug + PartialEq + Send,
+        Query: Debug + Send,
+        Answer: Clone + Debug + PartialEq + Send,
         Image: Debug,
     > + Clone
     + Debug
+    + Send
+    + 'static
 {
 }
 
 impl<S> Machine for S where
     S: StateMachine<
-            Command: Debug,
-            Response: Debug + PartialEq,
-            Query: Debug,
-            Answer: Clone + Debug + PartialEq,
+            Command: Debug + Send,
+            Response: Debug + PartialEq + Send,
+            Query: Debug + Send,
+            Answer: Clone + Debug + PartialEq + Send,
             Image: Debug,
         > + Clone
         + Debug
+        + Send
+        + 'static
 {
 }
 

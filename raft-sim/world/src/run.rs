@@ -26,6 +26,8 @@ use crate::workload::kv::KvWorkload;
 use crate::world::{Hosts, World};
 
 #[doc(hidden)]
+pub use self::walks::run_both_schedules;
+#[doc(hidden)]
 pub use crate::trace::worlds::{WorldKind, WorldReport};
 
 /// Options of a run.
@@ -38,8 +40,6 @@ pub struct RunOptions {
     /// The setup to run, instead of the seed's. If it equals the setup that its own seed generates, apart from `events`
     /// and `decisions`, it runs with the additions of that seed's [`Plan`]. Any other setup runs without additions.
     pub setup: Option<Setup>,
-    /// The source of decisions, instead of the seed: a recording, or a fuzzer's bytes. Such a run has no random walks.
-    pub decisions: Option<Choices>,
     /// Whether to list the decisions of the run in its report.
     pub lists_decisions: bool,
     /// Stops the run once it has more events than this. Such a run reports no failure, but has proved nothing. The
@@ -58,7 +58,7 @@ impl RunOptions {
 /// The result of a run: its setup, its statistics, its trace, and its failure if it had one.
 ///
 /// A run can be followed by *random walks*, which are short tests of random interleavings. If a walk fails, `events`,
-/// `virtual_time`, `trace` and `failure` describe that walk. A walk has up to five nodes of its own, and no `history`.
+/// `virtual_time`, `trace` and `failure` describe that walk. A walk has nodes of its own, and no `history`.
 #[derive(Clone, Debug)]
 pub struct RunReport {
     /// The seed.
@@ -146,24 +146,11 @@ pub fn run_plan(plan: &Plan, options: &RunOptions) -> RunReport {
 }
 
 fn run_own(seed: u64, other: Option<&Plan>, options: &RunOptions) -> RunReport {
-    // A plan that is one walk takes only the frame of its report from a cluster.
-    let of_walk = RunOptions { trace: options.trace, events_max: Some(0), ..RunOptions::default() };
-    let options = if other.is_some_and(|plan| plan.deployment.walk.is_some()) { &of_walk } else { options };
-    let desk = Desk::new(Kv::default());
-    let mut report =
-        run_replicas(seed, other, options, &desk.program(), &|load| desk.workload(KvWorkload::new(load)));
-    let deployment = std::mem::take(&mut report.trace.deployment);
-    // A search among decisions would only repeat the same walks.
-    let is_over = report.failure.is_some()
-        || options.decisions.is_some()
-        || options.events_max.is_some_and(|most| report.events > most);
-    match &deployment.walk {
-        Some(walk) => walks::run_one(walk, &mut report),
-        None if deployment.has_walks && !is_over => walks::run_all(&mut report),
-        None => {}
-    }
-    report.trace.deployment = deployment;
-    report
+    let timed = |options: &RunOptions| {
+        let desk = Desk::new(Kv::default());
+        run_replicas(seed, other, options, &desk.program(), &|load| desk.workload(KvWorkload::new(load)))
+    };
+    run_both_schedules(other, options, &timed, None)
 }
 
 /// Runs a plan with any state machine. Without a plan, it runs that of the seed.
@@ -188,10 +175,10 @@ fn run_replicas<'s>(
     program: &Rc<dyn Program + 's>,
     workload: &dyn Fn(&swarm::LoadSetup) -> Box<dyn AnyWorkload + 's>,
 ) -> RunReport {
-    let mut choices = options.decisions.clone().unwrap_or_else(|| Choices::seeded(seed));
+    let mut choices = Choices::seeded(seed);
     let drawn = swarm::draw_as(seed, &mut choices, &Wishes::default());
     if let Some(plan) = other {
-        choices = options.decisions.clone().unwrap_or_else(|| plan.setup.choices());
+        choices = plan.setup.choices();
     }
     let plan = other.unwrap_or(&drawn).clone();
     let workload = workload(&plan.setup.load);

@@ -1,5 +1,6 @@
 //! The steps of a walk. They are drawn without a look at the cluster, and each is possible at any time. So any part of a walk is a walk.
 
+mod bytes;
 mod words;
 
 use std::ops::Range;
@@ -19,6 +20,12 @@ const LOSSES: u64 = 3;
 
 /// One walk in so many is that of two links.
 const PAIRS: u64 = 10;
+/// A walk has at most this many steps.
+const STEPS_MAX: usize = 1_000;
+/// A step makes at most this many calls.
+pub(crate) const TIMES_MAX: u64 = 64;
+/// The most voters of a walk, and of a `Check`.
+pub(crate) const VOTERS_MAX: u8 = 7;
 
 /// All that decides a walk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,15 +33,80 @@ const PAIRS: u64 = 10;
 pub struct Walk {
     pub(crate) is_of_pair: bool,
     pub(crate) settings: Dice,
+    /// The number of voters of a user's state machine. For the ledger, `settings` draws it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) voters: Option<u8>,
     pub(crate) steps: Vec<Step>,
+    #[serde(skip)]
+    pub(crate) fork: Option<Fork>,
+}
+
+/// After this event, a run draws other random numbers than its plan says. Each `future` gives others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Fork {
+    pub(crate) event: u64,
+    pub(crate) future: u64,
+}
+
+/// What runs on the machines of a walk.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Workload {
+    Ledger,
+    /// Two links without replicas.
+    Links,
+    /// A user's state machine. With `has_all_faults`, each round has each kind of step. A step makes up to `calls_max` calls.
+    Application {
+        voters: u8,
+        has_all_faults: bool,
+        calls_max: u64,
+    },
 }
 
 impl Walk {
-    /// The walk with this number, of a seed.
-    pub(crate) fn of(seed: u64, number: u64) -> Walk {
+    /// The walk with this number, of a seed. Some walks of the ledger test two links instead.
+    pub(crate) fn of(seed: u64, number: u64, workload: Workload) -> Walk {
         let d = &mut Dice(Dice(Dice(seed).roll() ^ number).roll());
-        let is_of_pair = d.one_in(PAIRS);
-        Walk { is_of_pair, settings: d.split(), steps: draw(is_of_pair, d) }
+        let is_of_pair = d.one_in(PAIRS) && workload == Workload::Ledger;
+        let voters = if let Workload::Application { voters, .. } = workload { Some(voters) } else { None };
+        let (settings, steps) = (d.split(), draw(if is_of_pair { Workload::Links } else { workload }, d));
+        Walk { is_of_pair, settings, voters, steps, fork: None }
+    }
+
+    /// Why a run cannot start from this walk, if somebody has edited it.
+    pub(crate) fn mistake(&self) -> Option<&'static str> {
+        let mistakes = [
+            (self.steps.len() > STEPS_MAX, "must have at most 1,000 steps"),
+            (self.steps.iter().any(|step| step.times > TIMES_MAX), "must have no step with `times` above 64"),
+            (
+                self.steps.iter().any(|step| step.times != 1 && step.what != Call),
+                "must have `times` only in steps of the kind `Call`",
+            ),
+            (
+                self.voters.is_some_and(|voters| !(1..=VOTERS_MAX).contains(&voters)),
+                "must have 1 to 7 voters",
+            ),
+        ];
+        mistakes.into_iter().find(|(is_made, _)| *is_made).map(|(_, mistake)| mistake)
+    }
+
+    /// The same walk up to this event, with other random numbers afterwards.
+    #[must_use]
+    pub fn forked(&self, event: u64, future: u64) -> Walk {
+        Walk { fork: Some(Fork { event, future }), ..self.clone() }
+    }
+
+    /// The same walk with fewer repetitions of one step, if that step has several.
+    #[must_use]
+    pub fn halved(&self, place: usize) -> Option<Walk> {
+        let mut walk = self.clone();
+        walk.steps.get_mut(place).filter(|step| step.times > 1)?.times /= 2;
+        Some(walk)
+    }
+
+    /// Whether it was drawn for a user's state machine and clients.
+    #[must_use]
+    pub fn is_of_application(&self) -> bool {
+        self.voters.is_some()
     }
 
     /// The number of its steps.
@@ -43,9 +115,12 @@ impl Walk {
         self.steps.len()
     }
 
-    /// Removes the steps at these places, as far as there are any.
-    pub fn leave_out(&mut self, places: Range<usize>) {
-        self.steps.drain(places.start.min(self.length())..places.end.min(self.length()));
+    /// The same walk without the steps at these places, if it has any of them.
+    #[must_use]
+    pub fn without(&self, places: Range<usize>) -> Option<Walk> {
+        let mut walk = (places.start < self.length()).then(|| self.clone())?;
+        walk.steps.drain(places.start..places.end.min(self.length()));
+        Some(walk)
     }
 }
 
@@ -54,11 +129,28 @@ impl Walk {
 pub(crate) struct Step {
     pub(crate) what: Move,
     pub(crate) at: Place,
+    /// The number of calls, if the move is `Call`.
+    #[serde(default = "once", skip_serializing_if = "is_once")]
+    pub(crate) times: u64,
     /// Only so many inputs are handled afterwards, and not all that are due.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) inputs: Option<u64>,
     /// For all that is left to chance until the next step.
     pub(crate) dice: Dice,
+}
+
+impl Step {
+    fn new(what: Move, at: Place, d: &mut Dice) -> Step {
+        Step { what, at, times: 1, inputs: None, dice: d.split() }
+    }
+}
+
+fn once() -> u64 {
+    1
+}
+
+fn is_once(times: &u64) -> bool {
+    *times == 1
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -130,8 +222,44 @@ pub(crate) enum Move {
     Checkup,
     /// The cluster is lost, and a new one begins from this node.
     Refound,
-    /// A minority gets a lasting fault, all other faults end, and the majority must serve.
+    /// A minority gets lasting faults, all other faults end, and the majority must serve.
     Outage,
+    /// A command through the shipped client, or the next operation of an application.
+    Call,
+    /// A query through the shipped client, which may have a bound on its staleness.
+    Read,
+    Feed,
+    /// The process hands over if it leads, and exits.
+    Shutdown,
+}
+
+impl Move {
+    /// Whether the move has an effect if the nodes run a user's state machine. The others need the ledger, or damage the log. What a
+    /// state machine sees of such damage, a snapshot that replaces its state, it also sees after a partition.
+    pub(crate) fn suits_applications(self) -> bool {
+        !matches!(
+            self,
+            ClockBack
+                | Retry
+                | Open
+                | Close
+                | Backup
+                | Level
+                | Seal
+                | Scrub
+                | DamageState
+                | Rot
+                | Decay
+                | CopyDisk
+                | RollBack
+                | Rewind
+                | Flood
+                | Refound
+                | Outage
+                | Read
+                | Feed
+        )
+    }
 }
 
 use Move::*;
@@ -141,7 +269,7 @@ use Place::{Any, Focus, Leader};
 type Phrase = &'static [(Move, Place)];
 
 /// One round in so many has a phrase, with a multiple of this weight.
-const PHRASES: [(u64, u64, Phrase); 47] = [
+const PHRASES: [(u64, u64, Phrase); 52] = [
     (1, 8, &[(Beat, Any)]),
     (2, 2, &[(Wait, Any)]),
     (6, 2, &[(ClockBack, Focus)]),
@@ -159,6 +287,11 @@ const PHRASES: [(u64, u64, Phrase); 47] = [
     (2, 3, &[(Retry, Any)]),
     (2, 6, &[(Query, Focus)]),
     (3, 3, &[(Query, Any)]),
+    (2, 3, &[(Call, Any)]),
+    (3, 3, &[(Read, Focus)]),
+    (8, 2, &[(Read, Focus), (Isolate, Focus), (Commands, Leader), (Wait, Any), (Read, Focus)]),
+    (6, 2, &[(Feed, Any)]),
+    (6, 2, &[(Shutdown, Leader)]),
     (2, 1, &[(Open, Any)]),
     (4, 1, &[(Close, Any)]),
     (2, 3, &[(Snapshot, Leader)]),
@@ -213,16 +346,23 @@ const SEQUELS: [Phrase; 6] = [
 /// The moves that mean something to a pair of links.
 const OF_PAIRS: [Move; 9] = [Beat, Wait, Release, Isolate, CutLink, Mend, Link, Commands, Crash];
 
-fn draw(is_of_pair: bool, d: &mut Dice) -> Vec<Step> {
+fn draw(workload: Workload, d: &mut Dice) -> Vec<Step> {
+    let (is_of_pair, is_of_ledger) = (workload == Workload::Links, workload == Workload::Ledger);
+    let is_of_application = !is_of_pair && !is_of_ledger;
+    let suits = |(what, _): &(Move, Place)| match workload {
+        Workload::Ledger => true,
+        Workload::Links => OF_PAIRS.contains(what),
+        Workload::Application { .. } => what.suits_applications(),
+    };
+    let has_all = matches!(workload, Workload::Application { has_all_faults: true, .. });
     let mut steps = Vec::new();
     for round in 0..=ROUNDS {
-        if round == ROUNDS && !d.one_in(FLOODS) {
+        if round == ROUNDS && (is_of_application || !d.one_in(FLOODS)) {
             break;
         }
         let (first, mut sum) = (steps.len(), 0);
         let sums = PHRASES.map(|(odds, weight, phrase)| {
-            let is_on =
-                d.one_in(odds) && (!is_of_pair || phrase.iter().all(|(what, _)| OF_PAIRS.contains(what)));
+            let is_on = (d.one_in(odds) || has_all) && phrase.iter().all(suits);
             sum += if is_on { weight * d.octaves(if odds == 1 { 3 } else { 4 }) } else { 0 };
             sum
         });
@@ -234,7 +374,17 @@ fn draw(is_of_pair: bool, d: &mut Dice) -> Vec<Step> {
         }
         while let Some((what, at)) = to_come.pop().filter(|_| (steps.len() as u64) < end) {
             let inputs = d.one_in(haste).then(|| d.octaves(4) - 1);
-            steps.push(Step { what, at: if d.one_in(12) { Any } else { at }, inputs, dice: d.split() });
+            let at = if d.one_in(12) { Any } else { at };
+            steps.push(Step { inputs, ..Step::new(what, at, d) });
+            if let Workload::Application { calls_max, .. } = workload
+                && d.one_in(2)
+            {
+                steps.push(Step {
+                    times: 1 + d.below(calls_max),
+                    inputs,
+                    ..Step::new(Call, d.pick(&[Leader, Leader, Any]), d)
+                });
+            }
             if to_come.is_empty() || d.one_in(4) {
                 let drawn = d.below(sum);
                 let phrase = PHRASES[sums.partition_point(|sum| *sum <= drawn)].2;
@@ -243,22 +393,21 @@ fn draw(is_of_pair: bool, d: &mut Dice) -> Vec<Step> {
             }
         }
         if round == ROUNDS {
-            let flood = Step { what: Flood, at: d.pick(&[Focus, Leader]), inputs: None, dice: d.split() };
+            let flood = Step::new(Flood, d.pick(&[Focus, Leader]), d);
             steps.insert(first.midpoint(steps.len()), flood);
         }
-        if round == ROUNDS - 1 && !is_of_pair && d.one_in(LOSSES) {
+        if round == ROUNDS - 1 && is_of_ledger && d.one_in(LOSSES) {
             let loss = [(Refound, Focus), (Weather, Any), (Join, Leader)];
             let middle = first.midpoint(steps.len());
-            steps.splice(
-                middle..middle,
-                loss.map(|(what, at)| Step { what, at, inputs: None, dice: d.split() }),
-            );
+            steps.splice(middle..middle, loss.map(|(what, at)| Step::new(what, at, d)));
         }
-        steps.push(Step { what: Calm, at: Focus, inputs: None, dice: d.split() });
+        steps.push(Step::new(Calm, Focus, d));
     }
     if !is_of_pair {
-        steps.push(Step { what: Checkup, at: Any, inputs: None, dice: d.split() });
-        let outage = Step { what: Outage, at: d.pick(&[Leader, Leader, Any]), inputs: None, dice: d.split() };
+        steps.push(Step::new(Checkup, Any, d));
+    }
+    if is_of_ledger {
+        let outage = Step::new(Outage, d.pick(&[Leader, Leader, Any]), d);
         // The last two steps heal all faults.
         steps.insert(steps.len() - 2, outage);
     }

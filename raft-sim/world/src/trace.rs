@@ -53,9 +53,6 @@ pub struct Trace {
     is_on: bool,
     /// The records, in chronological order.
     pub records: Vec<Record>,
-    /// For each record: how many of a fuzzer's bytes the decisions had taken by then
-    /// (`Choices::bytes_asked`). The record does not depend on later bytes.
-    pub bytes_asked: Vec<usize>,
     /// By number of the message: the place of its [`What::Sent`] in `records`.
     sent: Vec<usize>,
     watchers: Vec<Watcher>,
@@ -93,14 +90,13 @@ impl Trace {
         self.is_on
     }
 
-    /// Adds a record; `asked` goes to [`bytes_asked`](Trace::bytes_asked).
+    /// Adds a record.
     #[doc(hidden)]
-    pub fn add(&mut self, record: Record, asked: usize) {
+    pub fn add(&mut self, record: Record) {
         if let What::Sent { .. } = record.what {
             self.sent.push(self.records.len());
         }
         self.records.push(record);
-        self.bytes_asked.push(asked);
     }
 
     /// The number of the next message.

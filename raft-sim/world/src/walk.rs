@@ -1,25 +1,40 @@
-//! Random walks: short lives of a small cluster, in which the order of events is free of the time.
+//! Random walks, or the *shuffled schedule*: short lives of a small cluster, in which the order of events is independent of the time.
 //!
-//! A run spends most of its events on steady replication, and its timers end a rare state before a second rare thing meets it. A walk
-//! has no datagrams, no latencies and no load. Nearly each of its steps changes something, and the clocks move only in some of them.
+//! A timed run spends most of its events on steady replication, and its timers end a rare state before a second rare event meets it. A
+//! walk has no latencies and no steady load. Nearly each of its steps changes something, and the clocks move only in some of them.
 //!
 //! ```text
-//!   the steps, reflexes.rs -> moves.rs, damage.rs, calm.rs -> host.rs <-> inputs.rs
-//!       `-> pair.rs: links alone                                `-> rules.rs
+//!   the steps, reflexes.rs -> moves.rs, calls.rs, damage.rs, calm.rs -> host.rs <-> inputs.rs
+//!       `-> pair.rs: links alone                                          `-> rules.rs
 //! ```
 //!
-//! A walk has no wrong states, drifting clocks or sectors of zeros in a node's own disk, and its syncs never fail halfway. Only a server
-//! that is no member is wiped. A walk ends without a failure if a node that has lost data refuses to start and has been the only voter at
-//! any time, or if a node stops while another one checks for a rollback. A test bounds how often that happens.
+//! Each machine runs the node that raft-net ships. Its state machine is the ledger (`ledger.rs`), or a user's [`Application`]. Requests
+//! go through the node's client. The clients of the ledger also send single requests straight to the replica inside the node, because
+//! the client's retries could hide a mistake of the replica. For the same reason, one walk in six drops the nodes' own messages.
 //!
-//! A walk has two to five machines, and three rounds of about 64 random steps. Some steps are triggered right after a rare event, such
+//! A walk of the ledger has two to five machines, and three rounds of about 64 random steps. Some steps are triggered right after a rare event, such
 //! as a log truncation. After each round the faults end, and the cluster must converge and serve. Before the last round ends, a
-//! majority must serve without the other nodes. Nodes run different versions. One
-//! walk in eight sends its messages through the real link layer, one in four has the safety rules of timed runs, and a third lose their
-//! cluster and restore it. One in twelve repeats a step up to thousands of times, to overflow the queues that no setting can shrink.
-//! One in ten runs two links without replicas.
+//! majority must serve while the other nodes keep their faults. Nodes run different versions, and in one walk of four each start draws
+//! its own settings. One walk in eight sends its messages through the real link layer, one in four has the safety rules of timed runs,
+//! and a third lose their cluster and restore it. One in twelve repeats a step up to thousands of times, to overflow the queues that no
+//! setting can shrink. One in ten runs two links without replicas.
+//!
+//! A walk of an application has the voters of its timed run, at most seven. It has only the moves that a state machine can notice
+//! ([`Move::suits_applications`]), and none of the checks that copy a disk. Its last step sends the final operations of the clients.
+//!
+//! # Not covered
+//!
+//! - A walk has no wrong states, drifting clocks or sectors of zeros in a node's own disk, and its syncs never fail halfway. Only a
+//!   server that is no member is wiped.
+//! - Any two machines can talk, whatever keys their nodes know. The operator changes the members at the replica, and not through the
+//!   node's calls for single members.
+//! - The node's own timers need a monotonic clock. If a process waits for one of them after its clock was set back, it is restarted.
+//! - A walk ends without a failure if a node that has lost data refuses to start and has been the only voter at any time, or if a node
+//!   stops while another one checks for a rollback. A test bounds how often that happens.
 
+mod application;
 mod audits;
+mod calls;
 mod calm;
 mod checkups;
 mod commands;
@@ -48,32 +63,34 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use raft_sim_oracles::failure::{Breach, FailureKind, panic_message};
 
+pub use self::application::{Application, Failed};
 use self::host::Cluster;
-use self::log::Log;
+pub(crate) use self::log::Log;
 use self::pair::Pair;
-use self::rules::End;
+use self::rules::{End, Verdict};
 use self::settings::Settings;
 use crate::counts;
-use crate::steps::Walk;
+use crate::steps::{Move, Walk};
 
 impl Walk {
-    pub(crate) fn run(&self, is_traced: bool) -> (Log, Option<Breach>) {
-        let mut log = Log::new(is_traced);
+    /// Runs the ledger, or an application whose commands and states are `scale` times as long as usual.
+    pub(crate) fn run(
+        &self,
+        mut application: Option<&mut dyn Application>,
+        scale: u64,
+        is_traced: bool,
+    ) -> (Log, Option<Breach>) {
+        let mut log = Log::new(is_traced, self.fork);
         let end = catch_unwind(AssertUnwindSafe(|| {
             if self.is_of_pair {
                 let mut pair = Pair::new(self.settings, &mut log);
                 return self.steps.iter().try_for_each(|step| pair.take(step));
             }
-            let mut cluster = Cluster::new(self.settings, &mut log);
-            let end = self.steps.iter().try_for_each(|step| cluster.take(step));
-            let end = end.and_then(|()| cluster.replay_recordings(cluster.settings.recorded));
-            let (elections, served) = (cluster.rules.elections(), cluster.rules.requests.served());
-            log.counts.add("elections in walks", elections);
-            log.counts.add(counts::WALK_REQUESTS, served);
-            end
+            self.run_cluster(application.as_deref_mut().map(|it| it as _), scale, &mut log)
         }));
         log.counts.hit("random walks");
         log.counts.add(counts::WALK_INPUTS, log.inputs);
+        log.counts.add(counts::WALK_REQUESTS, log.served);
         log.counts.sometimes(
             "walks that ended since an only voter lost data",
             matches!(end, Ok(Err(End::QuorumLost))),
@@ -81,15 +98,47 @@ impl Walk {
         let breach = match end {
             Ok(Ok(()) | Err(End::QuorumLost)) => None,
             Ok(Err(End::Broken(breach))) => Some(*breach),
-            Err(panic) => Some(Breach::new(FailureKind::Panic, "panic", panic_message(&*panic))),
+            Err(panic) => Some(panicked(&*panic)),
         };
-        (log, breach)
+        let Some(application) = application else { return (log, breach) };
+        let verdict = || match catch_unwind(AssertUnwindSafe(|| application.verdict())) {
+            Ok(verdict) => verdict.err().map(Breach::from),
+            Err(panic) => Some(panicked(&*panic)),
+        };
+        (log, breach.or_else(verdict).map(|breach| application.explain(&breach)))
+    }
+
+    fn run_cluster<'l>(
+        &self,
+        application: Option<&'l mut dyn Application>,
+        scale: u64,
+        log: &'l mut Log,
+    ) -> Verdict {
+        let mut dice = self.settings;
+        let mut settings = Settings::draw(self.voters, &mut dice);
+        if application.is_some() {
+            settings = settings.for_application(scale, &mut dice);
+        }
+        let mut cluster = Cluster::new(settings, dice, application, log);
+        // No rule holds after the forged messages of some checkups.
+        let last = self.steps.iter().position(|step| step.what == Move::Checkup).unwrap_or(usize::MAX);
+        let mut end = self.steps.iter().take(last.saturating_add(1)).try_for_each(|step| cluster.take(step));
+        if let Some(recorded) = cluster.settings.recorded {
+            end = end.and_then(|()| cluster.replay_recordings(recorded));
+        }
+        cluster.log.counts.add("elections in walks", cluster.rules.elections());
+        cluster.log.served += cluster.rules.requests.served();
+        end
     }
 
     /// The number of its machines, and of the voters among them at the beginning.
     #[must_use]
     pub fn nodes(&self) -> (u8, u8) {
-        let settings = Settings::draw(&mut self.settings.clone());
+        let settings = Settings::draw(self.voters, &mut self.settings.clone());
         if self.is_of_pair { (2, 2) } else { (settings.machines as u8, settings.voters as u8) }
     }
+}
+
+fn panicked(panic: &(dyn std::any::Any + Send)) -> Breach {
+    Breach::new(FailureKind::Panic, "panic", panic_message(panic))
 }

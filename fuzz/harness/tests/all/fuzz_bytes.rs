@@ -1,23 +1,11 @@
-//! A fuzzer's bytes are the decisions of a run: a changed byte changes nothing that was decided before it.
+//! A fuzzer's bytes are the steps of a run, so a changed byte changes nothing that has happened before its step.
 
-use fuzz_harness::cluster::{HEAD_BYTES, simulate};
-use raft_sim::run::RunReport;
+use fuzz_harness::cluster::simulate;
+use raft_sim::run::{RunOptions, RunReport, run_plan};
+use raft_sim::trace::What;
 
-/// Five nodes, every fault of the network, a power loss and a partition. No drawn crashes: those are a decision at every
-/// action, and nearly always "no", so few of their bytes would change anything.
 fn input() -> Vec<u8> {
-    let mut input = vec![1, 3, 0xff, 0, 0xff, 9, 40, 0];
-    input.extend([1, 40, 20, 0, 0, 0, 0, 0, 14, 90, 30, 0x41, 0, 0, 0, 0]);
-    input.resize(HEAD_BYTES, 0);
-    // xorshift64: the same bytes everywhere.
-    let mut state = 0x2545_f491_4f6c_dd1d_u64;
-    for _ in 0..3_000 {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        input.push((state >> 32) as u8);
-    }
-    input
+    std::fs::read(concat!(env!("CARGO_MANIFEST_DIR"), "/../seeds/cluster/00")).expect("the seed is there")
 }
 
 fn run(input: &[u8]) -> RunReport {
@@ -27,35 +15,33 @@ fn run(input: &[u8]) -> RunReport {
 }
 
 #[test]
-fn a_changed_byte_leaves_the_trace_before_it_as_it_was() {
-    let first = run(&input());
-    let asked = &first.trace.bytes_asked;
-    assert_eq!(asked.len(), first.trace.records.len());
-    assert!(asked.is_sorted() && asked.last().is_some_and(|asked| *asked > 1_000), "it decides little");
-    let (mut changed, mut latest) = (0, 0);
-    let places = [0, 50, 200, 400, 600, 800, 1_000, 1_250, 1_500, 1_750, 2_000, 2_250, 2_500, 2_750];
-    for place in places {
-        let mut input = input();
-        input[HEAD_BYTES + place] ^= 0xff;
-        let other = run(&input);
-        // The records from before this byte was asked for.
-        let before = asked.partition_point(|asked| *asked <= place);
-        assert_eq!(first.trace.records[..before], other.trace.records[..before], "byte {place}");
-        assert!(before > latest || place < 200, "a later byte leaves more: {before} records at byte {place}");
-        latest = before;
-        changed += usize::from(first.trace.records[before..] != other.trace.records[before..]);
+fn a_changed_step_leaves_the_trace_before_it_as_it_was() {
+    // The record of a partition says when it ends, which a later step decides.
+    let events = |input: &[u8]| {
+        let mut records = run(input).trace.records;
+        records.retain(|record| !matches!(record.what, What::Fault { .. }));
+        records
+    };
+    let (first, mut latest) = (events(&input()), 0);
+    for step in [10, 30, 50, 70] {
+        let mut changed = input();
+        changed[4 * step] ^= 1;
+        let same = first.iter().zip(events(&changed)).take_while(|(one, other)| *one == other).count();
+        assert!(latest < same && same < first.len(), "step {step} leaves {same} records of {}", first.len());
+        latest = same;
     }
-    assert!(changed >= 4, "only {changed} of {} bytes change anything: the test shows little", places.len());
 }
 
 #[test]
-fn the_same_bytes_are_the_same_run_and_none_is_a_calm_one() {
-    let (one, two) = (run(&input()), run(&input()));
-    assert_eq!((one.fingerprint, one.trace), (two.fingerprint, two.trace));
-    let calm = run(&[]);
-    assert!(calm.operations().0 >= 5, "{calm}");
-    for name in calm.counts.to_map().into_keys() {
-        let is_fault = ["lost", "crash", "killed", "power", "cut"].iter().any(|word| name.contains(word));
-        assert!(!is_fault, "{name} in a calm run:\n{calm}");
-    }
+fn the_plan_of_an_input_repeats_its_run_from_a_file() {
+    let report = run(&input());
+    let plan = serde_json::from_str(&report.plan().to_text()).expect("it is a plan");
+    let again = run_plan(&plan, &RunOptions { trace: true, ..RunOptions::default() });
+    assert_eq!((report.fingerprint, report.trace.records), (again.fingerprint, again.trace.records));
+}
+
+#[test]
+fn no_bytes_are_a_cluster_that_serves() {
+    let counts = run(&[]).counts;
+    assert!(counts.get("requests carried out in walks") >= 4, "{counts:?}");
 }

@@ -3,7 +3,6 @@
 //!
 //! | input | what was wrong |
 //! |---|---|
-//! | `cluster/restarts-with-a-full-disk` | the simulator: a node with a full disk started again after a microsecond, a million times, when no byte was left to keep it down |
 //! | `core_steps/pre-vote-before-the-end-of-abstention-is-durable` | the check was too strict: a pre-vote promises nothing, so it waits for no write |
 //! | `core_steps/damage-...` | the check was too strict: a log cut at damage is the log before that batch, with what was overwritten since |
 //! | `core_steps/commit-before-the-truncation-is-handed-out` | the check was too strict: what replaces a truncated entry may be committed before the host polls the write |
@@ -129,22 +128,15 @@ fn the_seeds_of_core_steps_reach_every_situation() {
     assert!(missing.is_empty(), "no seed reaches {missing:?}; reached by so many: {reached:?}");
 }
 
-/// A change needs a leader, an operator and time: the fuzzer is given whole ones.
 #[test]
-fn the_seeds_of_cluster_change_the_members() {
-    use raft_sim::counts::{self, Counts};
-    let mut all = Counts::default();
-    for (_, file) in inputs("seeds").into_iter().filter(|(target, _)| target == "cluster") {
-        let input = fs::read(&file).expect("it can be read");
-        all.add_all(&fuzz_harness::cluster::simulate(&input, false).counts);
+fn the_seeds_of_cluster_reach_rare_situations() {
+    let inputs = inputs("seeds").into_iter().filter(|(target, _)| target == "cluster");
+    let simulate =
+        |(_, file)| fuzz_harness::cluster::simulate(&fs::read(file).expect("it can be read"), false);
+    let reports: Vec<_> = inputs.map(simulate).collect();
+    for name in ["snapshots restored in walks", "losses of data in walks", "outages of a minority in walks"] {
+        assert!(reports.iter().any(|report| report.counts.get(name) > 0), "no seed has {name}");
     }
-    let [changes, handovers, wipes] =
-        [counts::MEMBERSHIP_CHANGES, "leaders elected at the wish of their predecessor", "disks wiped"]
-            .map(|effect| all.get(effect));
-    assert!(
-        changes >= 2 && handovers >= 1 && wipes >= 1,
-        "{changes} changes, {handovers} transfers, {wipes} wipes"
-    );
 }
 
 #[test]

@@ -24,6 +24,20 @@ impl Totals {
         self.counter(INCONCLUSIVE).seeds < self.seeds
     }
 
+    /// Each known defect that has ended a run, with the number of such seeds and the first one. None if there is none.
+    pub(super) fn known_defects(&self) -> Option<String> {
+        let describe = |(name, total): (&String, &Total)| {
+            Some(format!(
+                "{} ({} of the seeds, first {})",
+                name.strip_prefix(KNOWN)?,
+                total.seeds,
+                total.first_seed?
+            ))
+        };
+        let all: Vec<String> = self.counters.iter().filter_map(describe).collect();
+        (!all.is_empty()).then(|| all.join(", "))
+    }
+
     /// Prints the counts, the failures and the verdict.
     pub(super) fn print_counted(&self, details: bool) {
         let shows_all = details || hint::preset() == Preset::Groups;

@@ -82,6 +82,7 @@ impl Totals {
         let counts = self.counters.iter().map(|(name, total)| (name.as_str(), total.times));
         lines.extend(overview::faults(&Vec::from_iter(counts)));
         lines.push(item("coverage", &self.coverage(occasion, missed)));
+        lines.extend(self.known_defects().map(|defects| item("known", &defects)));
         lines.extend(occasion.other_build.iter().map(|build| {
             item(
                 "build",

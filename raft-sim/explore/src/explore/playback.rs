@@ -214,7 +214,7 @@ impl Stage {
     fn record(&mut self, number: usize, what: What) {
         if self.trace.is_on() {
             let (event, node) = (self.steps, Some(number as u8 + 1));
-            self.trace.add(Record { event, time: event * BETWEEN_STEPS, node, what }, 0);
+            self.trace.add(Record { event, time: event * BETWEEN_STEPS, node, what });
         }
     }
 
@@ -296,7 +296,7 @@ impl Stage {
         if let Some(Failure { kind, oracle, what }) = &failure {
             let what = What::Failed { failure: *kind, oracle: oracle.clone(), found: what.clone() };
             let event = self.steps;
-            self.trace.add(Record { event, time: event * BETWEEN_STEPS, node: None, what }, 0);
+            self.trace.add(Record { event, time: event * BETWEEN_STEPS, node: None, what });
         }
         let spares = self.bounds.servers().len() as u8 - self.bounds.voters;
         RunReport::of_steps((self.bounds.voters, spares), self.trace, failure)

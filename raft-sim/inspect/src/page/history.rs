@@ -86,7 +86,7 @@ fn records<M: Model>(
                 (time, What::Ended { client, operation, outcome, answer })
             }
         };
-        trace.add(Record { event: place, time, node: None, what }, 0);
+        trace.add(Record { event: place, time, node: None, what });
     }
     trace
 }

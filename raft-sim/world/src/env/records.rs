@@ -17,9 +17,8 @@ impl Env {
     }
 
     pub(crate) fn add_record(&mut self, node: Option<usize>, what: What) {
-        let asked = self.choices.bytes_asked();
         let node = node.map(number);
-        self.trace.add(Record { event: self.events, time: self.now, node, what }, asked);
+        self.trace.add(Record { event: self.events, time: self.now, node, what });
     }
 
     /// Records something that has no kind of its own.

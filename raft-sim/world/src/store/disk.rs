@@ -195,6 +195,11 @@ impl Disk {
         Disk::of_process(files, None)
     }
 
+    /// A fault strikes one of the next operations.
+    pub(crate) fn arm(&self, fuse: Fuse) {
+        self.state().fuse = Some(fuse);
+    }
+
     /// No fault strikes any more.
     pub(crate) fn heal(&self) {
         let mut state = self.state();

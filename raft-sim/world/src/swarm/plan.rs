@@ -10,6 +10,7 @@ use raft_core::ConfigError;
 use serde::{Deserialize, Serialize};
 
 use crate::choices::Choices;
+use crate::steps::Walk;
 use crate::swarm::{Deployment, Setup, Spec, Wishes, draw_as};
 use crate::text_file;
 
@@ -35,9 +36,10 @@ pub(crate) use file::VERSION;
 /// line from a regression test, so that it checks progress too.
 ///
 /// `deployment.has_walks` adds the seed's *random walks*, which are short tests of random interleavings after the run.
-/// There is one walk for every 850 `events`, and at most 24. `shrink` can write `deployment.walk`, a single walk that
+/// There is one walk for every 1,300 `events`, or 8,000 in a `Check`, and at most 24. `shrink` can write `deployment.walk`, a single walk that
 /// replaces the run. That walk has the seed of its `settings`, up to 1,000 `steps`, and `is_of_pair` if it is a walk of
-/// two links. Each step has a move (`what`), a node (`at`), and the seed of all random decisions until the next step
+/// two links. A walk of a `Check` also has its number of `voters`. Each step has a move (`what`), a node (`at`), perhaps a number of
+/// repetitions (`times`), and the seed of all random decisions until the next step
 /// (`dice`). If a step has `inputs`, only that many events follow it. As with any seed, a later version may generate
 /// something else from these numbers.
 ///
@@ -68,6 +70,35 @@ impl Plan {
     #[must_use]
     pub fn of_seed(seed: u64) -> Plan {
         draw_as(seed, &mut Choices::seeded(seed), &Wishes::default())
+    }
+
+    /// The plan of one walk, whose steps are a fuzzer's bytes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_bytes(bytes: &[u8]) -> Plan {
+        Plan::of_walk(&Plan::of_seed(0).setup, Walk::from_bytes(bytes))
+    }
+
+    /// The plan of one walk. It takes the seed, the scale and the clients from a setup, and lists the nodes of the walk.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_walk(setup: &Setup, walk: Walk) -> Plan {
+        let (nodes, voters) = walk.nodes();
+        let (clock_ppm, priorities, faults) = (vec![0; nodes.into()], Vec::new(), Vec::new());
+        let spares = nodes - voters;
+        let setup = Setup {
+            voters,
+            spares,
+            clock_ppm,
+            priorities,
+            faults,
+            lives: 1,
+            decisions: None,
+            ..setup.clone()
+        };
+        let mut plan = Plan::from(setup);
+        plan.deployment.walk = Some(walk);
+        plan
     }
 
     /// Reads and validates a file that contains a plan or a setup. The file may be UTF-8, or UTF-16 with a

@@ -27,7 +27,7 @@ pub(crate) struct Spec {
     pub(crate) horizon: u64,
     /// The random walks of its seed follow the run.
     pub(crate) has_walks: bool,
-    /// With the simulator's own state machine, the run is this walk alone, and all other fields have no effect.
+    /// The run is this walk alone. Of the other fields, only the scale and the number of a user's clients have an effect.
     pub(crate) walk: Option<crate::steps::Walk>,
 
     // Members.
@@ -274,6 +274,7 @@ impl Spec {
 
     /// Checks the fields that [`Setup::validate`](super::Setup::validate) does not know.
     pub(crate) fn validate_additions(&self) -> Result<(), ConfigError> {
+        let mistake_of_walk = self.walk.as_ref().and_then(crate::steps::Walk::mistake);
         let last = self.further.iter().map(|fault| fault.at).max().unwrap_or(0);
         let (span, bytes) = ("must be at most 2^36 microseconds", "must be at most 2^28");
         check_all(&[
@@ -287,11 +288,7 @@ impl Spec {
             (self.scrub_pause != Some(0), "deployment.scrub_pause", "must be above zero"),
             (self.disk_bytes != Some(0), "deployment.disk_bytes", "must be above zero"),
             (last <= SPAN_MAX, "deployment.faults", span),
-            (
-                self.walk.as_ref().is_none_or(|walk| walk.length() <= 1_000),
-                "deployment.walk",
-                "must have at most 1,000 steps",
-            ),
+            (mistake_of_walk.is_none(), "deployment.walk", mistake_of_walk.unwrap_or_default()),
             (self.further.len() <= 1_000, "deployment.faults", "must be at most 1,000"),
             (self.loss_percent <= LOSS_PERCENT_MAX, "deployment.loss_percent", "must be at most 25"),
             (self.long_ppm <= 1_000_000, "deployment.long_ppm", "must be at most 1,000,000"),

@@ -66,9 +66,7 @@ impl Cluster<'_> {
     /// never synced.
     pub(super) fn audit_double_crash(&mut self, node: usize, batch: &[DiskOp]) -> Verdict {
         let d = &mut Dice(!self.dice.0);
-        let changes_names =
-            batch.iter().any(|op| matches!(op, DiskOp::Create { .. } | DiskOp::Remove { .. }));
-        if !changes_names || !d.one_in(DOUBLE_CRASH_ODDS) || !self.can_afford_check() {
+        if !changes_names(batch) || !d.one_in(DOUBLE_CRASH_ODDS) || !self.can_afford_check() {
             return Ok(());
         }
         // A file that rot has taken can't be removed.
@@ -88,17 +86,35 @@ impl Cluster<'_> {
         self.rules.check_disk(node, &found, false)
     }
 
-    /// On a copy, the process is killed after each operation of a batch that removes several segments, because their order matters.
-    pub(super) fn audit_removals(&mut self, node: usize, batch: &[DiskOp]) -> Verdict {
+    /// On a copy, the process is killed after each operation of a batch that creates or removes files, and the power fails before each
+    /// sync. Most such batches are alike, so a walk tries each sequence of operations once. The removal of several segments is always
+    /// tried, because their order matters.
+    pub(super) fn audit_crash_points(&mut self, node: usize, batch: &[DiskOp]) -> Verdict {
         let is_removal = |op: &&DiskOp| matches!(op, DiskOp::Remove { file } if file.starts_with(SEGMENTS));
-        if batch.iter().filter(is_removal).count() < 2 || !self.can_afford_check() {
+        let kind = (self.settings.tries_crash_points && changes_names(batch)).then(|| kind_of(batch));
+        let new_kind = kind.filter(|kind| !self.audited_batches.contains(kind));
+        if (new_kind.is_none() && batch.iter().filter(is_removal).count() < 2) || !self.can_afford_check() {
             return Ok(());
         }
-        let mut disk = self.nodes[node].disk.clone();
-        for op in batch {
-            if perform(&mut disk, op).is_ok() && is_removal(&op) {
-                let found = Recovery::start(self.settings.journal.clone(), &disk, OnDamage::Refuse);
-                self.rules.check_disk(node, &found.map(|it| it.finish().1), false)?;
+        self.audited_batches.extend(new_kind);
+        let (mut disk, d) = (self.nodes[node].disk.clone(), &mut Dice(!self.dice.0));
+        for (number, op) in (1..).zip(batch) {
+            let is_sync = matches!(op, DiskOp::Sync { .. } | DiskOp::SyncDirectory);
+            let mut torn = (is_sync && new_kind.is_some()).then(|| disk.clone());
+            torn.iter_mut().for_each(|torn| _ = torn.power_loss(&mut || d.one_in(2)));
+            let is_tried = perform(&mut disk, op).is_ok() && (new_kind.is_some() || is_removal(&op));
+            if is_tried {
+                self.log.counts.hit("crash points tried on copies of disks in walks");
+                let found = Recovery::start(
+                    self.settings.journal.clone(),
+                    torn.as_ref().unwrap_or(&disk),
+                    OnDamage::Refuse,
+                );
+                self.rules.check_disk(node, &found.map(|it| it.finish().1), false).inspect_err(|_| {
+                    self.log.note(node, &|| {
+                        format!("has a copy of its disk crash at operation {number} of this batch")
+                    });
+                })?;
             }
         }
         Ok(())
@@ -106,7 +122,7 @@ impl Cluster<'_> {
 
     /// A start has repaired its disk. If the process ended now, the next start would have to find the same promises.
     pub(super) fn audit_recovery(&self, node: usize, first: &Restored) -> Verdict {
-        if !Dice(!self.dice.0).one_in(SECOND_START_ODDS) {
+        if !self.is_audited() || !Dice(!self.dice.0).one_in(SECOND_START_ODDS) {
             return Ok(());
         }
         let promises = |it: &Restored| (it.hard_state(), it.last(), it.lease_grant());
@@ -120,7 +136,8 @@ impl Cluster<'_> {
 
     /// A batch is performed. If it has replaced a snapshot, a start must miss the segments before the last one.
     pub(super) fn audit_compaction(&mut self, node: usize, batch: &[DiskOp]) -> Verdict {
-        if !batch.iter().any(|op| matches!(op, DiskOp::Remove { file } if file.starts_with(SNAPSHOTS))) {
+        let replaces = |op: &DiskOp| matches!(op, DiskOp::Remove { file } if file.starts_with(SNAPSHOTS));
+        if !self.is_audited() || !batch.iter().any(replaces) {
             return Ok(());
         }
         let disk = &self.nodes[node].disk;
@@ -142,7 +159,7 @@ impl Cluster<'_> {
             DiskOp::Create { .. } | DiskOp::Remove { .. } => false,
         };
         let Some(DiskOp::Write { offset: offset @ SNAPSHOT_OVERHEAD.., .. }) =
-            job.first().filter(|_| job.iter().all(is_in_middle))
+            job.first().filter(|_| self.is_audited() && job.iter().all(is_in_middle))
         else {
             return Ok(());
         };
@@ -184,7 +201,7 @@ impl Cluster<'_> {
 
     /// The replica has no action left.
     pub(super) fn audit(&mut self, node: usize) -> Verdict {
-        let process = self.nodes[node].process.as_mut().filter(|it| it.replica.is_disk_idle());
+        let process = self.nodes[node].process.as_mut().filter(|it| it.node.replica().is_disk_idle());
         let audit = process.map_or(Audit::Nothing, |it| std::mem::replace(&mut it.audit, Audit::Nothing));
         if audit == Audit::Nothing || !self.can_afford_check() {
             return Ok(());
@@ -193,7 +210,7 @@ impl Cluster<'_> {
         let found = self.after_power_loss(disk.clone());
         self.rules.check_disk(node, &found, false)?;
         let (Ok(found), Some(process)) = (found, &self.nodes[node].process) else { return Ok(()) };
-        self.rules.check_at_rest(node, &found, process.replica.raft())?;
+        self.rules.check_at_rest(node, &found, process.node.replica().raft())?;
         if found.entries().iter().map(Entry::size).sum::<u64>() > self.settings.journal.recovered_bytes_max {
             return broken("memory", node, "would start with more entries than `recovered_bytes_max`");
         }
@@ -207,6 +224,26 @@ impl Cluster<'_> {
         }
         Ok(())
     }
+}
+
+fn changes_names(batch: &[DiskOp]) -> bool {
+    batch.iter().any(|op| matches!(op, DiskOp::Create { .. } | DiskOp::Remove { .. }))
+}
+
+/// A hash of the operations of a batch, and of the kinds of their files.
+fn kind_of(batch: &[DiskOp]) -> u64 {
+    batch.iter().fold(0, |hash, op| {
+        let (operation, file) = match op {
+            DiskOp::Create { file, .. } => (1, &**file),
+            DiskOp::Write { file, .. } => (2, &**file),
+            DiskOp::Sync { file } => (3, &**file),
+            DiskOp::Remove { file } => (4, &**file),
+            DiskOp::SyncDirectory => (5, ""),
+        };
+        let kind_of_file =
+            [SEGMENTS, SNAPSHOTS].iter().position(|prefix| file.starts_with(prefix)).unwrap_or(2);
+        Dice(hash ^ (operation << 2 | kind_of_file as u64)).roll()
+    })
 }
 
 /// The last sectors of the log read as zeros. Returns how many.

@@ -3,10 +3,10 @@
 
 use raft_core::{Entry, Index, Raft};
 
-use super::host::{Cluster, Node};
+use super::host::{Cluster, FreeSpace, Machine};
 use super::ledger::{Ledger, Store};
 use super::rules::{Verdict, broken};
-use super::settings::MACHINES_MAX;
+
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
 use crate::steps::Move;
 
@@ -18,24 +18,34 @@ const IDLE_BEATS: u64 = 4;
 impl Cluster<'_> {
     pub(super) fn end_faults(&mut self) -> Verdict {
         self.inputs.calm();
-        self.mend_stores()
+        self.heal_stores()
     }
 
-    pub(super) fn mend_stores(&mut self) -> Verdict {
-        for process in self.nodes.iter_mut().filter_map(|node| node.process.as_mut()) {
+    pub(super) fn heal_stores(&mut self) -> Verdict {
+        for node in 0..self.nodes.len() {
+            let Machine { process: Some(process), store_disk, .. } = &mut self.nodes[node] else { continue };
             let store = Store::of(&mut process.applier).filter(|store| !store.is_failing());
             store.into_iter().for_each(|store| store.calls_left.set(u64::MAX));
+            store_disk.heal();
+            if store_disk.struck().is_some() {
+                self.crash(node)?;
+            }
         }
         self.flow(u64::MAX)
     }
 
+    /// All disks get free space again.
     pub(super) fn free_disk_space(&mut self) -> Verdict {
         for node in 0..self.nodes.len() {
-            if self.rules.requests.is_low(node) {
-                self.make(Move::DiskLow, node)?;
-            }
-            if self.nodes[node].process.as_ref().is_some_and(|process| process.has_put_off) {
-                self.make(Move::Snapshot, node)?;
+            self.set_free_space(node, FreeSpace::Ample)?;
+            // The node's timers for these states need a monotonic clock.
+            let awaits_timer = self.has_calls(node)
+                || self.nodes[node]
+                    .process
+                    .as_ref()
+                    .is_some_and(|it| it.was_short_of_space || it.is_shutting_down);
+            if awaits_timer && self.rules.has_bad_clock(node) {
+                self.crash(node)?;
             }
         }
         self.flow(u64::MAX)
@@ -47,14 +57,19 @@ impl Cluster<'_> {
         self.free_disk_space()?;
         self.settle(entry)?;
         self.rules.settled();
-        self.read_back(entry)?;
         self.log.counts.hit("calms in which the cluster of a walk settled");
-        [Move::Query, Move::Commands].into_iter().try_for_each(|what| self.serve(what, entry))
+        if !self.is_audited() {
+            return Ok(());
+        }
+        self.read_back(entry)?;
+        let command = self.dice.pick(&[Move::Commands, Move::Commands, Move::Call]);
+        [Move::Query, command].into_iter().try_for_each(|what| self.serve(what, entry))
     }
 
     pub(super) fn calm(&mut self, entry: usize) -> Verdict {
         self.come_to_rest(entry)?;
         match self.dice.below(24) {
+            _ if !self.is_audited() => Ok(()),
             0 => self.idle(entry),
             1 | 2 => self.compact(entry),
             3 => self.join_all(),
@@ -78,7 +93,8 @@ impl Cluster<'_> {
     /// Members that have nothing to do say nothing but heartbeats, and fall quiet if they may.
     fn idle(&mut self, entry: usize) -> Verdict {
         let may_sleep = self.settings.replica.raft.quiescence
-            && self.settings.priorities == [0; MACHINES_MAX]
+            && !self.settings.is_mixed
+            && !self.settings.has_priorities()
             && self.rules.members().members().count() == self.nodes.len();
         for _ in 0..BEATS_MAX / IDLE_BEATS {
             let before = self.rules.chatter;
@@ -95,7 +111,9 @@ impl Cluster<'_> {
 
     /// After a snapshot, a disk has no more log than `trailing_entries` need.
     fn compact(&mut self, entry: usize) -> Verdict {
-        let (node, limits) = (self.member_from(entry), self.settings.replica.raft.clone());
+        let node = self.member_from(entry);
+        let Some(process) = &self.nodes[node].process else { return Ok(()) };
+        let limits = process.settings.replica.raft.clone();
         let cached = |raft: &Raft| raft.entries(Index(0)).map(Entry::size).sum::<u64>();
         for _ in 0..BEATS_MAX {
             self.make(Move::Limits, node)?;
@@ -147,32 +165,56 @@ impl Cluster<'_> {
     }
 
     pub(super) fn settle(&mut self, entry: usize) -> Verdict {
+        let committed = self.rules.committed();
         for beats in 0.. {
-            let Some((node, lack)) = self.unsettled() else { break };
+            let Some((node, lack)) = self.unsettled(committed) else { break };
             if beats == BEATS_MAX {
                 self.rules.check_survivable()?;
+                self.log.trace.world.known_defect = self.known_defect_at(node);
                 return broken("liveness", node, &format!("{lack}, long after the faults have ended"));
             }
             // Only a request shows a quiet cluster that it has no leader.
-            if self.settings.replica.raft.quiescence && self.leader().is_none() && beats % 8 == 7 {
-                self.ask(Move::Query, self.member_from(entry))?;
+            if self.settings.may_quiesce() && self.leader().is_none() && beats % 8 == 7 {
+                self.wake(self.member_from(entry))?;
             }
             self.wait(1)?;
         }
         Ok(())
     }
 
+    /// The defect of `docs/reference/known-issues.md` that keeps a node from recovering.
+    fn known_defect_at(&self, node: usize) -> Option<&'static str> {
+        let is_quiet = self.replica(self.leader()?)?.raft().is_quiet();
+        let raft = self.replica(node)?.raft();
+        let is_ignored = is_quiet && raft.status().abstaining && raft.leader().is_none();
+        let has_cause = raft.configuration() != self.rules.members();
+        (self.settings.is_bare && is_ignored && has_cause).then_some("quiet-cluster-ignores-damage")
+    }
+
+    /// A query wakes a node. The clients of an application decide themselves what they send, so there the host wakes it.
+    fn wake(&mut self, node: usize) -> Verdict {
+        if self.application.is_none() {
+            return self.ask(Move::Query, node);
+        }
+        let now = self.reading(node);
+        self.replica_mut(node).into_iter().for_each(|replica| replica.wake(now));
+        self.poll_soon(node)
+    }
+
+    /// The first member from this one on, or the leader if any node does not forward commands.
+    pub(super) fn entry_for_commands(&self, first: usize) -> usize {
+        let forward = self.nodes.iter().flat_map(|it| &it.process).all(|it| it.settings.replica.forwarding);
+        self.leader().filter(|_| !forward).unwrap_or(self.member_from(first))
+    }
+
     /// One member must carry a request out. Its client tries again, since the leader may change.
     fn serve(&mut self, what: Move, entry: usize) -> Verdict {
         let (served, mut node) = (self.rules.requests.served(), entry);
         for _ in 0..BEATS_MAX {
-            node = self
-                .leader()
-                .filter(|_| what == Move::Commands && !self.settings.replica.forwarding)
-                .unwrap_or(self.member_from(entry));
-            if !self.rules.requests.has_open(node) {
+            node = if what == Move::Query { self.member_from(entry) } else { self.entry_for_commands(entry) };
+            if !self.rules.requests.has_open(node) && !self.has_calls(node) {
                 let commands = self.rules.requests.commands();
-                self.ask(what, node)?;
+                if what == Move::Call { self.call(what, node) } else { self.ask(what, node) }?;
                 self.flow(u64::MAX)?;
                 if what == Move::Commands && self.rules.requests.commands() > commands {
                     self.check_replicated_time()?;
@@ -191,8 +233,8 @@ impl Cluster<'_> {
     fn check_replicated_time(&mut self) -> Verdict {
         let Some(leader) = self.leader() else { return Ok(()) };
         let Some(process) = &mut self.nodes[leader].process else { return Ok(()) };
-        let Some(time) = Ledger::of(&mut process.applier).time else { return Ok(()) };
-        self.rules.check_lag(leader, process.replica.raft().term(), self.log.now - time.as_micros())
+        let Some(time) = Ledger::of(&mut process.applier).and_then(|it| it.time) else { return Ok(()) };
+        self.rules.check_lag(leader, process.node.replica().raft().term(), self.log.now - time.as_micros())
     }
 
     /// The first node from this one on that is a member, and knows the others.
@@ -205,42 +247,69 @@ impl Cluster<'_> {
         nodes.find(|node| self.replica(*node).is_some_and(|it| knows(it.raft()))).unwrap_or(first)
     }
 
-    /// A node that is not at rest, and what it lacks.
-    fn unsettled(&mut self) -> Option<(usize, &'static str)> {
+    /// A node that is not at rest, and what it lacks. The entries through `committed` were committed when the faults ended.
+    fn unsettled(&mut self, committed: Index) -> Option<(usize, &'static str)> {
         let Some(leader) = self.leader() else { return Some((self.member_from(0), "has no leader")) };
-        let (led, members) = (self.replica(leader)?.raft().status(), self.rules.members());
-        for (node, Node { process, member, disk, .. }) in self.nodes.iter_mut().enumerate() {
-            let Some(process) = process else { return Some((node, "does not run")) };
-            let (replica, ledger) = (&process.replica, Ledger::of(&mut process.applier));
-            let (raft, status, memory) = (replica.raft(), replica.raft().status(), replica.raft().memory());
-            let of_all = [
-                (self.rules.requests.has_open(node), "has not ended a request"),
-                (self.rules.change_of(node).is_some(), "has not ended a change"),
-                (raft.is_leader() && (node != leader || !members.is_voter(*member)), "still leads"),
-                (!replica.is_disk_idle() || memory.unsynced > 0, "has not written all"),
-            ];
-            let follows = (status.term, raft.leader()) == (led.term, Some(led.member));
-            let is_snapshot_due = raft.applied_since_snapshot()
-                >= self.settings.snapshot_threshold(replica.disk_use().snapshot);
-            let of_members = [
-                (!follows, "does not follow the leader"),
-                (status.last != led.last, "has another log than the leader"),
-                (status.abstaining, "abstains"),
-                (replica.is_damaged() || ledger.is_damaged, "has a damaged state"),
-                (replica.applied() != led.last.index, "has not applied all"),
-                (replica.is_joining(), "has not compared its state since it joined"),
-                (raft.configuration() != members || members.is_joint(), "has not the final members"),
-                (ledger.alarm.is_some(), "has not woken its state machine"),
-                (memory.incoming + memory.read_back > 0, "buffers unneeded entries or chunks"),
-                (raft.is_snapshot_pinned(), "pins a snapshot that no follower needs"),
-                (disk.names().filter(|it| it.starts_with(SNAPSHOTS)).count() > 1, "keeps two snapshots"),
-                (is_snapshot_due, "takes no snapshot"),
-            ];
-            let mut lacks = of_all.iter().chain(if members.names(*member) { &of_members[..] } else { &[] });
-            if let Some((_, lack)) = lacks.find(|(is_lacking, _)| *is_lacking) {
-                return Some((node, lack));
-            }
-        }
-        None
+        (0..self.nodes.len()).find_map(|node| {
+            let lack = self.lack_of_service(node, leader, committed);
+            // An application's timers may never let its cluster become idle.
+            lack.or_else(|| self.is_audited().then(|| self.lack_of_rest(node, leader))?)
+                .map(|lack| (node, lack))
+        })
     }
+
+    /// Why a node has not recovered from the faults.
+    fn lack_of_service(&self, node: usize, leader: usize, committed: Index) -> Option<&'static str> {
+        let Machine { process: Some(process), member, .. } = &self.nodes[node] else {
+            return Some("does not run");
+        };
+        let (replica, raft) = (process.node.replica(), process.node.replica().raft());
+        let (led, members) = (self.replica(leader)?.raft().status(), self.rules.members());
+        let is_member = members.names(*member);
+        let follows = (raft.term(), raft.leader()) == (led.term, Some(led.member));
+        first_lack(&[
+            (self.rules.requests.has_open(node) || self.has_calls(node), "has not ended a request"),
+            (self.rules.change_of(node).is_some(), "has not ended a change"),
+            (process.is_shutting_down, "has not shut down"),
+            (self.rules.requests.is_low(node), "has not noticed its free disk space"),
+            (raft.is_leader() && (node != leader || !members.is_voter(*member)), "still leads"),
+            (is_member && !follows, "does not follow the leader"),
+            (is_member && raft.status().abstaining, "abstains"),
+            (is_member && replica.is_damaged(), "has a damaged state"),
+            (is_member && replica.applied() < committed, "has not applied all"),
+            (
+                is_member && (raft.configuration() != members || members.is_joint()),
+                "has not the final members",
+            ),
+        ])
+    }
+
+    /// Why a node that runs the ledger is not idle.
+    fn lack_of_rest(&mut self, node: usize, leader: usize) -> Option<&'static str> {
+        let last = self.replica(leader)?.raft().status().last;
+        let Machine { process: Some(process), member, disk, .. } = &mut self.nodes[node] else { return None };
+        let (replica, ledger) = (process.node.replica(), Ledger::of(&mut process.applier)?);
+        let (raft, memory) = (replica.raft(), replica.raft().memory());
+        if !replica.is_disk_idle() || memory.unsynced > 0 {
+            return Some("has not written all");
+        }
+        let threshold =
+            process.settings.snapshot_threshold(replica.disk_use().snapshot, self.settings.store.is_some());
+        let lack = first_lack(&[
+            (raft.status().last != last, "has another log than the leader"),
+            (ledger.is_damaged, "has a damaged state"),
+            (replica.applied() != last.index, "has not applied all"),
+            (replica.is_joining(), "has not compared its state since it joined"),
+            (ledger.alarm.is_some(), "has not woken its state machine"),
+            (memory.incoming + memory.read_back > 0, "buffers unneeded entries or chunks"),
+            (raft.is_snapshot_pinned(), "pins a snapshot that no follower needs"),
+            (disk.names().filter(|it| it.starts_with(SNAPSHOTS)).count() > 1, "keeps two snapshots"),
+            (raft.applied_since_snapshot() >= threshold, "takes no snapshot"),
+        ]);
+        lack.filter(|_| self.rules.members().names(*member))
+    }
+}
+
+fn first_lack(lacks: &[(bool, &'static str)]) -> Option<&'static str> {
+    lacks.iter().find(|(is_lacking, _)| *is_lacking).map(|(_, lack)| *lack)
 }

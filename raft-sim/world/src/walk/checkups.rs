@@ -1,7 +1,7 @@
 //! A feature that does nothing breaks no rule of safety, and a timer mostly makes up for it. So a cluster that has come to rest uses one
 //! feature, and that must have its whole effect. Messages and disks take no time here, so nothing may wait for a timer.
 //!
-//! A checkup is left out with priorities or real links, and while a node has lost data. It takes a refusal for the end of a request.
+//! A checkup is left out with priorities, real links or mixed settings, and while a node has lost data. It takes a refusal for the end of a request.
 
 use raft_core::journal::Directory;
 use raft_core::message::{Append, Message};
@@ -12,10 +12,10 @@ use raft_core::{Advice, Config, Index, Instant, LogId, Refused, Round, Span, Tar
 use raft_sim_oracles::oracle::is_quorum;
 
 use super::damage::rot;
-use super::host::Cluster;
-use super::inputs::Chunks;
+use super::host::{Cluster, FreeSpace};
+use super::inputs::{Forgery, Lasting};
 use super::rules::{Goal, Verdict, broken, forged};
-use super::settings::{ELECTION_TIMEOUT, HEARTBEAT, MACHINES_MAX};
+use super::settings::{ELECTION_TIMEOUT, HEARTBEAT};
 use crate::steps::Move;
 
 /// After so many heartbeat intervals, no fault counts against a member any more.
@@ -41,7 +41,8 @@ impl Cluster<'_> {
         // Priorities move the leadership at times of their own, and links pace their datagrams.
         let is_steady = self.rules.is_whole()
             && !self.settings.has_wires
-            && self.settings.priorities == [0; MACHINES_MAX];
+            && !self.settings.is_mixed
+            && !self.settings.has_priorities();
         let Some(leader) = self.leader().filter(|_| is_steady) else { return Ok(()) };
         let node = self.member_from((entry + usize::from(entry == leader)) % self.nodes.len());
         self.log.counts.hit("checkups in walks");
@@ -58,7 +59,7 @@ impl Cluster<'_> {
             }
             5 if node != leader => self.check_restart(leader, node),
             6 if is_spare => self.check_forged_snapshot(leader, node),
-            4 if node != leader => {
+            4 if node != leader && !self.rules.has_bad_clock(leader) => {
                 self.check_reserve(leader, node).and_then(|()| self.check_contradiction(leader, node))
             }
             0 if node != leader => self.check_removal(leader, node),
@@ -70,7 +71,7 @@ impl Cluster<'_> {
     }
 
     fn at(&mut self, node: usize) -> &mut Recorder<Erased> {
-        &mut self.nodes[node].process.as_mut().expect("all nodes of a cluster at rest run").replica
+        self.replica_mut(node).expect("all nodes of a cluster at rest run")
     }
 
     fn carry_out(&mut self, node: usize) -> Verdict {
@@ -80,8 +81,7 @@ impl Cluster<'_> {
 
     /// Tells a node that its disk is low on space.
     fn report_low_disk(&mut self, node: usize) -> Verdict {
-        self.at(node).handle_disk_low(true);
-        self.rules.requests.told_low(node, true);
+        self.set_free_space(node, FreeSpace::Low)?;
         self.carry_out(node)
     }
 
@@ -193,12 +193,12 @@ impl Cluster<'_> {
     }
 
     /// A follower misses some entries, and its leader takes a snapshot of them.
-    fn leave_behind(&mut self, leader: usize, node: usize, chunks: Chunks) -> Verdict {
+    fn leave_behind(&mut self, leader: usize, node: usize) -> Verdict {
         self.inputs.isolate(node);
         // A leader keeps its log for a follower that has made progress lately.
         self.wait(2 * FORGIVEN + 1)?;
         self.grow_and_snapshot(leader)?;
-        (self.inputs.cuts, self.inputs.chunks) = (Default::default(), chunks);
+        self.inputs.cuts = Default::default();
         self.crash(node)
     }
 
@@ -212,13 +212,17 @@ impl Cluster<'_> {
         let now = self.reading(node);
         let Some(process) = &mut self.nodes[node].process else { return };
         change(&mut process.config);
-        process.replica.reconfigure(now, process.config.clone()).expect("these settings are valid");
+        process
+            .node
+            .replica_mut()
+            .reconfigure(now, process.config.clone())
+            .expect("these settings are valid");
     }
 
     /// A follower catches up although its leader must read the entries from a damaged disk.
     fn check_damaged_source(&mut self, leader: usize, node: usize) -> Verdict {
         self.configure(leader, |it| (it.trailing_entries, it.cache_bytes_max) = (16, 0));
-        self.leave_behind(leader, node, Chunks::Intact)?;
+        self.leave_behind(leader, node)?;
         self.rot(leader);
         self.come_to_rest(node)
     }
@@ -235,7 +239,8 @@ impl Cluster<'_> {
 
     /// No new snapshot replaces one that a live follower is receiving, before `pinned_bytes_max` were applied after it.
     fn check_pin(&mut self, leader: usize, node: usize) -> Verdict {
-        self.leave_behind(leader, node, Chunks::Lost)?;
+        self.inputs.lasting.loses = Some(|it| matches!(it, Message::SnapshotChunk(_)));
+        self.leave_behind(leader, node)?;
         self.wait(2)?;
         let (before, next) =
             (self.at(leader).raft().status(), self.at(node).raft().status().last.index.next());
@@ -258,8 +263,8 @@ impl Cluster<'_> {
     /// A follower has had no room for a snapshot for long. Its leader backs off, but must still notice soon that there is room again.
     fn check_full_disk(&mut self, leader: usize, node: usize) -> Verdict {
         self.configure(leader, |it| it.trailing_entries = 0);
-        self.inputs.lasting.full_disks = 1 << node;
-        self.leave_behind(leader, node, Chunks::Intact)?;
+        self.inputs.lasting = Lasting { full_disks: 1 << node, ..Lasting::default() };
+        self.leave_behind(leader, node)?;
         self.wait(FULL_DISK_BEATS)?;
         self.inputs.lasting.full_disks = 0;
         let covered = self.at(leader).raft().snapshot_last().index;
@@ -273,7 +278,8 @@ impl Cluster<'_> {
     fn check_forged_snapshot(&mut self, leader: usize, node: usize) -> Verdict {
         let next = self.at(node).raft().status().last.index.next();
         self.configure(leader, |it| it.trailing_entries = 0);
-        self.leave_behind(leader, node, Chunks::Forged { named: next, real: next })?;
+        self.inputs.forgery = Some(Forgery { named: next, real: next });
+        self.leave_behind(leader, node)?;
         let led = self.at(leader).raft().status();
         let is_a_lie = led.snapshot == led.last && led.last.index > Index(next.0 + 1);
         self.nodes.iter_mut().flat_map(|it| &mut it.process).for_each(|it| it.recordings = None);
@@ -281,7 +287,7 @@ impl Cluster<'_> {
         self.inputs.take(&mut |_, _| true);
         let Some(process) = self.nodes[node].process.as_ref().filter(|_| is_a_lie) else { return Ok(()) };
         let has_restored =
-            [process.applier.applied(), process.replica.raft().snapshot_last().index] == [next; 2];
+            [process.applier.applied(), process.node.replica().raft().snapshot_last().index] == [next; 2];
         demand(!has_restored, "restore", node, "restores sessions that are newer than their snapshot")
     }
 
@@ -298,7 +304,7 @@ impl Cluster<'_> {
 
     /// A voter takes over in the next term, unless its disk is low.
     fn check_handover(&mut self, leader: usize, node: usize) -> Verdict {
-        let is_low = self.dice.one_in(3);
+        let is_low = self.dice.one_in(3) && !self.rules.has_bad_clock(node);
         if is_low {
             self.report_low_disk(node)?;
             self.wait(2)?;

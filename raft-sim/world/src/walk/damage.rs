@@ -10,36 +10,47 @@ use raft_core::journal::{OnDamage, Recovery};
 use raft_core::replica::store::StoreError;
 use raft_core::{Configuration, Incarnation, Member};
 
-use super::host::{Cluster, Node};
+use super::host::{Cluster, Machine};
 use super::ledger::{Ledger, Store};
 use super::rules::{Loss, Verdict};
 use crate::dice::Dice;
 use crate::disk::{SECTOR, VirtualDisk};
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
 use crate::steps::Move;
+use crate::store::{Disk, Fuse, Mishap};
 
 impl Cluster<'_> {
     pub(super) fn harm_process(&mut self, what: Move, node: usize) -> Verdict {
+        // Damage is reported at the moment at which it happens. A read that the node has admitted earlier must not see it.
+        if what == Move::DamageState && self.has_calls(node) {
+            self.poll(node)?;
+        }
         let now = self.reading(node);
-        let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
-        if what == Move::DamageState {
+        let Machine { process: Some(process), store_disk, .. } = &mut self.nodes[node] else { return Ok(()) };
+        let (replica, d) = (process.node.replica_mut(), &mut self.dice);
+        if what == Move::FailStore && self.application.as_ref().is_some_and(|it| it.has_store()) {
+            let mishap = d.pick(&[Mishap::Crash, Mishap::Error, Mishap::Full]);
+            store_disk.arm(Fuse { after: d.octaves(5) - 1, mishap, sectors: d.below(64) });
+            self.log.fault(node, "failing store");
+        } else if what == Move::DamageState {
             // The host has found the state damaged that the replica knows of.
-            let is_requested = process.replica.request_snapshot(now).is_ok();
-            Ledger::of(&mut process.applier).is_damaged |= is_requested && !process.has_restored;
+            let is_requested = replica.request_snapshot(now).is_ok();
+            let ledger = Ledger::of(&mut process.applier).filter(|_| is_requested && !process.has_restored);
+            ledger.into_iter().for_each(|ledger| ledger.is_damaged = true);
             process.was_damaged |= is_requested;
             if is_requested {
                 self.log.fault(node, "damaged state");
             }
         } else if let (Move::FailStore, Some(store)) = (what, Store::of(&mut process.applier)) {
-            store.calls_left.set(store.calls_left.get().min(self.dice.below(8)));
+            store.calls_left.set(store.calls_left.get().min(d.below(8)));
             self.log.fault(node, "failing store");
         } else {
             self.rules.failed(node);
             if what == Move::FailDisk {
-                process.replica.handle_disk_failed(now);
+                replica.handle_disk_failed(now);
                 self.log.fault(node, "disk failure");
             } else {
-                process.replica.handle_applier_failed(now, StoreError::new("it has panicked"));
+                replica.handle_applier_failed(now, StoreError::new("it has panicked"));
                 self.log.fault(node, "panic of the state machine");
             }
         }
@@ -47,7 +58,7 @@ impl Cluster<'_> {
     }
 
     pub(super) fn rot(&mut self, node: usize) {
-        let Node { disk, member, .. } = &mut self.nodes[node];
+        let Machine { disk, member, .. } = &mut self.nodes[node];
         if self.rules.can_spare(*member)
             && let Some(harm) = rot(disk, &mut self.dice)
         {
@@ -58,6 +69,9 @@ impl Cluster<'_> {
 
     /// A copy of a disk rots twice, and is read after each time.
     pub(super) fn drill(&mut self, node: usize) -> Verdict {
+        if !self.is_audited() {
+            return Ok(());
+        }
         let mut disk = self.nodes[node].disk.clone();
         for _ in 0..2 {
             if let Some(harm) = rot(&mut disk, &mut self.dice)
@@ -71,9 +85,12 @@ impl Cluster<'_> {
     }
 
     pub(super) fn lose_store(&mut self, node: usize) -> Verdict {
-        if self.settings.store.is_some() && self.rules.can_spare(self.nodes[node].member) {
+        let has_store =
+            self.settings.store.is_some() || self.application.as_ref().is_some_and(|it| it.has_store());
+        if has_store && self.rules.can_spare(self.nodes[node].member) {
             self.crash(node)?;
-            self.nodes[node].store = self.settings.store.clone();
+            (self.nodes[node].store, self.nodes[node].store_disk) =
+                (self.settings.store.clone(), Disk::default());
             self.lose(node, Loss::Store);
         }
         Ok(())
@@ -85,7 +102,7 @@ impl Cluster<'_> {
         if self.rules.is_outside(self.nodes[node].member) {
             self.crash(node)?;
             let member = Member { id, incarnation: Incarnation(incarnation.0 + 1) };
-            self.nodes[node] = Node::new(member, &Configuration::default(), &self.settings);
+            self.nodes[node] = Machine::new(member, &Configuration::default(), &self.settings);
             self.rules.wiped(node);
             self.log.fault(node, "empty disk");
             self.oracles.tell(|oracles| oracles.replaced(node, member));
@@ -94,12 +111,12 @@ impl Cluster<'_> {
     }
 
     pub(super) fn copy_disk(&mut self, node: usize) {
-        let Node { process: Some(process), disk, copy, .. } = &mut self.nodes[node] else { return };
+        let Machine { process: Some(process), disk, copy, .. } = &mut self.nodes[node] else { return };
         // The answers to a rollback check come in time only if no link needs a timer to notice the restart.
         if self.rules.is_whole() && !self.settings.has_wires && (copy.is_none() || self.dice.one_in(2)) {
             let store = Store::of(&mut process.applier).map(|it| it.after_crash(false));
             *copy = Some(Box::new((disk.clone(), store)));
-            self.rules.copied(node, process.replica.raft());
+            self.rules.copied(node, process.node.replica().raft());
         }
     }
 

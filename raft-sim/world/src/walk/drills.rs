@@ -41,7 +41,10 @@ impl Cluster<'_> {
             job.iter().any(|op| matches!(op, DiskOp::Sync { file } if file.starts_with(SNAPSHOTS)));
         let is_rare = is_of_snapshot
             || job.iter().any(|op| matches!(op, DiskOp::Create { .. } | DiskOp::Remove { .. }));
-        if !d.one_in(if is_rare { ODDS.1 } else { ODDS.0 }) || self.nodes[node].disk.used() > BYTES_MAX {
+        if !self.is_audited()
+            || !d.one_in(if is_rare { ODDS.1 } else { ODDS.0 })
+            || self.nodes[node].disk.used() > BYTES_MAX
+        {
             return Ok(());
         }
         let mut disk = self.nodes[node].disk.clone();

@@ -22,7 +22,7 @@ const ODDS: u64 = 8;
 impl Cluster<'_> {
     /// The operations of the recovery are performed.
     pub(super) fn try_false_start(&mut self, node: usize, recovery: &Recovery) -> Verdict {
-        if self.inputs.is_calm() || !self.dice.one_in(ODDS) {
+        if !self.is_audited() || self.inputs.is_calm() || !self.dice.one_in(ODDS) {
             return Ok(());
         }
         self.log.counts.hit("false starts in walks");

@@ -8,7 +8,9 @@ use crate::dice::Dice;
 use crate::steps::Move::{self, *};
 
 /// Each with the octaves of its count. The more a move costs, the fewer it has.
-const MOVES: [(Move, u64); 12] = [
+const MOVES: [(Move, u64); 14] = [
+    (Call, 6),
+    (Read, 6),
     (Commands, 8),
     (Commands, 8),
     (Commands, 8),
@@ -44,7 +46,7 @@ impl Cluster<'_> {
     /// Whether to make a check that reads a whole disk or replica. A flood multiplies both the cost of such checks and their occasions, so
     /// they become rarer in proportion to it.
     pub(super) fn can_afford_check(&self) -> bool {
-        Dice(self.log.inputs).one_in(1 + self.flooded / CHECKED_MOVES)
+        self.is_audited() && Dice(self.log.inputs).one_in(1 + self.flooded / CHECKED_MOVES)
     }
 
     pub(super) fn flood(&mut self, first: usize, d: &mut Dice) -> Verdict {

@@ -11,7 +11,7 @@ use raft_core::replica::erased::Erased;
 use raft_core::replica::{LoadJob, LoadOutcome, Work, Worked};
 use raft_core::{Index, Member, Wanted};
 
-use super::settings::MACHINES_MAX;
+use super::settings::{MACHINES_MAX, Settings};
 use crate::dice::Dice;
 use crate::schedule::{MESSAGE_KINDS, message_kind};
 
@@ -147,19 +147,14 @@ struct Fates {
     doubled: u8,
 }
 
-/// What happens to each piece of a snapshot that is sent.
+/// Each piece of a snapshot names a wrong index as the snapshot's last one. Answers get the real index back, so that the transfer goes on.
 #[derive(Clone, Copy)]
-pub(super) enum Chunks {
-    Intact,
-    Lost,
-    /// It names this index as the snapshot's last one. Answers get the real index back, so that the transfer goes on.
-    Forged {
-        named: Index,
-        real: Index,
-    },
+pub(super) struct Forgery {
+    pub(super) named: Index,
+    pub(super) real: Index,
 }
 
-/// Faults that last until the next calm. Each field has a bit for each node.
+/// Faults that last until the next calm. Each `u8` has a bit for each node.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Lasting {
     /// Entries and pieces of snapshots do not reach it, while short messages do.
@@ -169,6 +164,8 @@ pub(super) struct Lasting {
     pub(super) slow_disks: u8,
     /// No snapshot finds room.
     pub(super) full_disks: u8,
+    /// Picks the kinds of message that never arrive.
+    pub(super) loses: Option<fn(&Message) -> bool>,
 }
 
 pub(super) struct Inputs {
@@ -190,14 +187,14 @@ pub(super) struct Inputs {
     pub(super) focus: usize,
     /// By sender: the receivers that it does not reach, as bits.
     pub(super) cuts: [u8; MACHINES_MAX],
-    pub(super) chunks: Chunks,
+    pub(super) forgery: Option<Forgery>,
     pub(super) lasting: Lasting,
     /// By node: it handles nothing before this turn.
     pauses: [u64; MACHINES_MAX],
 }
 
 impl Inputs {
-    pub(super) fn new(config: &raft_core::Config) -> Inputs {
+    pub(super) fn new(settings: &Settings) -> Inputs {
         let (due, delayed, turn, is_shuffled, is_cramped, focus, cuts, pauses) = Default::default();
         Inputs {
             due,
@@ -206,10 +203,10 @@ impl Inputs {
             weather: [Fates::default(); KINDS],
             is_calm: true,
             kept: Vec::new(),
-            chunks: Chunks::Intact,
+            forgery: None,
             lasting: Lasting::default(),
             is_shuffled,
-            keeps_append_order: config.append_bytes_max < raft_core::Config::default().append_bytes_max,
+            keeps_append_order: settings.may_have_short_appends(),
             is_cramped,
             focus,
             cuts,
@@ -291,14 +288,14 @@ impl Inputs {
     pub(super) fn send(&mut self, from: usize, to: usize, mut input: Input, d: &mut Dice) {
         let loses_entries = self.lasting.loses_entries >> to & 1 == 1;
         if let Input::Message(envelope) = &mut input {
-            match (&mut envelope.message, &mut self.chunks) {
-                (Message::SnapshotChunk(_), Chunks::Lost) => return,
+            match (&mut envelope.message, &mut self.forgery) {
+                (message, _) if self.lasting.loses.is_some_and(|loses| loses(message)) => return,
                 (Message::SnapshotChunk(_), _) if loses_entries => return,
                 (Message::Append(append), _) if loses_entries && !append.entries.is_empty() => return,
-                (Message::SnapshotChunk(chunk), Chunks::Forged { named, real }) => {
+                (Message::SnapshotChunk(chunk), Some(Forgery { named, real })) => {
                     *real = std::mem::replace(&mut chunk.snapshot.last.index, *named)
                 }
-                (Message::SnapshotChunkAnswer(answer), Chunks::Forged { real, .. }) => {
+                (Message::SnapshotChunkAnswer(answer), Some(Forgery { real, .. })) => {
                     answer.snapshot.index = *real
                 }
                 _ => {}

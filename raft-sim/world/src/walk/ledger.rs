@@ -66,11 +66,12 @@ impl Ledger {
         Ledger { time: is_timed.then(Time::default), ballast, ..Ledger::default() }
     }
 
-    pub(super) fn of(applier: &mut AnyApplier) -> &mut Ledger {
+    /// None if the applier runs a user's state machine.
+    pub(super) fn of(applier: &mut AnyApplier) -> Option<&mut Ledger> {
         if applier.state_mut().is::<Plain<Ledger>>() {
-            return &mut applier.state_mut().downcast_mut::<Plain<Ledger>>().expect("it has this type").0;
+            return applier.state_mut().downcast_mut::<Plain<Ledger>>().map(|plain| &mut plain.0);
         }
-        &mut Store::of(applier).expect("a state is in memory or on disk").ledger
+        Store::of(applier).map(|store| &mut store.ledger)
     }
 
     pub(super) fn balance(&self) -> Balance {

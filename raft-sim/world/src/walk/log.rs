@@ -4,7 +4,8 @@ use raft_core::Raft;
 use raft_core::message::Envelope;
 
 use crate::counts::Counts;
-use crate::steps::Move;
+use crate::dice::Dice;
+use crate::steps::{Fork, Move};
 use crate::trace::{Arrival, Facts, Record, Trace, What};
 
 pub(crate) struct Log {
@@ -12,6 +13,9 @@ pub(crate) struct Log {
     pub(crate) now: u64,
     /// The inputs that were handled.
     pub(crate) inputs: u64,
+    /// The commands and queries that were answered.
+    pub(crate) served: u64,
+    fork: Option<Fork>,
     pub(crate) counts: Counts,
     pub(crate) trace: Trace,
     /// If there is a trace: each message, by its number there.
@@ -21,10 +25,12 @@ pub(crate) struct Log {
 }
 
 impl Log {
-    pub(super) fn new(is_traced: bool) -> Log {
+    pub(super) fn new(is_traced: bool, fork: Option<Fork>) -> Log {
         Log {
             now: 0,
             inputs: 0,
+            served: 0,
+            fork,
             counts: Counts::default(),
             trace: Trace::new(is_traced),
             sent: Vec::new(),
@@ -32,11 +38,25 @@ impl Log {
         }
     }
 
+    /// Counts an input that is about to be handled. At the fork, the rest of the present step gets other random numbers.
+    pub(super) fn count_input(&mut self, dice: &mut Dice) {
+        if let Some(fork) = self.fork.filter(|fork| fork.event == self.inputs) {
+            *dice = Dice(dice.roll() ^ fork.future).split();
+        }
+        self.inputs += 1;
+    }
+
+    /// The random numbers of a step that begins now. They are those of the plan, unless the run has passed its fork.
+    pub(super) fn dice_of_step(&self, planned: Dice) -> Dice {
+        let fork = self.fork.filter(|fork| fork.event <= self.inputs);
+        fork.map_or(planned, |fork| Dice(planned.0 ^ Dice(fork.future).roll()))
+    }
+
     #[inline(never)]
     pub(crate) fn record(&mut self, node: Option<usize>, what: &dyn Fn() -> What) {
         if self.trace.is_on() {
             let node = node.map(|node| node as u8 + 1);
-            self.trace.add(Record { event: self.inputs, time: self.now, node, what: what() }, 0);
+            self.trace.add(Record { event: self.inputs, time: self.now, node, what: what() });
         }
     }
 

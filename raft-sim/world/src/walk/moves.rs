@@ -7,25 +7,24 @@
 
 use std::time::Duration;
 
-use raft_core::journal::Directory;
-use raft_core::replica::Plain;
 use raft_core::replica::erased::{AnyCommand, AnyQuery};
-use raft_core::{Config, Instant, Member, Span, Target};
+use raft_core::replica::{Plain, Scrubber, SessionRequest};
+use raft_core::{Member, Target};
 
 use super::audits::Audit;
 use super::commands::{Command, Flaw};
-use super::host::{Cluster, Node};
+use super::host::{Cluster, FreeSpace};
 use super::inputs::Input;
 use super::ledger::Ledger;
-use super::rules::{Asked, Goal, Verdict};
-use super::settings::{ELECTION_TIMEOUT, HEARTBEAT, SET_BACK, draw_level, filler, with_limits};
+use super::rules::{Asked, Goal, Requests, Verdict};
+use super::settings::{ELECTION_TIMEOUT, HEARTBEAT, SET_BACK, draw_level, filler};
 use crate::dice::Dice;
 use crate::machine::Written;
 use crate::steps::{Move, Place, Step};
 
 impl Cluster<'_> {
     pub(super) fn take(&mut self, step: &Step) -> Verdict {
-        self.dice = step.dice;
+        self.dice = self.log.dice_of_step(step.dice);
         self.inputs.count_step();
         // Without a leader, most steps would do nothing.
         if self.leader().is_none() && self.dice.one_in(2) {
@@ -38,7 +37,11 @@ impl Cluster<'_> {
             Place::Any => any,
         };
         self.log.step(node, step.what);
-        self.make(step.what, node)?;
+        if step.what == Move::Call && self.application.is_some() {
+            self.operate(node, step.times)?;
+        } else {
+            (0..step.times).try_for_each(|_| self.make(step.what, node))?;
+        }
         self.note_partition();
         self.flow(step.inputs.unwrap_or(u64::MAX))
     }
@@ -50,6 +53,17 @@ impl Cluster<'_> {
     pub(super) fn make(&mut self, what: Move, node: usize) -> Verdict {
         let (d, machines) = (&mut self.dice.split(), self.nodes.len());
         match what {
+            _ if self.application.is_some() && !what.suits_applications() => {}
+            Move::Commands | Move::Query | Move::Call if self.application.is_some() => {
+                return self.operate(node, 1);
+            }
+            Move::Checkup if self.application.is_some() => return self.close(node),
+            Move::Call | Move::Read | Move::Feed => return self.call(what, node),
+            Move::DiskLow => {
+                let is_ample = self.inputs.is_calm() || self.nodes[node].space != FreeSpace::Ample;
+                let scarce = d.pick(&[FreeSpace::Low, FreeSpace::Low, FreeSpace::Full]);
+                return self.set_free_space(node, if is_ample { FreeSpace::Ample } else { scarce });
+            }
             Move::Weather => {
                 self.inputs.change_weather(node, d);
                 self.reflexes.change(d);
@@ -60,11 +74,7 @@ impl Cluster<'_> {
             Move::Beat => return self.pass(HEARTBEAT >> d.pick(&[0, 0, 0, 1, 4])),
             Move::Wait if d.one_in(4) => return self.pass(HEARTBEAT * d.octaves(5)),
             Move::Wait => return self.wait(1 + d.octaves(4)),
-            Move::ClockBack => {
-                self.nodes[node].clock -= SET_BACK;
-                self.rules.clock_went_back(node);
-                self.log.fault(node, "clock set back");
-            }
+            Move::ClockBack => return self.set_clock_back(node),
             Move::Release => self.inputs.release(d),
             Move::Echo => self.inputs.echo(node, d),
             Move::Decay => {
@@ -89,7 +99,7 @@ impl Cluster<'_> {
             Move::Depose => return self.depose(node),
             Move::Commands => return (0..d.octaves(3).div_ceil(2)).try_for_each(|_| self.ask(what, node)),
             Move::Retry | Move::Query | Move::Open | Move::Close => return self.ask(what, node),
-            Move::Scrub => return (0..d.octaves(4)).try_for_each(|_| self.scrub(node)),
+            Move::Scrub => return (0..d.octaves(4)).try_for_each(|_| self.order(what, node)),
             Move::Backup => return self.back_up(node),
             Move::Crash => return self.crash(node),
             Move::FailDisk | Move::FailStore | Move::DamageState => return self.harm_process(what, node),
@@ -111,6 +121,37 @@ impl Cluster<'_> {
         Ok(())
     }
 
+    /// Other programs fill the disk, or free it. The node measures its disk at its next tick.
+    pub(super) fn set_free_space(&mut self, node: usize, space: FreeSpace) -> Verdict {
+        if std::mem::replace(&mut self.nodes[node].space, space) == space {
+            return Ok(());
+        }
+        match space {
+            FreeSpace::Ample => self.log.note(node, &|| "has free disk space again".to_owned()),
+            FreeSpace::Low => self.log.fault(node, "low disk space"),
+            FreeSpace::Full => self.log.fault(node, "full disk"),
+        }
+        // The node looks at its disk at most every 20 ms, and needs a monotonic clock for that.
+        if self.rules.has_bad_clock(node) {
+            return self.crash(node);
+        }
+        self.pass(HEARTBEAT / 4)?;
+        self.handle(node, Input::Tick)
+    }
+
+    /// The timers of the open calls would now wait for hours, so their callers give up.
+    fn set_clock_back(&mut self, node: usize) -> Verdict {
+        let now = self.reading(node);
+        for call in self.rules.requests.calls_at(node) {
+            self.nodes[node].process.iter_mut().for_each(|it| it.node.abandon_call(now, call));
+        }
+        self.poll(node)?;
+        self.nodes[node].clock -= SET_BACK;
+        self.rules.clock_went_back(node);
+        self.log.fault(node, "clock set back");
+        Ok(())
+    }
+
     /// Drops all further messages from a node, and tells the leader that its link to that node was reset.
     pub(super) fn break_link(&mut self, node: usize) -> Verdict {
         self.inputs.cuts[node] = u8::MAX;
@@ -119,7 +160,7 @@ impl Cluster<'_> {
         };
         let (now, peer) = (self.reading(leader), self.nodes[node].member);
         for room in [None, Some(1 << 20)] {
-            self.nodes[leader].process.iter_mut().for_each(|it| it.replica.handle_link(now, peer, room));
+            self.replica_mut(leader).into_iter().for_each(|it| it.handle_link(now, peer, room));
         }
         self.poll_soon(leader)
     }
@@ -127,7 +168,7 @@ impl Cluster<'_> {
     fn depose(&mut self, leader: usize) -> Verdict {
         for node in 0..self.nodes.len() {
             let (now, gone) = (self.reading(node), self.nodes[leader].member);
-            self.nodes[node].process.iter_mut().for_each(|it| it.replica.handle_leader_gone(now, gone));
+            self.replica_mut(node).into_iter().for_each(|it| it.handle_leader_gone(now, gone));
             self.poll_soon(node)?;
         }
         let end = self.log.now + 2 * ELECTION_TIMEOUT;
@@ -138,59 +179,78 @@ impl Cluster<'_> {
         Ok(())
     }
 
-    /// A client sends a request.
+    /// A client of the ledger sends a single request to the replica. The client may repeat it at any node, and may name any session.
     pub(super) fn ask(&mut self, what: Move, node: usize) -> Verdict {
-        let now = self.reading(node);
+        if self.application.is_some() {
+            return self.operate(node, 1);
+        }
+        if !self.takes_requests(node) {
+            return Ok(());
+        }
+        let (now, session) = (self.reading(node), self.rules.requests.any_session(&mut self.dice));
+        let command = matches!(what, Move::Commands | Move::Retry).then(|| {
+            let session = session.filter(|_| !self.inputs.is_calm() && !self.dice.one_in(3));
+            self.draw_command(|requests, d| requests.attempt(session, what == Move::Retry, d))
+        });
         let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
-        let (replica, requests, d) = (&mut process.replica, &mut self.rules.requests, &mut self.dice);
-        let (ticket, asked) = match (what, requests.any_session(d)) {
-            (Move::Query, _) => {
+        let replica = process.node.replica_mut();
+        let (ticket, asked) = match (what, session, command) {
+            (.., Some((attempt, request, command))) => {
+                let frees_room = command.content::<Command>().frees_room;
+                let ticket = if self.dice.one_in(8) {
+                    Ok(replica.propose_at_once(now, request, &command))
+                } else {
+                    process.node.propose(now, request, &command)
+                };
+                let Ok(ticket) = ticket else { return self.rules.refused_command(node, attempt) };
+                (ticket, Asked::Command { attempt, frees_room })
+            }
+            (Move::Query, ..) => {
                 let ticket = replica.query(now, AnyQuery::new::<Plain<Ledger>>(()));
                 (ticket, Asked::Query(self.rules.committed(), self.rules.requests.commands()))
             }
-            (Move::Close, Some(session)) => (replica.close_session(now, session), Asked::Close(session)),
-            (Move::Open | Move::Close, _) => (replica.open_session(now), Asked::Open),
-            (_, session) => {
-                let session = session.filter(|_| !self.inputs.is_calm() && !d.one_in(3));
-                let frees_room = self.settings.store.is_some() && d.one_in(4);
-                let (attempt, request) = requests.attempt(session, what == Move::Retry, d);
-                let alarm = d.one_in(8).then(|| d.below(2 * ELECTION_TIMEOUT));
-                requests.note_alarm(attempt, alarm.is_some());
-                let padding = filler(if d.one_in(4) { self.settings.padding + d.octaves(10) } else { 0 });
-                let flaw = d.one_in(64).then(|| d.pick(&[Flaw::Unwritable, Flaw::Unreadable]));
-                self.log.counts.sometimes("flawed commands in walks", flaw.is_some());
-                let command =
-                    AnyCommand::new::<Plain<Ledger>>(Command { attempt, frees_room, alarm, padding, flaw });
-                let ticket = if d.one_in(8) {
-                    replica.propose_at_once(now, request, &command)
-                } else {
-                    replica.propose_any(now, request, &command)
-                };
-                (ticket, Asked::Command { attempt, frees_room })
-            }
+            (Move::Close, Some(session), _) => (replica.close_session(now, session), Asked::Close(session)),
+            _ => (replica.open_session(now), Asked::Open),
         };
         self.rules.requests.asked(node, ticket, asked, self.log.now);
         self.log.note(node, &|| format!("takes request {}: {asked:?}", ticket.0));
         self.poll_soon(node)
     }
 
+    /// A command for the ledger. `number` gives it the number of its attempt, and its place in a session.
+    pub(super) fn draw_command(
+        &mut self,
+        number: impl FnOnce(&mut Requests, &mut Dice) -> (usize, Option<SessionRequest>),
+    ) -> (usize, Option<SessionRequest>, AnyCommand) {
+        let (requests, d) = (&mut self.rules.requests, &mut self.dice);
+        let frees_room = self.settings.store.is_some() && d.one_in(4);
+        let (attempt, request) = number(requests, d);
+        let alarm = d.one_in(8).then(|| d.below(2 * ELECTION_TIMEOUT));
+        requests.note_alarm(attempt, alarm.is_some());
+        let padding = filler(if d.one_in(4) { self.settings.padding + d.octaves(10) } else { 0 });
+        let flaw = d.one_in(64).then(|| d.pick(&[Flaw::Unwritable, Flaw::Unreadable]));
+        self.log.counts.sometimes("flawed commands in walks", flaw.is_some());
+        let command = Command { attempt, frees_room, alarm, padding, flaw };
+        (attempt, request, AnyCommand::new::<Plain<Ledger>>(command))
+    }
+
     /// The operator or the host wants something.
     fn order(&mut self, what: Move, node: usize) -> Verdict {
         let (now, members) = (self.reading(node), self.nodes.iter().map(|it| it.member).collect::<Vec<_>>());
         let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
-        let (replica, d) = (&mut process.replica, &mut self.dice);
+        let (replica, d) = (process.node.replica_mut(), &mut self.dice);
         let other = if d.one_in(2) { members[self.inputs.focus] } else { d.pick(&members) };
         let mut result = Ok(());
         match what {
-            Move::Link if self.settings.has_wires => {
-                process.links.iter_mut().for_each(|links| links.retain_peers(&|_| false))
-            }
+            Move::Link if self.settings.has_wires => process.node.links_mut().retain_peers(&|_| false),
             Move::Link if other != members[node] => {
                 replica.handle_link(now, other, d.pick(&[None, Some(1 << 20)]))
             }
-            Move::Snapshot => {
-                process.has_put_off = false;
-                replica.take_snapshot();
+            Move::Snapshot => replica.take_snapshot(),
+            Move::Scrub => process.node.scrubber().set_pace(now, u64::MAX, Scrubber::PAUSE),
+            Move::Shutdown if !process.is_shutting_down => {
+                process.is_shutting_down = true;
+                process.node.leave(now, true);
             }
             Move::Transfer if d.one_in(4) => {
                 result = replica
@@ -198,7 +258,7 @@ impl Cluster<'_> {
                     .map(|()| self.rules.leaves(node, replica.raft().term(), self.log.now))
             }
             Move::Transfer => {
-                result = replica.transfer_leadership(now, (other != members[node]).then_some(other.id))
+                result = process.node.transfer_leadership(now, (other != members[node]).then_some(other.id))
             }
             Move::Members | Move::Join => {
                 let present = replica.raft().configuration();
@@ -229,23 +289,18 @@ impl Cluster<'_> {
                 result = answer.map(|()| self.rules.change_cancelled(node));
             }
             Move::Limits => {
-                let (priority, feature_level) =
-                    (self.settings.priorities[node], process.config.feature_level);
-                let config = Config { priority, feature_level, ..self.settings.replica.raft.clone() };
-                process.config = if self.inputs.is_calm() { config } else { with_limits(config, d) };
+                let config = process.settings.replica.raft.clone();
+                process.config =
+                    if self.inputs.is_calm() { config } else { self.settings.with_limits(config, d) };
                 replica.reconfigure(now, process.config.clone()).expect("these settings are valid");
             }
             Move::Seal => {
                 (process.wants_new_recording, process.audit) = (true, Audit::ToSeal);
-                replica.seal();
-                if self.settings.recorded == node && process.recordings.is_none() {
-                    process.recordings = super::recordings::begin(replica, &process.applier);
+                process.node.seal();
+                if self.settings.recorded == Some(node) && process.recordings.is_none() {
+                    process.recordings =
+                        super::recordings::begin(process.node.replica_mut(), &process.applier);
                 }
-            }
-            Move::DiskLow => {
-                let is_low = !self.inputs.is_calm() && !self.rules.requests.is_low(node);
-                replica.handle_disk_low(is_low);
-                self.rules.requests.told_low(node, is_low);
             }
             _ => {}
         }
@@ -258,7 +313,8 @@ impl Cluster<'_> {
     /// What a host may do with its applier between two works.
     fn back_up(&mut self, node: usize) -> Verdict {
         let now = self.reading(node);
-        let Some(process) = self.nodes[node].process.as_mut().filter(|it| !it.replica.is_damaged()) else {
+        let Some(process) = self.nodes[node].process.as_mut().filter(|it| !it.node.replica().is_damaged())
+        else {
             return Ok(());
         };
         let applier = &mut process.applier;
@@ -269,17 +325,9 @@ impl Cluster<'_> {
         });
         match taken {
             Ok((last, balance)) => self.rules.backed_up(node, last, balance)?,
-            Err(error) => process.replica.handle_applier_failed(now, error),
+            Err(error) => process.node.replica_mut().handle_applier_failed(now, error),
         }
         self.poll_soon(node)
-    }
-
-    fn scrub(&mut self, node: usize) -> Verdict {
-        let Node { process: Some(process), disk, .. } = &mut self.nodes[node] else { return Ok(()) };
-        process.scrubber.set_pace(Instant(self.log.now), u64::MAX, Span(0));
-        let Some(job) = process.scrubber.poll(Instant(self.log.now), &process.replica) else { return Ok(()) };
-        let scrubbed = job.run(&mut |file, offset, bytes| Directory::read(disk, file, offset, bytes));
-        self.report(node, Input::Scrubbed(Box::new(scrubbed)))
     }
 }
 

@@ -7,7 +7,6 @@
 
 use raft_core::Raft;
 use raft_core::journal::DiskOp;
-use raft_sim_oracles::failure::{Breach, Failure};
 use raft_sim_oracles::oracle::{self, Oracles};
 
 use super::rules::{End, Verdict};
@@ -24,7 +23,7 @@ impl Watch {
         question: impl FnOnce(&mut Oracles) -> Result<(), oracle::Failure>,
     ) -> Verdict {
         let verdict = self.0.as_deref_mut().map_or(Ok(()), question);
-        verdict.map_err(|failure| End::Broken(Box::new(Breach::from(Failure::from(failure)).at(node))))
+        verdict.map_err(|failure| End::at(node, failure.into()))
     }
 
     pub(super) fn tell(&mut self, news: impl FnOnce(&mut Oracles)) {

@@ -1,4 +1,4 @@
-//! Progress without healing: a minority of the nodes has a lasting fault, and the others must elect a leader and serve.
+//! Progress without healing: each node of a minority has a lasting fault, and the others must elect a leader and serve.
 //!
 //! Healing hides many defects, because the node that returns has the log or casts the vote that was missing. So an outage begins in the
 //! middle of the random faults, and ends all of those, but not its own. Some outages strike an idle cluster instead.
@@ -6,7 +6,7 @@
 use raft_core::Raft;
 
 use super::calm::BEATS_MAX;
-use super::host::Cluster;
+use super::host::{Cluster, FreeSpace};
 use super::inputs::Lasting;
 use super::rules::{End, Verdict, broken};
 use super::settings::{ELECTION_TIMEOUT, HEARTBEAT, MACHINES_MAX};
@@ -16,57 +16,83 @@ use crate::steps::Move;
 const SLOW_DISK_BEATS: u64 = 2 * ELECTION_TIMEOUT / HEARTBEAT + 2;
 /// How long availability is measured, in heartbeat intervals. One command is sent in each.
 const SERVICE_BEATS: u64 = 60;
+/// This many leaders in a row that are no voters are a cycle, and no coincidence.
+const LATEST_LEADERS: usize = 3;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Fault {
     Partition,
+    /// Its links to the nodes with these bits are cut.
+    PartialPartition(u8),
     LostIncoming,
     LostOutgoing,
     LostEntries,
     HungDisk,
+    LowDisk,
+    FullDisk,
 }
 
 #[derive(Clone, Copy)]
 struct Outage {
-    fault: Fault,
-    /// The nodes that have the fault, as bits.
-    minority: u8,
+    /// By node. The nodes with a fault are a minority.
+    faults: [Option<Fault>; MACHINES_MAX],
     /// The disks of all nodes are slow.
     has_slow_disks: bool,
 }
 
-impl Outage {
-    fn strikes(self, node: usize) -> bool {
-        self.minority >> node & 1 == 1
-    }
-
+impl Fault {
     fn words(self) -> &'static str {
-        match self.fault {
+        match self {
             Fault::Partition => "is cut off",
+            Fault::PartialPartition(_) => "is cut off from some nodes",
             Fault::LostIncoming => "receives nothing",
             Fault::LostOutgoing => "reaches nobody",
             Fault::LostEntries => "receives no entries",
-            Fault::HungDisk => "has hung disks",
+            Fault::HungDisk => "has a hung disk",
+            Fault::LowDisk => "is low on disk space",
+            Fault::FullDisk => "has a full disk",
         }
+    }
+
+    /// The nodes that its node does not reach, and those that do not reach its node, as bits.
+    fn cuts(self) -> (u8, u8) {
+        match self {
+            Fault::Partition => (u8::MAX, u8::MAX),
+            Fault::PartialPartition(others) => (others, others),
+            Fault::LostIncoming => (0, u8::MAX),
+            Fault::LostOutgoing => (u8::MAX, 0),
+            Fault::LostEntries | Fault::HungDisk | Fault::LowDisk | Fault::FullDisk => (0, 0),
+        }
+    }
+}
+
+impl Outage {
+    fn struck(self) -> impl Iterator<Item = (usize, Fault)> {
+        self.faults.into_iter().enumerate().filter_map(|(node, fault)| Some((node, fault?)))
+    }
+
+    /// The nodes that have a fault, as bits.
+    fn minority(self) -> u8 {
+        self.struck().fold(0, |bits, (node, _)| bits | 1 << node)
     }
 
     /// By sender: the receivers that it does not reach, as bits.
     fn cuts(self) -> [u8; MACHINES_MAX] {
-        std::array::from_fn(|node| match self.fault {
-            Fault::Partition | Fault::LostOutgoing if self.strikes(node) => u8::MAX,
-            Fault::Partition | Fault::LostIncoming => self.minority,
-            Fault::LostOutgoing | Fault::LostEntries | Fault::HungDisk => 0,
+        std::array::from_fn(|from| {
+            let deaf = self.struck().fold(0, |bits, (to, fault)| bits | (fault.cuts().1 >> from & 1) << to);
+            deaf | self.faults[from].map_or(0, |fault| fault.cuts().0)
         })
     }
 
     fn lasting(self) -> Lasting {
-        let of = |fault| if self.fault == fault { self.minority } else { 0 };
+        let of =
+            |wanted| self.struck().fold(0, |bits, (node, fault)| bits | u8::from(fault == wanted) << node);
         let slow_disks = if self.has_slow_disks { u8::MAX } else { 0 };
         Lasting {
             loses_entries: of(Fault::LostEntries),
             hung_disks: of(Fault::HungDisk),
             slow_disks,
-            full_disks: 0,
+            ..Lasting::default()
         }
     }
 }
@@ -81,14 +107,23 @@ impl Cluster<'_> {
         let first = self.leader().filter(|_| is_idle).unwrap_or(first);
         let Some(outage) = self.draw_outage(first) else { return Ok(()) };
         self.log.counts.hit("outages of a minority in walks");
-        for node in (0..self.nodes.len()).filter(|node| outage.strikes(*node)) {
-            self.log.note(node, &|| format!("{} from now on", outage.words()));
-        }
         self.inputs.calm();
         (self.inputs.cuts, self.inputs.lasting) = (outage.cuts(), outage.lasting());
-        self.mend_stores()?;
+        self.heal_stores()?;
         self.free_disk_space()?;
-        if self.settings.replica.raft.quiescence {
+        for (node, fault) in outage.struck() {
+            self.log.note(node, &|| format!("{} from now on", fault.words()));
+            match fault {
+                Fault::LowDisk => self.set_free_space(node, FreeSpace::Low)?,
+                Fault::FullDisk => self.set_free_space(node, FreeSpace::Full)?,
+                Fault::LostEntries => self.log.fault(node, "lost entries"),
+                Fault::HungDisk => self.log.fault(node, "hung disk"),
+                // The trace shows all cut links as one partition.
+                Fault::Partition | Fault::PartialPartition(_) | Fault::LostIncoming | Fault::LostOutgoing => {
+                }
+            }
+        }
+        if self.settings.may_quiesce() {
             self.wake_majority(outage, is_idle)?;
         }
         self.await_in(outage, "elects no leader", &mut |it| Ok(it.leader_in(outage).is_some()))?;
@@ -105,13 +140,13 @@ impl Cluster<'_> {
             it.try_command(outage).map(|_| done(it) > before)
         })?;
         // Priorities must not cost the service, although the preferred voter cannot lead.
-        if self.settings.priorities != [0; MACHINES_MAX] && !outage.has_slow_disks {
+        if self.settings.has_priorities() && !outage.has_slow_disks {
             let mut served = 0;
             for _ in 0..SERVICE_BEATS {
                 served += u64::from(self.try_command(outage)?);
                 self.wait(1)?;
             }
-            if served < SERVICE_BEATS / 2 && self.rules.has_quorum_without(outage.minority) {
+            if served < SERVICE_BEATS / 2 && self.rules.has_quorum_without(outage.minority()) {
                 return fails_in(outage, &format!("serves only {served} of {SERVICE_BEATS} commands"));
             }
         }
@@ -122,11 +157,11 @@ impl Cluster<'_> {
     /// those back to sleep. If all nodes know the members, one voter is enough.
     fn wake_majority(&mut self, outage: Outage, know_members: bool) -> Verdict {
         let is_voter = |node: &usize| self.rules.members().is_voter(self.nodes[*node].member);
-        let mut healthy = (0..self.nodes.len()).filter(|node| !outage.strikes(*node));
+        let mut healthy = (0..self.nodes.len()).filter(|node| outage.faults[*node].is_none());
         let woken = if know_members { Vec::from_iter(healthy.find(is_voter)) } else { healthy.collect() };
         for node in woken {
             let now = self.reading(node);
-            self.nodes[node].process.iter_mut().for_each(|it| it.replica.wake(now));
+            self.replica_mut(node).into_iter().for_each(|replica| replica.wake(now));
             self.poll_soon(node)?;
             self.inputs.echo_latest(node);
         }
@@ -136,14 +171,28 @@ impl Cluster<'_> {
     /// None if the cluster can spare no node.
     fn draw_outage(&mut self, first: usize) -> Option<Outage> {
         use Fault::*;
-        let (d, mut minority) = (&mut self.dice, 0);
-        for node in [first, d.place(self.nodes.len()), d.place(self.nodes.len())] {
-            if self.rules.has_quorum_without(minority | 1 << node) {
-                minority |= 1 << node;
+        let (d, machines) = (&mut self.dice, self.nodes.len());
+        let mut outage = Outage { faults: [None; MACHINES_MAX], has_slow_disks: d.one_in(4) };
+        for node in [first, d.place(machines), d.place(machines)] {
+            // Only the messages between nodes tell a leader that it reaches too few healthy voters.
+            let others = 1 << d.place(machines) | 1 << d.place(machines);
+            let partial = if self.settings.is_bare { Partition } else { PartialPartition(others) };
+            let faults = [
+                Partition,
+                Partition,
+                partial,
+                LostIncoming,
+                LostOutgoing,
+                LostEntries,
+                HungDisk,
+                LowDisk,
+                FullDisk,
+            ];
+            if self.rules.has_quorum_without(outage.minority() | 1 << node) {
+                outage.faults[node] = Some(d.pick(&faults));
             }
         }
-        let fault = d.pick(&[Partition, Partition, LostIncoming, LostOutgoing, LostEntries, HungDisk]);
-        (minority != 0).then(|| Outage { fault, minority, has_slow_disks: d.one_in(4) })
+        Some(outage).filter(|outage| outage.minority() != 0)
     }
 
     /// Lets time pass until the cluster has reached a goal. It need not, if a membership change has made the minority necessary.
@@ -155,8 +204,9 @@ impl Cluster<'_> {
     ) -> Verdict {
         // A vote waits behind the entries that a disk has yet to write, and a batch may hold only one of them.
         let writing = if outage.has_slow_disks { 2 * SLOW_DISK_BEATS * self.longest_log() } else { 0 };
+        let elections = self.rules.elections() as usize;
         for beat in 1..=BEATS_MAX + writing {
-            if !self.rules.has_quorum_without(outage.minority) || is_reached(self)? {
+            if !self.rules.has_quorum_without(outage.minority()) || is_reached(self)? {
                 return Ok(());
             }
             if beat % SLOW_DISK_BEATS == 0 {
@@ -164,7 +214,38 @@ impl Cluster<'_> {
             }
             self.wait(1)?;
         }
+        // The only intact state cannot be copied from a full disk, so this majority is not healthy.
+        if self.lacks_state(outage)
+            && self.leader().is_some_and(|it| outage.faults[it] == Some(Fault::FullDisk))
+        {
+            return Ok(());
+        }
+        self.log.trace.world.known_defect = self.known_defect(outage, elections);
         fails_in(outage, lack)
+    }
+
+    /// Whether each voter without a lasting fault waits for a snapshot to replace its damaged state.
+    fn lacks_state(&self, outage: Outage) -> bool {
+        let is_voter = |node: &usize| self.rules.members().is_voter(self.nodes[*node].member);
+        let mut healthy =
+            (0..self.nodes.len()).filter(|node| outage.faults[*node].is_none()).filter(is_voter);
+        healthy.all(|node| self.replica(node).is_some_and(|it| it.is_damaged()))
+    }
+
+    /// The defect of `docs/reference/known-issues.md` that keeps this majority from serving. In both, each leader must leave an
+    /// election timeout after its election, and slow disks let it finish nothing in that time.
+    fn known_defect(&self, outage: Outage, elections_before: usize) -> Option<&'static str> {
+        let members = self.rules.members();
+        let mut latest_leaders = self.rules.leaders().skip(elections_before).rev().take(LATEST_LEADERS);
+        if !outage.has_slow_disks {
+            None
+        } else if self.lacks_state(outage) {
+            Some("slow-disks-without-a-state")
+        } else {
+            let is_demoted = |node: usize| !members.is_voter(self.nodes[node].member);
+            (latest_leaders.len() == LATEST_LEADERS && latest_leaders.all(is_demoted))
+                .then_some("slow-disks-after-a-demotion")
+        }
     }
 
     /// The number of entries in the longest log. No disk has more to write.
@@ -185,17 +266,23 @@ impl Cluster<'_> {
 
     /// A leader that can reach the majority, and that has committed its whole log.
     fn leader_in(&self, outage: Outage) -> Option<usize> {
-        let is_connected = matches!(outage.fault, Fault::LostEntries | Fault::HungDisk);
+        // A node that misses some links may keep the leadership, if it reaches a majority.
+        let may_lead = |node: usize| {
+            let Some(fault) = outage.faults[node] else { return true };
+            let is_connected =
+                self.rules.has_quorum_without((fault.cuts().0 | fault.cuts().1) & !(1 << node));
+            is_connected && !matches!(fault, Fault::Partition | Fault::LostIncoming | Fault::LostOutgoing)
+        };
         let is_settled = |raft: &Raft| raft.is_leader() && raft.status().commit == raft.status().last.index;
-        (0..self.nodes.len()).find(|node| {
-            (is_connected || !outage.strikes(*node))
-                && self.replica(*node).is_some_and(|it| is_settled(it.raft()))
-        })
+        (0..self.nodes.len())
+            .find(|node| may_lead(*node) && self.replica(*node).is_some_and(|it| is_settled(it.raft())))
     }
 }
 
 fn fails_in(outage: Outage, lack: &str) -> Verdict {
     let disks = if outage.has_slow_disks { " with slow disks" } else { "" };
-    let what = format!("is in a majority{disks} that {lack}, while a minority {}", outage.words());
-    broken("liveness", outage.minority.trailing_ones() as usize, &what)
+    let faults: Vec<String> =
+        outage.struck().map(|(node, fault)| format!("n{} {}", node + 1, fault.words())).collect();
+    let what = format!("is in a majority{disks} that {lack}, while {}", faults.join(" and "));
+    broken("liveness", outage.minority().trailing_ones() as usize, &what)
 }

@@ -98,7 +98,7 @@ impl Pair<'_> {
 
     #[allow(clippy::wildcard_enum_match_arm, reason = "no other move is drawn for a pair")]
     pub(super) fn take(&mut self, step: &Step) -> Verdict {
-        self.dice = step.dice;
+        self.dice = self.log.dice_of_step(step.dice);
         let (node, d) = (self.dice.place(2), &mut self.dice.split());
         self.log.step(node, step.what);
         let host = &mut self.hosts[node];

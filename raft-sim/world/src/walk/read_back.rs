@@ -6,7 +6,7 @@ use raft_core::replica::erased::{Erased, decode_command};
 use raft_core::replica::{Plain, Worked, replay_directory};
 use raft_core::{Entry, Index, Loaded, Payload};
 
-use super::host::{Cluster, Node};
+use super::host::{Cluster, Machine};
 use super::ledger::Ledger;
 use super::rules::{Verdict, broken};
 
@@ -39,9 +39,10 @@ pub(super) fn check_work(
 impl Cluster<'_> {
     /// The applied end of a log on its disk has the commands as clients have asked for them.
     pub(super) fn read_back(&self, node: usize) -> Verdict {
-        let Node { process: Some(process), disk, .. } = &self.nodes[node] else { return Ok(()) };
-        let (replica, through) = (&process.replica, process.replica.applied());
-        if process.applier.session_count() > self.settings.replica.sessions_max {
+        let Machine { process: Some(process), disk, .. } = &self.nodes[node] else { return Ok(()) };
+        let (replica, through) = (process.node.replica(), process.node.replica().applied());
+        // The limit is that of the leader that has opened the last session.
+        if !self.settings.is_mixed && process.applier.session_count() > self.settings.replica.sessions_max {
             return broken("session-table", node, "has more sessions than its limit");
         }
         let (start, covered) = (replica.raft().status().log_start, replica.raft().snapshot_last().index);

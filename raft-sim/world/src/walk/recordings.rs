@@ -45,7 +45,7 @@ impl Cluster<'_> {
             return Ok(());
         };
         let Some(recordings) = process.recordings.take() else { return Ok(()) };
-        process.replica.end();
+        process.node.replica_mut().end();
         let mut before: Option<Replay> = None;
         for file in recordings.lock().expect("no other thread has them").iter() {
             self.log.counts.hit("recordings replayed in walks");

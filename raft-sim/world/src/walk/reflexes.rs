@@ -10,7 +10,7 @@ use crate::dice::Dice;
 use crate::steps::Move::{self, *};
 
 /// Each weather has three of these.
-const MOVES: [Move; 29] = [
+const MOVES: [Move; 32] = [
     Calm,
     Calm,
     Wait,
@@ -22,6 +22,9 @@ const MOVES: [Move; 29] = [
     Link,
     Commands,
     Query,
+    Call,
+    Read,
+    Shutdown,
     Snapshot,
     Transfer,
     Depose,

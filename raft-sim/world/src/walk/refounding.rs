@@ -16,7 +16,7 @@ use raft_core::{Configuration, Index, LogId, RestoreError, Restored};
 use self::mishaps::{decay, lose_header, lose_power, spoiled};
 use self::ways::{Survivor, WayBack};
 use super::drills::epoch_of;
-use super::host::{Cluster, Node};
+use super::host::{Cluster, Machine};
 use super::inputs::{Input, Inputs};
 use super::ledger::{Balance, Ledger};
 use super::rules::{End, Rules, Verdict, broken};
@@ -48,7 +48,8 @@ impl Cluster<'_> {
 
     fn restore_backup(&mut self, node: usize) -> Verdict {
         let now = self.reading(node);
-        let Some(process) = self.nodes[node].process.as_mut().filter(|it| !it.replica.is_damaged()) else {
+        let Some(process) = self.nodes[node].process.as_mut().filter(|it| !it.node.replica().is_damaged())
+        else {
             return Ok(());
         };
         // A clock that shows 1970, or a time in 500 years, is plainly wrong.
@@ -58,14 +59,15 @@ impl Cluster<'_> {
         if let Err(error) =
             process.applier.inspected().backup().and_then(|it| it.write(taken_at, &mut backup))
         {
-            process.replica.handle_applier_failed(now, error);
+            process.node.replica_mut().handle_applier_failed(now, error);
             return self.poll_soon(node);
         }
-        let (ledger, term) = (Ledger::of(&mut process.applier).clone(), process.replica.raft().term());
+        let Some(ledger) = Ledger::of(&mut process.applier).cloned() else { return Ok(()) };
+        let term = process.node.replica().raft().term();
         let member = self.nodes[node].member;
         let founding =
             Configuration { feature_level: self.rules.level, ..Configuration::of_voters([member]) };
-        let Node { mut disk, store, .. } = Node::new(member, &founding, &self.settings);
+        let Machine { mut disk, store, .. } = Machine::new(member, &founding, &self.settings);
         Unfinished::Restore
             .begin()
             .iter()
@@ -93,7 +95,7 @@ impl Cluster<'_> {
 
     fn force_bootstrap(&mut self, node: usize) -> Verdict {
         self.crash(node)?;
-        let Node { disk, store, .. } = &self.nodes[node];
+        let Machine { disk, store, .. } = &self.nodes[node];
         let mut survivor = Survivor { disk: disk.clone(), store: store.clone(), kept: None };
         lose_power(&mut survivor.disk, &mut self.dice);
         let before = self.read(&survivor.disk).ok();
@@ -262,22 +264,25 @@ impl Cluster<'_> {
         self.log.note(node, &|| format!("begins a new cluster after {}", found.base()));
         self.log.now = self.log.now.max(ledger.time.unwrap_or_default().as_micros());
         (self.settings.epoch, self.oracles.0, self.inputs) =
-            (epoch_of(&found).unwrap_or_default(), None, Inputs::new(&self.settings.replica.raft));
+            (epoch_of(&found).unwrap_or_default(), None, Inputs::new(&self.settings));
         // After damage, the survivor's disk may fall back on a configuration of the old cluster, whose level may be higher.
         let level = self.rules.level.max(found.configuration().feature_level);
+        self.log.served += self.rules.requests.served();
         self.rules = Rules::new((found.base(), found.configuration().clone()), &ledger, &self.settings);
         self.rules.level = level;
         for (place, one) in self.nodes.iter_mut().enumerate() {
             one.member.incarnation.0 += u64::from(place != node);
-            *one = Node::new(one.member, &Configuration::default(), &self.settings);
+            *one = Machine::new(one.member, &Configuration::default(), &self.settings);
             self.inputs.add(place, Input::Start, &mut self.dice);
             self.log.trace.forget(place);
         }
         (self.nodes[node].disk, self.nodes[node].store) = (disk, store);
-        self.come_to_rest(node)?;
+        self.end_faults()?;
+        self.settle(node)?;
         if self.nodes[node].process.as_ref().is_some_and(|it| it.applier.session_count() > 0) {
             return broken("restore", node, "keeps sessions of the lost cluster");
         }
+        self.come_to_rest(node)?;
         if self.dice.one_in(2) { self.join_all() } else { Ok(()) }
     }
 

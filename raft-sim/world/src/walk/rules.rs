@@ -1,6 +1,7 @@
 //! The rules of a walk: what nodes commit and promise, and why they may stop. They have the names of the rules of a run, and keep
 //! much less, since an input must cost little.
 
+mod calls;
 mod changes;
 mod disks;
 pub(super) mod logs;
@@ -9,24 +10,27 @@ mod requests;
 mod status;
 mod times;
 
-use raft_core::message::{Envelope, Message, MessageClass, RequestVote};
+use raft_core::message::{
+    AppendAcknowledgement, Envelope, HeartbeatAnswer, Message, MessageClass, RequestVote,
+};
 use raft_core::replica::Replica;
 use raft_core::replica::erased::Erased;
 use raft_core::{
     Boot, Configuration, FeatureLevel, Identity, Index, Instant, Knowledge, LogId, Member, MemberSet, Raft,
     RoleChange, Round, Status, Term, Violation,
 };
-use raft_sim_oracles::failure::{Breach, FailureKind};
+use raft_sim_oracles::failure::{Breach, Failure, FailureKind};
 use raft_sim_oracles::sorted::Map;
 
+pub(super) use self::calls::Called;
 use self::changes::Change;
 pub(super) use self::changes::Goal;
-use self::requests::Requests;
-pub(super) use self::requests::{Asked, opened};
+
+pub(super) use self::requests::{Asked, Requests, opened};
 
 use super::host::place_of;
 use super::ledger::{Balance, Ledger};
-use super::settings::{ELECTION_TIMEOUT, MACHINES_MAX, Settings};
+use super::settings::{MACHINES_MAX, Settings};
 
 /// The invariants of a replica are checked after one poll in so many. A check costs as much as an input.
 const INVARIANTS_EVERY: u64 = 13;
@@ -39,6 +43,12 @@ pub(super) enum End {
     Broken(Box<Breach>),
     /// An only voter has lost data, or a rollback has lost its witness. No Raft survives either.
     QuorumLost,
+}
+
+impl End {
+    pub(super) fn at(node: usize, failure: Failure) -> End {
+        End::Broken(Box::new(Breach::from(failure).at(node)))
+    }
 }
 
 pub(super) type Verdict = Result<(), End>;
@@ -100,10 +110,15 @@ struct Record {
     is_recalling: bool,
     /// The number of configurations when its disk was copied, unless it has led since.
     copied_at: Option<usize>,
-    /// When it last took a message of a leader, with its term.
+    /// The term in which it last took a message of a leader, and the end of the election timeout that began then.
     followed: (Term, u64),
     /// A lease of this leader may rest on its not voting before this time, even after a restart.
     patience: Option<(Member, Boot, u64)>,
+    /// When it last took a message of a leader, and the end of the latest lease that it has granted in an answer.
+    heard_leader_at: u64,
+    granted_until: u64,
+    /// The lease that its last process would have granted, if it had leases on.
+    lease_length: Option<u64>,
     /// What its disk knew when it was last read, unless it has lost something since.
     known: Option<Knowledge>,
     process: OfProcess,
@@ -111,6 +126,11 @@ struct Record {
 
 #[derive(Default)]
 struct OfProcess {
+    /// In microseconds.
+    election_timeout: u64,
+    has_leases: bool,
+    /// At its last tick, its disk was full.
+    has_full_disk: bool,
     commit: Index,
     announced: Option<RoleChange>,
     changes: Vec<Change>,
@@ -187,7 +207,6 @@ pub(super) struct Rules {
     pub(super) chatter: u64,
     /// The questions of rollback checks.
     pub(super) recalls: u64,
-    has_leases: bool,
 }
 
 impl Rules {
@@ -195,18 +214,23 @@ impl Rules {
     pub(super) fn new(founding: (LogId, Configuration), state: &Ledger, settings: &Settings) -> Rules {
         let (base, level) = (founding.0, founding.1.feature_level);
         Rules {
-            requests: Requests::new(&settings.replica, base.index, state),
+            requests: Requests::new(settings, base.index, state),
             committed: vec![base.term],
             base: base.index,
             configurations: vec![founding],
             level,
-            has_leases: settings.replica.raft.lease_drift_ppm.is_some(),
+
             ..Rules::default()
         }
     }
 
     pub(super) fn committed(&self) -> Index {
         Index(self.base.0 + self.committed.len() as u64 - 1)
+    }
+
+    /// The index after which the log of this cluster has begun.
+    pub(super) fn base(&self) -> Index {
+        self.base
     }
 
     fn last_committed(&self) -> LogId {
@@ -216,6 +240,11 @@ impl Rules {
     /// The last committed configuration.
     pub(super) fn members(&self) -> &Configuration {
         &self.configurations[self.configurations.len() - 1].1
+    }
+
+    /// The leader of each term that has had one, in the order of their elections.
+    pub(super) fn leaders(&self) -> impl DoubleEndedIterator<Item = usize> + ExactSizeIterator {
+        self.leaders.iter().map(|(_, node)| *node)
     }
 
     pub(super) fn elections(&self) -> u64 {
@@ -380,7 +409,12 @@ impl Rules {
     pub(super) fn sent(&mut self, node: usize, envelope: &Envelope, raft: &Raft) -> Result<bool, End> {
         let message = &envelope.message;
         let is_among_members = self.members().names(envelope.from) && self.members().names(envelope.to);
-        let Record { sent, process, .. } = &mut self.records[node];
+        let Record { sent, process, heard_leader_at, granted_until, .. } = &mut self.records[node];
+        if let Message::AppendAcknowledgement(AppendAcknowledgement { follower, .. })
+        | Message::HeartbeatAnswer(HeartbeatAnswer { follower, .. }) = message
+        {
+            *granted_until = (*heard_leader_at + follower.lease_grant.0).max(*granted_until);
+        }
         if process.has_failed {
             broken("fail-stop", node, &format!("sends {} after a failure", message.name()))?;
         }
@@ -469,8 +503,10 @@ impl Rules {
             Message::SnapshotChunk(it) => {
                 process.offered = process.offered.into_iter().chain([it.snapshot.last.index]).min();
             }
-            Message::Heartbeat(_) if self.has_leases && raft.leader() == Some(from) && !raft.is_quiet() => {
-                *patience = Some((from, envelope.from_boot, now + ELECTION_TIMEOUT))
+            Message::Heartbeat(_)
+                if process.has_leases && raft.leader() == Some(from) && !raft.is_quiet() =>
+            {
+                *patience = Some((from, envelope.from_boot, now + process.election_timeout))
             }
             Message::TimeoutNow(_) | Message::RequestVote(RequestVote { transfer: true, .. }) => {
                 *patience = None
@@ -504,6 +540,20 @@ impl Rules {
     pub(super) fn clock_went_back(&mut self, node: usize) {
         let process = &mut self.records[node].process;
         (process.has_lost_time, process.has_bad_clock) = (true, true);
+    }
+
+    /// A node has dropped a message before its replica saw it.
+    pub(super) fn dropped(&self, node: usize) -> Verdict {
+        if self.records[node].process.has_full_disk {
+            return Ok(());
+        }
+        broken("disk-reserve", node, "drops entries, although its disk is not full")
+    }
+
+    /// A node has refused a command before its replica saw it.
+    pub(super) fn refused_command(&mut self, node: usize, attempt: usize) -> Verdict {
+        self.requests.deny(attempt);
+        self.dropped(node)
     }
 
     /// Nobody lies here, so a message can only be old or for an earlier member.

@@ -1,4 +1,9 @@
 //! `raft-sim/bugs/regressions.tsv`: a header, and a row of tab-separated cells for each regression plan.
+//!
+//! A plan without a bug has `-` in that column, and a reason in place of the rule:
+//!
+//! - `false alarm:` The simulator once failed a correct core in this run.
+//! - `unverified:` The plan passes even with its defect put back, and a short search found no replacement.
 
 use std::fs;
 use std::path::{Path, PathBuf};

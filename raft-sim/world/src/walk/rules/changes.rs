@@ -4,7 +4,7 @@ use raft_core::message::VoteDecision;
 use raft_core::{ChangeId, ChangeOutcome, Configuration, FeatureLevel, Member, Raft, Target, Term};
 use raft_sim_oracles::oracle::{elects_with, is_quorum};
 
-use super::{ELECTION_TIMEOUT, Rules, Verdict, broken, place_of};
+use super::{Rules, Verdict, broken, place_of};
 
 pub(in crate::walk) enum Goal {
     Members(Target),
@@ -110,7 +110,7 @@ impl Rules {
         let vote = |voter: Member| {
             let other = &self.records[place_of(voter)];
             match process.answers[place_of(voter)]
-                .filter(|(_, at)| process.called <= at + 2 * ELECTION_TIMEOUT)
+                .filter(|(_, at)| process.called <= at + 2 * process.election_timeout)
             {
                 _ if place_of(voter) == node => VoteDecision::Granted,
                 None => VoteDecision::Refused,

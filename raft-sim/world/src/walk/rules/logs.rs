@@ -22,15 +22,17 @@ pub(in crate::walk) fn check_cut(node: usize, before: &Status, raft: &Raft, conf
 impl Cluster<'_> {
     /// A node has no action left. If it has no job under way either, no snapshot is due. A leader may wait for a follower, within its limit.
     pub(in crate::walk) fn check_due_snapshot(&mut self, node: usize) -> Verdict {
-        let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
-        let (replica, raft) = (&process.replica, process.replica.raft());
+        let is_audited = self.is_audited();
+        let Some(process) = self.nodes[node].process.as_mut().filter(|_| is_audited) else { return Ok(()) };
+        let (replica, raft) = (process.node.replica(), process.node.replica().raft());
         // The log after the copy of a state on disk may grow as long as that copy, or its estimate.
         process.most_sessions = process.most_sessions.max(process.applier.session_count() as u64);
         let rest = self.settings.ballast + (process.most_sessions + 2) * SESSION_BYTES_MAX;
         let copy = self.settings.store.as_ref().map_or(0, |store| store.estimate.unwrap_or(0) + rest);
         let pin = if raft.is_leader() { process.config.pinned_bytes_max.max(copy) } else { 0 };
         let bytes = raft.applied_since_snapshot();
-        if bytes <= self.settings.snapshot_threshold(replica.disk_use().snapshot).max(pin)
+        let has_store = self.settings.store.is_some();
+        if bytes <= process.settings.snapshot_threshold(replica.disk_use().snapshot, has_store).max(pin)
             || process.config.snapshot_bytes_max == 1
         {
             return Ok(());

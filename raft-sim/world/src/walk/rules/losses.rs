@@ -4,7 +4,7 @@ use raft_core::journal::{DamagedFile, DiskOp};
 use raft_core::message::{Envelope, Message};
 use raft_core::replica::erased::Erased;
 use raft_core::replica::store::Misfit;
-use raft_core::replica::{DetachError, Replica, StopReason};
+use raft_core::replica::{DetachError, Replica, ReplicaConfig, StopReason};
 use raft_core::{Configuration, FeatureLevel, Index, Member, Raft, RestoreError};
 use raft_sim_oracles::oracle::is_quorum;
 
@@ -19,6 +19,7 @@ impl Rules {
         node: usize,
         replica: &Replica<Erased>,
         stored: Index,
+        config: &ReplicaConfig,
     ) -> Verdict {
         if Some(replica.raft().term()) < self.committed_term(stored) {
             return broken("set-back", node, "starts in an earlier term than its store has seen");
@@ -26,6 +27,14 @@ impl Rules {
         self.records[node].process.committed_at_start = self.last_committed();
         let record = &mut self.records[node];
         record.has_unread_rot = false;
+        record.process.election_timeout = config.raft.election_timeout.0;
+        record.process.has_leases = config.raft.lease_drift_ppm.is_some();
+        // A process with other settings is bound only by the grants that have left its predecessor.
+        let lease_length = record.process.has_leases.then_some(record.process.election_timeout);
+        if std::mem::replace(&mut record.lease_length, lease_length) != lease_length {
+            record.patience.iter_mut().for_each(|(.., until)| *until = record.granted_until.min(*until));
+        }
+        self.requests.started(node, config);
         let abstains = replica.raft().status().abstaining;
         if record.losses.is_empty() && (abstains || replica.misfit().is_some()) {
             return broken("damaged-start", node, "treats an intact disk or store as damaged");

@@ -10,7 +10,7 @@ use raft_core::replica::erased::Erased;
 use raft_core::{Configuration, Instant, Member, Raft, RoleName, Term};
 use raft_sim_oracles::oracle::is_quorum;
 
-use super::{ELECTION_TIMEOUT, Rules, Verdict, broken, forged, needs, place_of};
+use super::{Rules, Verdict, broken, forged, needs, place_of};
 
 impl Rules {
     /// A core has had a tick, before which it had this role. A node whose disk stands still leaves the campaigns to the others.
@@ -23,7 +23,7 @@ impl Rules {
     ) -> Verdict {
         let process = &mut self.records[node].process;
         (process.ticked, process.called) = (now, now);
-        let is_stalled = process.stalls_since.is_some_and(|since| since + ELECTION_TIMEOUT < now);
+        let is_stalled = process.stalls_since.is_some_and(|since| since + process.election_timeout < now);
         if is_stalled
             && !process.has_bad_clock
             && (before, raft.status().role) == (RoleName::Follower, RoleName::PreCandidate)
@@ -33,10 +33,27 @@ impl Rules {
         Ok(())
     }
 
+    /// A node has had a tick. It may stop because of its disk only if the present batch has hung for as long as its limit.
+    pub(in crate::walk) fn node_ticked(
+        &mut self,
+        node: usize,
+        has_full_disk: bool,
+        has_given_up: bool,
+        is_hung: bool,
+    ) -> Verdict {
+        let process = &mut self.records[node].process;
+        process.has_full_disk = has_full_disk;
+        if has_given_up && !std::mem::replace(&mut process.has_failed, true) && !is_hung {
+            return broken("stalled-disk", node, "gives up on a disk that does not hang");
+        }
+        Ok(())
+    }
+
     /// A leader has agreed to step down, and must do so within an election timeout. A further request does not put that off.
     pub(in crate::walk) fn leaves(&mut self, node: usize, term: Term, now: u64) {
-        let leaves_by = &mut self.records[node].process.leaves_by;
-        *leaves_by = leaves_by.filter(|(first, _)| *first == term).or(Some((term, now + ELECTION_TIMEOUT)));
+        let process = &mut self.records[node].process;
+        let earlier = process.leaves_by.filter(|(first, _)| *first == term);
+        process.leaves_by = earlier.or(Some((term, now + process.election_timeout)));
     }
 
     pub(super) fn note_heard(&mut self, node: usize, envelope: &Envelope, raft: &Raft, now: u64) {
@@ -44,7 +61,10 @@ impl Rules {
         if message.term() == raft.term() {
             self.records[node].process.heard[place_of(*from)] = now;
             if raft.leader() == Some(*from) {
-                self.records[node].followed = (raft.term(), now);
+                let record = &mut self.records[node];
+                record.heard_leader_at = now;
+                // An earlier process may have granted a longer lease.
+                record.followed = record.followed.max((raft.term(), now + record.process.election_timeout));
             }
         }
     }
@@ -66,8 +86,8 @@ impl Rules {
             return Ok(());
         }
         let follows = |member: Member| {
-            let (term, at) = self.records[place_of(member)].followed;
-            place_of(member) == node || (term >= raft.term() && now < at + ELECTION_TIMEOUT)
+            let (term, until) = self.records[place_of(member)].followed;
+            place_of(member) == node || (term >= raft.term() && now < until)
         };
         let although = if self.records[node].process.has_lost_time && !needs(raft.configuration(), node) {
             "its clock has gone back"
@@ -133,23 +153,24 @@ impl Rules {
         // A command that is committed waits for its response, however long the state machine takes.
         let has_applied_all = replica.applied() >= raft.status().commit;
         if let Some(late) = self.requests.overdue(node, ticked, has_applied_all) {
-            return broken("deadline", node, &format!("keeps request {} open after its time", late.0));
+            return broken("deadline", node, &format!("keeps {late} open after its time"));
         }
         if !raft.is_leader() {
             return Ok(());
         }
         if process.leaves_by.is_some_and(|(term, end)| term == raft.term() && end < ticked)
-            || process.removed_since.is_some_and(|since| since + ELECTION_TIMEOUT < ticked)
+            || process.removed_since.is_some_and(|since| since + process.election_timeout < ticked)
         {
             let what = "leads an election timeout after its removal, or after it agreed to step down";
             return broken("step-down", node, what);
         }
-        if process.stalls_since.is_some_and(|since| since + 4 * ELECTION_TIMEOUT < ticked) {
+        if process.stalls_since.is_some_and(|since| since + 4 * process.election_timeout < ticked) {
             let what = "leads, while its disk has stood still for four election timeouts";
             return broken("stalled-disk", node, what);
         }
         // A new leader also waits for as long as its votes took.
-        let is_heard = |member| ticked.saturating_sub(process.heard[place_of(member)]) < 2 * ELECTION_TIMEOUT;
+        let is_heard =
+            |member| ticked.saturating_sub(process.heard[place_of(member)]) < 2 * process.election_timeout;
         if !is_quorum(raft.configuration(), is_heard) {
             return broken("outstayed", node, "leads long after it has last heard a majority");
         }

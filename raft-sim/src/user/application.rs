@@ -1,0 +1,85 @@
+//! The user's state machine and clients under the shuffled schedule. They run in the complete node, and call its client.
+
+use std::any::Any;
+
+use raft_core::replica::erased::{AnyCommand, AnyMachine, AnyQuery};
+use raft_node::ClientId;
+use raft_sim_oracles::failure::{Breach, Failure};
+use raft_sim_world::choices::Draw;
+use raft_sim_world::machine::Machine;
+use raft_sim_world::workload::{Answer, Ask};
+use raft_sim_world::{Application, Failed};
+
+use super::Clients;
+use super::pool::Pool;
+use super::watched::Watched;
+
+impl<S: Machine, C: Clients<S>> Application for Pool<S, C> {
+    fn state_machine(&self) -> AnyMachine {
+        AnyMachine::new(Watched::new(self.kit.prototype.clone()))
+    }
+
+    fn has_store(&self) -> bool {
+        self.kit.has_store
+    }
+
+    fn begin(&mut self, draw: &mut Draw<'_>, now: u64, id: u64) -> Option<raft_node::Ask> {
+        Some(match self.ask(draw, now, id)?.clone() {
+            Ask::Command(command) => raft_node::Ask::Command(
+                ClientId(self.client_of(id).into()),
+                AnyCommand::new::<Watched<S>>(command),
+            ),
+            Ask::Query(query) => raft_node::Ask::Query(AnyQuery::new::<Watched<S>>(query)),
+        })
+    }
+
+    fn describe(&self, id: u64) -> (u32, String) {
+        self.words(id, None)
+    }
+
+    fn end(
+        &mut self,
+        now: u64,
+        id: u64,
+        result: Result<raft_node::Answer, Failed>,
+        is_traced: bool,
+    ) -> String {
+        let is_refused = matches!(result, Err(Failed::Refused));
+        #[allow(
+            clippy::wildcard_enum_match_arm,
+            reason = "the other answers are to calls that `begin` does not make"
+        )]
+        let answer = result.ok().map(|answer| match answer {
+            raft_node::Answer::Response(response) => Answer::Response(response.open()),
+            raft_node::Answer::Answer(answer) => Answer::Answer(answer.open()),
+            _ => unreachable!("a command ends with a response, and a query with an answer"),
+        });
+        let words = if is_traced { self.words(id, answer.as_ref()).1 } else { String::new() };
+        Pool::end(self, now, id, answer, is_refused);
+        words
+    }
+
+    fn worked(&mut self, node: usize, state: &mut dyn Any) -> Result<(), Failure> {
+        Pool::worked(self, node, state)
+    }
+
+    fn crashed(&mut self, node: usize) {
+        self.forget(node);
+    }
+
+    fn begin_closing(&mut self) {
+        Pool::begin_closing(self);
+    }
+
+    fn is_closed(&self) -> bool {
+        Pool::is_closed(self)
+    }
+
+    fn verdict(&self) -> Result<(), Failure> {
+        Pool::verdict(self)
+    }
+
+    fn explain(&self, breach: &Breach) -> Breach {
+        Pool::explain(self, breach)
+    }
+}

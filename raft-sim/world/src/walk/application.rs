@@ -1,0 +1,60 @@
+//! A user's state machine and clients, as a walk sees them.
+
+use std::any::Any;
+
+use raft_core::replica::erased::AnyMachine;
+use raft_node::{Answer, Ask};
+use raft_sim_oracles::failure::{Breach, Failure};
+
+use crate::choices::Draw;
+
+/// The state machine, the clients and the invariants of a user, for one cluster. All times are microseconds of virtual time.
+pub trait Application {
+    /// Creates the state machine of a process that starts.
+    fn state_machine(&self) -> AnyMachine;
+
+    /// Whether that state machine keeps its state on disk.
+    fn has_store(&self) -> bool;
+
+    /// Lets an idle client begin its next operation, which gets the number `id`. None if no client has anything to do.
+    fn begin(&mut self, draw: &mut Draw<'_>, now: u64, id: u64) -> Option<Ask>;
+
+    /// The client of an open operation, and that operation in words.
+    fn describe(&self, id: u64) -> (u32, String);
+
+    /// Ends an operation. If `is_traced`, returns the operation and its answer in words.
+    fn end(&mut self, now: u64, id: u64, result: Result<Answer, Failed>, is_traced: bool) -> String;
+
+    /// The state machine of a node has started, or has done some work.
+    ///
+    /// # Errors
+    /// An invariant does not hold.
+    fn worked(&mut self, node: usize, state: &mut dyn Any) -> Result<(), Failure>;
+
+    /// The process of a node has ended.
+    fn crashed(&mut self, node: usize);
+
+    /// From now on, the clients send only their final operations.
+    fn begin_closing(&mut self);
+
+    /// Whether all final operations were answered.
+    fn is_closed(&self) -> bool;
+
+    /// Checks the history of the clients, and the state machine itself.
+    ///
+    /// # Errors
+    /// What is wrong.
+    fn verdict(&self) -> Result<(), Failure>;
+
+    /// The mistake of the state machine that has caused a failure, or else that failure itself.
+    fn explain(&self, breach: &Breach) -> Breach;
+}
+
+/// How an operation has ended without an answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Failed {
+    /// It has no effect.
+    Refused,
+    /// It may take effect at any time, or never.
+    Unknown,
+}

@@ -1,0 +1,190 @@
+//! Polls a node, and performs its actions.
+
+use raft_core::Index;
+use raft_core::journal::Directory;
+use raft_core::message::Envelope;
+use raft_core::replica::erased::Erased;
+use raft_core::replica::{ActionOf, ReplicaAction, StopReason};
+use raft_node::{Action, Notice};
+
+use super::{Cluster, Machine, place_of};
+use crate::dice::Dice;
+use crate::walk::inputs::Input;
+use crate::walk::ledger::Store;
+use crate::walk::rules::{Verdict, broken, opened};
+
+/// One in this many promises that a node sends while its disk is busy is looked up on a copy of that disk, after a power loss.
+const POWER_LOSS_ODDS: u64 = 3;
+/// The average number of polls between the starts of two flight recordings at one node.
+const RECORDING_ODDS: u64 = 48;
+/// While there are faults, one in this many probes of a running process gets a forged "port unreachable".
+const FORGED_SIGN_ODDS: u64 = 4;
+
+impl Cluster<'_> {
+    pub(in crate::walk) fn poll(&mut self, node: usize) -> Verdict {
+        for _ in 0..self.at_once_max() {
+            let now = self.reading(node);
+            let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
+            match process.node.poll_action(now) {
+                Some(action) => self.act(node, action)?,
+                None => return self.end_poll(node),
+            }
+        }
+        broken("busy-loop", node, "has actions without end")
+    }
+
+    /// The node has no action left.
+    fn end_poll(&mut self, node: usize) -> Verdict {
+        let now = self.reading(node);
+        let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
+        process.awaits_poll = false;
+        let replica = process.node.replica_mut();
+        self.oracles.compare(node, replica.raft())?;
+        if let Some(reason) = replica.stopped().cloned() {
+            return self.exit(node, &reason);
+        }
+        // A recording that begins in a rare state shows what its image leaves out.
+        process.wants_new_recording |= Dice(self.log.inputs).one_in(RECORDING_ODDS);
+        process.wants_new_recording = process.wants_new_recording && !replica.begin_anew();
+        if let Some(work) = replica.poll_work() {
+            self.inputs.add(node, Input::Work(work), &mut self.dice);
+        }
+        self.log.look(node, replica.raft());
+        self.rules.rests(node, replica, now, self.log.now)?;
+        let has_left = process.node.poll_left(now);
+        self.transmit(node);
+        if has_left {
+            self.log.note(node, &|| "shuts down".to_owned());
+            return self.end_calls(node).and_then(|()| self.crash(node));
+        }
+        self.request_tick(node);
+        self.check_due_snapshot(node)?;
+        if let Some(process) = self.nodes[node].process.as_ref().filter(|_| self.can_afford_check()) {
+            self.rules.check_closely(node, process.node.replica(), now, self.log.now)?;
+        }
+        self.audit(node)
+    }
+
+    /// The replica has stopped, so the process ends.
+    fn exit(&mut self, node: usize, reason: &StopReason) -> Verdict {
+        self.log.note(node, &|| format!("stops: {reason}"));
+        self.end_calls(node)?;
+        let Machine { process: Some(process), store_disk, .. } = &mut self.nodes[node] else { return Ok(()) };
+        let is_failing = store_disk.struck().is_some()
+            || Store::of(&mut process.applier).is_some_and(|store| store.is_failing());
+        self.rules.stopped(node, reason, process.node.replica(), is_failing, process.config.feature_level)?;
+        self.crash(node)
+    }
+
+    fn act(&mut self, node: usize, action: Action) -> Verdict {
+        let now = self.reading(node);
+        match action {
+            Action::Replica(action) => return self.act_for_replica(node, action),
+            Action::Served(served) => return self.serve_call(node, served),
+            Action::Notice(notice) => return self.notice(node, notice),
+            Action::Send(..) | Action::Probe(_) if self.settings.is_bare => {}
+            Action::Send(to, payload) => self.send_datagram(node, to, payload.into()),
+            Action::SendToAll(_) => unreachable!("only a node whose contact has a note introduces itself"),
+            // Sessions of the transport are not simulated, so any two machines can talk.
+            Action::SetPeers(_) => {}
+            Action::Probe(peer) => {
+                let is_forged = !self.inputs.is_calm() && self.dice.one_in(FORGED_SIGN_ODDS);
+                if is_forged || self.replica(place_of(peer)).is_none() {
+                    self.nodes[node].process.iter_mut().for_each(|it| it.node.handle_sign(peer));
+                }
+            }
+            Action::Scrub(job) => {
+                let disk = &self.nodes[node].disk;
+                let scrubbed = job.run(&mut |file, offset, bytes| Directory::read(disk, file, offset, bytes));
+                self.inputs.add(node, Input::Scrubbed(Box::new(scrubbed)), &mut self.dice);
+            }
+            Action::ScrubStore(offset) => {
+                let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
+                match process.applier.scrub(offset) {
+                    Ok(next) => _ = process.node.scrubber().finish_store(now, next),
+                    Err(error) => process.node.replica_mut().handle_applier_failed(now, error),
+                }
+            }
+        }
+        Ok(())
+    }
+
+    #[allow(clippy::wildcard_enum_match_arm, reason = "no rule judges the other notices")]
+    fn notice(&mut self, node: usize, notice: Notice) -> Verdict {
+        self.log.note(node, &|| format!("reports {notice:?}"));
+        let is_about_space = matches!(notice, Notice::DiskLow(_) | Notice::VotersLow);
+        self.nodes[node].process.iter_mut().for_each(|it| it.was_short_of_space |= is_about_space);
+        match notice {
+            Notice::ChangeEnded(id, outcome) => {
+                return self.rules.change_ended(self.nodes[node].member, id, outcome);
+            }
+            Notice::Repairs(damaged) => return self.rules.found_damage(node, &damaged),
+            Notice::DiskLow(_) => self.rules.requests.told_low(node, true),
+            Notice::DiskHasRoom => self.rules.requests.told_low(node, false),
+            Notice::MessageTooLong(_) | Notice::OtherVersion(..) => {
+                return broken("violation", node, &format!("reports {notice:?} of a peer like itself"));
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn act_for_replica(&mut self, node: usize, action: ActionOf<Erased>) -> Verdict {
+        let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
+        let input = match action {
+            ReplicaAction::Send(envelope) => {
+                return self.check_sent(node, &envelope).and_then(|()| self.send(node, envelope));
+            }
+            ReplicaAction::Disk(batch) => {
+                process.audit.note(&batch.ops);
+                process.batch = Some((self.dice.roll(), self.log.now));
+                Input::Batch(batch.ops)
+            }
+            ReplicaAction::Receive(job) => Input::Receive(job.ops),
+            ReplicaAction::Load(job) => Input::Load(Box::new(job)),
+            ReplicaAction::TakeSnapshot(job) => {
+                process.has_put_off = false;
+                self.oracles.ask(node, |oracles| oracles.froze(node, job.last(), None))?;
+                self.encode_snapshot(node, &job);
+                return Ok(());
+            }
+            ReplicaAction::Reply(ticket, outcome) => {
+                let (outcome, applied) = (opened(outcome), process.node.replica().applied());
+                self.log.note(node, &|| format!("ends request {}: {outcome:?}", ticket.0));
+                return self.rules.requests.ended(node, ticket, &outcome, applied, self.log.now);
+            }
+            ReplicaAction::RoleChanged(change) => {
+                self.rules.announced(node, &change);
+                return Ok(());
+            }
+            ReplicaAction::RestoreSnapshot(_) | ReplicaAction::ChangeEnded(..) => {
+                unreachable!("the applier restores, and the node reports the end of a change as a notice")
+            }
+        };
+        self.inputs.add(node, input, &mut self.dice);
+        Ok(())
+    }
+
+    /// Shows a message to the rules before it leaves its node.
+    fn check_sent(&mut self, node: usize, envelope: &Envelope) -> Verdict {
+        let Some(process) = &self.nodes[node].process else { return Ok(()) };
+        let replica = process.node.replica();
+        self.log.sent(node, envelope);
+        self.oracles.tell(|oracles| oracles.handled(node, replica.raft()));
+        self.oracles.ask(node, |oracles| oracles.sent(node, envelope))?;
+        let mut logged = replica.raft().configurations().iter().filter(|it| it.0 > Index(0));
+        if logged.any(|it| it.1.feature_level > process.config.feature_level) {
+            let what = format!("sends {} at an unsupported feature level", envelope.message.name());
+            return broken("feature-level", node, &what);
+        }
+        let is_promise = self.rules.sent(node, envelope, replica.raft())?;
+        let ends_repair = self.rules.ends_repair(node, envelope);
+        // A crash hardly ever comes right after a promise.
+        let is_exposed = is_promise && !replica.is_disk_idle();
+        if ends_repair || (is_exposed && self.dice.one_in(POWER_LOSS_ODDS) && self.can_afford_check()) {
+            let found = self.after_power_loss(self.nodes[node].disk.clone());
+            self.rules.check_disk(node, &found, ends_repair)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,203 @@
+//! Starts a process from its disk, and ends it.
+
+use std::net::SocketAddr;
+
+use raft_core::journal::{Journal, OnDamage, Recovery};
+use raft_core::replica::erased::{AnyApplier, AnyMachine, Erased};
+use raft_core::replica::recording::Recorder;
+use raft_core::replica::store::{Misfit, OnDisk};
+use raft_core::replica::{DetachError, Plain};
+use raft_core::wire::WireConfig;
+use raft_core::{FeatureLevel, Instant, Member, Restored, Status};
+use raft_node::{Contact, Node, Record};
+
+use super::{Cluster, FreeSpace, Machine, Process, place_of};
+use crate::counts;
+use crate::disk::Loss;
+use crate::disk_ops::Unreadable;
+use crate::trace::What;
+use crate::walk::audits::Audit;
+use crate::walk::inputs::Input;
+use crate::walk::ledger::Store;
+use crate::walk::recordings;
+use crate::walk::rules::{End, Verdict, broken};
+use crate::walk::settings::{ProcessSettings, draw_level};
+
+/// While there are faults, one start in this many crashes during its recovery.
+const RECOVERY_CRASH_ODDS: u64 = 8;
+
+/// The key and the address of a member.
+fn contact(member: Member) -> Contact {
+    let address = SocketAddr::from(([10, 0, 0, member.id.0 as u8], 1));
+    Contact { key: member.to_string(), address, note: String::new() }
+}
+
+impl Cluster<'_> {
+    pub(super) fn start(&mut self, node: usize) -> Verdict {
+        let mut settings = self.settings.for_start(node, &mut self.dice);
+        // Each start may be an upgrade or a downgrade.
+        if self.rules.level < FeatureLevel::LATEST && self.dice.one_in(2) {
+            settings.replica.raft.feature_level = draw_level(&mut self.dice).max(self.rules.level);
+        }
+        let Some((journal, restored)) = self.recover(node, &settings)? else { return Ok(()) };
+        let (now, seed) = (self.reading(node), self.dice.roll());
+        let Machine { store, store_disk, .. } = &self.nodes[node];
+        let detached = store_disk.lend(|| {
+            let machine = match (&self.application, store.clone()) {
+                (Some(application), _) => application.state_machine(),
+                (None, Some(store)) => AnyMachine::new(OnDisk(store)),
+                (None, None) => AnyMachine::new(Plain(self.settings.ledger.clone())),
+            };
+            machine.detach(settings.replica.clone(), journal, restored, now, seed)
+        });
+        let (mut replica, mut applier) = match detached {
+            Ok((replica, applier)) => (Recorder::new(replica), applier),
+            Err(error) => {
+                let misfit = if let DetachError::Misfit(misfit) = &error { Some(misfit) } else { None };
+                return self.check_store(node, misfit).and_then(|()| self.rules.refused(node, &error));
+            }
+        };
+        let (boot, Status { term, last, .. }) = (replica.raft().boot().0, replica.raft().status());
+        self.log.record(Some(node), &|| What::Recovered { boot, term: term.0, last: last.index.0 });
+        self.log.note(node, &|| settings.words());
+        self.check_store(node, replica.misfit())?;
+        let stored = store.as_ref().map(|it| it.stored.index()).unwrap_or_default();
+        self.rules.started(node, &replica, stored, &settings.replica)?;
+        if let Some(application) = &mut self.application {
+            application.worked(node, applier.state_mut()).map_err(|failure| End::at(node, failure))?;
+        }
+        let feigns_links = self.settings.has_links && !self.settings.has_wires;
+        let is_recorded = self.settings.recorded == Some(node) && self.dice.one_in(2);
+        let recordings = is_recorded.then(|| recordings::begin(&mut replica, &applier)).flatten();
+        for peer in self.nodes.iter().filter(|peer| feigns_links && place_of(peer.member) != node) {
+            replica.handle_link(now, peer.member, Some(1 << 20));
+        }
+        let process = Process { recordings, ..self.new_process(node, settings, replica, applier) };
+        self.nodes[node].process = Some(Box::new(process));
+        self.poll_soon(node)
+    }
+
+    /// A user's store that lacks entries of the node's checkpoint has lost what it had synced, unless a fault has deleted it.
+    fn check_store(&self, node: usize, misfit: Option<&Misfit>) -> Verdict {
+        let is_judged = self.application.is_some() && self.rules.is_whole();
+        let Some(Misfit::Behind { state, checkpoint, .. }) = misfit.filter(|_| is_judged) else {
+            return Ok(());
+        };
+        let what = format!(
+            "has a store that opens at {state}, and its log was cut as if it were durable through {checkpoint}"
+        );
+        broken("store-durable", node, &what)
+    }
+
+    /// Reads and repairs the data directory. None if the process has crashed meanwhile.
+    fn recover(
+        &mut self,
+        node: usize,
+        settings: &ProcessSettings,
+    ) -> Result<Option<(Journal, Restored)>, End> {
+        let Machine { disk, space, .. } = &self.nodes[node];
+        let free = if *space == FreeSpace::Full { 0 } else { u64::MAX };
+        let directory = Unreadable::after(disk, u64::MAX).with_room(free);
+        let recovery = match Recovery::start(settings.journal.clone(), &directory, OnDamage::Abstain) {
+            Ok(recovery) => recovery,
+            Err(error) => return self.rules.refused(node, &DetachError::Restore(error)).map(|()| None),
+        };
+        if !self.inputs.is_calm() && self.dice.one_in(RECOVERY_CRASH_ODDS) {
+            let performed = self.dice.place(recovery.ops().len());
+            self.perform(node, &recovery.ops()[..performed])?;
+            return self.crash(node).map(|()| None);
+        }
+        self.perform(node, recovery.ops())?;
+        self.try_false_start(node, &recovery)?;
+        let report = recovery.report().clone();
+        let (journal, restored) = recovery.finish();
+        self.oracles
+            .ask(node, |oracles| oracles.recovered(node, &restored, &report, &self.nodes[node].disk))?;
+        self.rules.check_knowledge(node, &restored)?;
+        self.audit_recovery(node, &restored)?;
+        Ok(Some((journal, restored)))
+    }
+
+    /// The operator has given the node the keys and addresses of all present machines.
+    fn new_process(
+        &self,
+        node: usize,
+        settings: ProcessSettings,
+        replica: Recorder<Erased>,
+        applier: AnyApplier,
+    ) -> Process {
+        let record = |Machine { member, .. }: &Machine| {
+            let Contact { key, address, .. } = contact(*member);
+            Record { member: *member, key, address: Some(address) }
+        };
+        let wire = WireConfig::default();
+        let config = raft_node::Config {
+            raft: settings.replica.raft.clone(),
+            payload_bytes_max: wire.datagram_bytes_max,
+            wire,
+            seal_bytes: 0,
+            segment_bytes: settings.journal.segment_bytes,
+            limits: settings.limits,
+            contact: contact(self.nodes[node].member),
+            read_key: |key| Ok(key.to_owned()),
+            founding: (self.nodes.iter().map(record).collect(), self.settings.epoch),
+            addresses: Default::default(),
+        };
+        Process {
+            node: Node::new(config, replica, self.reading(node)).0,
+            applier,
+            config: settings.replica.raft.clone(),
+            settings,
+            awaits_tick: false,
+            awaits_poll: false,
+            ticked_at: Instant(0),
+            batch: None,
+            has_restored: false,
+            has_put_off: false,
+            was_short_of_space: false,
+            is_shutting_down: false,
+            most_sessions: 0,
+            audit: Audit::Nothing,
+            recordings: None,
+            wants_new_recording: false,
+            was_damaged: false,
+        }
+    }
+
+    /// The process ends somewhere in its jobs, and perhaps the power fails. The next one starts by itself.
+    pub(in crate::walk) fn crash(&mut self, node: usize) -> Verdict {
+        let (mut performed, d) = (Vec::new(), &mut self.dice);
+        self.inputs.take(&mut |of, input| {
+            if let (true, Input::Batch(ops) | Input::Receive(ops) | Input::Write(ops, _)) =
+                (of == node, input)
+            {
+                performed.extend_from_slice(&ops[..d.place(ops.len())]);
+            }
+            of == node && !matches!(input, Input::Message(_) | Input::Datagram(..))
+        });
+        self.perform(node, &performed)?;
+        self.replay_recordings(node)?;
+        self.lose_operations(node);
+        let (machine, d) = (&mut self.nodes[node], &mut self.dice);
+        let loss = d.one_in(2).then(|| machine.disk.power_loss(&mut || d.one_in(2)));
+        // The disk of a store is taken away first, so that dropping the store does not close it cleanly.
+        let mut survives = || d.one_in(2);
+        machine.store_disk = machine.store_disk.for_next_process(loss.is_some().then_some(&mut survives));
+        if let Some(mut process) = machine.process.take() {
+            machine.store = Store::of(&mut process.applier).map(|store| store.after_crash(d.one_in(2)));
+        }
+        self.inputs.add(node, Input::Start, d);
+        self.log.counts.hit(counts::WALK_CRASHES);
+        self.rules.crashed(node)?;
+        self.oracles.tell(|oracles| oracles.crashed(node));
+        // It may have been the only one that has heard a promise.
+        for other in self.nodes.iter_mut().filter(|other| place_of(other.member) != node) {
+            other.copy = None;
+        }
+        self.log.record(Some(node), &|| {
+            loss.map_or(What::Killed, |Loss { sectors, names }| What::PowerLost { sectors, names })
+        });
+        self.log.trace.forget(node);
+        Ok(())
+    }
+}
