@@ -178,9 +178,9 @@ mod tests {
     #[test]
     fn a_copy_that_was_put_off_is_asked_for_again_however_many_checkpoints_succeed() {
         let (mut room, at) = (Room::new(0, 0, Span::from_millis(300)), |millis: u64| Instant(millis * 1_000));
-        let used = DiskUse { snapshot: 0, next_snapshot: 0, segment_room: 0 };
+        let used = DiskUse::default();
         room.note_snapshot_ended(at(0), true);
-        let mut retries = Vec::new();
+        let mut retries = alloc::vec::Vec::new();
         for millis in (250..3_000).step_by(250) {
             room.note_snapshot_ended(at(millis), false);
             retries.extend(room.is_snapshot_due(at(millis), used).then_some(millis));

@@ -11,7 +11,7 @@ use crate::raft::Raft;
 use crate::types::{Instant, LogId};
 
 /// The disk space that a replica uses now and will need next, in bytes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DiskUse {
     /// The size of the current snapshot, which stays on disk until the next snapshot is complete.
