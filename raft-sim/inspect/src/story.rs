@@ -66,7 +66,7 @@ impl<'a> Story<'a> {
         let file = match rule.file.split('/').next().filter(|_| self.trace.is_of_subject) {
             Some("oracle") => "rules/raft.rs",
             Some("rules") => "subject.rs",
-            None if self.trace.walk.is_some() => "walk.rs",
+            None if self.trace.walk.is_some() && !rule.file.starts_with("user/") => "walk.rs",
             Some(_) | None => rule.file,
         };
         Rule { file, ..*rule }
