@@ -77,16 +77,21 @@ impl Cluster<'_> {
         self.poll_soon(node)
     }
 
-    /// A user's store that lacks entries of the node's checkpoint has lost what it had synced, unless a fault has deleted it.
+    /// A user's store must fit the log of its node, unless a fault has deleted that store.
+    #[allow(clippy::wildcard_enum_match_arm, reason = "the rules of the walk report the other cases")]
     fn check_store(&self, node: usize, misfit: Option<&Misfit>) -> Verdict {
-        let is_judged = self.application.is_some() && self.rules.is_whole();
-        let Some(Misfit::Behind { state, checkpoint, .. }) = misfit.filter(|_| is_judged) else {
-            return Ok(());
-        };
-        let what = format!(
-            "has a store that opens at {state}, and its log was cut as if it were durable through {checkpoint}"
-        );
-        broken("store-durable", node, &what)
+        match misfit.filter(|_| self.application.is_some() && !self.rules.has_lost_data(node)) {
+            Some(Misfit::Behind { state, checkpoint, .. }) => {
+                let what = format!(
+                    "has a store that opens at {state}, and its log was cut as if it were durable through {checkpoint}"
+                );
+                broken("store-durable", node, &what)
+            }
+            Some(misfit @ (Misfit::Unreadable(_) | Misfit::Ahead { .. })) => {
+                broken("store-atomic", node, &format!("cannot use its store: {misfit}"))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Reads and repairs the data directory. None if the process has crashed meanwhile.

@@ -180,6 +180,11 @@ impl Rules {
         }
     }
 
+    /// Whether a fault has taken data from this node since the cluster last settled.
+    pub(in crate::walk) fn has_lost_data(&self, node: usize) -> bool {
+        !self.records[node].losses.is_empty()
+    }
+
     /// Whether no node has lost anything.
     pub(in crate::walk) fn is_whole(&self) -> bool {
         self.records.iter().all(|record| record.losses.is_empty())
