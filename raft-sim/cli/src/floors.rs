@@ -1,7 +1,7 @@
-//! The coverage minimums: how many seeds of a hunt must hit each counter.
+//! The coverage minimums: how many seeds of a batch must hit each counter.
 //!
-//! `shares.txt` says how many of 1,000 seeds reached each one in a long hunt, and a later hunt must reach half of that. A change
-//! that silently disables a fault therefore fails the hunt. A counter that the file does not list has no minimum.
+//! `shares.txt` says how many of 1,000 seeds reached each one in a large batch, and a later batch must reach half of that. A change
+//! that silently disables a fault therefore fails the batch. A counter that the file does not list has no minimum.
 //! `cargo xtask shares` writes the file; see CONTRIBUTING.md.
 
 /// Each line has a share in seeds per 1,000, a space and a name.

@@ -165,7 +165,7 @@ impl Totals {
         self.measures.get(&measure).cloned().unwrap_or_default()
     }
 
-    /// What a hunt should reach: each counter with its name, the seeds that hit it, and the measured share. Those without a measured
+    /// The coverage targets: each counter with its name, the seeds that hit it, and the measured share. Those without a measured
     /// share come last.
     fn targets(&self) -> impl Iterator<Item = (&str, Share, u64)> {
         let mut targets: Vec<(&str, u64)> = floors::measured().collect();

@@ -1,4 +1,4 @@
-//! The tables of `--details`: every counter and cost of a hunt.
+//! The tables of `--details`: every counter and cost of a batch of seeds.
 
 use raft_sim_world::exemptions::EXEMPTIONS;
 use raft_sim_world::measures::MEASURES;

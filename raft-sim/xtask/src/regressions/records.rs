@@ -38,7 +38,7 @@ impl Record {
         self.plan.split_once('/').and_then(|(folder, _)| Simulator::named(folder)).unwrap_or(Simulator::Sim)
     }
 
-    /// The plan as a run of a hunt.
+    /// The name of the plan as a run, in the form `regressions/<plan>`.
     pub(crate) fn run(&self) -> String {
         format!("regressions/{}", self.plan)
     }
@@ -88,7 +88,7 @@ impl Records {
         Ok(self.0.iter().filter(is_selected).cloned().collect())
     }
 
-    /// The plans of this simulator that fail with this bug, as runs of a hunt.
+    /// The plans of this simulator that fail with this bug, named as by [`Record::run`].
     pub(crate) fn runs(&self, bug: &str, simulator: Simulator) -> impl Iterator<Item = String> {
         let is_for_bug = move |it: &&Record| it.bug.as_deref() == Some(bug) && it.simulator() == simulator;
         self.0.iter().filter(is_for_bug).map(Record::run)
