@@ -1,12 +1,14 @@
 //! The steps of a walk. They are drawn without a look at the cluster, and each is possible at any time. So any part of a walk is a walk.
 
 mod bytes;
+mod timing;
 mod words;
 
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::timing::Timing;
 use crate::dice::Dice;
 
 /// A walk has so many rounds, of about so many steps and a calm.
@@ -36,6 +38,9 @@ pub struct Walk {
     /// The number of voters of a user's state machine. For the ledger, `settings` draws it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) voters: Option<u8>,
+    /// With this, the walk has the timed schedule, and otherwise the shuffled one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) timing: Option<Timing>,
     pub(crate) steps: Vec<Step>,
     #[serde(skip)]
     pub(crate) fork: Option<Fork>,
@@ -46,6 +51,15 @@ pub struct Walk {
 pub(crate) struct Fork {
     pub(crate) event: u64,
     pub(crate) future: u64,
+}
+
+/// What orders the events of a walk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Schedule {
+    /// Any input can be overtaken by any number of others, and the clocks move only in steps.
+    Shuffled,
+    /// Latency, bandwidth and disk speed order the inputs.
+    Timed,
 }
 
 /// What runs on the machines of a walk.
@@ -64,12 +78,14 @@ pub(crate) enum Workload {
 
 impl Walk {
     /// The walk with this number, of a seed. Some walks of the ledger test two links instead.
-    pub(crate) fn of(seed: u64, number: u64, workload: Workload) -> Walk {
+    pub(crate) fn of(seed: u64, number: u64, workload: Workload, schedule: Schedule) -> Walk {
         let d = &mut Dice(Dice(Dice(seed).roll() ^ number).roll());
-        let is_of_pair = d.one_in(PAIRS) && workload == Workload::Ledger;
+        let is_of_pair = d.one_in(PAIRS) && (workload, schedule) == (Workload::Ledger, Schedule::Shuffled);
         let voters = if let Workload::Application { voters, .. } = workload { Some(voters) } else { None };
-        let (settings, steps) = (d.split(), draw(if is_of_pair { Workload::Links } else { workload }, d));
-        Walk { is_of_pair, settings, voters, steps, fork: None }
+        let settings = d.split();
+        let steps = draw(if is_of_pair { Workload::Links } else { workload }, schedule, d);
+        let timing = (schedule == Schedule::Timed).then(|| Timing::draw(d));
+        Walk { is_of_pair, settings, voters, timing, steps, fork: None }
     }
 
     /// Why a run cannot start from this walk, if somebody has edited it.
@@ -86,7 +102,14 @@ impl Walk {
                 "must have 1 to 7 voters",
             ),
         ];
-        mistakes.into_iter().find(|(is_made, _)| *is_made).map(|(_, mistake)| mistake)
+        let mistake = mistakes.into_iter().find(|(is_made, _)| *is_made).map(|(_, mistake)| mistake);
+        mistake.or_else(|| self.timing?.mistake())
+    }
+
+    /// What orders its events.
+    #[must_use]
+    pub fn schedule(&self) -> Schedule {
+        if self.timing.is_some() { Schedule::Timed } else { Schedule::Shuffled }
     }
 
     /// The same walk up to this event, with other random numbers afterwards.
@@ -231,6 +254,8 @@ pub(crate) enum Move {
     Feed,
     /// The process hands over if it leads, and exits.
     Shutdown,
+    /// Under the timed schedule, requests begin to arrive at a steady rate.
+    Load,
 }
 
 impl Move {
@@ -346,7 +371,7 @@ const SEQUELS: [Phrase; 6] = [
 /// The moves that mean something to a pair of links.
 const OF_PAIRS: [Move; 9] = [Beat, Wait, Release, Isolate, CutLink, Mend, Link, Commands, Crash];
 
-fn draw(workload: Workload, d: &mut Dice) -> Vec<Step> {
+fn draw(workload: Workload, schedule: Schedule, d: &mut Dice) -> Vec<Step> {
     let (is_of_pair, is_of_ledger) = (workload == Workload::Links, workload == Workload::Ledger);
     let is_of_application = !is_of_pair && !is_of_ledger;
     let suits = |(what, _): &(Move, Place)| match workload {
@@ -368,6 +393,9 @@ fn draw(workload: Workload, d: &mut Dice) -> Vec<Step> {
         });
         let (haste, end) = (d.pick(&[2, 4, 16]), steps.len() as u64 + STEPS / 4 + d.below(3 * STEPS / 2));
         let mut to_come = vec![(Weather, Any)];
+        if schedule == Schedule::Timed {
+            to_come.insert(0, (Load, Any));
+        }
         if steps.is_empty() && !is_of_pair && d.one_in(2) {
             // A member that has joined knows less than a founder.
             to_come.extend([(Beat, Any), (Join, Leader), (Calm, Any)]);

@@ -39,6 +39,7 @@ mod calm;
 mod checkups;
 mod commands;
 mod damage;
+mod drift;
 mod drills;
 mod false_starts;
 mod floods;
@@ -58,6 +59,7 @@ mod refounding;
 mod rules;
 mod settings;
 mod ticks;
+mod timing;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -118,6 +120,9 @@ impl Walk {
         let mut settings = Settings::draw(self.voters, &mut dice);
         if application.is_some() {
             settings = settings.for_application(scale, &mut dice);
+        }
+        if let Some(timing) = self.timing {
+            settings = settings.timed(timing, &mut dice);
         }
         let mut cluster = Cluster::new(settings, dice, application, log);
         // No rule holds after the forged messages of some checkups.

@@ -6,7 +6,7 @@ use raft_sim_oracles::failure::Breach;
 use super::{FailureReport, RunOptions, RunReport};
 use crate::Plan;
 use crate::counts;
-use crate::steps::{TIMES_MAX, VOTERS_MAX, Walk, Workload};
+use crate::steps::{Schedule, TIMES_MAX, VOTERS_MAX, Walk, Workload};
 use crate::swarm::Mode;
 use crate::trace::{Fingerprint, What};
 use crate::walk::{Application, Log};
@@ -59,7 +59,8 @@ fn run_all(applications: Option<Applications<'_>>, report: &mut RunReport) {
     let walks = applications
         .map_or(setup.events / EVENTS_EACH, |_| setup.events.div_ceil(EVENTS_EACH_OF_APPLICATION));
     for number in 0..walks.min(WALKS_MAX) {
-        let walk = Walk::of(report.setup.seed, number, workload);
+        let schedule = if number % 2 == 0 { Schedule::Shuffled } else { Schedule::Timed };
+        let walk = Walk::of(report.setup.seed, number, workload, schedule);
         let (mut log, mut breach) = run(&walk, applications, scale, false);
         if breach.is_none() {
             report.counts.add_all(&log.counts);

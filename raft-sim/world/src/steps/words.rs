@@ -6,6 +6,7 @@ impl Move {
     pub(crate) fn words(self) -> &'static str {
         match self {
             Move::Weather => "change the rates of delay, loss and duplication",
+            Move::Load => "begin a steady load",
             Move::Calm => "heal all faults",
             Move::Beat => "advance the time by up to a heartbeat interval",
             Move::Wait => "advance the time by several heartbeat intervals",

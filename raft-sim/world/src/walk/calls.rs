@@ -54,7 +54,10 @@ impl Cluster<'_> {
             // The age of a state is measured by the clock of its node.
             (Move::Read, 1) if !has_bad_clock => {
                 let age = HEARTBEAT * self.dice.octaves(4);
-                let commands = self.rules.requests.commands_before(self.log.now.saturating_sub(age));
+                let commands = self
+                    .rules
+                    .requests
+                    .commands_before(self.log.now.saturating_sub(self.settings.drift.at_most(age)));
                 (Ask::Read(query, Bound::Age(Span(age))), Called::Read { index: Index(0), commands })
             }
             (Move::Read, _) => {
@@ -69,7 +72,7 @@ impl Cluster<'_> {
         let limit = self.dice.pick(&LIMITS);
         let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
         let call = process.node.call(now, ask, Span(limit));
-        self.rules.requests.called(node, call, called, self.log.now + limit);
+        self.rules.requests.called(node, call, called, self.elapsed(node) + limit);
         self.log.note(node, &|| format!("takes call {}: {called:?}", call.0));
         self.poll_soon(node)
     }
@@ -87,6 +90,11 @@ impl Cluster<'_> {
             }
         }
         self.poll_soon(node)
+    }
+
+    /// An idle client of the application calls a node, if there is such a client.
+    pub(super) fn operate_once(&mut self, node: usize) -> Verdict {
+        if self.begin_operation(node) { self.poll_soon(node) } else { Ok(()) }
     }
 
     /// Returns whether a client had something to do.

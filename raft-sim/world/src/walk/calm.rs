@@ -216,7 +216,7 @@ impl Cluster<'_> {
                 let commands = self.rules.requests.commands();
                 if what == Move::Call { self.call(what, node) } else { self.ask(what, node) }?;
                 self.flow(u64::MAX)?;
-                if what == Move::Commands && self.rules.requests.commands() > commands {
+                if what == Move::Commands && !self.is_timed() && self.rules.requests.commands() > commands {
                     self.check_replicated_time()?;
                 }
             }

@@ -40,6 +40,7 @@ impl Cluster<'_> {
         self.settle(entry)?;
         // Priorities move the leadership at times of their own, and links pace their datagrams.
         let is_steady = self.rules.is_whole()
+            && !self.is_timed()
             && !self.settings.has_wires
             && !self.settings.is_mixed
             && !self.settings.has_priorities();
@@ -337,7 +338,7 @@ impl Cluster<'_> {
         let Ok(id) = self.at(leader).change_membership(now, target.clone()) else {
             return demand(false, "membership-change", leader, "refuses to remove a follower");
         };
-        self.rules.change_began(leader, id, Goal::Members(target), term, self.log.now);
+        self.rules.change_began(leader, id, Goal::Members(target), term, self.elapsed(leader));
         self.carry_out(leader)?;
         let is_removed = !self.rules.members().names(member);
         demand(is_removed, "membership-change", leader, "needs a timer to remove a follower")?;

@@ -140,7 +140,7 @@ impl Cluster<'_> {
             self.nodes[node].store = copy.1;
         }
         self.lose(node, Loss::Rollback);
-        self.end_faults()?;
+        self.without_latency(Self::end_faults)?;
         self.replica(node).map_or(Ok(()), |replica| self.rules.check_promises(node, replica.raft()))?;
         self.rules.recalled(node);
         self.inputs.end_calm();

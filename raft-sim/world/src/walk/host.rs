@@ -28,6 +28,7 @@ use super::recordings::Recordings;
 use super::reflexes::Reflexes;
 use super::rules::{Rules, Verdict, broken};
 use super::settings::{ProcessSettings, Settings};
+use super::timing::Load;
 use crate::dice::Dice;
 use crate::disk::VirtualDisk;
 use crate::disk_ops::perform;
@@ -41,6 +42,7 @@ pub(super) struct Cluster<'l> {
     pub(super) oracles: Watch,
     pub(super) dice: Dice,
     pub(super) reflexes: Reflexes,
+    pub(super) load: Option<Load>,
     /// The moves that floods have made, and the operations of an application.
     pub(super) flooded: u64,
     /// The kinds of batch whose crash points were tried, each as a hash.
@@ -173,6 +175,7 @@ impl<'l> Cluster<'l> {
             inputs,
             dice,
             reflexes: Reflexes::new(),
+            load: None,
             flooded: 0,
             audited_batches: Vec::new(),
             application,
@@ -188,7 +191,12 @@ impl<'l> Cluster<'l> {
 
     /// What the clock of a machine shows.
     pub(super) fn reading(&self, node: usize) -> Instant {
-        Instant(self.log.now + self.nodes[node].clock)
+        Instant(self.elapsed(node) + self.nodes[node].clock)
+    }
+
+    /// The time that the clock of a machine has counted, whether or not it was set back. A node's timeouts are judged by it.
+    pub(super) fn elapsed(&self, node: usize) -> u64 {
+        self.settings.drift.local(node, self.log.now)
     }
 
     pub(super) fn replica(&self, node: usize) -> Option<&Recorder<Erased>> {
@@ -207,14 +215,27 @@ impl<'l> Cluster<'l> {
         (0..self.nodes.len()).filter_map(led).max().map(|(_, node)| node)
     }
 
-    /// Handles at most this many of the inputs that are due.
+    /// Handles at most this many inputs: those that are due, and under the timed schedule those that are due soon.
     pub(super) fn flow(&mut self, inputs: u64) -> Verdict {
-        for handled in 0..inputs {
-            let Some((node, input)) = self.inputs.next(&mut self.dice) else { break };
-            if handled >= self.at_once_max() {
+        self.flow_until(inputs, self.end_of_step())
+    }
+
+    /// The same, while the clocks move no further than to `end`.
+    pub(super) fn flow_until(&mut self, mut inputs: u64, end: u64) -> Verdict {
+        let mut at_once = 0;
+        while inputs > 0 {
+            let Some((node, input)) = self.inputs.next(&mut self.dice) else {
+                if !self.advance_to_next_input(end)? {
+                    break;
+                }
+                at_once = 0;
+                continue;
+            };
+            if at_once >= self.at_once_max() {
                 return broken("busy-loop", node, "gets inputs without end, while no time passes");
             }
-            self.log.count_input(&mut self.dice);
+            (inputs, at_once) = (inputs - 1, at_once + 1);
+            self.log.count_input(node, input.kind(), &mut self.dice);
             self.watch(node, input)?;
         }
         Ok(())
@@ -289,7 +310,7 @@ impl<'l> Cluster<'l> {
     }
 
     fn deliver(&mut self, node: usize, envelope: Envelope) -> Verdict {
-        let now = self.reading(node);
+        let (now, elapsed) = (self.reading(node), self.elapsed(node));
         let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
         let raft = process.node.replica().raft();
         let matched = (envelope.message.term() < raft.term()).then(|| matched_sum(raft));
@@ -301,7 +322,7 @@ impl<'l> Cluster<'l> {
         self.oracles.tell(|oracles| oracles.delivered(node, &envelope));
         let raft = process.node.replica().raft();
         match &received.violation {
-            None => self.rules.handled(node, &envelope, vote, raft, self.log.now)?,
+            None => self.rules.handled(node, &envelope, vote, raft, elapsed)?,
             Some(violation) => self.rules.violated(node, violation)?,
         }
         if matched.is_some_and(|before| before < matched_sum(raft)) {

@@ -1,7 +1,8 @@
-//! All that is on its way to a node, in an order that has nothing to do with the time.
+//! The queue of all inputs that are on their way to a node, and the faults that delay, lose and duplicate them.
 //!
-//! An input is delayed by a number of *turns*. Each input that is handled is a turn, and no clock moves for it. So a message can be
-//! overtaken by a whole snapshot or election, while the request that waits for it does not time out.
+//! Each input is due at a *turn*. Under the shuffled schedule, each input that is handled is a turn, and no clock moves for it. So a
+//! message can be overtaken by a whole snapshot or election, while the request that waits for it does not time out. Under the timed
+//! schedule, the turn is the time in microseconds, and the [`Hardware`] says when an input is due.
 
 use std::collections::VecDeque;
 
@@ -12,11 +13,14 @@ use raft_core::replica::{LoadJob, LoadOutcome, Work, Worked};
 use raft_core::{Index, Member, Wanted};
 
 use super::settings::{MACHINES_MAX, Settings};
+use super::timing::Hardware;
 use crate::dice::Dice;
 use crate::schedule::{MESSAGE_KINDS, message_kind};
 
 /// A step counts as so many turns.
 const STEP_TURNS: u64 = 4;
+/// Under the timed schedule, a fault delays an input by this many microseconds where the shuffled one delays it by a turn.
+const TURN_US: u64 = 2_000;
 /// Inputs that have nothing to do with the focus suffer so many times less often.
 const ELSEWHERE: u64 = 8;
 /// One message in so many may come again at any later time.
@@ -173,6 +177,8 @@ pub(super) struct Inputs {
     /// With their turns, the earliest last.
     delayed: Vec<(u64, usize, Input)>,
     turn: u64,
+    /// None under the shuffled schedule.
+    pub(super) hardware: Option<Hardware>,
     /// Copies of some messages of any age, with their receivers.
     kept: Vec<(usize, Envelope)>,
     weather: [Fates; KINDS],
@@ -200,6 +206,7 @@ impl Inputs {
             due,
             delayed,
             turn,
+            hardware: settings.timing.map(Hardware::new),
             weather: [Fates::default(); KINDS],
             is_calm: true,
             kept: Vec::new(),
@@ -226,7 +233,22 @@ impl Inputs {
     pub(super) fn calm(&mut self) {
         self.is_calm = true;
         (self.cuts, self.pauses, self.lasting) = Default::default();
+        if self.hardware.is_some() {
+            self.due.extend(self.delayed.drain(..).rev().map(|(_, node, input)| (node, input)));
+        }
         self.turn = self.delayed.first().map_or(0, |(turn, ..)| *turn).max(self.turn);
+    }
+
+    /// The clocks have moved. Only the timed schedule takes note of that.
+    pub(super) fn set_time(&mut self, now: u64) {
+        if self.hardware.is_some() {
+            self.turn = now;
+        }
+    }
+
+    /// The turn of the earliest input that is not due yet.
+    pub(super) fn next_due(&self) -> Option<u64> {
+        self.delayed.last().map(|(turn, ..)| *turn)
     }
 
     pub(super) fn is_calm(&self) -> bool {
@@ -238,7 +260,7 @@ impl Inputs {
     }
 
     pub(super) fn count_step(&mut self) {
-        self.turn += STEP_TURNS;
+        self.turn += STEP_TURNS * u64::from(self.hardware.is_none());
     }
 
     pub(super) fn isolate(&mut self, node: usize) {
@@ -247,7 +269,7 @@ impl Inputs {
     }
 
     pub(super) fn pause(&mut self, node: usize, d: &mut Dice) {
-        self.pauses[node] = self.turn + 8 * d.octaves(5);
+        self.pauses[node] = self.after(8 * d.octaves(5));
     }
 
     /// Some inputs that are delayed are due now.
@@ -309,12 +331,14 @@ impl Inputs {
             return;
         }
         if let (true, Input::Message(envelope)) = (luck[1] < fates.doubled, &input) {
-            self.delay(self.turn + 2 * turns(d), to, Input::Message(envelope.clone()));
+            self.delay(self.after(2 * turns(d)), to, Input::Message(envelope.clone()));
         }
         if luck[2] < fates.delayed {
-            return self.delay(self.turn + turns(d), to, input);
+            return self.delay(self.after(turns(d)), to, input);
         }
-        self.due.push_back((to, input));
+        let Some(hardware) = &mut self.hardware else { return self.due.push_back((to, input)) };
+        let arrival = hardware.arrival(self.turn, from, &input, (!self.is_calm).then_some(d));
+        self.delay(arrival, to, input);
     }
 
     /// Returns the input, unless it is delayed.
@@ -325,10 +349,15 @@ impl Inputs {
             return None;
         }
         let (fates, luck) = self.fates(&input, node == self.focus, d);
-        if luck[0] >= fates.delayed {
+        let turn = if luck[0] < fates.delayed {
+            self.after(turns(d))
+        } else {
+            self.turn + self.hardware.map_or(0, |hardware| hardware.duration(&input, d))
+        };
+        if turn == self.turn {
             return Some(input);
         }
-        self.delay(self.turn + turns(d), node, input);
+        self.delay(turn, node, input);
         None
     }
 
@@ -343,13 +372,14 @@ impl Inputs {
             while let Some((_, node, input)) = self.delayed.pop_if(|(turn, ..)| *turn <= self.turn) {
                 self.due.push_back((node, input));
             }
-            let place = if self.is_shuffled { d.place(self.due.len()) } else { 0 };
+            let is_shuffled = self.is_shuffled && self.hardware.is_none();
+            let place = if is_shuffled { d.place(self.due.len()) } else { 0 };
             let (_, drawn) = self.due.get(place)?;
             let is_append = matches!(drawn, Input::Message(Envelope { message: Message::Append(_), .. }));
             let is_in_order = is_append && self.is_calm && self.keeps_append_order;
             let (node, input) = self.due.remove(if is_in_order { 0 } else { place })?;
             if self.pauses[node] <= self.turn {
-                self.turn += 1;
+                self.turn += u64::from(self.hardware.is_none());
                 return Some((node, input));
             }
             self.delay(self.pauses[node], node, input);
@@ -383,6 +413,11 @@ impl Inputs {
             Fates::default()
         };
         (fates, (luck & if input.is_rare() { 0x0f0f_0f0f } else { 0x3f3f_3f3f }).to_le_bytes())
+    }
+
+    /// The turn until which a fault delays an input.
+    fn after(&self, turns: u64) -> u64 {
+        self.turn + if self.hardware.is_some() { TURN_US * turns } else { turns }
     }
 
     fn delay(&mut self, turn: u64, node: usize, input: Input) {

@@ -6,7 +6,7 @@ use raft_core::message::Envelope;
 use crate::counts::Counts;
 use crate::dice::Dice;
 use crate::steps::{Fork, Move};
-use crate::trace::{Arrival, Facts, Record, Trace, What};
+use crate::trace::{Arrival, Facts, Fingerprint, Record, Trace, What};
 
 pub(crate) struct Log {
     /// In microseconds.
@@ -15,6 +15,8 @@ pub(crate) struct Log {
     pub(crate) inputs: u64,
     /// The commands and queries that were answered.
     pub(crate) served: u64,
+    /// A hash of the time, the node and the kind of each input.
+    pub(crate) fingerprint: Fingerprint,
     fork: Option<Fork>,
     pub(crate) counts: Counts,
     pub(crate) trace: Trace,
@@ -30,6 +32,7 @@ impl Log {
             now: 0,
             inputs: 0,
             served: 0,
+            fingerprint: Fingerprint::default(),
             fork,
             counts: Counts::default(),
             trace: Trace::new(is_traced),
@@ -39,7 +42,8 @@ impl Log {
     }
 
     /// Counts an input that is about to be handled. At the fork, the rest of the present step gets other random numbers.
-    pub(super) fn count_input(&mut self, dice: &mut Dice) {
+    pub(super) fn count_input(&mut self, node: usize, kind: usize, dice: &mut Dice) {
+        self.fingerprint.add(self.now << 12 | (kind as u64) << 4 | node as u64);
         if let Some(fork) = self.fork.filter(|fork| fork.event == self.inputs) {
             *dice = Dice(dice.roll() ^ fork.future).split();
         }

@@ -68,6 +68,7 @@ impl Cluster<'_> {
                 self.inputs.change_weather(node, d);
                 self.reflexes.change(d);
             }
+            Move::Load => self.begin_load(d),
             Move::Calm => return self.calm(node),
             Move::Outage => return self.endure_outage(node),
             Move::Checkup => return self.check_up(node),
@@ -212,7 +213,7 @@ impl Cluster<'_> {
             (Move::Close, Some(session), _) => (replica.close_session(now, session), Asked::Close(session)),
             _ => (replica.open_session(now), Asked::Open),
         };
-        self.rules.requests.asked(node, ticket, asked, self.log.now);
+        self.rules.requests.asked(node, ticket, asked, self.elapsed(node));
         self.log.note(node, &|| format!("takes request {}: {asked:?}", ticket.0));
         self.poll_soon(node)
     }
@@ -237,6 +238,7 @@ impl Cluster<'_> {
     /// The operator or the host wants something.
     fn order(&mut self, what: Move, node: usize) -> Verdict {
         let (now, members) = (self.reading(node), self.nodes.iter().map(|it| it.member).collect::<Vec<_>>());
+        let elapsed = self.elapsed(node);
         let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
         let (replica, d) = (process.node.replica_mut(), &mut self.dice);
         let other = if d.one_in(2) { members[self.inputs.focus] } else { d.pick(&members) };
@@ -253,9 +255,8 @@ impl Cluster<'_> {
                 process.node.leave(now, true);
             }
             Move::Transfer if d.one_in(4) => {
-                result = replica
-                    .step_down(now)
-                    .map(|()| self.rules.leaves(node, replica.raft().term(), self.log.now))
+                result =
+                    replica.step_down(now).map(|()| self.rules.leaves(node, replica.raft().term(), elapsed))
             }
             Move::Transfer => {
                 result = process.node.transfer_leadership(now, (other != members[node]).then_some(other.id))
@@ -271,7 +272,7 @@ impl Cluster<'_> {
                 }
                 result = replica.change_membership(now, target.clone()).map(|id| {
                     let term = replica.raft().term();
-                    self.rules.change_began(node, id, Goal::Members(target), term, self.log.now)
+                    self.rules.change_began(node, id, Goal::Members(target), term, elapsed)
                 });
             }
             Move::Level => {
@@ -281,7 +282,7 @@ impl Cluster<'_> {
                     self.rules.check_raise(node, &present, level)?;
                 }
                 result = id.map(|id| {
-                    self.rules.change_began(node, id, Goal::Level(level), replica.raft().term(), self.log.now)
+                    self.rules.change_began(node, id, Goal::Level(level), replica.raft().term(), elapsed)
                 });
             }
             Move::Cancel => {

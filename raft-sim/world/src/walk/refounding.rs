@@ -265,6 +265,7 @@ impl Cluster<'_> {
         self.log.now = self.log.now.max(ledger.time.unwrap_or_default().as_micros());
         (self.settings.epoch, self.oracles.0, self.inputs) =
             (epoch_of(&found).unwrap_or_default(), None, Inputs::new(&self.settings));
+        self.inputs.set_time(self.log.now);
         // After damage, the survivor's disk may fall back on a configuration of the old cluster, whose level may be higher.
         let level = self.rules.level.max(found.configuration().feature_level);
         self.log.served += self.rules.requests.served();

@@ -28,6 +28,7 @@ pub(super) use self::changes::Goal;
 
 pub(super) use self::requests::{Asked, Requests, opened};
 
+use super::drift::Drift;
 use super::host::place_of;
 use super::ledger::{Balance, Ledger};
 use super::settings::{MACHINES_MAX, Settings};
@@ -201,6 +202,7 @@ pub(super) struct Rules {
     /// Those that leaders have appended, and that may still be committed.
     proposed: Vec<(LogId, Configuration)>,
     polls: u64,
+    drift: Drift,
     /// The highest feature level that any log has had. No node starts with a version that lacks it.
     pub(super) level: FeatureLevel,
     /// The messages among members that a cluster at rest does not need.
@@ -219,6 +221,7 @@ impl Rules {
             base: base.index,
             configurations: vec![founding],
             level,
+            drift: settings.drift,
 
             ..Rules::default()
         }
@@ -338,7 +341,7 @@ impl Rules {
         self.committed.get(index.0.checked_sub(self.base.0)? as usize).copied()
     }
 
-    /// A replica has no action left.
+    /// A replica has no action left. `now` is the true time; all other methods take the time that the node's clock has counted.
     pub(super) fn rests(
         &mut self,
         node: usize,
@@ -349,7 +352,7 @@ impl Rules {
         let raft = replica.raft();
         self.moved(node, raft)?;
         self.check_lease(node, raft, reading, now)?;
-        self.check_overdue(node, replica, reading, now)?;
+        self.check_overdue(node, replica, reading, self.drift.local(node, now))?;
         let process = &mut self.records[node].process;
         if process.unanswered.take().is_some_and(|asked| asked > process.answered) {
             return broken("late-answer", node, "does not answer a heartbeat at once");

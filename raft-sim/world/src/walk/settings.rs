@@ -6,8 +6,10 @@ use raft_core::replica::ReplicaConfig;
 use raft_core::{Config, Epoch, FeatureLevel, Span};
 use raft_node::Limits;
 
+use super::drift::Drift;
 use super::ledger::{Ledger, Store};
 use crate::dice::Dice;
+use crate::steps::Timing;
 
 /// In microseconds. Time costs heartbeats, so there are as few as the core allows.
 pub(super) const HEARTBEAT: u64 = 100_000;
@@ -53,6 +55,9 @@ pub(super) struct Settings {
     pub(super) has_oracles: bool,
     /// A copy of a disk crashes at each operation of each kind of batch that creates or removes a file.
     pub(super) tries_crash_points: bool,
+    /// None under the shuffled schedule.
+    pub(super) timing: Option<Timing>,
+    pub(super) drift: Drift,
 }
 
 /// What one process starts with.
@@ -100,6 +105,8 @@ impl Settings {
             has_wires: padding == 0 && d.one_in(8),
             tries_crash_points: d.one_in(4),
             is_bare: d.one_in(6),
+            timing: None,
+            drift: Drift::default(),
         }
     }
 
@@ -124,6 +131,19 @@ impl Settings {
         }
     }
 
+    /// These settings under the timed schedule. Half of such walks have real links, whose timers need real round trips. The rates
+    /// grow with the length of an application's commands, as all limits in bytes do.
+    pub(super) fn timed(self, mut timing: Timing, d: &mut Dice) -> Settings {
+        timing.bytes_per_second *= self.scale;
+        timing.disk_bytes_per_second *= self.scale;
+        Settings {
+            timing: Some(timing),
+            drift: Drift::draw(timing.drift_ppm, d),
+            has_wires: self.padding == 0 && self.scale == 1 && d.one_in(2),
+            ..self
+        }
+    }
+
     pub(super) fn for_start(&self, node: usize, d: &mut Dice) -> ProcessSettings {
         let (mut replica, mut journal) = (self.replica.clone(), self.journal.clone());
         replica.raft.priority = self.priorities[node];
@@ -140,6 +160,7 @@ impl Settings {
             raft.recall_timeout = Span(HEARTBEAT * d.pick(&[1, 1, 2]));
             replica.snapshot_after_percent = d.pick(&[0, 50, 50, 200]);
         }
+        replica.raft.lease_drift_ppm = replica.raft.lease_drift_ppm.map(|_| self.drift.bound_ppm());
         let usual = Limits::default();
         let stop_after = d.pick(&[usual.stop_after, Span(8 * ELECTION_TIMEOUT)]);
         ProcessSettings { replica, journal, limits: Limits { stop_after, ..usual } }

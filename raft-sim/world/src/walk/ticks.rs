@@ -25,8 +25,11 @@ impl Cluster<'_> {
         Ok(())
     }
 
-    /// The clocks move.
+    /// The clocks move: under the timed schedule from event to event, and otherwise at once.
     pub(super) fn pass(&mut self, span: u64) -> Verdict {
+        if self.is_timed() {
+            return self.run_until(self.log.now + span);
+        }
         self.note_partition();
         self.log.now += span;
         self.note_partition();
@@ -53,6 +56,7 @@ impl Cluster<'_> {
 
     pub(super) fn tick(&mut self, node: usize) -> Verdict {
         let (now, has_bad_clock) = (self.reading(node), self.rules.has_bad_clock(node));
+        let elapsed = self.elapsed(node);
         let Machine { process: Some(process), space, .. } = &mut self.nodes[node] else { return Ok(()) };
         (process.awaits_tick, process.ticked_at) = (false, now);
         let limits = process.settings.limits;
@@ -70,10 +74,10 @@ impl Cluster<'_> {
         };
         let (space, operations) = (Space { free, without_snapshots: free }, &[process.batch.map(|it| it.0)]);
         process.node.tick(now, Readings { space, operations }, &|_| true);
-        let is_hung = process.batch.is_some_and(|(_, began)| began + limits.stop_after.0 <= self.log.now);
+        let is_hung = process.batch.is_some_and(|(_, began)| began + limits.stop_after.0 <= elapsed);
         self.rules.node_ticked(node, free == 0, process.node.is_stalled(), is_hung)?;
         if is_due || has_bad_clock {
-            self.rules.ticked(node, before, process.node.replica().raft(), self.log.now)?;
+            self.rules.ticked(node, before, process.node.replica().raft(), elapsed)?;
         }
         Ok(())
     }
@@ -82,7 +86,8 @@ impl Cluster<'_> {
     fn tick_early(&mut self, node: usize, span: u64) -> Verdict {
         let now = self.reading(node);
         // After a clock has gone back, `next_tick` may be late, and any tick may have an effect.
-        let is_checked = self.is_audited() && !self.rules.has_bad_clock(node);
+        let is_checked =
+            self.is_audited() && self.settings.timing.is_none() && !self.rules.has_bad_clock(node);
         let process = self.nodes[node].process.as_mut().filter(|it| !it.awaits_tick && !it.awaits_poll);
         let Some(process) = process.filter(|_| is_checked) else { return Ok(()) };
         let replica = process.node.replica_mut();

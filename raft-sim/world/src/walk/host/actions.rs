@@ -35,7 +35,7 @@ impl Cluster<'_> {
 
     /// The node has no action left.
     fn end_poll(&mut self, node: usize) -> Verdict {
-        let now = self.reading(node);
+        let (now, elapsed) = (self.reading(node), self.elapsed(node));
         let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
         process.awaits_poll = false;
         let replica = process.node.replica_mut();
@@ -60,7 +60,7 @@ impl Cluster<'_> {
         self.request_tick(node);
         self.check_due_snapshot(node)?;
         if let Some(process) = self.nodes[node].process.as_ref().filter(|_| self.can_afford_check()) {
-            self.rules.check_closely(node, process.node.replica(), now, self.log.now)?;
+            self.rules.check_closely(node, process.node.replica(), now, elapsed)?;
         }
         self.audit(node)
     }
@@ -130,6 +130,7 @@ impl Cluster<'_> {
     }
 
     fn act_for_replica(&mut self, node: usize, action: ActionOf<Erased>) -> Verdict {
+        let elapsed = self.elapsed(node);
         let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
         let input = match action {
             ReplicaAction::Send(envelope) => {
@@ -137,7 +138,7 @@ impl Cluster<'_> {
             }
             ReplicaAction::Disk(batch) => {
                 process.audit.note(&batch.ops);
-                process.batch = Some((self.dice.roll(), self.log.now));
+                process.batch = Some((self.dice.roll(), elapsed));
                 Input::Batch(batch.ops)
             }
             ReplicaAction::Receive(job) => Input::Receive(job.ops),
@@ -151,7 +152,7 @@ impl Cluster<'_> {
             ReplicaAction::Reply(ticket, outcome) => {
                 let (outcome, applied) = (opened(outcome), process.node.replica().applied());
                 self.log.note(node, &|| format!("ends request {}: {outcome:?}", ticket.0));
-                return self.rules.requests.ended(node, ticket, &outcome, applied, self.log.now);
+                return self.rules.requests.ended(node, ticket, &outcome, applied, elapsed);
             }
             ReplicaAction::RoleChanged(change) => {
                 self.rules.announced(node, &change);

@@ -11,6 +11,7 @@ use raft_sim_oracles::sorted::Map;
 
 use super::{Called, Verdict, broken};
 use crate::dice::Dice;
+use crate::walk::drift::Drift;
 use crate::walk::ledger::{Balance, Ledger, Receipt};
 use crate::walk::settings::{MACHINES_MAX, Settings};
 
@@ -81,6 +82,7 @@ pub(in crate::walk) struct Requests {
     applied_at: Vec<(u64, usize)>,
     nodes: [AtNode; MACHINES_MAX],
     served: u64,
+    drift: Drift,
 }
 
 impl Requests {
@@ -92,6 +94,7 @@ impl Requests {
             // Only the last of these can be seen.
             history: vec![state.balance(); state.balance().commands + 1],
             states: [(base, (state.balance(), state.time))].into_iter().collect(),
+            drift: settings.drift,
             ..Requests::default()
         }
     }
@@ -295,7 +298,7 @@ impl Requests {
                 return broken("state-machine-safety", node, &what);
             }
         }
-        if ledger.time > Some(Time::from_micros(now)) {
+        if ledger.time > Some(Time::from_micros(self.drift.latest(now))) {
             return broken("replicated-time", node, "has a state that is ahead of all clocks");
         }
         let Some(index) = index.filter(|_| !ledger.is_damaged) else { return Ok(()) };

@@ -87,7 +87,8 @@ impl Rules {
         }
         let follows = |member: Member| {
             let (term, until) = self.records[place_of(member)].followed;
-            place_of(member) == node || (term >= raft.term() && now < until)
+            place_of(member) == node
+                || (term >= raft.term() && self.drift.local(place_of(member), now) < until)
         };
         let although = if self.records[node].process.has_lost_time && !needs(raft.configuration(), node) {
             "its clock has gone back"
