@@ -7,8 +7,8 @@ use raft_sim_cli::Preset;
 use raft_sim_groups as groups;
 use raft_sim_inspect::worlds::{self, World};
 use raft_sim_outside as outside;
-use raft_sim_world::Plan;
-use raft_sim_world::run::run_plan;
+use raft_sim_world::plan::Walks;
+use raft_sim_world::run::run_built_in;
 
 fn main() -> ExitCode {
     raft_sim_cli::main(world_of)
@@ -16,11 +16,7 @@ fn main() -> ExitCode {
 
 fn world_of(preset: Preset, detailed: Range<u64>) -> Box<dyn World> {
     match preset {
-        Preset::Replica => worlds::new(Plan::of_seed, |plan, mut options| {
-            // `replay` names the listed decisions that a run did not take.
-            options.lists_decisions |= options.trace && plan.setup().decisions.is_some();
-            run_plan(plan, &options)
-        }),
+        Preset::Replica => worlds::new(Walks::of_seed, |plan, options| run_built_in(plan, &options)),
         Preset::Lasting => worlds::new(outside::Plan::of_seed, |plan, options| {
             outside::report(plan, options.trace, &|plan, trace| {
                 outside::run_recorded(plan, &outside::whole_node::start, None, trace)

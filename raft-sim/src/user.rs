@@ -7,7 +7,7 @@
 //! process.rs    runs a seed in a new process          history.rs           does a store come back as it says?
 //! leaks.rs      does a run depend on its seed alone?  sizes.rs             how long commands and states are
 //!
-//! application.rs          the shuffled schedule       pool.rs              the clients of one group in these three
+//! application.rs          short faults, in walks      pool.rs              the clients of one group in these three
 //! lasting.rs, hosted.rs   faults that persist
 //! in_groups.rs            multi-Raft                  runs.rs              plans and performs the runs of a check
 //! ```
@@ -48,6 +48,7 @@ use raft_sim_inspect::story::rule_of;
 use raft_sim_world::Plan;
 use raft_sim_world::choices::Draw;
 use raft_sim_world::machine::Machine;
+use raft_sim_world::plan::Walks;
 use raft_sim_world::run::{RunOptions, RunReport};
 use raft_sim_world::store::{Disk, DiskMachine, Simulated, StoreError};
 use raft_sim_world::swarm::Mode;
@@ -64,7 +65,6 @@ pub use summary::Summary;
 
 use driver::Driver;
 use kit::{Rules, specification};
-use runs::plan_of;
 
 /// A test that runs your state machine in simulated clusters, under crashes, partitions and disk faults.
 ///
@@ -85,10 +85,10 @@ use runs::plan_of;
 /// The expected answers come from your state machine itself, so a bug that gives the same wrong answer on every replica
 /// passes. Add an [`invariant`](Check::invariant) or a [`specification`](Check::specification) to catch such a bug.
 ///
-/// [`run`](Check::run) gives each seed two schedules. Under the *timed* schedule, latencies and disk speeds order the events of
-/// one replica on each machine. Under the *shuffled* schedule, a few short runs (*walks*) of the complete node follow, in
-/// which any message or disk operation can be overtaken by any number of others. Each walk is a new cluster, with a new copy of
-/// your initial state and of your clients.
+/// [`run`](Check::run) gives each seed several *walks*. A walk is a new cluster of complete nodes, with a new copy of your initial
+/// state and of your clients, and a random list of faults. Half of the walks have the *timed* schedule, in which latencies and disk
+/// speeds order the events. The others have the *shuffled* schedule, in which any message or disk operation can be overtaken by any
+/// number of others.
 ///
 /// For continuous load under faults that persist, enable the feature `outside` and call `lasting().run()`. For multi-Raft, enable
 /// `groups` and call `in_groups().run()`.
@@ -98,10 +98,7 @@ use runs::plan_of;
 /// # Limits
 ///
 /// - All nodes run the same version of your types, so the constants `COMMANDS` and `RESPONSES` are not used.
-/// - `run` has no large states, no continuous load, and no faults that a cluster cannot survive. Only the timed schedule
-///   damages the log and disturbs the clocks.
-/// - If your state machine always schedules another wake-up, as a periodic timer does, the simulator pauses those
-///   wake-ups while it waits for the healed cluster to become idle.
+/// - `run` has no large states, and no faults that a cluster cannot survive. It does not corrupt the log or set clocks back.
 ///
 /// # Example
 /// ```
@@ -165,7 +162,7 @@ pub enum Faults {
     Varied,
     /// Every run has every kind of fault.
     All,
-    /// There are no faults, and so no walks. Messages and disk operations still take time.
+    /// There are no faults. Nodes still take snapshots, and under the timed schedule messages and disk operations take time.
     None,
 }
 
@@ -448,10 +445,10 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
         self
     }
 
-    /// Sets how many events (messages, disk operations and timers) occur before the faults end and the cluster is healed.
+    /// Sets the length of a run. The default is 24,000. Shorter runs are faster, but find fewer bugs.
     ///
-    /// By default, most runs have 18,000 to 36,000 events. The walks get operations in proportion to this number. Shorter runs are
-    /// faster, but find fewer bugs.
+    /// A seed has one timed and one shuffled walk for every 8,000 events or part of that. Below 8,000, the clients of those two walks
+    /// send fewer operations. With `lasting` and `in_groups`, the number scales the duration of a run.
     ///
     /// # Panics
     /// If `events` is below 1,000, because such a run would end before anything happens.
@@ -473,16 +470,22 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
     /// [`Story`](crate::story::Story) explains such a report in words, and [`page`](crate::page) renders it as HTML.
     #[must_use]
     pub fn run_one(&self, seed: u64) -> RunReport {
-        self.replay(&plan_of(seed, &self.driver.wishes, self.scale()))
+        self.replay(&Walks::of_check(seed, &self.driver.wishes, self.scale()).into())
     }
 
-    /// Runs a plan (the settings, load and faults of a run) and returns its report with a full trace.
+    /// Runs a plan and returns its report, with the trace of the walk that failed or else of the first walk.
     ///
     /// [`RunReport::plan`] returns the plan that repeats a run. A failure is in the report, and does not cause a panic. See
-    /// the example of [`try_invariant`](Check::try_invariant).
+    /// the example of [`try_invariant`](Check::try_invariant). For a plan of an earlier release, this prints its
+    /// [conversion notes](Plan::conversion_notes).
+    ///
+    /// # Panics
+    /// If it is the plan of a [`Hunt`].
     #[must_use]
     pub fn replay(&self, plan: &Plan) -> RunReport {
-        self.driver.excused(self.run_plan(plan, RunOptions::traced()))
+        plan.conversion_notes().iter().for_each(|note| println!("{note}"));
+        let plan = plan.walks().unwrap_or_else(|error| panic!("{error}"));
+        self.driver.excused(self.run_plan(plan, &RunOptions::traced()))
     }
 
     /// Runs all seeds, in parallel on all cores, and prints a one-line summary.

@@ -11,8 +11,7 @@ use std::time::{Duration, Instant as WallClock};
 use raft_sim_inspect::page;
 use raft_sim_inspect::shrink::Shrunk;
 use raft_sim_inspect::story::Story;
-use raft_sim_inspect::worlds::WorldPlan as _;
-use raft_sim_world::run::{RunReport, WorldKind};
+use raft_sim_world::run::RunReport;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::layout::with_spinner;
@@ -34,10 +33,7 @@ pub(super) fn write(presets: &Presets, folder: &Path, what: &str, report: &RunRe
         ("page.html", "the run: open it in a browser", page::of_run(report)),
         ("trace.jsonl", "all that happened, see docs/reference/traces.md", lines_of(report)),
     ];
-    // The plan with all of its keys.
-    let is_of_replicas = report.trace.world.kind == WorldKind::Replica;
-    let plan = if is_of_replicas { report.plan().text() } else { report.plan_text() };
-    files.push(("setup.json", &again, plan));
+    files.push(("setup.json", &again, report.plan_text()));
     let history = report.history.clone().unwrap_or_default();
     files.push(("history.jsonl", "the clients' operations, for `raft-sim check`", history));
     if let Some(small) = small(presets, what, report)? {

@@ -49,9 +49,9 @@ pub(crate) fn main(presets: &Presets, arguments: &DiffArguments) -> Result<u8, S
 
 /// If `second` is a seed, it runs in the preset of `first`.
 fn run_both(presets: &Presets, first: &str, second: &str) -> Result<(RunReport, RunReport), String> {
-    let first = replay::run(presets, first, false)?;
+    let first = replay::run(presets, first)?;
     let presets = Presets { chosen: first.trace.world.kind.into(), ..presets.clone() };
-    Ok((first, replay::run(&presets, second, false)?))
+    Ok((first, replay::run(&presets, second)?))
 }
 
 fn print(report: &RunReport, from: usize, to: usize) {

@@ -1,6 +1,6 @@
 //! The seeds that failed, and which of them fail in the same way.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use raft_sim_oracles::failure::FailureKind;
 use raft_sim_world::run::RunReport;
@@ -13,8 +13,6 @@ pub(crate) struct FailedSeed {
     pub(crate) kind: FailureKind,
     /// The oracle or the check that found it.
     pub(crate) oracle: String,
-    /// The situations that came about in the event at which it failed.
-    pub(crate) marks: BTreeSet<String>,
     /// The cost of the run.
     pub(crate) events: u64,
     /// What happened, and the command that runs the seed again.
@@ -29,14 +27,13 @@ impl FailedSeed {
             seed: report.seed,
             kind: failure.kind,
             oracle: failure.oracle.clone(),
-            marks: report.last_marks.iter().copied().map(str::to_owned).collect(),
             events: report.events,
             line: report.failure_line()?,
         })
     }
 }
 
-/// Seeds that fail in the same way: by the same oracle, in the same situation.
+/// Seeds that fail in the same way: by the same rule.
 pub(crate) struct Alike<'a> {
     pub(crate) cheapest: &'a FailedSeed,
     others: u64,
@@ -49,7 +46,7 @@ pub(crate) fn alike(failures: &[FailedSeed]) -> Vec<Alike<'_>> {
     let mut places = BTreeMap::new();
     let mut ways: Vec<Alike<'_>> = Vec::new();
     for failure in by_cost {
-        let place = *places.entry((&failure.oracle, &failure.marks)).or_insert(ways.len());
+        let place = *places.entry(&failure.oracle).or_insert(ways.len());
         match ways.get_mut(place) {
             Some(way) => way.others += 1,
             None => ways.push(Alike { cheapest: failure, others: 0 }),
@@ -59,15 +56,9 @@ pub(crate) fn alike(failures: &[FailedSeed]) -> Vec<Alike<'_>> {
 }
 
 impl Alike<'_> {
-    /// The others in words, and what they have in common; none if there are no others.
+    /// The others in words; none if there are no others.
     pub(crate) fn others(&self) -> Option<String> {
-        let situations: Vec<&str> = self.cheapest.marks.iter().map(String::as_str).collect();
-        let when = if situations.is_empty() {
-            String::new()
-        } else {
-            format!(", when {}", situations.join(" and "))
-        };
-        (self.others > 0).then(|| format!("and {} more like it{when}", self.others))
+        (self.others > 0).then(|| format!("and {} more like it", self.others))
     }
 }
 
@@ -75,28 +66,23 @@ impl Alike<'_> {
 mod tests {
     use super::*;
 
-    const TWO_LEADERS: &str = "a leader was elected while another of an older term still led";
-    const SPLIT_VOTE: &str = "an election ended without a leader";
-
-    fn failed(seed: u64, kind: FailureKind, oracle: &str, marks: &[&str], events: u64) -> FailedSeed {
-        let (oracle, marks) = (oracle.to_owned(), marks.iter().copied().map(str::to_owned).collect());
-        FailedSeed { seed, kind, oracle, marks, events, line: String::new() }
+    fn failed(seed: u64, kind: FailureKind, oracle: &str, events: u64) -> FailedSeed {
+        FailedSeed { seed, kind, oracle: oracle.to_owned(), events, line: String::new() }
     }
 
     #[test]
     fn seeds_of_one_kind_are_told_once_and_the_cheapest_is_kept() {
         let (liveness, invariant) = (FailureKind::Liveness, FailureKind::Invariant);
         let failures = [
-            failed(1, liveness, "liveness", &[], 10),
-            failed(2, invariant, "log-matching", &[TWO_LEADERS], 900),
-            failed(3, invariant, "log-matching", &[TWO_LEADERS, SPLIT_VOTE], 800),
-            failed(4, invariant, "log-matching", &[TWO_LEADERS], 300),
-            failed(5, invariant, "log-matching", &[TWO_LEADERS], 300),
+            failed(1, liveness, "liveness", 10),
+            failed(2, invariant, "log-matching", 900),
+            failed(3, invariant, "vote-once", 800),
+            failed(4, invariant, "log-matching", 300),
+            failed(5, invariant, "log-matching", 300),
         ];
         let ways = alike(&failures);
         let told: Vec<_> = ways.iter().map(|way| (way.cheapest.seed, way.others)).collect();
         assert_eq!(told, [(4, 2), (3, 0), (1, 0)]);
-        let others = "and 2 more like it, when a leader was elected while another of an older term still led";
-        assert_eq!((ways[0].others().as_deref(), ways[1].others()), (Some(others), None));
+        assert_eq!((ways[0].others().as_deref(), ways[1].others()), (Some("and 2 more like it"), None));
     }
 }

@@ -18,9 +18,6 @@ pub(crate) struct Share {
 const EXPECTED_FOR_HALF: u64 = 120;
 /// If this many seeds are expected, chance leaves out all of them once in five hundred million hunts (`exp(-expected)`).
 const EXPECTED_FOR_ONE: u64 = 20;
-/// If at most half of this many seeds are expected, chance gives more than all of them once in three million hunts (Chernoff:
-/// `exp(-expected / 3)`).
-const ALLOWED_MIN: u64 = 90;
 
 impl Share {
     /// How many seeds must reach it, if the measured share is `per_mille`; 0 while chance may decide.
@@ -31,11 +28,6 @@ impl Share {
             EXPECTED_FOR_ONE.. => 1,
             _ => 0,
         }
-    }
-
-    /// How many seeds may reach it, if its ceiling is `per_mille`. A small hunt may have more than that share, since chance may decide.
-    pub(crate) fn allowed(self, per_mille: u64) -> u64 {
-        (self.possible.saturating_mul(per_mille) / 1_000).max(ALLOWED_MIN)
     }
 }
 

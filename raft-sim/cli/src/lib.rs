@@ -46,7 +46,6 @@ pub mod shared {
     pub use crate::layout::{group, range, with_spinner, wrap};
     pub use crate::merge::shares;
     pub use crate::output::{Output, check_distinct};
-    pub use crate::setup::read as read_plan;
     pub use crate::shard::Shard;
     pub use crate::why::lost_at;
     pub use crate::{EXIT_OK, exit, out, parse_duration, parse_seeds, read};
@@ -83,11 +82,11 @@ enum Command {
     Run(run::RunArguments),
     /// Runs one seed again, or a plan file, and prints the results.
     Replay(replay::ReplayArguments),
-    /// Reduces a failing run to fewer faults, nodes, clients and events.
+    /// Reduces a failing run to fewer steps, nodes and clients.
     Shrink(shrink::ShrinkArguments),
     /// Estimates which event made a failure almost certain. Supports only the preset `replica`.
     Why(why::WhyArguments),
-    /// Prints the plan of a seed (its settings, load and faults) as JSON to edit and replay.
+    /// Prints the plan of a seed (its clusters and their faults) as JSON to edit and replay.
     Setup(setup::SetupArguments),
     /// Shows the first event in which two runs differ.
     Diff(diff::DiffArguments),

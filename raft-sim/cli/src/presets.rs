@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Preset {
-    /// One replica on each machine, under many short faults
+    /// The complete node, under many short faults, with the timed and the shuffled schedule
     #[default]
     Replica,
     /// The complete node, under faults that persist

@@ -1,4 +1,4 @@
-//! `replay`: runs one seed or an edited setup again, tells why it failed, and shows what happened: as text, as a page, or as files
+//! `replay`: runs one seed or an edited plan again, tells why it failed, and shows what happened: as text, as a page, or as files
 //! for other programs. Also takes the flight recording of a real node.
 
 mod report;
@@ -17,7 +17,7 @@ use raft_sim_world::run::{RunReport, WorldKind};
 use raft_sim_world::trace::{Kind, Record};
 
 use super::output::{Output, check_distinct};
-use super::{EXIT_OK, EXIT_USAGE, Presets, bundle, checkout, complain, hint, out, parse_seeds, setup};
+use super::{EXIT_OK, EXIT_USAGE, Presets, bundle, checkout, hint, out, parse_seeds, setup};
 
 pub(super) use report::{counters, headline};
 
@@ -92,7 +92,7 @@ pub(crate) fn main(presets: &Presets, arguments: &ReplayArguments) -> Result<u8,
     let (html, jsonl, shiviz) = (open(html)?, open(jsonl)?, open(shiviz)?);
     let operations = open(history)?;
     let presets = &Presets { detailed: arguments.part.microseconds().unwrap_or(0..0), ..presets.clone() };
-    let report = run(presets, &arguments.what, arguments.details)?;
+    let report = run(presets, &arguments.what)?;
     if let Some(file) = html {
         file.write(&page::of_run(&report))?;
     }
@@ -128,7 +128,7 @@ pub(super) fn lines_of(report: &RunReport) -> String {
 fn history_for(file: &Path, report: &RunReport) -> Result<String, String> {
     let text = report.history.clone().unwrap_or_default();
     if text.is_empty() {
-        return Err("this run has no history: no client asked for anything in it".to_owned());
+        return Err("this run has no history: only the clients of the key-value store keep one".to_owned());
     }
     if file.extension().is_none_or(|extension| !extension.eq_ignore_ascii_case("edn")) {
         return Ok(text);
@@ -137,34 +137,12 @@ fn history_for(file: &Path, report: &RunReport) -> Result<String, String> {
     Ok(export_edn(&history))
 }
 
-/// Runs a seed or the setup in a file, and records it.
-pub(crate) fn run(presets: &Presets, what: &str, details: bool) -> Result<RunReport, String> {
-    let report = setup::with(Path::new(what), |source| presets.trace(source))?;
-    tell_unused(what, &report, details);
-    Ok(report)
-}
-
-/// Names the listed decisions that the run did not take: the first one, or with `details` one for each
-/// stream. That is no error: a run goes another way once the core is fixed.
-fn tell_unused(file: &str, report: &RunReport, details: bool) {
-    let mut unused = report.setup.decisions.iter().flatten().filter_map(|(stream, listed)| {
-        let taken = |number| report.decisions.as_ref()?.get(stream)?.get(number);
-        let (number, answer) = listed.iter().find(|(number, answer)| taken(*number) != Some(*answer))?;
-        Some(format!("{answer} as decision {number} of \"{stream}\""))
-    });
-    let named: Vec<String> = unused.by_ref().take(if details { usize::MAX } else { 1 }).collect();
-    let more = match unused.count() {
-        0 => String::new(),
-        streams => format!(", nor decisions in {streams} more of its streams"),
-    };
-    for decision in &named {
-        complain(&format!("{file}: the run did not take {decision}{more}"));
-    }
-    if !named.is_empty() {
-        complain(
-            "  no such decision came, or its answer is impossible or the default; see `raft_sim::Decisions`",
-        );
-    }
+/// Runs a seed or the plan in a file, and records it.
+pub(crate) fn run(presets: &Presets, what: &str) -> Result<RunReport, String> {
+    setup::with(Path::new(what), |source| {
+        setup::tell_conversion(source);
+        presets.trace(source)
+    })
 }
 
 fn parse_milliseconds(text: &str) -> Result<Range<u64>, String> {

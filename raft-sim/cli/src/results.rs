@@ -7,19 +7,19 @@
 //! `start` to before `end`:
 //!
 //! ```json
-//! {"format":"raft-sim-results","version":2,"build":"ae9e14d25675716a","seeds":{"start":0,"end":8000},"shard":"0/8"}
+//! {"format":"raft-sim-results","version":3,"build":"ae9e14d25675716a","seeds":{"start":0,"end":8000},"shard":"0/8"}
 //! ```
 //!
 //! The version grows when a reader of the version before would misunderstand a file. `summary/early.rs` reads the counters of version 1.
+//! The marks, costs and exemptions of versions 1 and 2 are no longer reported.
 //!
-//! For each seed that failed, there is a line like this one. `marks` are the situations of the event at which it
-//! failed, and `events` is the length of the run:
+//! For each seed that failed, there is a line like this one. `events` is the length of the run:
 //!
 //! ```json
-//! {"failure":{"seed":91,"kind":"invariant","oracle":"commit-quorum","marks":["an entry of an earlier term was committed by one of this term"],"events":368,"line":"FAILED [invariant] commit-quorum: ... | cargo sim replay 91 --html seed-91.html"}}
+//! {"failure":{"seed":91,"kind":"invariant","oracle":"commit-quorum","events":368,"line":"FAILED [invariant] commit-quorum: ... | cargo sim replay 91 --html seed-91.html"}}
 //! ```
 //!
-//! Seeds with the same rule (`oracle`) and the same situations fail in the same way: `merge` and `run` report one of them,
+//! Seeds with the same rule (`oracle`) fail in the same way: `merge` and `run` report one of them,
 //! the one with the fewest events, and the number of others.
 //!
 //! The last line has the totals:
@@ -27,15 +27,13 @@
 //! | field of `totals` | meaning |
 //! |---|---|
 //! | `seeds`, `milliseconds`, `virtual_seconds` | how many runs, how long they took, and how much time passed in them |
-//! | `counters` | by name: the `times` that it was counted, the number of `seeds` that hit it, and the `first_seed` of those; the name of an exemption begins with `exempt: ` |
+//! | `counters` | by name: the `times` that it was counted, the number of `seeds` that hit it, and the `first_seed` of those |
 //! | `events`, `operations` | a histogram: for each value, the number of runs that had it |
-//! | `measures` | the same for each cost, in % of what is allowed |
-//! | `longest_still` | the longest stall of a healthy node, in % of the bound |
 //!
 //! # The lines of `run --json`
 //!
-//! Each line describes one seed, with its preset (`world`), its `schedule` (`walk` if the reported run is a random walk, otherwise `timed`),
-//! its `counts` (those that are not zero), its `exemptions` and its `known_defect`. A `failure` names its rule (`oracle`), and the
+//! Each line describes one seed, with its preset (`world`), its `schedule` (`timed` or `shuffled`: that of the walk that failed, or else of the first one),
+//! its `counts` (those that are not zero) and its `known_defect`. A `failure` names its rule (`oracle`), and the
 //! `node` and `group` that violated it. `act` is what that node did, with the `other` node, the `term` and the `index` where they apply. `act` is
 //! `null` if no single action violated the rule, and `node` is `null` if the rule is about the whole cluster.
 
@@ -56,7 +54,7 @@ use super::{Preset, create, hint};
 
 const FORMAT: &str = "raft-sim-results";
 /// Grows when a reader of the version before would misunderstand a file.
-const VERSION: u32 = 2;
+const VERSION: u32 = 3;
 
 /// The first line: which hunt this is, and which part of it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

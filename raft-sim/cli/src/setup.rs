@@ -3,11 +3,10 @@
 use std::path::Path;
 
 use clap::Args;
-use raft_sim_inspect::worlds::{Source, load};
-use raft_sim_world::Plan;
+use raft_sim_inspect::worlds::{Source, conversion_notes};
 use raft_sim_world::text_file;
 
-use super::{EXIT_OK, Presets, hint, out};
+use super::{EXIT_OK, Presets, complain, hint, out};
 
 /// The seed whose plan is printed.
 #[derive(Args, Clone, Debug)]
@@ -51,7 +50,9 @@ pub(crate) fn with<T>(path: &Path, run: impl FnOnce(Source<'_>) -> Result<T, Str
     run(Source::File(path, &text)).map_err(|error| format!("{error}\n{compare}"))
 }
 
-/// The plan of a seed or a file of the preset `replica`.
-pub fn read(what: &Path) -> Result<Plan, String> {
-    with(what, |source| load(source, &Plan::of_seed))
+/// Says how the run differs from the saved one, if a file is the plan of an earlier release.
+pub(crate) fn tell_conversion(source: Source<'_>) {
+    if let Source::File(file, text) = source {
+        conversion_notes(file, text).iter().for_each(|note| complain(&format!("{}: {note}", file.display())));
+    }
 }

@@ -35,7 +35,7 @@ pub(crate) fn main(presets: &Presets, arguments: &ShrinkArguments) -> Result<u8,
     let output = Output::at(&file)?;
     let began = WallClock::now();
     let is_over = || began.elapsed() >= arguments.time;
-    let Some(shrunk) = shrink_setup(presets, &arguments.what, &is_over, &output)? else {
+    let Some(shrunk) = shrink_plan(presets, &arguments.what, &is_over, &output)? else {
         out!("the run does not fail: there is nothing to shrink");
         return Ok(EXIT_USAGE);
     };
@@ -49,22 +49,25 @@ pub(crate) fn main(presets: &Presets, arguments: &ShrinkArguments) -> Result<u8,
     Ok(EXIT_OK)
 }
 
-/// Writes each smaller setup, and returns the smallest run. None if the run does not fail.
-fn shrink_setup(
+/// Writes each smaller plan, and returns the smallest run. None if the run does not fail.
+fn shrink_plan(
     presets: &Presets,
     what: &str,
     is_over: IsOver<'_>,
     output: &Output,
 ) -> Result<Option<Shrunk>, String> {
     let on_progress = |bar: &ProgressBar, report: &RunReport| {
-        bar.set_message(format!("nodes: {}, events: {}", report.setup.nodes(), report.events));
+        bar.set_message(format!("nodes: {}, events: {}", report.trace.nodes, report.events));
         // If the reason lasts, the last write tells it.
         if !output.is_stream() {
             let _ = output.write(&report.plan_text());
         }
     };
     let shrunk = with_spinner("", |bar| {
-        setup::with(Path::new(what), |source| presets.shrink(source, is_over, &mut |it| on_progress(bar, it)))
+        setup::with(Path::new(what), |source| {
+            bar.suspend(|| setup::tell_conversion(source));
+            presets.shrink(source, is_over, &mut |it| on_progress(bar, it))
+        })
     });
     let Some(shrunk) = shrunk? else { return Ok(None) };
     output.write(&shrunk.report.plan_text())?;

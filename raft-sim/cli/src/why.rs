@@ -3,23 +3,19 @@
 // The time is for people; no run reads this clock.
 #![allow(clippy::disallowed_types)]
 
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant as WallClock};
 
 use clap::Args;
 use raft_sim_inspect::page;
-use raft_sim_inspect::why::{Jump, NoAnswer, Why, memories, why};
-use raft_sim_inspect::worlds::load;
+use raft_sim_inspect::why::{Jump, NoAnswer, Why, why};
 use raft_sim_oracles::failure::FailureKind;
-use raft_sim_world::Plan;
-use raft_sim_world::run::RunReport;
-use raft_sim_world::seeds::cores;
+use raft_sim_world::run::{RunReport, run_built_in};
 use raft_sim_world::trace::plain;
 
 use super::layout::with_spinner;
 use super::output::{Output, check_distinct, quoted};
-use super::{EXIT_OK, EXIT_USAGE, Preset, Presets, hint, out, parse_duration, parse_seeds, replay, setup};
+use super::{EXIT_OK, EXIT_USAGE, Preset, Presets, hint, out, parse_duration, replay, setup};
 
 /// The run, and how closely to look.
 #[derive(Args, Clone, Debug)]
@@ -36,9 +32,6 @@ pub(crate) struct WhyArguments {
     /// Stop after this time: 90s, 10m, 8h
     #[arg(long = "for", value_parser = parse_duration, value_name = "TIME", default_value = "3m")]
     time: Duration,
-    /// For `cargo xtask bugs`: only print a hash over the memory of the nodes, after events of this range
-    #[arg(long, value_name = "A..B", value_parser = parse_seeds, hide = true)]
-    memories: Option<Range<u64>>,
 }
 
 /// The width of the bars, in letters.
@@ -55,23 +48,19 @@ pub fn lost_at(line: &str) -> Option<u64> {
 }
 
 pub(crate) fn main(presets: &Presets, arguments: &WhyArguments) -> Result<u8, String> {
-    let start = setup::with(Path::new(&arguments.what), |source| match presets.preset_of(source) {
-        Preset::Replica => load(source, &Plan::of_seed).map(Ok),
-        other @ (Preset::Lasting | Preset::Groups) => Ok(Err(other)),
-    })?;
-    let start = start.map_err(|preset| {
+    let preset = setup::with(Path::new(&arguments.what), |source| Ok(presets.preset_of(source)))?;
+    if preset != Preset::Replica {
         let shrink = format!("{} shrink {}", hint::program(), quoted(&arguments.what));
-        format!("`why` does not support the preset {preset}; `{shrink}` leaves only what the failure needs")
-    })?;
-    if let Some(events) = arguments.memories.clone() {
-        memories(&start, events).for_each(|(event, hash)| out!("{event} {hash:016x}"));
-        return Ok(EXIT_OK);
+        return Err(format!(
+            "`why` does not support the preset {preset}; `{shrink}` leaves only what the failure needs"
+        ));
     }
     check_distinct([arguments.html.as_deref(), Some(Path::new(&arguments.what))])?;
     let html = arguments.html.as_deref().map(Output::at).transpose()?;
+    let report = replay::run(presets, &arguments.what)?;
     let began = WallClock::now();
     let is_over = || began.elapsed() >= arguments.time;
-    let search = || why(&start, arguments.futures, cores() as u64, &is_over);
+    let search = || why(&report, arguments.futures, &|plan, options| run_built_in(plan, &options), &is_over);
     let found = match with_spinner("trying random continuations", |_| search()) {
         Ok(found) => found,
         Err(NoAnswer::Passes) => {
@@ -84,7 +73,6 @@ pub(crate) fn main(presets: &Presets, arguments: &WhyArguments) -> Result<u8, St
         }
     };
     out!("[{}] {}: {}\n", found.failure.kind.name(), found.failure.oracle, plain(&found.failure.what));
-    let report = replay::run(presets, &arguments.what, false)?;
     print_shares(&found);
     if let Some(jump) = found.jump() {
         if let Some(rise) = found.earlier_rise() {
@@ -100,7 +88,7 @@ pub(crate) fn main(presets: &Presets, arguments: &WhyArguments) -> Result<u8, St
         out!("\nThe time was up before the event was found: raise `--for`, or `shrink` the run first.");
     } else {
         out!(
-            "\nNo event decided this run: continuations fail as often from its start. Its setup is the cause."
+            "\nNo event decided this run: continuations fail as often from its start. Its plan is the cause."
         );
     }
     match html {

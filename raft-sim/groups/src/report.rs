@@ -80,12 +80,12 @@ impl Report {
 
     /// The run as the shared tools see it: one group, and what has happened to the nodes.
     pub(crate) fn of_group(&self, plan: &Plan, shown: usize) -> RunReport {
-        let mut report = RunReport::of_steps((plan.nodes() as u8, 0), self.trace_of(shown), None);
-        (report.seed, report.setup.seed, report.setup.load.clients) = (plan.seed, plan.seed, plan.clients);
+        let mut report = RunReport::new(plan.seed, self.trace_of(shown));
+        let nodes = plan.nodes() as u8;
+        (report.trace.nodes, report.trace.voters, report.trace.clients) = (nodes, nodes, plan.clients);
         (report.events, report.virtual_time, report.fingerprint) =
             (self.events, self.ended, self.fingerprint);
         report.configuration_hash = xxhash_rust::xxh3::xxh3_64(plan.to_json().as_bytes());
-        report.is_explored = false;
         report.trace.culprit = self.failure.as_ref().and_then(Breach::culprit);
         report.failure =
             self.failure.clone().map(|it| FailureReport::of(it.into_failure(), self.events, self.ended));

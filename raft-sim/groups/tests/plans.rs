@@ -304,7 +304,7 @@ fn a_panic_of_a_state_machine_names_its_group_and_node_and_shrinks_to_its_operat
         (report, plan) = smaller;
     }
     let (small, _) = with_flaw(&Plan::from_json(&plan.to_json()).unwrap(), true);
-    assert_eq!((called(&small), small.setup.voters), (vec!["3", "7"], 1));
+    assert_eq!((called(&small), small.trace.voters), (vec!["3", "7"], 1));
     assert_eq!(small.fingerprint, report.fingerprint);
 }
 

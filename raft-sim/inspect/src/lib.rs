@@ -2,9 +2,6 @@
 //!
 //! This crate may start runs and read their reports, and takes no part in one. So it is hardly optimised.
 
-#[cfg(test)]
-#[path = "../../tests/all/length.rs"]
-mod length;
 pub mod page;
 pub mod shrink;
 pub mod story;

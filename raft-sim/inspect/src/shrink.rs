@@ -1,41 +1,36 @@
-//! Shrinks a failing run: removes faults, nodes, clients, events and decisions for as long as the *same* rule is still
-//! violated.
+//! Shrinks a failing run: removes steps, faults, nodes and clients for as long as the *same* rule is still violated.
 //!
 //! ```text
-//! setups.rs      a simpler setup; where the failure needs other decisions then, with other seeds too
-//! sketches.rs    one way to a simpler setup: many short runs that are drawn from the parts of a long one
-//! decisions.rs   the decisions become a list, and all that the failure does not need get their default answer
-//! search.rs      runs candidates on all cores, and says which run is smaller
-//! walks.rs       a failure in a walk needs none of that: the walk loses steps
-//! candidates.rs  the plans of the other worlds list their own smaller plans
+//! walks.rs       a walk loses steps
+//! candidates.rs  the plans of the presets `lasting` and `groups` list their own smaller plans
+//! setups.rs      a simpler setup for a subject; where the failure needs other decisions then, with other seeds too
+//! decisions.rs   its decisions become a list, and all that the failure does not need get their default answer
+//! search.rs      runs those candidates on all cores, and says which run is smaller
 //! size.rs        what is left, in numbers and words
 //! ```
 //!
-//! Simplifying the setup alternates with simplifying the decisions, and each round tries more seeds for a candidate.
-//! This gives a good result early, and a better one later. The result does not depend on the number of cores, unless
-//! the time limit ends the search.
-//!
-//! The size of a run is its number of events multiplied by the weight of its setup. A node or a fault may therefore
-//! stay if the run would be much longer without it. If more than 48 decisions are left, the file keeps a seed instead
-//! of the list. If the failure is a lack of progress, the limits, the timeouts and the pace of the clients are not
-//! changed, because even a correct cluster might fail with other values.
+//! For a `Hunt`, simplifying the setup alternates with simplifying the decisions, and each round tries more seeds for a
+//! candidate. The size of such a run is its number of events multiplied by the weight of its setup. A node or a fault may
+//! therefore stay if the run would be much longer without it. If more than 48 decisions are left, the file keeps a seed
+//! instead of the list. The result does not depend on the number of cores, unless the time limit ends the search.
 
 pub(crate) mod candidates;
 mod decisions;
 mod search;
 mod setups;
 mod size;
-mod sketches;
 pub(crate) mod walks;
 
 use raft_sim_oracles::failure::{Wanted, wanted};
 use raft_sim_world::Plan;
-use raft_sim_world::run::{FailureReport, RunOptions, RunReport, WorldKind, run_plan};
-use raft_sim_world::trace::plain;
-use search::Search;
+use raft_sim_world::run::{FailureReport, RunOptions, RunReport, WorldKind, run_built_in};
+use raft_sim_world::swarm::Setup;
+use raft_sim_world::trace::{counted, plain};
+use search::{Run, Search};
 pub use size::Size;
 
 use crate::story::rule_of;
+use crate::worlds::Runner;
 
 /// For each turn: how many other seeds a candidate gets.
 const SEEDS: [u64; 4] = [1, 7, 31, 127];
@@ -43,8 +38,6 @@ const SEEDS: [u64; 4] = [1, 7, 31, 127];
 const EVENTS_SHORT: u64 = 500;
 /// A longer list of decisions tells a person less than a seed does.
 const DECISIONS_MAX: usize = 48;
-/// More settings than that tell a person nothing.
-const SETTINGS_SHOWN: usize = 12;
 
 /// The result of shrinking a failing run.
 #[derive(Clone, Debug)]
@@ -55,60 +48,51 @@ pub struct Shrunk {
     pub report: RunReport,
 }
 
-/// Runs a plan with some options.
-#[doc(hidden)]
-pub type Run<'a> = &'a (dyn Fn(&Plan, RunOptions) -> RunReport + Sync);
-
 /// Shrinks a failing plan until nothing more can be removed, or until `is_over` returns true.
 ///
 /// Passes each smaller run to `on_progress`, without its trace. Returns the smallest run, or `None` if the plan does
 /// not fail.
+///
+/// # Panics
+/// If it is the plan of a `Hunt`, which has its own method for this.
 #[must_use]
 pub fn shrink(
     plan: &Plan,
-    is_over: &dyn Fn() -> bool,
+    is_over: &(dyn Fn() -> bool + Sync),
     on_progress: &mut dyn FnMut(&RunReport),
 ) -> Option<Shrunk> {
-    shrink_with(&|plan, options| run_plan(plan, &options), plan, is_over, on_progress)
+    let plan = plan.walks().unwrap_or_else(|error| panic!("{error}"));
+    walks::shrink(plan, &|plan, options| run_built_in(plan, &options), is_over, on_progress)
 }
 
-/// The same for runs with any state machine.
+/// The same for the run of a subject.
 #[doc(hidden)]
-pub fn shrink_with(
-    run: Run<'_>,
-    plan: &Plan,
+pub fn shrink_setup(
+    run: &Runner<'_, Setup>,
+    setup: &Setup,
     is_over: &dyn Fn() -> bool,
     on_progress: &mut dyn FnMut(&RunReport),
 ) -> Option<Shrunk> {
-    let traced = |plan: &Plan| run(plan, RunOptions::traced());
-    let mut first = traced(plan);
-    if first.trace.walk.is_some() && first.failure.is_some() {
-        let report = traced(&walks::shrink(run, &first, is_over, on_progress));
-        return Some(Shrunk { before: Size::of(&first), report });
-    }
-    let mut smallest = first.clone();
-    first.trace.deployment.has_walks = false; // They would follow each candidate that passes.
-    let mut keep = |report: &RunReport| {
-        let is_readable = decisions::count(&report.setup).is_none_or(|count| count <= DECISIONS_MAX);
-        if is_readable && search::cost(report) < search::cost(&smallest) {
-            smallest = report.clone();
-            on_progress(report);
+    let first = run(setup, RunOptions::traced());
+    let mut smallest = Run { setup: setup.clone(), report: first.clone() };
+    let start = smallest.clone();
+    let mut keep = |found: &Run| {
+        let is_readable = decisions::count(&found.setup).is_none_or(|count| count <= DECISIONS_MAX);
+        if is_readable && found.cost() < smallest.cost() {
+            smallest = found.clone();
+            on_progress(&found.report);
         }
     };
-    let mut search = Search::new(run, first.clone(), is_over, &mut keep)?;
-    // Each other try would cost a whole run, and those of a user's store take long.
-    if first.setup.lives == 1 && first.failure.as_ref().is_some_and(is_of_machine) {
-        setups::end_early(&mut search);
-    }
+    let mut search = Search::new(run, start, is_over, &mut keep)?;
     let mut branched = None;
     for seeds in SEEDS {
         search.seeds = seeds;
         loop {
             let is_smaller = setups::simplify(&mut search);
-            let is_due = !is_smaller || (branched.is_none() && search.best.events <= EVENTS_SHORT);
-            if is_due && branched != Some(search.best.plan()) {
+            let is_due = !is_smaller || (branched.is_none() && search.events() <= EVENTS_SHORT);
+            if is_due && branched.as_ref() != Some(search.setup()) {
                 // Other seeds help a setup that still leaves much to chance: the search goes on from there.
-                branched = Some(search.best.plan());
+                branched = Some(search.setup().clone());
                 search.branch(decisions::simplify);
             }
             if !is_smaller {
@@ -117,7 +101,7 @@ pub fn shrink_with(
         }
     }
     // Code that is not deterministic may end otherwise this time.
-    let last = Some(traced(&smallest.plan()))
+    let last = Some(run(&smallest.setup, RunOptions::traced()))
         .filter(|report| search::wanted_of(report) == search::wanted_of(&first));
     Some(Shrunk { before: Size::of(&first), report: last.unwrap_or(first) })
 }
@@ -134,7 +118,7 @@ fn is_of_machine(failure: &FailureReport) -> bool {
 }
 
 impl Shrunk {
-    /// Describes the run before and after shrinking, in five lines. A sixth line lists any additions that are left.
+    /// Describes the run before and after shrinking, and its failure.
     #[must_use]
     pub fn paragraph(&self) -> String {
         let (now, failure) = (Size::of(&self.report), failure_line(&self.report));
@@ -143,27 +127,22 @@ impl Shrunk {
 
     /// What is left of the plan, as far as the size does not tell it.
     fn lines_of_plan(&self) -> String {
-        if let Some(walk) = &self.report.trace.walk {
-            return format!("the walk has {} steps left\n", walk.length());
+        let trace = &self.report.trace;
+        if let Some(walk) = &trace.walk {
+            return format!(
+                "the {} walk has {} left\n",
+                walk.schedule_name(),
+                counted(walk.length() as u64, "step")
+            );
         }
-        if self.report.trace.world.kind != WorldKind::Replica {
-            return String::new();
-        }
-        let setup = &self.report.setup;
-        let settings = match &*setup.settings.changed() {
-            [] => "none".to_owned(),
-            changed if changed.len() > SETTINGS_SHOWN => format!("{} of them", changed.len()),
-            changed => changed.join(", "),
-        };
-        let decisions = match decisions::count(setup) {
+        let setup = (trace.world.kind == WorldKind::Replica).then(|| self.report.plan().setup());
+        let Some(Ok(setup)) = setup else { return String::new() };
+        let decisions = match decisions::count(&setup) {
             None => format!("those of seed {}", setup.seed),
             Some(0) => "none".to_owned(),
             Some(count) => count.to_string(),
         };
-        format!(
-            "{}settings that are not the standard: {settings}\ndecisions that are not the default: {decisions}\n",
-            self.report.deployment_line(),
-        )
+        format!("decisions that are not the default: {decisions}\n")
     }
 }
 

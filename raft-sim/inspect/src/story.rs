@@ -50,8 +50,8 @@ impl<'a> Story<'a> {
         }
         let (mut facts, mut operations) = (evidence::facts(trace, failure.kind, &failure.oracle), Vec::new());
         if failure.kind == FailureKind::Linearizability {
-            operations = contradiction(report.history.as_deref().unwrap_or_default());
-            facts = ends_of(trace, &operations);
+            operations = report.history.as_deref().map_or_else(|| trace.operations.clone(), contradiction);
+            facts = Some(ends_of(trace, &operations)).filter(|ends| !ends.is_empty()).unwrap_or(facts);
         } else if trace.group.is_some() && trace.world.group.is_none() {
             // A multi-Raft node has failed as a whole, so the records of the group that is shown are no evidence.
             facts = vec![Fact { place: trace.records.len() - 1, label: "the node breaks the rule" }];
@@ -65,8 +65,7 @@ impl<'a> Story<'a> {
     fn as_checked(&self, rule: &Rule) -> Rule {
         let file = match rule.file.split('/').next().filter(|_| self.trace.is_of_subject) {
             Some("oracle") => "rules/raft.rs",
-            Some("rules") => "subject.rs",
-            None if self.trace.walk.is_some() && !rule.file.starts_with("user/") => "walk.rs",
+            Some("walk") => "subject.rs",
             Some(_) | None => rule.file,
         };
         Rule { file, ..*rule }

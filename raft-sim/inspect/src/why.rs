@@ -1,40 +1,28 @@
 //! Finds the event after which a failing run was likely to fail.
 //!
-//! The analysis continues the run from many of its events, with different random decisions. Such a continuation is a
+//! The analysis continues the run from many of its events, with different random numbers. Such a continuation is a
 //! *future*. The run is *lost* at the event after which most futures fail. The fraction of failing futures may have its
 //! largest rise earlier, at the crash or the partition that leads to that event.
 //!
-//! A shrunk run leaves little to chance, so different decisions alone would repeat it. It would seem lost as soon as
-//! its last fault is certain to come, long before anything is wrong. Each future is therefore also disturbed: it omits
-//! some of the remaining faults, pauses some nodes, and loses messages that are in flight. Disturbances cannot undo a
-//! mistake that has already happened. They are not used for a failure that they could cause themselves, such as a
-//! needless election.
-//!
-//! A future of a walk keeps the remaining steps, and draws other random numbers for them: other nodes, delays and losses.
+//! A future repeats the walk up to its event, keeps the remaining steps, and draws other random numbers for them: other nodes, delays and losses.
 //!
 //! The search goes backwards from the failure, so the long futures of early events are tried last, when the [`Jump`] is
 //! already known.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::sync::mpsc;
 
-use raft_sim_world::Plan;
-use raft_sim_world::moment::Moment;
-use raft_sim_world::run::{FailureReport, RunOptions, RunReport, run_plan};
+use raft_sim_world::plan::{Walk, Walks};
+use raft_sim_world::run::{FailureReport, RunOptions, RunReport};
+use raft_sim_world::seeds::{cores, sweep};
 
-use crate::shrink::walks;
+use crate::worlds::{IsOver, Runner};
 
 /// For the plot and the earlier rise, the run is divided into so many parts.
 const PARTS: u64 = 12;
-/// So many events before the failure are tried one by one: the message that it depends on may be on its way for only one of them.
-const LAST_EVENTS: u64 = 64;
 /// If so many futures of an event all end alike, no more are tried. With an even chance, that happens once in 32,768 times.
 const FUTURES_FIRST: u64 = 16;
 /// The share must rise by so many percent. Less may be chance.
 const RISE_MIN: u64 = 25;
-/// [`memories`] looks at about so many events at most: each look takes long, and longer as the logs grow.
-const LOOKS_MAX: u64 = 600;
 
 /// How many futures (random continuations) from one event fail in the same way as the original run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +46,7 @@ impl Share {
 /// The result of [`why`]: how likely the failure was after each event that was tried.
 #[derive(Clone, Debug)]
 pub struct Why {
-    /// The failure. Event numbers restart with each new cluster of the run.
+    /// The failure. Events are counted from the beginning of its walk.
     pub failure: FailureReport,
     /// The maximum number of futures that were tried from one event.
     pub futures: u64,
@@ -145,190 +133,45 @@ fn jump_of(shares: &[Share]) -> usize {
     (0..shares.len() - 1).max_by_key(contrast).unwrap_or(0)
 }
 
-/// Finds the event at which a failing run was lost, and stops early if `is_over` returns true.
+/// Finds the event at which the failing walk of a report was lost, and stops early if `is_over` returns true.
 ///
-/// It tries at most `futures` continuations from each event, on `jobs` threads. For both numbers, 0 counts as 1.
+/// It tries at most `futures` continuations from each event, on all cores. `run` runs a plan as the report's plan was run.
 ///
 /// # Errors
-/// If the run does not fail, or the time runs out before the first event is tried.
-#[allow(clippy::disallowed_methods, reason = "each run is one thread, and these are several runs")]
+/// If no walk of the run fails, or the time runs out before the first event is tried.
 pub fn why(
-    plan: &Plan,
-    futures: u64,
-    jobs: u64,
-    is_over: &(dyn Fn() -> bool + Sync),
-) -> Result<Why, NoAnswer> {
-    let report = run_plan(plan, &RunOptions::default());
-    if report.trace.walk.is_some() {
-        return search_walk(&report, futures.max(1), &|plan| run_plan(plan, &RunOptions::default()), is_over);
-    }
-    let (failure, node) = (report.failure.ok_or(NoAnswer::Passes)?, report.trace.culprit.map(|it| it.node));
-    let (futures, jobs, failure) = (futures.max(1), jobs.max(1), &failure);
-    std::thread::scope(|scope| {
-        // A world stays on its thread, so each thread runs to the moments by itself.
-        let spawn = |job: u64| {
-            let ((ask, asked), (tell, told)) = (mpsc::channel::<(u64, Range<u64>)>(), mpsc::channel());
-            scope.spawn(move || {
-                let mut moments = Moments::new(Moment::of_store(plan, failure.life));
-                for (event, Range { start, end }) in asked {
-                    let mut own = (start + job..end).step_by(jobs as usize);
-                    let moment = moments.reach(event, failure);
-                    let _ = tell.send(
-                        moment.map_or(Some(0), |at| count_failing(at, failure, node, &mut own, is_over)),
-                    );
-                }
-            });
-            (ask, told)
-        };
-        let threads: Vec<_> = (0..jobs).map(spawn).collect();
-        search(Moment::of_store(plan, failure.life), failure, futures, &|moment, futures| {
-            threads.iter().for_each(|(ask, _)| _ = ask.send((moment.event(), futures.clone())));
-            let counts: Vec<_> = threads.iter().map(|(_, told)| told.recv().unwrap_or(Some(0))).collect();
-            counts.into_iter().sum()
-        })
-    })
-}
-
-/// Returns the number of each event in `events`, with a hash of the memory of all nodes after that event.
-///
-/// Only the run's first life (its first cluster) is covered. A long range is sampled at a few hundred evenly spaced
-/// events. If you compare two versions of the core, the first hash that differs shows where the changed code first gave
-/// a different result, even if the trace does not show it.
-pub fn memories(plan: &Plan, events: Range<u64>) -> impl Iterator<Item = (u64, u64)> + use<> {
-    let mut moment = Moment::of_store(plan, 0);
-    let step = events.end.saturating_sub(events.start) / LOOKS_MAX + 1;
-    let memory_after = |event| {
-        let goes_on = moment.go_on(event).is_none() && moment.event() >= event;
-        goes_on.then(|| (event, moment.memory()))
-    };
-    // Collected, since callers may send the result to another thread, and a world stays on its own.
-    Vec::from_iter(events.step_by(step as usize).map_while(memory_after)).into_iter()
-}
-
-/// The moments of a run that are kept, by event.
-struct Moments<'s>(BTreeMap<u64, Moment<'s>>);
-
-impl<'s> Moments<'s> {
-    fn new(first: Moment<'s>) -> Moments<'s> {
-        Moments(BTreeMap::from([(0, first)]))
-    }
-
-    /// Keeps the moment of an event, or of a later one if one step had several events. None if the run has failed by then.
-    fn reach(&mut self, event: u64, failure: &FailureReport) -> Option<&Moment<'s>> {
-        let (_, before) = self.0.range(..=event).next_back().expect("the first moment is kept");
-        let mut moment = before.clone();
-        if moment.go_on(event).is_some() || moment.event() >= failure.event {
-            return None;
-        }
-        Some(self.0.entry(moment.event()).or_insert(moment))
-    }
-}
-
-/// How many of these futures fail as the run did, which failed at `node`. None if the time is over before all are tried.
-#[doc(hidden)]
-pub fn count_failing(
-    moment: &Moment<'_>,
-    failure: &FailureReport,
-    node: Option<u8>,
-    futures: &mut dyn Iterator<Item = u64>,
-    is_over: &dyn Fn() -> bool,
-) -> Option<u64> {
-    futures
-        .map(|future| (!is_over()).then(|| u64::from(moment.clone().fails_alike(failure, node, future))))
-        .sum()
-}
-
-/// Counts those of some futures of a moment that fail, until the time is over.
-type Failing<'a, 's> = &'a dyn Fn(&Moment<'s>, Range<u64>) -> Option<u64>;
-
-/// Finds out when the run that begins at `first` was lost.
-#[doc(hidden)]
-pub fn search<'s>(
-    first: Moment<'s>,
-    failure: &FailureReport,
-    futures: u64,
-    failing: Failing<'_, 's>,
-) -> Result<Why, NoAnswer> {
-    find(&mut Timed { moments: Moments::new(first), failing, failure }, failure, futures)
-}
-
-/// Finds out when the walk of a report was lost. `run` runs a plan.
-#[doc(hidden)]
-pub fn search_walk(
     report: &RunReport,
     futures: u64,
-    run: &dyn Fn(&Plan) -> RunReport,
-    is_over: &dyn Fn() -> bool,
+    run: &Runner<'_, Walks>,
+    is_over: IsOver<'_>,
 ) -> Result<Why, NoAnswer> {
-    let failure = report.failure.as_ref().ok_or(NoAnswer::Passes)?;
-    find(&mut Shuffled { plan: walks::alone(report), run, failure, is_over }, failure, futures)
+    let (Some(failure), Some(walk)) = (&report.failure, &report.trace.walk) else {
+        return Err(NoAnswer::Passes);
+    };
+    let plan = report.plan();
+    let plan = plan.walks().map_err(|_| NoAnswer::Passes)?;
+    let fails = |walk: Walk| {
+        let again = run(&plan.with_only(walk), RunOptions::default()).failure;
+        again.is_some_and(|again| again.oracle == failure.oracle)
+    };
+    let failing = |event: u64, futures: Range<u64>| {
+        let mut sum = Some(0);
+        let attempt = |future| (!is_over()).then(|| u64::from(fails(walk.forked(event, future))));
+        sweep(cores(), futures, &attempt, &Option::is_none, &mut |failed| {
+            sum = sum.zip(failed).map(|(a, b)| a + b)
+        });
+        sum
+    };
+    find(&failing, failure, futures.max(1))
 }
 
-/// A failed run that can be continued from its events.
-trait Continued {
-    /// Prepares the futures of an event, and returns its number. That is a later one if one step had several events, and None if the
-    /// run has failed by then.
-    fn reach(&mut self, event: u64) -> Option<u64>;
+/// Counts those of some futures of an event that fail as the run did. None if the time is over.
+type Failing<'a> = &'a dyn Fn(u64, Range<u64>) -> Option<u64>;
 
-    /// Whether the futures of an event that was reached may lose the messages that are in flight.
-    fn disturbs(&self, event: u64) -> bool;
-
-    /// How many of these futures of an event fail as the run did. None if the time is over.
-    fn failing(&self, event: u64, futures: Range<u64>) -> Option<u64>;
-}
-
-/// Under the timed schedule, a future begins with a copy of the world.
-struct Timed<'a, 's> {
-    moments: Moments<'s>,
-    failing: Failing<'a, 's>,
-    failure: &'a FailureReport,
-}
-
-impl Continued for Timed<'_, '_> {
-    fn reach(&mut self, event: u64) -> Option<u64> {
-        self.moments.reach(event, self.failure).map(|moment| moment.event())
-    }
-
-    fn disturbs(&self, event: u64) -> bool {
-        !self.moments.0[&event].needs_calm(self.failure)
-    }
-
-    fn failing(&self, event: u64, futures: Range<u64>) -> Option<u64> {
-        (self.failing)(&self.moments.0[&event], futures)
-    }
-}
-
-/// A walk is short, so a future repeats it from its beginning.
-struct Shuffled<'a> {
-    plan: Plan,
-    run: &'a dyn Fn(&Plan) -> RunReport,
-    failure: &'a FailureReport,
-    is_over: &'a dyn Fn() -> bool,
-}
-
-impl Continued for Shuffled<'_> {
-    fn reach(&mut self, event: u64) -> Option<u64> {
-        Some(event).filter(|event| *event < self.failure.event)
-    }
-
-    fn disturbs(&self, _: u64) -> bool {
-        false
-    }
-
-    fn failing(&self, event: u64, futures: Range<u64>) -> Option<u64> {
-        let fails = |future| {
-            let mut plan = self.plan.clone();
-            plan.deployment.walk = plan.deployment.walk.map(|walk| walk.forked(event, future));
-            (self.run)(&plan).failure.is_some_and(|failure| failure.oracle == self.failure.oracle)
-        };
-        futures.map(|future| (!(self.is_over)()).then(|| u64::from(fails(future)))).sum()
-    }
-}
-
-fn find(run: &mut dyn Continued, failure: &FailureReport, futures: u64) -> Result<Why, NoAnswer> {
+fn find(failing: Failing<'_>, failure: &FailureReport, futures: u64) -> Result<Why, NoAnswer> {
     let shares = vec![Share { event: failure.event, tried: futures, failed: futures }];
     let why = Why { failure: failure.clone(), futures, shares, is_complete: false, is_surveyed: false };
-    let mut search = Search { run, why };
+    let mut search = Search { failing, why };
     search.why.is_complete = search.find_jump().is_some();
     if search.why.shares.len() == 1 && !search.why.is_complete {
         return Err(NoAnswer::NoTime);
@@ -341,24 +184,17 @@ fn find(run: &mut dyn Continued, failure: &FailureReport, futures: u64) -> Resul
 
 /// A search under way. The methods that measure return None if the time is over.
 struct Search<'a> {
-    run: &'a mut dyn Continued,
+    failing: Failing<'a>,
     why: Why,
 }
 
 impl Search<'_> {
     /// Goes back in ever longer steps to an event that had a chance, and from there to the last one.
     fn find_jump(&mut self) -> Option<()> {
-        let failure = self.why.failure.clone();
-        let doubling = (0..u64::BITS).map(|power| failure.event.saturating_sub(1 << power));
-        let mut events: BTreeSet<u64> = doubling.collect();
-        // In the order of the run, which is so run only once.
-        let last = events.iter().filter_map(|event| self.run.reach(*event)).max().unwrap_or(0);
-        // A wrong history shows long after its cause, and a calm future loses no message.
-        if !failure.is_of_history() && self.run.disturbs(last) {
-            events.extend(failure.event.saturating_sub(LAST_EVENTS)..failure.event);
-        }
-        while let Some(event) = events.pop_last().filter(|_| self.why.last_chance().is_none()) {
-            self.measure(event)?;
+        for power in 0..u64::BITS {
+            if self.why.last_chance().is_none() {
+                self.measure(self.why.failure.event.saturating_sub(1 << power))?;
+            }
         }
         self.narrow(|why| {
             why.last_chance().map(|place| (why.shares[place].event, why.shares[place + 1].event))
@@ -386,13 +222,11 @@ impl Search<'_> {
 
     /// Adds the share of an event, unless it is known.
     fn measure(&mut self, event: u64) -> Option<()> {
-        if let Some(event) = self.run.reach(event)
-            && let Err(place) = self.why.shares.binary_search_by_key(&event, |share| share.event)
-        {
+        if let Err(place) = self.why.shares.binary_search_by_key(&event, |share| share.event) {
             let mut tried = self.why.futures.min(FUTURES_FIRST);
-            let mut failed = self.run.failing(event, 0..tried)?;
+            let mut failed = (self.failing)(event, 0..tried)?;
             if (1..tried).contains(&failed) {
-                failed += self.run.failing(event, tried..self.why.futures)?;
+                failed += (self.failing)(event, tried..self.why.futures)?;
                 tried = self.why.futures;
             }
             self.why.shares.insert(place, Share { event, tried, failed });
@@ -403,48 +237,20 @@ impl Search<'_> {
 
 #[cfg(test)]
 mod tests {
-    use raft_sim_world::swarm::{Setup, draw};
-
     use raft_sim_oracles::failure::{Failure, FailureKind};
 
     use super::*;
-    use crate::length::short_or_full;
-
-    /// The control: whatever a future leaves away or pauses, a correct core keeps each rule for which futures are disturbed.
-    #[test]
-    fn long_no_future_of_a_healthy_run_fails() {
-        for seed in 0..short_or_full(6, 40) {
-            let plan = Plan::of_seed(seed);
-            let mut moment = Moment::of_store(&plan, 0);
-            for event in (0..2_000).step_by(250) {
-                assert!(moment.go_on(event).is_none());
-                let mut future = moment.clone();
-                future.diverge(event, true);
-                let failure =
-                    future.go_on(event + 1_000).map(|it| FailureReport::of(it.into_failure(), event, 0));
-                assert!(
-                    failure
-                        .as_ref()
-                        .is_none_or(|it| it.kind == FailureKind::Liveness && moment.needs_calm(it)),
-                    "seed {seed}: {failure:?}"
-                );
-            }
-        }
-    }
 
     /// A run that was lost at event 4,900 of 5,000, with time for so many shares.
     fn lost_late(shares: u64) -> Why {
-        let setup = draw(8, &mut raft_sim_world::choices::Choices::seeded(8));
-        let plan = Plan::from(Setup { lives: 1, events: 6_000, horizon: 3 * setup.horizon, ..setup });
-        let first = Moment::of_store(&plan, 0);
         let failure =
             FailureReport::of(Failure::new(FailureKind::Liveness, "standstill", String::new()), 5_000, 0);
         let left = std::cell::Cell::new(shares);
-        let found = search(first, &failure, 64, &|moment, futures| {
+        let failing = |event, futures: Range<u64>| {
             left.set(left.get().checked_sub(1)?);
-            Some(if moment.event() < 4_900 { 0 } else { futures.count() as u64 })
-        });
-        found.expect("there is time for a share")
+            Some(if event < 4_900 { 0 } else { futures.count() as u64 })
+        };
+        find(&failing, &failure, 64).expect("there is time for a share")
     }
 
     #[test]

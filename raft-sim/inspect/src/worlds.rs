@@ -1,15 +1,17 @@
 //! A world as the test driver and the command line see it: seeds and plan files go in, and reports come out.
 //!
-//! Each of the three worlds implements [`WorldPlan`] for its plans. [`new`] hides that type, so that the driver and the command line are
+//! Each type of plan implements [`WorldPlan`]. [`new`] hides that type, so that the driver and the command line are
 //! compiled once, and name neither the whole node nor multi-Raft.
 
 use std::path::Path;
 
+use raft_sim_world::Plan;
+use raft_sim_world::plan::Walks;
 use raft_sim_world::run::{RunOptions, RunReport, WorldKind};
-use raft_sim_world::{Plan, text_file};
+use raft_sim_world::swarm::Setup;
 use serde_json::Value;
 
-use crate::shrink::{Shrunk, candidates, shrink_with};
+use crate::shrink::{Shrunk, candidates, shrink_setup, walks};
 
 /// Runs a plan.
 pub type Runner<'a, P> = dyn Fn(&P, RunOptions) -> RunReport + Sync + 'a;
@@ -42,51 +44,52 @@ pub trait WorldPlan: Sized + Sync {
     }
 }
 
-impl WorldPlan for Plan {
+impl WorldPlan for Walks {
     const KIND: WorldKind = WorldKind::Replica;
 
-    fn parse(file: &Path, text: &str) -> Result<Plan, String> {
-        let plan = text_file::parse_plan(file, text)?;
-        plan.validate().map(|()| plan).map_err(|error| {
-            format!("{}: {} {}; change it and run this again", file.display(), error.setting, error.rule)
-        })
+    fn parse(file: &Path, text: &str) -> Result<Walks, String> {
+        Plan::parse(file, text)?.walks().cloned().map_err(|error| format!("{}: {error}", file.display()))
     }
 
-    /// Unlike [`Plan::to_text`], this has all keys, so that the file keeps its meaning when a default changes.
     fn text(&self) -> String {
-        fold_deep_lines(
-            &serde_json::to_string_pretty(self).expect("a plan has only numbers, names and lists"),
-        )
+        self.to_text()
     }
 
     fn shrink(
         &self,
-        run: &Runner<'_, Plan>,
+        run: &Runner<'_, Walks>,
         is_over: IsOver<'_>,
         on_progress: &mut dyn FnMut(&RunReport),
     ) -> Option<Shrunk> {
-        shrink_with(run, self, is_over, on_progress)
+        walks::shrink(self, run, is_over, on_progress)
     }
 }
 
-/// Joins the lines of indented JSON below its second level, so that each setting and each fault has one line.
-fn fold_deep_lines(json: &str) -> String {
-    const SECOND_LEVEL: &str = "    ";
-    let mut folded = String::new();
-    for line in json.lines() {
-        match line.strip_prefix(SECOND_LEVEL) {
-            Some(rest) if rest.starts_with([' ', '}', ']']) => {
-                folded.pop();
-                if folded.ends_with(',') {
-                    folded.push(' ');
-                }
-                folded.push_str(rest.trim_start());
-            }
-            Some(_) | None => folded.push_str(line),
-        }
-        folded.push('\n');
+impl WorldPlan for Setup {
+    const KIND: WorldKind = WorldKind::Replica;
+
+    fn parse(file: &Path, text: &str) -> Result<Setup, String> {
+        Plan::parse(file, text)?.setup().map_err(|error| format!("{}: {error}", file.display()))
     }
-    folded
+
+    fn text(&self) -> String {
+        self.to_text()
+    }
+
+    fn shrink(
+        &self,
+        run: &Runner<'_, Setup>,
+        is_over: IsOver<'_>,
+        on_progress: &mut dyn FnMut(&RunReport),
+    ) -> Option<Shrunk> {
+        shrink_setup(run, self, is_over, on_progress)
+    }
+}
+
+/// If a file is the plan of an earlier release, returns the sentences that say how its walk differs from the saved run.
+pub fn conversion_notes(file: &Path, text: &str) -> Vec<String> {
+    let plan = Plan::parse(file, text).ok().filter(|_| kind_of(text) == Some(WorldKind::Replica));
+    plan.map(|plan| plan.conversion_notes().to_vec()).unwrap_or_default()
 }
 
 /// Where a plan comes from.
@@ -168,8 +171,12 @@ impl<P: WorldPlan> World for Planned<'_, P> {
 
 /// The world of a plan file, by a key that only the plans of that world have. None if the text is no plan.
 pub fn kind_of(text: &str) -> Option<WorldKind> {
-    let keys =
-        [("tasks", WorldKind::Lasting), ("groups", WorldKind::Groups), ("settings", WorldKind::Replica)];
+    let keys = [
+        ("tasks", WorldKind::Lasting),
+        ("groups", WorldKind::Groups),
+        ("walks", WorldKind::Replica),
+        ("load", WorldKind::Replica),
+    ];
     let plan: Value = serde_json::from_str(text).ok()?;
     keys.into_iter().find(|(key, _)| plan.get(key).is_some()).map(|(_, kind)| kind)
 }

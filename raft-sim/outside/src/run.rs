@@ -1,12 +1,11 @@
 //! Sets up the environment of a plan, runs it, and reports the result.
 
 use raft_sim_oracles::failure::Breach;
-use raft_sim_world::choices::Choices;
 use raft_sim_world::counts::Counts;
 use raft_sim_world::run::{FailureReport, RunReport};
 use raft_sim_world::subject::Capabilities;
 use raft_sim_world::subject::driven::{Clock, Driven, Start};
-use raft_sim_world::swarm::{self, CrashSetup, NetworkSetup, Setup};
+use raft_sim_world::swarm::{CrashSetup, DiskSetup, LoadSetup, NetworkSetup, Setup};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::keys::Keys;
@@ -52,7 +51,7 @@ pub fn run_recorded(
 ) -> (RunReport, Report) {
     let mut keys = Keys::default();
     let operations = operations.map_or(&mut keys as &mut dyn Operations, |given| given);
-    let (plan, mut setup, capabilities) = (&plan.in_real_bytes(), setup_of(plan), Capabilities::default());
+    let (plan, setup, capabilities) = (&plan.in_real_bytes(), setup_of(plan), Capabilities::default());
     // A process may refuse to start on a full disk.
     let start: &Start<'_> = &|io| match start(io) {
         Err(_) if crate::rig::machine(io).condition.disk_bytes.is_some() => io.exit(),
@@ -70,26 +69,18 @@ pub fn run_recorded(
     let (failure, (env, rig)) = (breach.clone().map(Breach::into_failure), world.cluster.parts::<Rig>());
     failure.iter().for_each(|failure| env.record_failure(failure));
     let mut trace = std::mem::take(&mut env.trace);
-    (trace.culprit, trace.is_of_subject) = (breach.as_ref().and_then(Breach::culprit), true);
+    (trace.culprit, trace.clients) = (breach.as_ref().and_then(Breach::culprit), world.clients.lanes);
 
     let story = rig.story.iter().map(|(time, what)| format!("{:>10}  {what}", seconds(*time))).collect();
     let mut counts = std::mem::take(&mut rig.counts);
     counts.add_all(&env.counts);
     counts.add("events", env.events);
 
-    setup.load.clients = world.clients.lanes;
-    let run = RunReport {
-        seed: plan.seed,
-        setup,
-        is_explored: false,
-        fingerprint: env.fingerprint.0,
-        events: env.events,
-        virtual_time: env.now,
-        counts: counts.clone(),
-        failure: failure.map(|failure| FailureReport::of(failure, env.events, env.now)),
-        history: trace.is_on().then(|| world.clients.operations.history()).flatten(),
-        ..RunReport::of_steps((0, 0), trace, None)
-    };
+    let mut run = RunReport::new(plan.seed, trace);
+    (run.fingerprint, run.events, run.virtual_time) = (env.fingerprint.0, env.events, env.now);
+    run.counts = counts.clone();
+    run.failure = failure.map(|failure| FailureReport::of(failure, env.events, env.now));
+    run.history = run.trace.is_on().then(|| world.clients.operations.history()).flatten();
     (run, Report { failure: breach, counts, story })
 }
 
@@ -104,11 +95,16 @@ fn setup_of(plan: &Plan) -> Setup {
     }
     let (nodes, has_priorities) = (0..voters + spares, !plan.has_default_settings && seed & 2 == 0);
     let priority = |at| if has_priorities { (xxh3_64_with_seed(&[at], seed) % 3) as u8 } else { 0 };
-    let mut setup = Setup {
+    Setup {
         seed,
         voters,
         spares,
         lives: 1,
+        events: u64::MAX,
+        horizon: u64::MAX,
+        skips_healing: true,
+        outage: 0,
+        election_timeout: ELECTION_TIMEOUT,
         network,
         crash: CrashSetup::default(),
         clock_ppm: nodes
@@ -117,8 +113,8 @@ fn setup_of(plan: &Plan) -> Setup {
             .collect(),
         priorities: nodes.map(priority).collect(),
         faults: Vec::new(),
-        ..swarm::draw(0, &mut Choices::seeded(0))
-    };
-    (setup.load.clients, setup.settings.election_timeout) = (0, ELECTION_TIMEOUT);
-    setup
+        disk: DiskSetup::default(),
+        load: LoadSetup::default(),
+        decisions: None,
+    }
 }

@@ -1,4 +1,4 @@
-//! The user's state machine and clients under the shuffled schedule. They run in the complete node, and call its client.
+//! The user's state machine and clients in a walk. They run in the complete node, and call its client.
 
 use std::any::Any;
 
@@ -45,15 +45,7 @@ impl<S: Machine, C: Clients<S>> Application for Pool<S, C> {
         is_traced: bool,
     ) -> String {
         let is_refused = matches!(result, Err(Failed::Refused));
-        #[allow(
-            clippy::wildcard_enum_match_arm,
-            reason = "the other answers are to calls that `begin` does not make"
-        )]
-        let answer = result.ok().map(|answer| match answer {
-            raft_node::Answer::Response(response) => Answer::Response(response.open()),
-            raft_node::Answer::Answer(answer) => Answer::Answer(answer.open()),
-            _ => unreachable!("a command ends with a response, and a query with an answer"),
-        });
+        let answer = result.ok().map(Answer::opened);
         let words = if is_traced { self.words(id, answer.as_ref()).1 } else { String::new() };
         Pool::end(self, now, id, answer, is_refused);
         words
@@ -73,6 +65,10 @@ impl<S: Machine, C: Clients<S>> Application for Pool<S, C> {
 
     fn is_closed(&self) -> bool {
         Pool::is_closed(self)
+    }
+
+    fn wrong_operations(&self) -> Vec<u64> {
+        self.kit.wrong_operations()
     }
 
     fn verdict(&self) -> Result<(), Failure> {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use raft_sim_inspect::shrink::{failure_line, place};
 use raft_sim_inspect::why::Why;
-use raft_sim_inspect::worlds::{Source, World, kind_of};
+use raft_sim_inspect::worlds::{IsOver, Source, World, conversion_notes, kind_of};
 use raft_sim_oracles::failure::FailureKind;
 use raft_sim_world::run::{RunOptions, RunReport};
 use raft_sim_world::seeds::{cores, sweep};
@@ -26,7 +26,7 @@ const EXTRA_SEEDS_MAX: u64 = 20;
 /// Makes the world of a test, in which seeds follow these wishes.
 pub(super) type Worlds<'a> = &'a dyn Fn(Wishes) -> Box<dyn World + 'a>;
 /// Finds the event that decided a failure, until the time is over.
-pub(super) type AskWhy<'a> = &'a dyn Fn(&RunReport, &dyn Fn() -> bool) -> Option<Why>;
+pub(super) type AskWhy<'a> = &'a dyn Fn(&RunReport, IsOver<'_>) -> Option<Why>;
 
 /// The settings of a test that are the same in each world.
 #[derive(Clone, Debug)]
@@ -62,7 +62,7 @@ impl Swept {
 
 impl Driver {
     pub(super) fn new(machine: Option<u64>, has_store: bool) -> Driver {
-        let wishes = Wishes { is_users: true, has_store, ..Wishes::default() };
+        let wishes = Wishes { has_store, ..Wishes::default() };
         Driver { seeds: 0..20, wishes, shrinking: Duration::from_secs(15), off: Vec::new(), machine }
     }
 
@@ -184,6 +184,9 @@ impl Driver {
             println!("check {check} of this test is skipped: the replayed file is from another mode");
             return swept.summary;
         }
+        if self.machine.is_some() {
+            conversion_notes(file, text).iter().for_each(|note| println!("{note}"));
+        }
         let report = world.run(Source::File(file, text), RunOptions::traced());
         let report = report.unwrap_or_else(|error| panic!("{}={error}", settings::REPLAY));
         process::answer_if_asked(self.machine, &report);
@@ -198,7 +201,7 @@ impl Driver {
     fn line_of_success(&self, swept: &Swept, mode: &str) -> String {
         let Summary { seeds, operations, crashes, .. } = swept.summary;
         let mut line = failed::test_name().map(|test| format!("{test}: ")).unwrap_or_default();
-        // Only the world of replicas counts the snapshots of a state machine.
+        // Only walks count the snapshots of a state machine.
         line += &match self.machine.is_some() && mode.is_empty() {
             true => swept.summary.to_string(),
             false => {

@@ -4,12 +4,12 @@ use std::error::Error;
 use std::fmt;
 use std::ops::Range;
 
-use raft_sim_inspect::shrink::{Shrunk, shrink_with};
+use raft_sim_inspect::shrink::{Shrunk, shrink_setup};
 use raft_sim_inspect::worlds::{self, World};
 use raft_sim_world::Plan;
 use raft_sim_world::run::{RunOptions, RunReport, run_subject};
 use raft_sim_world::subject::{Capabilities, Io, Start, Subject};
-use raft_sim_world::swarm::Wishes;
+use raft_sim_world::swarm::{self, Setup, Wishes};
 
 use super::driver::Driver;
 use super::panics::quietly;
@@ -100,7 +100,8 @@ impl<'s> Hunt<'s> {
         self
     }
 
-    /// Sets how many events occur before the faults end. See [`Check::events`](super::Check::events).
+    /// Sets how many events (messages, disk operations and timers) occur before the faults end. By default, most runs have
+    /// 18,000 to 36,000.
     ///
     /// # Panics
     /// If `events` is below 1,000.
@@ -140,42 +141,52 @@ impl<'s> Hunt<'s> {
         super::Lasting::of_subject(self.start, self.capabilities, self.driver)
     }
 
-    /// Returns the plan (the settings, load and faults) that a seed generates for this test.
+    /// Returns the plan (the cluster, load and faults) that a seed generates for this test.
     #[must_use]
     pub fn plan(&self, seed: u64) -> Plan {
-        self.capabilities.plan_of(seed, &self.driver.wishes)
+        swarm::draw(seed, &self.capabilities, &self.driver.wishes).into()
     }
 
     /// Runs a plan and returns its report with a full trace.
     ///
     /// [`Story`](crate::story::Story) explains a failure in such a report, and [`page`](crate::page) renders the report
     /// as HTML.
+    ///
+    /// # Panics
+    /// If the plan is not that of a `Hunt`.
     #[must_use]
     pub fn replay(&self, plan: &Plan) -> RunReport {
-        self.run_plan(plan, RunOptions::traced())
+        self.run_plan(&setup_of(plan), RunOptions::traced())
     }
 
     /// Shrinks a failing plan until nothing more can be removed, or until `is_over` returns true. Returns `None` if the
     /// plan does not fail.
+    ///
+    /// # Panics
+    /// If the plan is not that of a `Hunt`.
     #[must_use]
     pub fn shrink(&self, plan: &Plan, is_over: &dyn Fn() -> bool) -> Option<Shrunk> {
-        shrink_with(&|plan, options| self.run_plan(plan, options), plan, is_over, &mut |_| {})
+        shrink_setup(&|plan, options| self.run_plan(plan, options), &setup_of(plan), is_over, &mut |_| {})
     }
 
     fn world(&self, wishes: Wishes) -> Box<dyn World + '_> {
         worlds::new(
-            move |seed| self.capabilities.plan_of(seed, &wishes),
+            move |seed| swarm::draw(seed, &self.capabilities, &wishes),
             |plan, options| self.run_plan(plan, options),
         )
     }
 
-    fn run_plan(&self, plan: &Plan, mut options: RunOptions) -> RunReport {
+    fn run_plan(&self, setup: &Setup, mut options: RunOptions) -> RunReport {
         // A subject need not work with more nodes than it has asked for, so such a candidate of the shrinker is cut off at once.
-        if self.driver.wishes.voters.is_some_and(|most| plan.setup.voters > most) {
+        if self.driver.wishes.voters.is_some_and(|most| setup.voters > most) {
             options.events_max = options.events_max.and(Some(0));
         }
-        quietly(|| run_subject(&*self.start, &self.capabilities, plan, &self.plan(plan.setup.seed), &options))
+        quietly(|| run_subject(&*self.start, &self.capabilities, setup, &options))
     }
+}
+
+fn setup_of(plan: &Plan) -> Setup {
+    plan.setup().unwrap_or_else(|error| panic!("{error}"))
 }
 
 impl fmt::Debug for Hunt<'_> {

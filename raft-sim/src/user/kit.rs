@@ -10,12 +10,12 @@ use raft_sim_oracles::failure::panic_message;
 use raft_sim_oracles::failure::{Failure, FailureKind};
 use raft_sim_world::choices::Draw;
 use raft_sim_world::machine::Machine;
-use raft_sim_world::workload::{Answer, AnswerOf, Ask, AskOf, At, OperationHandle, Witnessed, Workload};
+use raft_sim_world::workload::{Answer, AnswerOf, Ask, AskOf, OperationHandle};
 
 use super::calls::{call, take_panicked};
 use super::clients::{Clients, Operation};
 use super::history::Log;
-use super::order::{Itself, Specified, check_order};
+use super::order::{Itself, Misfit, Specified, check_order};
 use super::panics::place;
 use super::replay::{is_determined, replay, short};
 use super::watched::{Numbered, Seen, Step, Watched};
@@ -30,7 +30,7 @@ const STORE_STRIDE: usize = 64;
 pub(super) type Invariant<S> = Arc<dyn Fn(&[&S]) -> Result<(), String> + Send + Sync>;
 
 /// Checks what clients saw against a specification.
-pub(super) type Specification<S> = Arc<dyn Fn(&[Operation<S>], &Log<S>) -> Result<(), String> + Send + Sync>;
+pub(super) type Specification<S> = Arc<dyn Fn(&[Operation<S>], &Log<S>) -> Result<(), Misfit> + Send + Sync>;
 
 /// The rules of the user, by name.
 #[derive(Clone)]
@@ -80,7 +80,7 @@ pub(super) struct Kit<S: Machine, C> {
     pub(super) has_store: bool,
     clients: C,
     rules: Rules<S>,
-    /// See `Setup::scale`.
+    /// How much longer commands and states are than usual.
     scale: u64,
     /// The client that asks at present.
     asking: u32,
@@ -200,20 +200,19 @@ impl<S: Machine, C: Clients<S>> Kit<S, C> {
             self.check_invariants(0, &[&alone], step)
         })
     }
-}
 
-impl<S: Machine, C: Clients<S>> Workload<Watched<S>> for Kit<S, C> {
-    fn ask(&mut self, draw: &mut Draw<'_>, client: u32) -> AskOf<Watched<S>> {
+    /// A client's next operation.
+    pub(super) fn ask(&mut self, draw: &mut Draw<'_>, client: u32) -> AskOf<Watched<S>> {
         self.asking = client;
         let ask = call("Clients::next", || self.clients.next(draw, client));
         self.numbered(ask)
     }
 
-    fn closing(
+    /// A client's final operations, which are numbered from 0.
+    pub(super) fn closing(
         &mut self,
         draw: &mut Draw<'_>,
         client: u32,
-        _clients: u32,
         step: u32,
     ) -> Option<AskOf<Watched<S>>> {
         self.asking = client;
@@ -221,30 +220,20 @@ impl<S: Machine, C: Clients<S>> Workload<Watched<S>> for Kit<S, C> {
         Some(self.numbered(ask))
     }
 
-    fn invoked(&mut self, process: u64, ask: &AskOf<Watched<S>>, at: At) -> OperationHandle {
+    /// Records that a process sends the operation that was drawn last.
+    pub(super) fn invoked(&mut self, process: u64, ask: &AskOf<Watched<S>>, call: Stamp) -> OperationHandle {
         let operation = match ask {
             Ask::Command(Numbered { command, .. }) => Ask::Command(command.clone()),
             Ask::Query(query) => Ask::Query(query.clone()),
         };
-        let (process, call) = (ProcessId(process), stamp(at));
+        let process = ProcessId(process);
         self.operations.push(Operation::<S> { process, operation, call, outcome: Outcome::Open });
         self.callers.push(self.asking);
         self.operations.len() as u64 - 1
     }
 
-    fn answered(&mut self, operation: OperationHandle, answer: &AnswerOf<Watched<S>>, at: At) {
-        self.end(operation, Outcome::Ok { answer: answer.clone(), at: stamp(at) });
-    }
-
-    fn failed(&mut self, operation: OperationHandle) {
-        self.end(operation, Outcome::Failed);
-    }
-
-    fn unknown(&mut self, operation: OperationHandle) {
-        self.end(operation, Outcome::Unknown);
-    }
-
-    fn applied<'a>(
+    /// A node has applied commands. `states` has the state of each node that runs, this one included.
+    pub(super) fn applied<'a>(
         &mut self,
         node: usize,
         states: impl Iterator<Item = (usize, &'a mut Watched<S>)>,
@@ -274,56 +263,63 @@ impl<S: Machine, C: Clients<S>> Workload<Watched<S>> for Kit<S, C> {
         Ok(())
     }
 
-    fn words(
-        &self,
-        ask: &AskOf<Watched<S>>,
-        answer: Option<&AnswerOf<Watched<S>>>,
-    ) -> (Option<String>, String) {
-        let asked = match ask {
-            Ask::Command(Numbered { command, .. }) => short(command),
-            Ask::Query(query) => short(query),
-        };
-        let text = match answer {
-            None => asked,
-            Some(Answer::Response(response)) => format!("{asked} -> {}", short(response)),
-            Some(Answer::Answer(answer)) => format!("{asked} -> {}", short(answer)),
-        };
-        (None, text)
+    /// Checks the answers against the state machine itself, and then against each specification. An error has the name of the rule.
+    fn check_answers(&self) -> Result<(), (&'static str, Misfit)> {
+        if !self.rules.is_off("linearizability") {
+            let itself = Itself(self.prototype.clone());
+            check_order(&self.operations, &self.log, itself).map_err(|misfit| ("linearizability", misfit))?;
+        }
+        for specification in self.rules.specifications.iter().filter(|_| !self.rules.is_off("specification"))
+        {
+            call("specification", || specification(&self.operations, &self.log))
+                .map_err(|misfit| ("specification", misfit))?;
+        }
+        Ok(())
     }
 
-    fn verdict(&self, is_whole: bool) -> Result<Witnessed, Failure> {
+    /// The operations that show why an answer is wrong.
+    pub(super) fn wrong_operations(&self) -> Vec<u64> {
+        self.check_answers().err().map(|(_, misfit)| misfit.operations).unwrap_or_default()
+    }
+
+    /// Checks the history after the run. `is_whole` is false if the final operations were not answered.
+    pub(super) fn verdict(&self, is_whole: bool) -> Result<(), Failure> {
         self.replay()?;
         self.check_invariants_alone()?;
-        let wrong =
-            |oracle: &'static str| move |what| Failure::new(FailureKind::Linearizability, oracle, what);
-        let itself = Itself(self.prototype.clone());
-        self.rules
-            .heed(check_order(&self.operations, &self.log, itself).map_err(wrong("linearizability")))?;
-        for specification in &self.rules.specifications {
-            let verdict = call("specification", || specification(&self.operations, &self.log));
-            self.rules.heed(verdict.map_err(wrong("specification")))?;
-        }
+        self.check_answers()
+            .map_err(|(rule, misfit)| Failure::new(FailureKind::Linearizability, rule, misfit.what))?;
         if is_whole {
             let seen = call("Clients::check", || self.clients.check(&self.operations));
             self.rules.heed(seen.map_err(|what| Failure::new(FailureKind::Invariant, "clients", what)))?;
         }
-        Ok(Witnessed::default())
+        Ok(())
     }
 
     /// A state machine that is none wakes many oracles. This finds the reason behind all of them.
-    fn explain(&self, failure: Failure) -> Failure {
+    pub(super) fn explain(&self, failure: Failure) -> Failure {
         if let Some(function) = take_panicked().filter(|_| failure.kind == FailureKind::Panic) {
             return panicked(function, &failure.what);
         }
         // A rule that is off ends the run, and what has happened until then is judged.
         let is_off = self.rules.is_off(&failure.oracle);
-        match catch_unwind(AssertUnwindSafe(|| {
-            if is_off { self.verdict(false).map(drop) } else { self.replay() }
-        })) {
+        match catch_unwind(AssertUnwindSafe(|| if is_off { self.verdict(false) } else { self.replay() })) {
             Ok(Ok(())) => failure,
             Ok(Err(cause)) => cause,
             Err(panic) => panicked(take_panicked().unwrap_or("apply"), &panic_message(panic.as_ref())),
         }
+    }
+}
+
+/// An operation in words, with its answer if there is one.
+pub(super) fn words<S: Machine>(ask: &AskOf<Watched<S>>, answer: Option<&AnswerOf<Watched<S>>>) -> String {
+    let asked = match ask {
+        Ask::Command(Numbered { command, .. }) => short(command),
+        Ask::Query(query) => short(query),
+    };
+    match answer {
+        None => asked,
+        Some(Answer::Response(response)) => format!("{asked} -> {}", short(response)),
+        Some(Answer::Answer(answer)) => format!("{asked} -> {}", short(answer)),
     }
 }
 
@@ -347,8 +343,4 @@ fn panicked(function: &str, message: &str) -> Failure {
     let place = place().map(|place| format!(" at {place}")).unwrap_or_default();
     let what = format!("`{function}` of your code panicked{place}: {message}{advice}");
     Failure::new(FailureKind::Panic, "panic", what)
-}
-
-pub(super) fn stamp(at: At) -> Stamp {
-    Stamp { time: at.time, sequence: at.sequence }
 }

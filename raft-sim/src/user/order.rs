@@ -83,8 +83,20 @@ impl<S: Machine, T: Clone> Sequential<S> for Specified<'_, S, T> {
     }
 }
 
+/// An operation that does not fit.
+pub(crate) struct Misfit {
+    /// Its number, and then that of the operation which it contradicts, if there is one.
+    pub(crate) operations: Vec<u64>,
+    pub(crate) what: String,
+}
+
+fn misfit<T>(operations: &[u64], what: String) -> Result<T, Misfit> {
+    Err(Misfit { operations: operations.to_vec(), what })
+}
+
 /// A query that was answered. Positions count the commands of the log that took effect before.
 struct Read<'a, S: StateMachine> {
+    operation: u64,
     query: &'a S::Query,
     answer: &'a S::Answer,
     called: Stamp,
@@ -106,7 +118,7 @@ pub(super) fn check_order<S: Machine>(
     operations: &[Operation<S>],
     Log { steps: log, after, .. }: &Log<S>,
     object: impl Sequential<S>,
-) -> Result<(), String> {
+) -> Result<(), Misfit> {
     let places = places(operations, log)?;
     check_clock(operations, log)?;
     let mut reads = reads(operations, &places, log.len());
@@ -115,47 +127,57 @@ pub(super) fn check_order<S: Machine>(
 }
 
 /// By operation: its place in the log, from 1 on; 0 if it is not there.
-fn places<S: Machine>(operations: &[Operation<S>], log: &[Step<S>]) -> Result<Vec<usize>, String> {
+fn places<S: Machine>(operations: &[Operation<S>], log: &[Step<S>]) -> Result<Vec<usize>, Misfit> {
     let mut places = vec![0; operations.len()];
     for (place, step) in (1..).zip(log) {
         let Some(slot) = places.get_mut(step.operation as usize) else { continue };
         let (command, index) = (&step.command, step.index.0);
         let outcome = &operations[step.operation as usize].outcome;
         if std::mem::replace(slot, place) != 0 {
-            return Err(format!(
-                "the command {command:?} of one client took effect twice, the second time at index {index}"
-            ));
+            return misfit(
+                &[step.operation],
+                format!(
+                    "the command {command:?} of one client took effect twice, the second time at index {index}"
+                ),
+            );
         }
         if matches!(outcome, Outcome::Failed) {
-            return Err(format!(
-                "the command {command:?} took effect at index {index}; its client was told that it had none"
-            ));
+            return misfit(
+                &[step.operation],
+                format!(
+                    "the command {command:?} took effect at index {index}; its client was told that it had none"
+                ),
+            );
         }
     }
-    for (place, operation) in places.iter().zip(operations) {
+    for (number, (place, operation)) in (0..).zip(places.iter().zip(operations)) {
         if let (0, Ask::Command(command), Outcome::Ok { answer, .. }) =
             (place, &operation.operation, &operation.outcome)
         {
-            return Err(format!(
-                "the command {command:?} was answered with {answer:?}, and never took effect"
-            ));
+            return misfit(
+                &[number],
+                format!("the command {command:?} was answered with {answer:?}, and never took effect"),
+            );
         }
     }
     Ok(places)
 }
 
 /// The order of the log agrees with the clock.
-fn check_clock<S: Machine>(operations: &[Operation<S>], log: &[Step<S>]) -> Result<(), String> {
+fn check_clock<S: Machine>(operations: &[Operation<S>], log: &[Step<S>]) -> Result<(), Misfit> {
     let mut latest: Option<(Stamp, &Step<S>)> = None;
     for step in log {
         let Some(operation) = operations.get(step.operation as usize) else { continue };
         if let (Outcome::Ok { at, .. }, Some((called, other))) = (&operation.outcome, latest)
             && *at < called
         {
-            return Err(format!(
-                "the command {:?} took effect after {:?}, which was called only when the first had returned",
-                step.command, other.command
-            ));
+            return misfit(
+                &[step.operation, other.operation],
+                format!(
+                    "the command {:?} took effect after {:?}, which was called only when the first had returned",
+                    step.command, other.command
+                ),
+            );
         }
         latest = latest.filter(|(called, _)| *called >= operation.call).or(Some((operation.call, step)));
     }
@@ -185,7 +207,7 @@ fn reads<'a, S: Machine>(operations: &'a [Operation<S>], places: &[usize], end: 
         lowest = lowest.min(*place);
         *place = lowest;
     });
-    let read = |one: &'a Operation<S>| {
+    let read = |(operation, one): (u64, &'a Operation<S>)| {
         let (Ask::Query(query), Outcome::Ok { answer: Answer::Answer(answer), at }) =
             (&one.operation, &one.outcome)
         else {
@@ -196,9 +218,19 @@ fn reads<'a, S: Machine>(operations: &'a [Operation<S>], places: &[usize], end: 
         let first = before.checked_sub(1).map_or(0, |last| returns[last].1);
         let last = calls.get(after).map_or(end, |(_, place)| place - 1);
         let (called, returned) = (one.call, *at);
-        Some(Read { query, answer, called, returned, first, last, fits: Vec::new(), due: String::new() })
+        Some(Read {
+            operation,
+            query,
+            answer,
+            called,
+            returned,
+            first,
+            last,
+            fits: Vec::new(),
+            due: String::new(),
+        })
     };
-    operations.iter().filter_map(read).collect()
+    (0..).zip(operations).filter_map(read).collect()
 }
 
 /// Runs the object once through the log, checks the answers to the commands, and notes where each query fits.
@@ -207,7 +239,7 @@ fn run<S: Machine>(
     (log, after): (&[Step<S>], &[Now]),
     mut object: impl Sequential<S>,
     reads: &mut [Read<'_, S>],
-) -> Result<(), String> {
+) -> Result<(), Misfit> {
     reads.sort_by_key(|read| read.first);
     let (mut next, mut open) = (0, Vec::new());
     for position in 0..=log.len() {
@@ -217,10 +249,13 @@ fn run<S: Machine>(
                 Answer::Response(response) => Some(response),
                 Answer::Answer(_) => None,
             });
-            object.apply(step, told).map_err(|due| {
+            object.apply(step, told).or_else(|due| {
                 let (command, index) = (&step.command, step.index.0);
                 let told = told.map_or_else(|| "nothing".to_owned(), |told| format!("{told:?}"));
-                format!("the command {command:?} at index {index} answered {told}; {due}")
+                misfit(
+                    &[step.operation],
+                    format!("the command {command:?} at index {index} answered {told}; {due}"),
+                )
             })?;
         }
         while reads.get(next).is_some_and(|read| read.first <= position) {
@@ -247,7 +282,7 @@ fn run<S: Machine>(
 }
 
 /// Gives each query the earliest position that fits. Then the queries after it have the most positions left.
-fn place_reads<S: Machine>(reads: &[Read<'_, S>]) -> Result<(), String> {
+fn place_reads<S: Machine>(reads: &[Read<'_, S>]) -> Result<(), Misfit> {
     // At equal stamps calls come first: operations that touch are concurrent.
     let calls = reads.iter().enumerate().map(|(read, one)| (one.called, false, read));
     let returns = reads.iter().enumerate().map(|(read, one)| (one.returned, true, read));
@@ -260,13 +295,13 @@ fn place_reads<S: Machine>(reads: &[Read<'_, S>]) -> Result<(), String> {
             at_least[read] = reached;
             continue;
         }
-        let Read { query, answer, fits, due, .. } = &reads[read];
+        let Read { operation, query, answer, fits, due, .. } = &reads[read];
         let Some(position) = fits.iter().find(|position| **position >= at_least[read]) else {
             let why = match fits.is_empty() {
                 true => format!("no moment between its call and its return fits: {due}"),
                 false => "an earlier query had already seen a later state".to_owned(),
             };
-            return Err(format!("the query {query:?} answered {answer:?}; {why}"));
+            return misfit(&[*operation], format!("the query {query:?} answered {answer:?}; {why}"));
         };
         reached = reached.max(*position);
     }

@@ -4,13 +4,13 @@ use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use raft_check::Outcome;
+use raft_check::{Outcome, Stamp};
 use raft_sim_oracles::failure::{Breach, Failure};
 use raft_sim_world::choices::Draw;
 use raft_sim_world::machine::Machine;
-use raft_sim_world::workload::{AnswerOf, AskOf, At, OperationHandle, Workload};
+use raft_sim_world::workload::{AnswerOf, AskOf, OperationHandle};
 
-use super::kit::Kit;
+use super::kit::{Kit, words};
 use super::watched::Watched;
 use super::{Check, Clients};
 
@@ -69,7 +69,7 @@ impl<S: Machine, C: Clients<S>> Pool<S, C> {
                 break (client, self.kit.repeat(client, ask));
             }
             // A client without a further closing operation has finished, and is never idle again.
-            if let Some(ask) = self.kit.closing(draw, client, self.reserve.start, step) {
+            if let Some(ask) = self.kit.closing(draw, client, step) {
                 break (client, ask);
             }
         };
@@ -92,7 +92,7 @@ impl<S: Machine, C: Clients<S>> Pool<S, C> {
     /// The client of an open request, and its operation in words.
     pub(super) fn words(&self, id: u64, answer: Option<&AnswerOf<S>>) -> (u32, String) {
         let (client, _, ask) = &self.open[&id];
-        (*client, self.kit.words(ask, answer).1)
+        (*client, words::<S>(ask, answer))
     }
 
     /// Ends a request. Without an answer, `is_refused` says that it had no effect.
@@ -107,7 +107,7 @@ impl<S: Machine, C: Clients<S>> Pool<S, C> {
             None => {}
         }
         let outcome = match answer {
-            Some(answer) => Outcome::Ok { answer, at: super::kit::stamp(self.at(now)) },
+            Some(answer) => Outcome::Ok { answer, at: self.at(now) },
             None if is_refused => Outcome::Failed,
             None => {
                 self.processes.remove(&client);
@@ -145,7 +145,7 @@ impl<S: Machine, C: Clients<S>> Pool<S, C> {
 
     /// Judges the history. `Clients::check` may rely on the closing operations, so it needs them answered.
     pub(super) fn verdict(&self) -> Result<(), Failure> {
-        self.kit.verdict(self.is_closed()).map(drop)
+        self.kit.verdict(self.is_closed())
     }
 
     /// The mistake of the state machine behind a failure, or that failure itself.
@@ -154,8 +154,8 @@ impl<S: Machine, C: Clients<S>> Pool<S, C> {
         Breach { kind, oracle, what, ..breach.clone() }
     }
 
-    fn at(&mut self, time: u64) -> At {
+    fn at(&mut self, time: u64) -> Stamp {
         self.events += 1;
-        At { time, sequence: self.events }
+        Stamp { time, sequence: self.events }
     }
 }

@@ -25,12 +25,10 @@ impl Summary {
     pub(super) fn add(&mut self, report: &RunReport) {
         let count = |effect| report.counts.get(effect);
         self.seeds += 1;
-        self.operations += count(counts::OPERATIONS_ANSWERED) + count(counts::WALK_REQUESTS);
-        self.crashes += count(counts::KILLS) + count(counts::POWER_LOSSES) + count(counts::WALK_CRASHES);
-        self.snapshots += count(counts::SNAPSHOTS_TAKEN) + count(counts::WALK_SNAPSHOTS);
-        self.restored += count(counts::RESTORES_AT_START)
-            + count(counts::RESTORES_WHILE_RUNNING)
-            + count(counts::WALK_RESTORES);
+        self.operations += count(counts::OPERATIONS_ANSWERED);
+        self.crashes += count(counts::KILLS) + count(counts::POWER_LOSSES);
+        self.snapshots += count(counts::WALK_SNAPSHOTS);
+        self.restored += count(counts::WALK_RESTORES);
     }
 }
 

@@ -17,7 +17,7 @@ pub const PPM: u64 = 1_000_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stream(u32);
 
-/// The decisions that differ from their default answer, keyed by the name of their stream (such as `net 0 1`) and by
+/// The decisions of a run of a `Hunt` that differ from their default answer, keyed by the name of their stream (such as `net 0 1`) and by
 /// their position in that stream.
 ///
 /// An answer is what the run acts on: 1 for yes, the microseconds of a delay, the number of a candidate.
@@ -32,11 +32,9 @@ pub struct Stream(u32);
 /// | `disk NODE 0` | number 0: the offset of its clock; then the time of each operation, and what a power loss keeps | a write at once, a sync in the mean time | microseconds; the number of a case |
 /// | `client CLIENT 0` | its operations, the nodes that it asks, its pauses | the first kind of operation, the same node, the mean pause | the number of a case; microseconds |
 /// | `client-network 0 0` | the delays of answers | none | microseconds |
-/// | `fault 0 0`, `operator 1 0`, others | what a fault, the operator or the healing picks | the first candidate | its number |
+/// | `fault 0 0`, `wake 0 0` | what a fault picks; the order of the events after a pause | the first candidate | its number |
 ///
-/// A case whose probability in the setup is 0 can't happen: for a crash, `crash.action_ppm` or `crash.disk_ppm` must be above 0. `replay` names
-/// the listed decisions that the run did not ask for. One kind of loss is not drawn: while `network.loss_ppm` is above 0, a removed leader's
-/// requests to its successor are lost in even terms, until the faults end.
+/// A case whose probability in the setup is 0 can't happen: for a crash, `crash.action_ppm` or `crash.disk_ppm` must be above 0.
 pub type Decisions = BTreeMap<String, BTreeMap<u64, u64>>;
 
 /// After so many decisions of one [`Draw`], default answers vary. A user's loop that draws until two numbers differ must end.
@@ -65,8 +63,6 @@ enum Source {
 
 #[derive(Clone, Debug)]
 struct Lane {
-    /// The hash of its name.
-    name: u64,
     /// Its name in a recording; empty if none is read or made.
     label: String,
     ordinal: u64,
@@ -117,12 +113,6 @@ impl Choices {
         }
     }
 
-    /// From now on, all decisions are those of another seed.
-    pub(crate) fn decide_anew(&mut self, seed: u64) {
-        self.source = Source::Seeded(seed);
-        self.streams.iter_mut().for_each(|lane| lane.rng = generator(seed, lane.name));
-    }
-
     /// Opens a stream. A name that is opened again starts from its first decision, so open each name once.
     pub fn stream(&mut self, name: &str, a: u64, b: u64) -> Stream {
         let mut bytes = Vec::with_capacity(name.len() + 16);
@@ -144,7 +134,7 @@ impl Choices {
         };
         let rng = generator(seed, name);
         let stream = u32::try_from(self.streams.len()).expect("a run has a few hundred streams");
-        self.streams.push(Lane { name, label, ordinal: 0, rng });
+        self.streams.push(Lane { label, ordinal: 0, rng });
         Stream(stream)
     }
 
@@ -335,21 +325,6 @@ impl<'a> Draw<'a> {
     /// See [`Choices::exponential`].
     pub(crate) fn exponential(&mut self, mean: u64) -> u64 {
         self.choices.exponential(self.stream, mean)
-    }
-
-    /// Opens another stream: see [`Choices::stream`].
-    pub(crate) fn stream(&mut self, name: &str, a: u64, b: u64) -> Stream {
-        self.choices.stream(name, a, b)
-    }
-
-    /// Opens another stream, and draws from it for a while.
-    pub(crate) fn open(&mut self, name: &str, number: u64) -> Draw<'_> {
-        self.choices.open(name, number)
-    }
-
-    /// Decisions from another stream, for a while.
-    pub(crate) fn of(&mut self, stream: Stream) -> Draw<'_> {
-        Draw::new(self.choices, stream)
     }
 }
 

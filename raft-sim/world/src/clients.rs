@@ -1,4 +1,4 @@
-//! The clients of a run, what is on its way between them and the nodes, and the history of what they saw.
+//! The clients of a subject's run, what is on its way between them and the nodes, and the history of what they saw.
 //!
 //! Clients stop using a key after a few operations with unknown outcomes, because the checker's work grows exponentially with those.
 
@@ -7,106 +7,85 @@ mod records;
 mod slab;
 mod turn;
 
-use bytes::Bytes;
 use client::{Client, Doing};
-use raft_core::replica::{Outcome, SessionId, SessionRequest};
-use raft_sim_oracles::failure::Breach;
 use slab::Slab;
 use turn::Turn;
 
 use crate::choices::Stream;
 use crate::env::{Env, Event};
-use crate::erased::{AnyWorkload, AskOf, Value};
+use crate::kv::Kv;
+use crate::kv::clients::KvWorkload;
 use crate::trace::counted;
+use crate::workload::{AnswerOf, AskOf};
 
 /// A node's answer to a client.
-pub(crate) type OutcomeOf<'s> = Outcome<Value<'s>, Value<'s>>;
+#[derive(Clone, Debug)]
+pub(crate) enum Outcome {
+    Done(AnswerOf<Kv>),
+    /// The request has no effect.
+    Refused,
+    /// The same, because no process listens on the machine.
+    Down,
+    /// The request may still take effect.
+    Unknown,
+}
 
 /// A client, and the number of the answer that it waits for.
 pub(crate) type Asker = (u32, u32);
 
-/// All clients. `'s` is the lifetime of the state machine's types.
+/// All clients.
 #[derive(Clone, Debug)]
-pub(crate) struct Clients<'s> {
-    all: Vec<Client<'s>>,
+pub(crate) struct Clients {
+    all: Vec<Client>,
     /// How many process names the clients have used in the history so far.
     processes: u64,
     /// Requests on their way to nodes.
-    requests: Slab<Request<'s>>,
+    requests: Slab<Request>,
     /// Answers on their way to clients.
-    replies: Slab<Reply<'s>>,
+    replies: Slab<Reply>,
     /// For answers on their way.
     stream: Stream,
-    pub(crate) workload: Box<dyn AnyWorkload + 's>,
-    /// A client has sent a command to a follower of the healed core, and to its leader.
-    has_written: [bool; 2],
-    /// The history was judged when writes were lost, or a wrong state answered.
-    is_history_cut: bool,
+    pub(crate) workload: KvWorkload,
 }
 
 /// All that is outside of the processes, while they handle an event.
-pub(crate) struct Context<'a, 's> {
+pub(crate) struct Context<'a> {
     pub(crate) env: &'a mut Env,
-    pub(crate) clients: &'a mut Clients<'s>,
+    pub(crate) clients: &'a mut Clients,
 }
 
-/// What clients know of the nodes, and what they tell the rules.
-pub(crate) trait Servers {
-    /// The nodes that receive requests, as bits.
-    fn addressed(&self) -> u16;
-
-    /// Whether a node says that it leads.
-    fn leads(&self, node: usize) -> bool;
-
-    /// Whether clients send no requests, even if they have operations left.
-    fn want_rest(&self) -> bool {
-        false
-    }
-
-    /// A client sends a command. Returns the number of the attempt.
-    fn note_attempt(&mut self, _: Asker, _: Option<SessionRequest>) -> u64 {
-        0
-    }
-}
+/// The nodes that receive requests, as bits.
+#[derive(Clone, Copy)]
+pub(crate) struct Servers(pub(crate) u16);
 
 /// A client's request on its way.
 #[derive(Clone, Debug)]
-pub(crate) struct Request<'s> {
+pub(crate) struct Request {
     pub(crate) asker: Asker,
     node: usize,
-    pub(crate) body: Body<'s>,
+    pub(crate) ask: AskOf<Kv>,
     /// The padding of a command.
-    pub(crate) padding: Bytes,
-    /// See [`Servers::note_attempt`]; 0 for other requests than commands.
-    pub(crate) attempt: u64,
-}
-
-#[derive(Clone, Debug)]
-pub(crate) enum Body<'s> {
-    Open,
-    Close(SessionId),
-    Ask(AskOf<'s>, Option<SessionRequest>),
+    pub(crate) padding: Vec<u8>,
 }
 
 /// A node's answer on its way.
 #[derive(Clone, Debug)]
-pub(crate) struct Reply<'s> {
+pub(crate) struct Reply {
     pub(crate) asker: Asker,
     pub(crate) node: usize,
-    /// None if no process listens on the machine.
-    pub(crate) outcome: Option<OutcomeOf<'s>>,
-    pub(crate) from_leader: bool,
+    pub(crate) outcome: Outcome,
 }
 
-impl<'s> Clients<'s> {
-    pub(crate) fn new(env: &mut Env, workload: Box<dyn AnyWorkload + 's>) -> Clients<'s> {
+impl Clients {
+    pub(crate) fn new(env: &mut Env) -> Clients {
         let Env { setup, choices, .. } = env;
         let mut all = Vec::new();
         for client in 0..setup.load.clients {
             let stream = choices.stream("client", client.into(), 0);
-            let sessionless = choices.chance(stream, setup.load.sessionless_ppm);
+            // In saved plans, the decisions of a client begin with number 1.
+            choices.below(stream, 1);
             let sticks = choices.chance(stream, setup.load.sticking_ppm);
-            let mut one = Client::new(stream, client.into(), sessionless, sticks);
+            let mut one = Client::new(stream, client.into(), sticks);
             if sticks {
                 one.node = choices.below(stream, setup.voters.into()) as usize;
             }
@@ -118,9 +97,7 @@ impl<'s> Clients<'s> {
             requests: Slab::default(),
             replies: Slab::default(),
             stream: choices.stream("client-network", 0, 0),
-            workload,
-            has_written: [false; 2],
-            is_history_cut: false,
+            workload: KvWorkload::new(setup.load.keys, setup.load.weights),
         }
     }
 
@@ -133,7 +110,7 @@ impl<'s> Clients<'s> {
     }
 
     /// A client's timer ran out, unless the client waits for another one by now.
-    pub(crate) fn handle_timer(&mut self, env: &mut Env, servers: &mut dyn Servers, (client, token): Asker) {
+    pub(crate) fn handle_timer(&mut self, env: &mut Env, servers: Servers, (client, token): Asker) {
         if self.all[client as usize].token == token {
             env.count_event(env.present, token.into());
             Turn { clients: self, env, servers }.client_timer(client as usize);
@@ -141,7 +118,7 @@ impl<'s> Clients<'s> {
     }
 
     /// An answer reaches its client.
-    pub(crate) fn handle_reply(&mut self, env: &mut Env, servers: &mut dyn Servers, id: u32) {
+    pub(crate) fn handle_reply(&mut self, env: &mut Env, servers: Servers, id: u32) {
         env.count_event(env.present, 0);
         Turn { clients: self, env, servers }.reply_arrives(id);
     }
@@ -152,22 +129,22 @@ impl<'s> Clients<'s> {
     }
 
     /// A request reaches its node.
-    pub(crate) fn hand_over(&mut self, env: &mut Env, id: u32) -> Option<Request<'s>> {
+    pub(crate) fn hand_over(&mut self, env: &mut Env, id: u32) -> Option<Request> {
         let request = self.requests.remove(id)?;
         env.count_event(env.present, u64::from(request.asker.0) << 32 | u64::from(request.asker.1));
-        self.record_request(env, &request);
+        records::record_request(env, &request);
         Some(request)
     }
 
     /// No process listens on a node. Half of the time its machine says so.
     pub(crate) fn bounce(&mut self, env: &mut Env, node: usize, asker: Asker) {
         if env.choices.below(self.stream, 2) == 1 {
-            self.answer(env, Reply { asker, node, outcome: None, from_leader: false });
+            self.answer(env, Reply { asker, node, outcome: Outcome::Down });
         }
     }
 
     /// A node answers.
-    pub(crate) fn answer(&mut self, env: &mut Env, reply: Reply<'s>) {
+    pub(crate) fn answer(&mut self, env: &mut Env, reply: Reply) {
         let id = self.replies.insert(reply);
         let latency = 1 + env.choices.below(self.stream, env.setup.load.latency + 1);
         env.plan(env.now + latency, Event::Reply { id });
@@ -206,9 +183,9 @@ impl<'s> Clients<'s> {
         self.all.iter_mut().for_each(|client| client.vain = 0);
     }
 
-    /// So many clients begin their closing operations again, once they are woken.
-    pub(crate) fn close_again(&mut self, clients: usize) {
-        self.all.iter_mut().take(clients).for_each(|client| (client.finished, client.closing) = (false, 0));
+    /// The clients begin their closing operations again, once they are woken.
+    pub(crate) fn close_again(&mut self) {
+        self.all.iter_mut().for_each(|client| (client.finished, client.closing) = (false, 0));
     }
 
     pub(crate) fn are_finished(&self) -> bool {
@@ -218,11 +195,9 @@ impl<'s> Clients<'s> {
     /// The clients that are not finished, in words.
     pub(crate) fn unfinished(&self) -> String {
         let waiting = self.all.iter().enumerate().filter(|(_, client)| !client.finished);
-        let one = |(number, client): (usize, &Client<'_>)| {
+        let one = |(number, client): (usize, &Client)| {
             let doing = match &client.doing {
                 Doing::Thinking => "has not asked for anything yet".to_owned(),
-                Doing::Opening => "waits for a session".to_owned(),
-                Doing::Closing => "waits until its session is closed".to_owned(),
                 Doing::Asking(asking) => {
                     let tries = counted(asking.attempts.into(), "attempt");
                     format!("waits for the answer to operation {}, after {tries}", asking.operation)
@@ -231,19 +206,5 @@ impl<'s> Clients<'s> {
             format!("client {number} at n{} {doing}", client.node + 1)
         };
         waiting.map(one).collect::<Vec<_>>().join("; ")
-    }
-
-    /// Judges what the clients saw, and what the nodes reported. An operation that is still open may or may not have had its effect.
-    pub(crate) fn check_history(&self, env: &mut Env) -> Result<(), Breach> {
-        if !self.is_history_cut {
-            let witnessed = self.workload.verdict(!env.setup.skips_healing && self.are_finished())?;
-            env.counts.add("reads that saw another client's write", witnessed.reads_of_others);
-        }
-        env.violation.take().map_or(Ok(()), Err)
-    }
-
-    /// The history is never judged again.
-    pub(crate) fn cut_history(&mut self) {
-        self.is_history_cut = true;
     }
 }

@@ -17,8 +17,6 @@ mod shared;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::exemptions::{EXEMPT, Exemption};
-
 pub use shared::*;
 
 /// The name of a counter.
@@ -91,16 +89,6 @@ impl Counts {
         Some(why)
     }
 
-    /// Marks the run as one that needed an exemption.
-    pub(crate) fn exempt(&mut self, exemption: Exemption) {
-        self.hit(exemption.counter());
-    }
-
-    /// The names of the exemptions that the run needed.
-    pub(crate) fn exemptions(&self) -> Vec<&'static str> {
-        self.to_map().into_keys().filter_map(|name| name.strip_prefix(EXEMPT)).collect()
-    }
-
     fn increase(&mut self, name: Counter, amount: u64) {
         // Few names are shorter than eight bytes, so the lowest bits of an address would not tell more of them apart.
         let mut slot = name.as_ptr().addr() / 8 % SLOTS;
@@ -148,16 +136,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counts_and_exemptions_add_up_over_lives() {
-        let (mut life, mut run) = (Counts::default(), Counts::default());
-        life.hit(SYNCS);
-        life.add(SYNCS, 2);
-        life.sometimes(KILLS, false);
-        life.exempt(Exemption::ClocksBeyondBound);
-        assert!(run.exemptions().is_empty());
-        run.add_all(&life);
-        run.add_all(&life);
-        assert_eq!((run.get(SYNCS), run.exemptions()), (6, vec!["clocks-beyond-bound"]));
+    fn counts_add_up_over_walks() {
+        let (mut walk, mut run) = (Counts::default(), Counts::default());
+        walk.hit(SYNCS);
+        walk.add(SYNCS, 2);
+        walk.sometimes(KILLS, false);
+        run.add_all(&walk);
+        run.add_all(&walk);
+        assert_eq!(run.get(SYNCS), 6);
         assert!(!run.to_map().contains_key(KILLS));
     }
 

@@ -214,18 +214,7 @@ pub fn is_sync(op: &DiskOp) -> bool {
 
 /// The end of an operation that begins now.
 pub(crate) fn end_of(env: &mut Env, node: usize, op: Option<&DiskOp>) -> u64 {
-    let bytes = op.map_or(0, |op| bytes_of(&env.machines[node].disk, op));
-    env.disk_time(node, op.is_some_and(is_sync), bytes)
-}
-
-/// How many bytes an operation moves.
-fn bytes_of(disk: &VirtualDisk, op: &DiskOp) -> u64 {
-    match op {
-        DiskOp::Create { bytes, .. } => *bytes,
-        DiskOp::Write { bytes, .. } => bytes.len() as u64,
-        DiskOp::Sync { file } => disk.unsynced_bytes(file),
-        DiskOp::Remove { .. } | DiskOp::SyncDirectory => 0,
-    }
+    env.disk_time(node, op.is_some_and(is_sync))
 }
 
 /// An operation in words.

@@ -1,4 +1,4 @@
-//! The environment of a run: time, the queue of events, links, and machines with their disks and clocks.
+//! The environment of a subject's run: time, the queue of events, links, and machines with their disks and clocks.
 //!
 //! Nothing happens between two events, so idle time costs nothing.
 //!
@@ -6,17 +6,13 @@
 
 mod disks;
 mod events;
-mod futures;
 mod machine;
 pub(crate) mod network;
 mod records;
 
-use raft_sim_oracles::failure::{Breach, FailureKind};
-
 use crate::choices::{Choices, Stream};
 use crate::counts::{Counter, Counts};
-use crate::schedule::FaultKind;
-use crate::swarm::Spec;
+use crate::swarm::Setup;
 use crate::trace::{Fingerprint, Trace};
 
 pub(crate) use events::{Event, Queue};
@@ -29,30 +25,21 @@ pub(crate) use records::number;
 const WAKE_SPREAD: u64 = 4;
 
 /// All that is around the processes of a run.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 #[doc(hidden)]
 pub struct Env {
-    pub(crate) setup: Spec,
-    /// [`Spec::has_changes`] and [`Spec::has_set_backs`], which search all faults.
-    pub(crate) has_changes: bool,
-    pub(crate) has_set_backs: bool,
+    pub(crate) setup: Setup,
     /// Virtual time, in microseconds.
     pub now: u64,
     /// Events handled.
     pub events: u64,
     /// The event that is being handled, or was handled last.
     pub(crate) present: Event,
-    /// The node whose replica or state machine was last called in this event. A panic is reported at that node.
-    pub(crate) acting: Option<usize>,
     pub(crate) queue: Queue,
     pub(crate) period: Period,
-    /// When a fault last struck a node. For a fault with a duration, when it ends.
-    pub(crate) struck: u64,
     pub choices: Choices,
     /// For faults that pick something when they strike.
     pub(crate) fault_stream: Stream,
-    /// For the room that a host gives the copy of a state.
-    pub(crate) room_stream: Stream,
     /// For the order in which a resumed process handles the events that waited for it.
     wake_stream: Stream,
     /// They reach it within this many microseconds. With 1, they keep their order.
@@ -60,10 +47,6 @@ pub struct Env {
     pub network: Network,
     /// By node.
     pub machines: Vec<Machine>,
-    /// How many of the rare long commands were sent.
-    pub(crate) long_commands: u64,
-    /// The first report of something impossible. It fails the run at the end, if no rule failed before.
-    pub(crate) violation: Option<Breach>,
     pub counts: Counts,
     pub fingerprint: Fingerprint,
     pub trace: Trace,
@@ -76,38 +59,31 @@ pub(crate) enum Period {
     Chaos,
     /// No node reaches another one, and no other fault begins.
     Outage { until: u64 },
-    /// A quorum is healed, and must make progress.
+    /// All faults have ended, and the cluster must make progress.
     Healed,
 }
 
 impl Env {
     /// An environment before its first event. Its disks are empty.
-    pub(crate) fn new(setup: Spec, mut choices: Choices, trace: Trace) -> Env {
+    pub(crate) fn new(setup: Setup, mut choices: Choices, mut trace: Trace) -> Env {
+        (trace.nodes, trace.voters, trace.clients) = (setup.nodes(), setup.voters, setup.load.clients);
+        trace.is_of_subject = true;
         let nodes = usize::from(setup.nodes());
         let machines = (0..nodes).map(|node| Machine::new(&setup, &mut choices, node)).collect();
-        let keeps = setup.faults.iter().any(|fault| fault.what == FaultKind::OldAnswers);
-        let mut network = Network::new(setup.network.clone(), nodes, keeps, &mut choices);
-        network.route(setup.distance, setup.far, setup.far_distance);
+        let network = Network::new(setup.network.clone(), nodes, &mut choices);
         Env {
-            has_changes: setup.has_changes(),
-            has_set_backs: setup.has_set_backs(),
             setup,
             now: 0,
             events: 0,
-            present: Event::Reads,
-            acting: None,
+            present: Event::Start { node: 0, generation: 0 },
             queue: Queue::default(),
             period: Period::Chaos,
-            struck: 0,
             fault_stream: choices.stream("fault", 0, 0),
-            room_stream: choices.stream("room for copies", 0, 0),
             wake_stream: choices.stream("wake", 0, 0),
             wake_spread: WAKE_SPREAD,
             choices,
             network,
             machines,
-            long_commands: 0,
-            violation: None,
             counts: Counts::default(),
             fingerprint: Fingerprint::default(),
             trace,
@@ -149,12 +125,6 @@ impl Env {
         Some(at)
     }
 
-    /// If a process is handling the events that have waited for it: when it has had them all.
-    pub(crate) fn waking_until(&self, node: usize) -> Option<u64> {
-        let since = self.machines[node].condition.paused_until;
-        (since > 0 && (since..since + WAKE_SPREAD).contains(&self.now)).then(|| since + WAKE_SPREAD)
-    }
-
     /// Sends a datagram. Returns an effect if it is lost at once.
     pub(crate) fn send(&mut self, out: &Outgoing<'_>) -> Option<Counter> {
         let delay = self.machines[out.from].slowness(self.now) * self.setup.network.latency / 8;
@@ -166,14 +136,6 @@ impl Env {
         let Env { network, choices, counts, queue, .. } = self;
         network
             .send(choices, counts, leaves, out, &mut |at, packet| queue.push(at, Event::Deliver { packet }))
-    }
-
-    /// Something impossible was reported, perhaps by one node.
-    pub(crate) fn note_violation(&mut self, node: Option<usize>, what: impl FnOnce() -> String) {
-        self.violation.get_or_insert_with(|| Breach {
-            node,
-            ..Breach::new(FailureKind::Invariant, "violation", what())
-        });
     }
 
     /// Whether the chaos is over.
@@ -200,6 +162,7 @@ impl Env {
     /// The time from one node to another and back, with the jitter and the asymmetry of the links.
     pub(crate) fn round_trip(&self) -> u64 {
         let network = &self.setup.network;
-        2 * ((network.latency + network.jitter) * network.asymmetry.max(1) + self.setup.longest_distance())
+        let far = if network.far == 0 { 0 } else { network.far_distance };
+        2 * ((network.latency + network.jitter) * network.asymmetry.max(1) + network.distance + far)
     }
 }

@@ -8,24 +8,11 @@ use raft_sim_oracles::failure::Breach;
 use crate::clients::Context;
 use crate::env::{Crash, Env, Event, number};
 use crate::schedule::{Deception, Fault, FaultKind, Shape, Target, nodes_of};
+use crate::subject::Subjects;
 use crate::trace::What;
 
-/// The processes of a run, as faults see them.
-pub(crate) trait Processes<'s> {
-    /// The node that says that it leads; that of the highest term, if there are several.
-    fn leader(&self) -> Option<usize>;
-
-    fn is_down(&self, node: usize) -> bool;
-
-    /// Ends a node's process, if there is one, and plans its next start.
-    fn crash(&mut self, context: &mut Context<'_, 's>, node: usize, crash: Crash) -> Result<(), Breach>;
-
-    /// The clock of a node has jumped ahead.
-    fn clock_jumped(&mut self, context: &mut Context<'_, 's>, node: usize) -> Result<(), Breach>;
-
-    /// Strikes if the fault is of a kind that only these processes can have, or a request of their operator.
-    fn strike(&mut self, context: &mut Context<'_, 's>, number: u32, fault: &Fault) -> Result<(), Breach>;
-}
+/// A disk that fills up has either no free space, or this much.
+const SPARE_BYTES: u64 = 32 << 10;
 
 /// The nodes that a target means now.
 pub(crate) fn targets(env: &Env, leader: Option<usize>, target: Target) -> Vec<usize> {
@@ -36,9 +23,9 @@ pub(crate) fn targets(env: &Env, leader: Option<usize>, target: Target) -> Vec<u
 }
 
 /// A fault of the schedule begins, unless the run is closing.
-pub(crate) fn begin<'s>(
-    context: &mut Context<'_, 's>,
-    processes: &mut dyn Processes<'s>,
+pub(crate) fn begin(
+    context: &mut Context<'_>,
+    processes: &mut Subjects<'_, '_>,
     place: u32,
 ) -> Result<(), Breach> {
     let env = &mut *context.env;
@@ -47,7 +34,6 @@ pub(crate) fn begin<'s>(
     }
     let fault = env.setup.faults[place as usize].clone();
     let until = env.now + fault.duration;
-    env.struck = env.struck.max(until);
     if env.trace.is_on() {
         let nodes = fault.what.target().map(|target| targets(env, processes.leader(), target));
         let nodes = nodes.into_iter().flatten().map(number).collect();
@@ -56,7 +42,7 @@ pub(crate) fn begin<'s>(
     }
     let pauses: Vec<u64> = env.machines.iter().map(|machine| machine.condition.paused_until).collect();
     strike_environment(env, processes.leader(), place, &fault);
-    strike_processes(context, processes, &fault)?;
+    strike_processes(context.env, processes, &fault);
     processes.strike(context, place, &fault)?;
     for (node, before) in pauses.into_iter().enumerate() {
         let until = context.env.machines[node].condition.paused_until;
@@ -68,36 +54,31 @@ pub(crate) fn begin<'s>(
 }
 
 /// Processes are killed, machines lose power, and clocks jump ahead.
-fn strike_processes<'s>(
-    context: &mut Context<'_, 's>,
-    processes: &mut dyn Processes<'s>,
-    fault: &Fault,
-) -> Result<(), Breach> {
+fn strike_processes(env: &mut Env, processes: &mut Subjects<'_, '_>, fault: &Fault) {
     let down = Some(fault.duration);
     let (target, crash) = match fault.what {
         FaultKind::Kill(target) | FaultKind::KillThenPowerLoss(target) => (target, Crash::Kill { down }),
         FaultKind::PowerLoss(target) => (target, Crash::PowerLoss { down }),
         FaultKind::ClusterPowerLoss => {
-            context.env.counts.hit("power losses of the whole cluster");
+            env.counts.hit("power losses of the whole cluster");
             (Target::Nodes(u16::MAX), Crash::PowerLoss { down })
         }
         FaultKind::ClockJump(target, by) => {
-            for node in targets(context.env, processes.leader(), target) {
-                context.env.counts.hit("clock jumps");
-                context.env.machines[node].clock.jump(by);
-                processes.clock_jumped(context, node)?;
+            for node in targets(env, processes.leader(), target) {
+                env.counts.hit("clock jumps");
+                env.machines[node].clock.jump(by);
+                processes.arm_timer(env, node);
             }
-            return Ok(());
+            return;
         }
-        _ => return Ok(()),
+        _ => return,
     };
-    for node in targets(context.env, processes.leader(), target) {
-        processes.crash(context, node, crash)?;
+    for node in targets(env, processes.leader(), target) {
+        processes.end(env, node, crash);
         if let FaultKind::KillThenPowerLoss(_) = fault.what {
-            context.env.plan(context.env.now + fault.duration / 2, Event::PowerLoss { node: node as u8 });
+            env.plan(env.now + fault.duration / 2, Event::PowerLoss { node: node as u8 });
         }
     }
-    Ok(())
 }
 
 /// The faults of links and machines, which need no call of a process.
@@ -106,25 +87,20 @@ fn strike_environment(env: &mut Env, leader: Option<usize>, number: u32, fault: 
     match (&fault.what, leader) {
         (FaultKind::Partition { shape, cut, messages }, _) => {
             // A partition of the leader cuts off the present leader.
-            let is_aimed = matches!(shape, Shape::Leader | Shape::Overtake) && cut.is_empty();
+            let is_aimed = *shape == Shape::Leader && cut.is_empty();
             let cut = if is_aimed { env.apart(&targets(env, leader, Target::Leader)) } else { cut.clone() };
             env.network.cut(number, *shape, cut, *messages);
-            env.plan(until, Event::FaultEnds { fault: number });
-        }
-        (&FaultKind::Losses(ppm), _) => {
-            env.network.set_loss(ppm);
             env.plan(until, Event::FaultEnds { fault: number });
         }
         (&FaultKind::Hold { from, messages }, _) => env.network.hold(env.now, from, messages, until),
         (&FaultKind::Clog { from, to }, _) if usize::from(from.max(to)) < env.machines.len() => {
             env.network.clog(from.into(), to.into(), until);
         }
-        // The leader stays leader in its own view while the others elect a new one and write. A slow clock is left to the hosts.
+        // The leader stays leader in its own view while the others elect a new one and write.
         (FaultKind::StaleLeader(Deception::LateAnswers), Some(leader)) => {
             let end = until + fault.duration;
             env.network.lull(number, leader, env.now, until);
             env.plan(end, Event::FaultEnds { fault: number });
-            env.struck = env.struck.max(end);
         }
         (FaultKind::StaleLeader(Deception::Pause), Some(leader)) => {
             env.machines[leader].condition.paused_until = until;
@@ -144,18 +120,10 @@ fn strike_environment(env: &mut Env, leader: Option<usize>, number: u32, fault: 
             FaultKind::SyncError(_) => machine.condition.sync_error = true,
             FaultKind::WriteError(_) => machine.condition.write_error = true,
             FaultKind::DiskFull(_) => {
-                let spare = env.choices.below(env.fault_stream, 2) * env.setup.settings.segment_bytes;
+                let spare = env.choices.below(env.fault_stream, 2) * SPARE_BYTES;
                 machine.fill_disk(until, spare);
             }
             _ => {}
         }
-    }
-}
-
-/// What a fault did to the links ends.
-pub(crate) fn end(env: &mut Env, place: u32) {
-    env.network.mend(place);
-    if matches!(env.setup.faults[place as usize].what, FaultKind::Losses(_)) {
-        env.network.set_loss(env.setup.network.loss_ppm);
     }
 }

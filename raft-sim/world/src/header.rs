@@ -2,8 +2,8 @@
 
 use serde::Serialize;
 
+use crate::plan::Walk;
 use crate::run::RunReport;
-use crate::steps::Walk;
 use crate::trace::to_json;
 
 const FORMAT: &str = "raft-sim-trace";
@@ -26,36 +26,31 @@ struct Header {
     /// In a multi-Raft run: the group that the records are about.
     #[serde(skip_serializing_if = "Option::is_none")]
     group: Option<usize>,
-    /// Events of the simulator, and microseconds of virtual time, of all lives.
+    /// The events and the microseconds of virtual time up to the last record.
     events: u64,
     time: u64,
-    /// How many lives the run has. The records are those of the last one.
-    lives: u32,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    deployment: Vec<String>,
+    /// If the records are those of a walk.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    schedule: Option<&'static str>,
     fingerprint: String,
 }
 
 /// The first line of a file with the records of a run.
 #[must_use]
 pub fn header(report: &RunReport) -> String {
-    let (setup, walk) = (&report.setup, report.trace.walk.as_ref());
-    let (nodes, voters) = walk.map_or((setup.nodes(), setup.voters), Walk::nodes);
+    let trace = &report.trace;
+    let (events, time) = trace.records.last().map_or((0, 0), |last| (last.event, last.time));
     to_json(&Header {
         format: FORMAT,
         version: VERSION,
         seed: (!report.is_explored).then_some(report.seed),
-        nodes,
-        voters,
-        clients: if walk.is_none_or(Walk::is_of_application) { setup.load.clients } else { 0 },
-        group: report.trace.group,
-        events: report.events,
-        time: report.virtual_time,
-        lives: walk.map_or(setup.lives.max(1), |_| 1),
-        deployment: walk.map_or_else(
-            || report.trace.deployment.parts(),
-            |_| vec!["only one random-interleaving test".to_owned()],
-        ),
+        nodes: trace.nodes,
+        voters: trace.voters,
+        clients: trace.clients,
+        group: trace.group,
+        events,
+        time,
+        schedule: trace.walk.as_ref().map(Walk::schedule_name),
         fingerprint: format!("{:016x}", report.fingerprint),
     })
 }

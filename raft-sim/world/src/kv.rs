@@ -3,12 +3,13 @@
 //! Answers carry versions, a failed compare-and-set returns the value that it found, and "absent" differs from 0. A checker of
 //! the clients' history can therefore distinguish two writes of the same value, and derive the state behind each answer.
 
-pub(crate) mod release;
+pub(crate) mod application;
+pub(crate) mod clients;
 
 use std::collections::BTreeMap;
 
 use raft_core::Index;
-use raft_core::replica::{Format, StateMachine};
+use raft_core::replica::StateMachine;
 use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
@@ -110,7 +111,6 @@ impl StateMachine for Kv {
     type Query = Query;
     type Answer = Versioned;
     type Image = Kv;
-    const RESPONSES: Format<Response> = Format::VERSIONED;
 
     fn apply(&mut self, index: Index, command: Command) -> Response {
         match command {
@@ -169,13 +169,6 @@ mod tests {
 
     fn changed(value: Option<i64>, version: u64) -> Response {
         Response::Changed(Versioned { value, version: Index(version) })
-    }
-
-    /// Worlds are cloned, and printed when they fail.
-    #[test]
-    fn a_replica_of_it_is_cloneable_and_printable() {
-        fn holds<T: Clone + std::fmt::Debug>() {}
-        holds::<raft_core::replica::Replica<Kv>>();
     }
 
     #[test]

@@ -1,32 +1,25 @@
 //! Runs one simulation from a seed or a plan, and reports the result.
 
+mod subjects;
 mod walks;
 
 use std::fmt;
-use std::rc::Rc;
 
-use raft_sim_oracles::failure::{Breach, Culprit, Failure, FailureKind};
+use raft_sim_oracles::failure::{Culprit, Failure, FailureKind};
+use serde::Serialize;
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::choices::{Choices, Decisions};
-use crate::counts::{self, Counter, Counts};
-use crate::env::Env;
-use crate::erased::{AnyWorkload, Desk, Program};
-use crate::kv::Kv;
-use crate::machine::Machine;
-use crate::measures::Measures;
-use crate::replicas::Replicas;
-use crate::subject::{Capabilities, Start, Subjects};
-use crate::swarm::plan::Plan;
-use crate::swarm::{self, Setup, Wishes};
-use crate::trace::{Fingerprint, Trace, counted, plain};
-use crate::workload::Workload;
-use crate::workload::kv::KvWorkload;
-use crate::world::{Hosts, World};
+use crate::choices::Decisions;
+use crate::counts::{self, Counts};
+use crate::kv::application::KvApplication;
+use crate::plan::{Plan, Walk, Walks};
+use crate::trace::{Fingerprint, Trace, counted, plain, to_json};
 
 #[doc(hidden)]
-pub use self::walks::run_both_schedules;
+pub use self::subjects::run_subject;
+#[doc(hidden)]
+pub use self::walks::run_walks;
 #[doc(hidden)]
 pub use crate::trace::worlds::{WorldKind, WorldReport};
 
@@ -35,15 +28,11 @@ pub use crate::trace::worlds::{WorldKind, WorldReport};
 pub struct RunOptions {
     /// Whether to record what happens.
     pub trace: bool,
-    /// The number of events in the fault phase, instead of the seed's.
-    pub events: Option<u64>,
-    /// The setup to run, instead of the seed's. If it equals the setup that its own seed generates, apart from `events`
-    /// and `decisions`, it runs with the additions of that seed's [`Plan`]. Any other setup runs without additions.
-    pub setup: Option<Setup>,
-    /// Whether to list the decisions of the run in its report.
+    /// Whether the report of a subject's run lists its decisions.
+    #[doc(hidden)]
     pub lists_decisions: bool,
-    /// Stops the run once it has more events than this. Such a run reports no failure, but has proved nothing. The
-    /// events of random walks do not count.
+    /// Stops a subject's run once it has more events than this. Such a run reports no failure, but has proved nothing.
+    #[doc(hidden)]
     pub events_max: Option<u64>,
 }
 
@@ -55,19 +44,20 @@ impl RunOptions {
     }
 }
 
-/// The result of a run: its setup, its statistics, its trace, and its failure if it had one.
+/// The result of a run: its statistics, its trace, and its failure if it had one.
 ///
-/// A run can be followed by *random walks*, which are short tests of random interleavings. If a walk fails, `events`,
-/// `virtual_time`, `trace` and `failure` describe that walk. A walk has nodes of its own, and no `history`.
+/// The numbers and the fingerprint cover all walks of the run. `trace` and `history` show the walk that failed, or else the
+/// first one.
 #[derive(Clone, Debug)]
 pub struct RunReport {
     /// The seed.
     pub seed: u64,
-    /// The setup that the run started from. [`plan`](RunReport::plan) also includes the additions.
-    pub setup: Setup,
-    /// Whether the plan was edited, and is not the plan of the seed.
+    /// None for a run that has a plan of another type: see [`WorldReport::plan`].
+    plan: Option<Plan>,
+    /// Whether `cargo sim` would generate another plan from the seed.
     pub is_edited: bool,
-    /// Whether this is a path that `explore` found. Then there is no seed, and `setup` has only the number of nodes.
+    /// Whether this is a path that the model checker found. Then there is no seed.
+    #[doc(hidden)]
     pub is_explored: bool,
     /// A hash of the entire plan. If two versions of the simulator generate different plans for a seed, the hashes
     /// differ.
@@ -78,16 +68,8 @@ pub struct RunReport {
     pub events: u64,
     /// Microseconds of virtual time.
     pub virtual_time: u64,
-    /// The longest stall of a healthy node, in percent of the allowed time.
-    pub longest_still: u64,
-    /// The time that the healed quorum took to converge, in percent of an election timeout.
-    pub converged_in: u64,
     /// How often each effect happened.
     pub counts: Counts,
-    /// Measurements of the run's overhead.
-    pub measures: Measures,
-    /// The rare situations that occurred in the last event, by the names of their counters.
-    pub last_marks: Vec<Counter>,
     /// The failure, if there was one.
     pub failure: Option<FailureReport>,
     /// The recorded events.
@@ -95,8 +77,8 @@ pub struct RunReport {
     /// If the run was recorded: the operations of the clients, in the format that `raft-sim check` reads. None if the clients keep no
     /// history.
     pub history: Option<String>,
-    /// The run's decisions, if [`RunOptions::lists_decisions`] was set. Put them in [`Setup::decisions`] to repeat the
-    /// run.
+    /// The run's decisions, if [`RunOptions::lists_decisions`] was set.
+    #[doc(hidden)]
     pub decisions: Option<Decisions>,
 }
 
@@ -109,12 +91,11 @@ pub struct FailureReport {
     pub oracle: String,
     /// What happened, and to which node.
     pub what: String,
-    /// The number of events up to the failure. If the run has several [lives](Setup::lives), only the events of the
-    /// life that failed count.
+    /// The number of events up to the failure, within the walk or the life that failed.
     pub event: u64,
-    /// The virtual time of the failure in microseconds, within the same life.
+    /// The virtual time of the failure in microseconds, within the same walk or life.
     pub time: u64,
-    /// The [life](Setup::lives) in which the failure happened, counted from 0.
+    /// In the run of a `Hunt`: the [life](crate::swarm::Setup::lives) that failed, counted from 0.
     pub life: u32,
 }
 
@@ -122,7 +103,7 @@ impl FailureReport {
     /// Whether it shows only when the history is judged, however early it happened.
     #[doc(hidden)]
     pub fn is_of_history(&self) -> bool {
-        self.kind == FailureKind::Linearizability || ["history", "violation"].contains(&&*self.oracle)
+        self.kind == FailureKind::Linearizability || self.oracle == "history"
     }
 
     /// A failure of the first life.
@@ -132,161 +113,46 @@ impl FailureReport {
     }
 }
 
-/// Runs a seed with the key-value store and its clients.
+/// Runs a seed, as `cargo sim` does.
 #[must_use]
 pub fn run_seed(seed: u64, options: &RunOptions) -> RunReport {
-    let plan = options.setup.as_ref().map(Plan::implied_by);
-    run_own(seed, plan.as_ref(), options)
+    run_built_in(&Walks::of_seed(seed), options)
 }
 
-/// Runs a plan with the key-value store and its clients. The plan takes the place of [`RunOptions::setup`], which is not read.
+/// Runs a plan with the built-in state machines, as `cargo sim replay` does.
+///
+/// # Panics
+/// If it is the plan of a `Hunt`.
 #[must_use]
 pub fn run_plan(plan: &Plan, options: &RunOptions) -> RunReport {
-    run_own(plan.setup.seed, Some(plan), options)
+    run_built_in(plan.walks().unwrap_or_else(|error| panic!("{error}")), options)
 }
 
-fn run_own(seed: u64, other: Option<&Plan>, options: &RunOptions) -> RunReport {
-    let timed = |options: &RunOptions| {
-        let desk = Desk::new(Kv::default());
-        run_replicas(seed, other, options, &desk.program(), &|load| desk.workload(KvWorkload::new(load)))
-    };
-    run_both_schedules(other, options, &timed, None)
-}
-
-/// Runs a plan with any state machine. Without a plan, it runs that of the seed.
+/// Runs walks with the key-value store and the ledger.
 #[doc(hidden)]
-pub fn run_with<S: Machine, W: Workload<S>>(
-    seed: u64,
-    other: Option<&Plan>,
-    options: &RunOptions,
-    prototype: S,
-    workload: impl Fn(&swarm::LoadSetup) -> W,
-) -> RunReport {
-    let desk = Desk::new(prototype);
-    run_replicas(seed, other, options, &desk.program(), &|load| desk.workload(workload(load)))
-}
-
-/// Not generic, so that the caller's crate does not compile the world again.
-#[inline(never)]
-fn run_replicas<'s>(
-    seed: u64,
-    other: Option<&Plan>,
-    options: &RunOptions,
-    program: &Rc<dyn Program + 's>,
-    workload: &dyn Fn(&swarm::LoadSetup) -> Box<dyn AnyWorkload + 's>,
-) -> RunReport {
-    let mut choices = Choices::seeded(seed);
-    let drawn = swarm::draw_as(seed, &mut choices, &Wishes::default());
-    if let Some(plan) = other {
-        choices = plan.setup.choices();
-    }
-    let plan = other.unwrap_or(&drawn).clone();
-    let workload = workload(&plan.setup.load);
-    let world = |env| World::new(env, workload.clone(), |env| Replicas::new(env, Rc::clone(program)));
-    run_worlds(plan, &drawn, choices, options, &world)
-}
-
-/// Runs a plan with a subject. `drawn` is the plan of its seed.
-#[doc(hidden)]
-pub fn run_subject(
-    start: &Start<'_>,
-    capabilities: &Capabilities,
-    plan: &Plan,
-    drawn: &Plan,
-    options: &RunOptions,
-) -> RunReport {
-    let desk = Desk::new(Kv::default());
-    let world = |env| {
-        let workload = desk.workload(KvWorkload::new(&plan.setup.load));
-        World::new(env, workload, |env| Subjects::new(env, start, capabilities, Rc::clone(&desk), None))
-    };
-    let mut report = run_worlds(plan.clone(), drawn, plan.setup.choices(), options, &world);
-    report.trace.is_of_subject = true;
-    report
-}
-
-/// Runs each life of a plan in a world of its own. `drawn` is the plan of its seed.
-fn run_worlds<'s, H: Hosts<'s>>(
-    mut plan: Plan,
-    drawn: &Plan,
-    mut choices: Choices,
-    options: &RunOptions,
-    world: &dyn Fn(Env) -> World<'s, H>,
-) -> RunReport {
-    if options.lists_decisions {
-        choices.start_recording();
-    }
-    if let Some(events) = options.events {
-        plan.setup.events = events;
-    }
-    let mut report = RunReport {
-        seed: drawn.setup.seed,
-        is_edited: plan != *drawn,
-        ..RunReport::before_run(&plan, Trace::new(options.trace))
-    };
-    for life in 0..report.setup.lives.max(1) {
-        let Some(events_left) = options.events_max.unwrap_or(u64::MAX).checked_sub(report.events) else {
-            break;
-        };
-        choices.begin_life(life);
-        let env = Env::new(plan.of_life(life).into(), choices, Trace::new(options.trace));
-        choices = run_life(world(env), events_left, &mut report);
-        if let Some(failure) = &mut report.failure {
-            failure.life = life;
-            if report.setup.lives > 1 {
-                failure.what = format!("life {} of {}: {}", life + 1, report.setup.lives, failure.what);
-            }
-            break;
-        }
-    }
-    report.trace.deployment = plan.deployment;
-    report.decisions = choices.recording().cloned();
-    report
-}
-
-/// Runs one cluster from its first start to its end, and adds its results to the report. Returns the source of decisions.
-fn run_life<'s, H: Hosts<'s>>(mut world: World<'s, H>, events_max: u64, report: &mut RunReport) -> Choices {
-    world.env.fingerprint = Fingerprint(report.fingerprint);
-    let breach = world.run_until(events_max.saturating_add(1)).err();
-    world.env.trace.culprit = breach.as_ref().and_then(Breach::culprit);
-    let failure = breach.map(Breach::into_failure);
-    let World { mut env, clients, hosts, .. } = world;
-    if let Some(failure) = &failure {
-        env.record_failure(failure);
-    }
-    let findings = hosts.findings(&mut env);
-    report.fingerprint = env.fingerprint.0;
-    report.events += env.events;
-    report.virtual_time += env.now;
-    report.longest_still = report.longest_still.max(findings.longest_still);
-    report.converged_in = report.converged_in.max(findings.converged_in);
-    report.failure = failure.map(|failure| FailureReport::of(failure, env.events, env.now));
-    report.counts.add_all(&env.counts);
-    report.last_marks = findings.last_marks;
-    report.measures.add(&findings.measures);
-    report.history = if env.trace.is_on() { clients.workload.history() } else { None };
-    report.trace = env.trace;
-    env.choices
+#[must_use]
+pub fn run_built_in(plan: &Walks, options: &RunOptions) -> RunReport {
+    let store =
+        |walk: &Walk| walk.is_of_store.then(|| Box::new(KvApplication::new(plan.seed, plan.clients)) as _);
+    let is_edited = *plan != Walks::of_seed(plan.seed);
+    RunReport { is_edited, ..run_walks(plan, options.trace, &store) }
 }
 
 impl RunReport {
-    /// The report of a plan in which nothing has happened yet.
-    fn before_run(plan: &Plan, trace: Trace) -> RunReport {
+    /// The report of a run in which nothing has happened yet.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn new(seed: u64, trace: Trace) -> RunReport {
         RunReport {
-            seed: plan.setup.seed,
-            setup: plan.setup.clone(),
+            seed,
+            plan: None,
             is_edited: false,
             is_explored: false,
-            // A plan without additions has the JSON of its setup, and so the hash that its setup always had.
-            configuration_hash: xxh3_64(&serde_json::to_vec(plan).unwrap_or_default()),
+            configuration_hash: 0,
             fingerprint: Fingerprint::default().0,
             events: 0,
             virtual_time: 0,
-            longest_still: 0,
-            converged_in: 0,
             counts: Counts::default(),
-            measures: Measures::default(),
-            last_marks: Vec::new(),
             failure: None,
             trace,
             history: None,
@@ -294,25 +160,39 @@ impl RunReport {
         }
     }
 
+    /// The same for the run of a plan.
+    fn of_plan(seed: u64, plan: &(impl Clone + Into<Plan> + Serialize)) -> RunReport {
+        RunReport {
+            plan: Some(plan.clone().into()),
+            is_edited: true,
+            configuration_hash: xxh3_64(to_json(plan).as_bytes()),
+            ..RunReport::new(seed, Trace::default())
+        }
+    }
+
     /// The report of steps that `explore` found. `nodes` has the numbers of voters and of further servers.
     #[doc(hidden)]
-    pub fn of_steps(nodes: (u8, u8), trace: Trace, failure: Option<Failure>) -> RunReport {
-        let mut setup = swarm::draw(0, &mut Choices::seeded(0));
-        (setup.voters, setup.spares, setup.lives, setup.load.clients) = (nodes.0, nodes.1, 1, 0);
-        setup.faults.clear();
+    pub fn of_steps((voters, spares): (u8, u8), mut trace: Trace, failure: Option<Failure>) -> RunReport {
+        (trace.nodes, trace.voters) = (voters + spares, voters);
         let (event, time) = trace.records.last().map_or((0, 0), |last| (last.event, last.time));
         let failure = failure.map(|failure| FailureReport::of(failure, event, time));
-        let report = RunReport::before_run(&setup.into(), trace);
-        RunReport { events: event, virtual_time: time, failure, is_explored: true, ..report }
+        RunReport {
+            events: event,
+            virtual_time: time,
+            failure,
+            is_explored: true,
+            ..RunReport::new(0, trace)
+        }
     }
 
-    /// The plan that the run started from: [`setup`](RunReport::setup), and the additions to it.
+    /// The plan that repeats this run. If a walk has failed, the plan has only that walk.
     #[must_use]
+    #[allow(clippy::missing_panics_doc, reason = "no public function returns a report without a plan")]
     pub fn plan(&self) -> Plan {
-        Plan { setup: self.setup.clone(), deployment: self.trace.deployment.clone() }
+        self.plan.clone().expect("the reports of walks and of subjects have plans")
     }
 
-    /// Makes this the report of another world than that of replicas.
+    /// Makes this the report of the preset `lasting` or `groups`.
     #[doc(hidden)]
     #[must_use]
     pub fn in_world(mut self, world: WorldReport) -> RunReport {
@@ -325,10 +205,7 @@ impl RunReport {
     #[doc(hidden)]
     #[inline]
     pub fn plan_text(&self) -> String {
-        match self.trace.world.kind {
-            WorldKind::Replica => self.plan().to_text(),
-            WorldKind::Lasting | WorldKind::Groups => self.trace.world.plan.clone(),
-        }
+        self.plan.as_ref().map_or_else(|| self.trace.world.plan.clone(), Plan::to_text)
     }
 
     /// The node at which the run failed, and what that node did. Returns `None` if the run passed, or if the violated
@@ -338,20 +215,10 @@ impl RunReport {
         self.failure.as_ref().and(self.trace.culprit)
     }
 
-    /// A line that names the additions that were on; empty if there were none.
-    #[doc(hidden)]
-    pub fn deployment_line(&self) -> String {
-        let parts = self.trace.deployment.parts();
-        if parts.is_empty() { String::new() } else { format!("also simulated: {}\n", parts.join(", ")) }
-    }
-
     /// Compares this run with a second run of the same seed. If they differ, a nondeterminism failure replaces any
     /// other failure in this report.
     pub fn compare(&mut self, again: &RunReport) {
-        let end = |report: &RunReport| {
-            let walk_inputs = report.counts.get(counts::WALK_INPUTS);
-            (report.fingerprint, report.events, walk_inputs, report.failure.clone())
-        };
+        let end = |report: &RunReport| (report.fingerprint, report.events, report.failure.clone());
         if end(self) == end(again) {
             return;
         }
@@ -376,7 +243,7 @@ impl RunReport {
             }
             false if failure.oracle == "repeatable-run" => format!("{program} diff {0} {0}", self.seed),
             false => format!("{program} replay {0} --html seed-{0}.html", self.seed),
-            true => format!("{program} replay FILE, with this edited setup of seed {}", self.seed),
+            true => format!("{program} replay FILE, with this edited plan of seed {}", self.seed),
         };
         Some(format!(
             "FAILED [{}] {}: {} | event {} at {} us | {again}",
@@ -388,13 +255,7 @@ impl RunReport {
         ))
     }
 
-    /// The run's statistics as text, without its verdict.
-    #[must_use]
-    pub(crate) fn figures(&self) -> impl fmt::Display {
-        Figures(self)
-    }
-
-    /// The first lines of the figures: the size of the run and its fingerprint.
+    /// The size of the run and its fingerprint.
     #[must_use]
     pub fn headline(&self) -> impl fmt::Display {
         Headline(self)
@@ -433,18 +294,11 @@ impl RunReport {
             "seed": self.seed,
             "configuration": format!("{:016x}", self.configuration_hash),
             "fingerprint": format!("{:016x}", self.fingerprint),
-            "mode": (self.trace.world.kind == WorldKind::Replica).then_some(self.setup.mode),
-            "schedule": if self.trace.walk.is_some() { "walk" } else { "timed" },
-            "voters": self.setup.voters,
-            "lives": self.setup.lives,
-            "deployment": self.trace.deployment.parts(),
+            "schedule": self.trace.walk.as_ref().map_or("timed", Walk::schedule_name),
+            "voters": self.trace.voters,
             "events": self.events,
             "virtual_time": self.virtual_time,
-            "converged_in": self.converged_in,
-            "longest_still": self.longest_still,
             "counts": self.counts.to_map(),
-            "exemptions": self.counts.exemptions(),
-            "measures": self.measures.to_map(),
             "failure": failure,
             "known_defect": self.trace.world.known_defect,
         })
@@ -457,59 +311,36 @@ impl fmt::Display for Headline<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let report = self.0;
         let (ok, failed, unknown) = report.operations();
-        let setup = &report.setup;
-        let RunReport { seed, events, fingerprint, configuration_hash, .. } = report;
-        let hashes = format!("fingerprint {fingerprint:016x}, configuration {configuration_hash:016x}");
-        if let Some(walk) = &report.trace.walk {
-            let (steps, (nodes, _)) = (walk.length(), walk.nodes());
-            writeln!(f, "seed {seed}: a walk of {steps} steps among {nodes} nodes, {events} events")?;
-            return writeln!(f, "{hashes}");
-        }
+        let RunReport { seed, events, virtual_time, fingerprint, configuration_hash, trace, .. } = report;
         if report.is_explored {
-            return writeln!(f, "{} servers, {events} steps of a search", setup.nodes());
+            return writeln!(f, "{} servers, {events} steps of a search", trace.nodes);
         }
-        writeln!(
-            f,
-            "seed {seed}: {}, {:?}, {} planned, election timeout {} ms",
-            counted(setup.voters.into(), "voter"),
-            setup.mode,
-            counted(setup.faults.len() as u64, "fault"),
-            setup.settings.election_timeout / 1_000
-        )?;
-        f.write_str(&report.deployment_line())?;
-        writeln!(
-            f,
-            "{events} events, {}.{:06} s of virtual time, converged in {}.{:02} election timeouts",
-            report.virtual_time / 1_000_000,
-            report.virtual_time % 1_000_000,
-            report.converged_in / 100,
-            report.converged_in % 100
-        )?;
+        let nodes = counted(trace.nodes.into(), "node");
+        match &trace.walk {
+            Some(walk) => {
+                let (schedule, steps) = (walk.schedule_name(), counted(walk.length() as u64, "step"));
+                write!(f, "seed {seed}: a {schedule} walk of {steps} among {nodes}")?;
+                match report.counts.get(counts::WALKS) {
+                    0 | 1 => writeln!(f)?,
+                    walks if report.failure.is_some() => writeln!(f, ", after {} that passed", walks - 1)?,
+                    walks => writeln!(f, ", and {} more that the trace does not show", walks - 1)?,
+                }
+            }
+            None => writeln!(f, "seed {seed}: {nodes}")?,
+        }
+        let (seconds, micros) = (virtual_time / 1_000_000, virtual_time % 1_000_000);
+        writeln!(f, "{events} events, {seconds}.{micros:06} s of virtual time")?;
         writeln!(f, "operations: {ok} answered, {failed} without effect, {unknown} unknown")?;
-        writeln!(f, "{hashes}")
-    }
-}
-
-/// All but how the run ended.
-struct Figures<'a>(&'a RunReport);
-
-impl fmt::Display for Figures<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let report = self.0;
-        write!(f, "{}", report.headline())?;
-        for (name, count) in report.counts.to_map() {
-            writeln!(f, "  {count:>9} {name}")?;
-        }
-        Ok(())
+        writeln!(f, "fingerprint {fingerprint:016x}, configuration {configuration_hash:016x}")
     }
 }
 
 impl fmt::Display for RunReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.figures())?;
-        match self.failure_line() {
-            Some(line) => writeln!(f, "{line}"),
-            None => writeln!(f, "ok"),
+        write!(f, "{}", self.headline())?;
+        for (name, count) in self.counts.to_map() {
+            writeln!(f, "  {count:>9} {name}")?;
         }
+        writeln!(f, "{}", self.failure_line().as_deref().unwrap_or("ok"))
     }
 }

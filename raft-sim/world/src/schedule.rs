@@ -1,4 +1,4 @@
-//! The fault schedule of a run: what happens, when, to which nodes, and for how long. You can print the list, edit it
+//! The fault schedule of a run of a `Hunt`: what happens, when, to which nodes, and for how long. You can print the list, edit it
 //! and run it again.
 
 use raft_core::message::Message;
@@ -47,8 +47,6 @@ pub enum FaultKind {
     Slow(Target, u32),
     /// The node's clock jumps ahead by this many microseconds.
     ClockJump(Target, u64),
-    /// The node's clock is set back by this many microseconds, but never below zero.
-    ClockBack(Target, u64),
     /// No disk operation completes.
     DiskStall(Target),
     /// The next sync fails.
@@ -58,76 +56,25 @@ pub enum FaultKind {
     /// No file can grow, and new files must be empty. Existing bytes can be overwritten, because files are fully
     /// allocated.
     DiskFull(Target),
-    /// The host keeps a part of the disk in reserve, and nothing else is left for the duration.
-    DiskLow(Target),
-    /// Reads of the disk fail for the duration, each with this probability in parts per million.
-    ReadErrors(Target, u32),
-    /// A synced sector is corrupted; the number picks the sector. Then the node is restarted.
-    Rot(Target, u64),
-    /// A synced sector is corrupted; the number picks the sector. The process keeps running, and may read the sector
-    /// much later or never.
-    RotUnnoticed(Target, u64),
-    /// The host requests a snapshot, whatever the snapshot policy is.
+    /// The process is asked to take a snapshot.
     Snapshot(Target),
-    /// The state machine of a process is damaged in memory. Its host asks for the leader's state, or restarts the process if no other
-    /// node can send it.
+    /// The process is asked to replace its state by a snapshot from the leader.
     StateDamage(Target),
-    /// The leader is cut off, and the other nodes take snapshots of the entries that they commit meanwhile. When the leader is
-    /// back, it receives a snapshot that does not contain its tail (the uncommitted entries at the end of its log).
-    Overtake,
     /// The leader still believes that it leads while the other nodes elect a new leader and write. See [`Deception`].
     StaleLeader(Deception),
-    /// The leader is cut off with a tail for the duration. Then its successor is cut off, so that the old leader may lead once
-    /// more, in a later term and among different logs. It then receives the answers and the forwarded commands of its first term
-    /// again.
+    /// The leader is cut off for the duration. Afterwards, datagrams from before the fault are delivered again.
     OldAnswers,
-    /// No node receives entries of another node, and the others receive nothing from a new leader until the next one is elected.
-    /// Each leader leaves a tail of its own term, longer or shorter than the other tails, as in figure 7 of the Raft paper. At
-    /// the end all nodes reach each other.
-    Tails,
-    /// One node is cut off while the others write. Then half of the disks are corrupted, and the cut-off node reaches
-    /// only the nodes with these disks. Together they are a majority, and none of them can detect that it lacks
-    /// committed entries.
-    Forgotten,
     /// The operator asks the leader for a membership change, and repeats the request until the duration is over.
     Change(Change),
-    /// The operator asks the leader for a membership change, and the leader is cut off before any other node has the
-    /// first configuration of the change. In some cases a node loses its disk just before, or the leader is asked to
-    /// transfer its leadership.
-    CutOffChange(Change),
-    /// A member is shut down for the duration, and the operator removes it meanwhile. It comes back without knowing
-    /// that it was removed.
-    Retire(u8),
-    /// The operator cancels the changes under way.
-    CancelChange,
-    /// The operator asks the leader to hand its leadership over to this node, or to the best successor.
+    /// The operator asks the leader to hand its leadership over to this node, or to the next one.
     Transfer(Option<u8>),
-    /// A node loses its whole directory. It comes back as a new member with an empty one, and the operator asks for a change in
-    /// which it replaces its earlier incarnation.
-    Wipe(Target),
-    /// The operator asks the leader to give its leadership up.
-    StepDown,
-    /// The hosts learn that the leader is gone. Half of the time that is true: its process is killed.
-    LeaderGone,
-    /// The hosts of these nodes lower some bounds by this factor, while the nodes run.
-    LowerBounds(Target, u64),
-    /// The state of a node is wrong from now on, in a way that only its digest shows. The number is the difference.
-    Diverge(Target, u64),
-    /// The operator starts all nodes with the newer version, one by one, and raises the feature level of the cluster.
-    Upgrade,
-    /// The operator lowers the feature level, and starts all nodes with the earlier version once no log needs the newer one.
-    Downgrade,
-    /// The disks of these nodes are copied. When the fault ends, the copies replace them, and the nodes restart.
-    SetBack(Target),
-    /// All links lose this many datagrams in a million.
-    Losses(u32),
     /// Links are cut.
     Partition {
         /// The shape of the partition.
         shape: Shape,
-        /// For each sender, the receivers that it can't reach, as bits. Empty for [`Shape::Leader`] and [`Shape::Overtake`].
+        /// For each sender, the receivers that it can't reach, as bits. Empty for [`Shape::Leader`].
         cut: Vec<u16>,
-        /// The kinds of message that are dropped, as bits in the order of `message_kind`.
+        /// The kinds of message that are dropped, as bits in the order of `Capabilities::messages`.
         messages: u32,
     },
     /// Some kinds of message from some nodes are held back, and then arrive at once. Answers arrive long after their requests
@@ -135,7 +82,7 @@ pub enum FaultKind {
     Hold {
         /// The senders, as bits.
         from: u16,
-        /// The kinds, as bits in the order of `message_kind`.
+        /// The kinds, as bits in the order of `Capabilities::messages`.
         messages: u32,
     },
     /// A link holds all datagrams back, and then delivers them at once.
@@ -178,49 +125,18 @@ impl FaultKind {
             | FaultKind::SyncError(target)
             | FaultKind::WriteError(target)
             | FaultKind::DiskFull(target)
-            | FaultKind::DiskLow(target)
             | FaultKind::Snapshot(target)
             | FaultKind::StateDamage(target)
-            | FaultKind::Wipe(target)
-            | FaultKind::SetBack(target)
             | FaultKind::Slow(target, _)
-            | FaultKind::ClockJump(target, _)
-            | FaultKind::ClockBack(target, _)
-            | FaultKind::ReadErrors(target, _)
-            | FaultKind::Rot(target, _)
-            | FaultKind::RotUnnoticed(target, _)
-            | FaultKind::LowerBounds(target, _)
-            | FaultKind::Diverge(target, _) => Some(target),
+            | FaultKind::ClockJump(target, _) => Some(target),
             _ => None,
         }
-    }
-
-    /// Whether this fault makes a clock jump ahead or change its rate. Leases assume that clocks do neither.
-    #[must_use]
-    pub(crate) fn breaks_leases(&self) -> bool {
-        matches!(self, FaultKind::ClockJump(..) | FaultKind::StaleLeader(Deception::SlowClock(_)))
-    }
-
-    /// Whether the operator changes the version of the nodes.
-    pub(crate) fn is_of_version(&self) -> bool {
-        matches!(self, FaultKind::Upgrade | FaultKind::Downgrade)
     }
 
     /// Whether this is an action of the operator rather than a fault.
     #[must_use]
     pub fn is_operation(&self) -> bool {
-        matches!(
-            self,
-            FaultKind::Change(_)
-                | FaultKind::CutOffChange(_)
-                | FaultKind::Retire(_)
-                | FaultKind::CancelChange
-                | FaultKind::Transfer(_)
-                | FaultKind::StepDown
-                | FaultKind::Wipe(_)
-                | FaultKind::Upgrade
-                | FaultKind::Downgrade
-        )
+        matches!(self, FaultKind::Change(_) | FaultKind::Transfer(_))
     }
 }
 
@@ -259,8 +175,6 @@ pub enum Deception {
     LateAnswers,
     /// The leader is paused. When it goes on, it handles its clients, its timers and its socket in any order.
     Pause,
-    /// The leader's clock runs slower by this factor, and the leader is cut off from the other members.
-    SlowClock(u32),
 }
 
 /// The shapes of partitions.
@@ -281,12 +195,8 @@ pub enum Shape {
     Leader,
     /// Some kinds of message only.
     Kinds,
-    /// The leader, alone, while the others compact.
-    Overtake,
     /// The others receive nothing from the leader.
     Unheard,
-    /// One of the healed voters receives nothing from its leader.
-    BadLink,
 }
 
 impl Shape {
@@ -302,26 +212,9 @@ impl Shape {
             Shape::Ring => "datagrams dropped: ring",
             Shape::Leader => "datagrams dropped: leader cut off",
             Shape::Kinds => "datagrams dropped: by message kind",
-            Shape::Overtake => "datagrams dropped: leader overtaken",
             Shape::Unheard => "datagrams dropped: leader not heard",
-            Shape::BadLink => "datagrams dropped: a bad link of the healed core",
         }
     }
-}
-
-/// Some of the numbers of `message_kind`.
-pub(crate) mod kinds {
-    pub(crate) const PRE_VOTE: u8 = 0;
-    pub(crate) const REQUEST_VOTE: u8 = 2;
-    pub(crate) const VOTE_ANSWER: u8 = 3;
-    pub(crate) const APPEND: u8 = 4;
-    pub(crate) const ACKNOWLEDGEMENT: u8 = 5;
-    pub(crate) const REJECTION: u8 = 6;
-    pub(crate) const HEARTBEAT_ANSWER: u8 = 8;
-    pub(crate) const READ_INDEX_ANSWER: u8 = 11;
-    pub(crate) const FORWARD: u8 = 14;
-    pub(crate) const CHUNK: u8 = 16;
-    pub(crate) const CHUNK_ANSWER: u8 = 17;
 }
 
 /// How many kinds of message there are.
@@ -404,11 +297,6 @@ pub(crate) fn members_after(
     };
     // A cluster keeps a voter.
     if after.0 == 0 { (voters, learners) } else { after }
-}
-
-/// Puts faults in the order of their times. Those of one time keep their order.
-pub(crate) fn sort(faults: &mut [Fault]) {
-    faults.sort_by_key(|fault| fault.at);
 }
 
 #[cfg(test)]

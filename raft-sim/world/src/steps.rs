@@ -23,7 +23,7 @@ const LOSSES: u64 = 3;
 /// One walk in so many is that of two links.
 const PAIRS: u64 = 10;
 /// A walk has at most this many steps.
-const STEPS_MAX: usize = 1_000;
+pub(crate) const STEPS_MAX: usize = 1_000;
 /// A step makes at most this many calls.
 pub(crate) const TIMES_MAX: u64 = 64;
 /// The most voters of a walk, and of a `Check`.
@@ -33,7 +33,11 @@ pub(crate) const VOTERS_MAX: u8 = 7;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Walk {
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_of_pair: bool,
+    /// Outside of a `Check`, the nodes run the key-value store instead of the ledger.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_of_store: bool,
     pub(crate) settings: Dice,
     /// The number of voters of a user's state machine. For the ledger, `settings` draws it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -85,7 +89,7 @@ impl Walk {
         let settings = d.split();
         let steps = draw(if is_of_pair { Workload::Links } else { workload }, schedule, d);
         let timing = (schedule == Schedule::Timed).then(|| Timing::draw(d));
-        Walk { is_of_pair, settings, voters, timing, steps, fork: None }
+        Walk { is_of_pair, is_of_store: false, settings, voters, timing, steps, fork: None }
     }
 
     /// Why a run cannot start from this walk, if somebody has edited it.
@@ -163,7 +167,7 @@ pub(crate) struct Step {
 }
 
 impl Step {
-    fn new(what: Move, at: Place, d: &mut Dice) -> Step {
+    pub(crate) fn new(what: Move, at: Place, d: &mut Dice) -> Step {
         Step { what, at, times: 1, inputs: None, dice: d.split() }
     }
 }
@@ -226,7 +230,10 @@ pub(crate) enum Move {
     Seal,
     Scrub,
     DiskLow,
+    /// One of the next two.
     Crash,
+    Kill,
+    PowerLoss,
     FailDisk,
     FailStore,
     DamageState,

@@ -6,19 +6,6 @@
 mod disk;
 mod simulated;
 
-pub(crate) use disk::lose_power;
 pub use disk::{Disk, Fuse, Mishap};
 pub use raft_core::replica::store::{DiskMachine, Mark, StoreError, Stored};
 pub use simulated::{Simulated, View};
-
-use crate::disk::VirtualDisk;
-use crate::machine::model::Kept;
-
-/// What a node's store keeps from one process to the next.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Remains {
-    /// Of the simulator's own store, which can keep any state machine.
-    pub(crate) kept: Kept,
-    /// Of a user's store.
-    pub(crate) files: VirtualDisk,
-}

@@ -15,8 +15,6 @@ pub(crate) mod worlds;
 use raft_core::Raft;
 use raft_sim_oracles::failure::Culprit;
 
-use crate::swarm::Deployment;
-
 pub use facts::Facts;
 pub(crate) use files::to_json;
 #[doc(hidden)]
@@ -46,11 +44,17 @@ pub struct Record {
     pub what: What,
 }
 
-/// The records of a run. If the run has several lives (clusters that run one after the other), these are the records of
-/// the last life.
+/// The records of one cluster. If a run has several walks, that is the walk that failed, or else the first one. If the run of a
+/// `Hunt` has several lives, it is the last life.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Trace {
     is_on: bool,
+    /// The number of nodes: the initial members, and those that may join.
+    pub nodes: u8,
+    /// The first this many nodes are the initial voters.
+    pub voters: u8,
+    /// The initial number of clients whose operations are recorded.
+    pub clients: u32,
     /// The records, in chronological order.
     pub records: Vec<Record>,
     /// By number of the message: the place of its [`What::Sent`] in `records`.
@@ -62,16 +66,16 @@ pub struct Trace {
     /// If that group has failed: the seeds of its requests, from which shrinking starts.
     #[doc(hidden)]
     pub requests: Option<Vec<u64>>,
-    /// The run is that of a subject, and not of our replicas.
+    /// The run is that of a subject, and not of a walk.
     #[doc(hidden)]
     pub is_of_subject: bool,
-    /// The deployment of the whole run, recorded or not. It is kept here because a report is frozen, and has no private field.
+    /// The operations of a user's clients that show why their history is wrong.
     #[doc(hidden)]
-    pub deployment: Deployment,
-    /// The node that broke a rule, if the run failed at one node. It is kept here for the same reason.
+    pub operations: Vec<u64>,
+    /// The node that broke a rule, if the run failed at one node.
     #[doc(hidden)]
     pub culprit: Option<Culprit>,
-    /// The records are those of this walk, and not of the run's own cluster.
+    /// The walk that the records are of.
     #[doc(hidden)]
     pub walk: Option<crate::steps::Walk>,
     /// The world of the run, and what only that world reports.

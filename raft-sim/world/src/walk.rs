@@ -90,9 +90,9 @@ impl Walk {
             }
             self.run_cluster(application.as_deref_mut().map(|it| it as _), scale, &mut log)
         }));
-        log.counts.hit("random walks");
+        log.counts.hit(counts::WALKS);
         log.counts.add(counts::WALK_INPUTS, log.inputs);
-        log.counts.add(counts::WALK_REQUESTS, log.served);
+        log.counts.add(counts::OPERATIONS_ANSWERED, log.served);
         log.counts.sometimes(
             "walks that ended since an only voter lost data",
             matches!(end, Ok(Err(End::QuorumLost))),
@@ -131,7 +131,7 @@ impl Walk {
         if let Some(recorded) = cluster.settings.recorded {
             end = end.and_then(|()| cluster.replay_recordings(recorded));
         }
-        cluster.log.counts.add("elections in walks", cluster.rules.elections());
+        cluster.log.counts.add(counts::ELECTIONS, cluster.rules.elections());
         cluster.log.served += cluster.rules.requests.served();
         end
     }

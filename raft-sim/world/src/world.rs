@@ -1,199 +1,86 @@
-//! The loop of a run. It takes one event after the other from the environment, and hands it to the clients, the faults or the hosts.
+//! The loop of a subject's run. It takes one event after the other from the environment, and hands it to the clients, the faults or
+//! the processes.
 //!
 //! ```text
-//!   chaos: anything may happen  ->  outage: no node reaches another one  ->  healed: a quorum must make progress
+//!   chaos: anything may happen  ->  outage: no node reaches another one  ->  healed: the cluster must make progress
 //! ```
-//!
-//! There are two kinds of host behind the private trait `Hosts`. The public trait `Subject` is narrow, so that any Raft fits it. Most
-//! faults and rules for our own replica need more: they damage its journal's files and read its messages. As capabilities of `Subject`
-//! they would be in every user's API, so `replicas/` has a host of its own.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use raft_sim_oracles::failure::{Breach, FailureKind, panic_message};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::clients::{Clients, Context, Request, Servers};
-use crate::counts::Counter;
+use crate::clients::{Clients, Context};
 use crate::env::network::Arrival;
 use crate::env::{Crash, Env, Event, Period};
-use crate::erased::AnyWorkload;
-use crate::faults::{self, Processes};
-use crate::measures::Measures;
+use crate::faults;
 use crate::schedule::Shape;
+use crate::subject::Subjects;
 use crate::trace::seconds;
 
 /// The most events at one moment. A burst of clients makes some hundreds, and more than this is a loop.
 const STEPS_AT_ONCE_MAX: u64 = 100_000;
 /// The most steps of a life. Each stage after the healing has a bound, but stages may repeat. Long lives take a tenth of this.
 const STEPS_MAX: u64 = 50_000_000;
-/// Steps between two looks at the healed nodes; in the chaos there are four times as many. A look costs more than an event.
+/// Steps between two looks at the healed nodes. A look costs more than an event.
 const LOOK_EVERY: u64 = 16;
-/// A sleep of more election timeouts passes in steps, with a look at each.
-const LONG_SLEEP_TIMEOUTS: u64 = 2;
 
-/// The whole state of a run. A clone continues exactly as the original does.
-#[derive(Clone, Debug)]
-pub(crate) struct World<'s, H> {
+/// The whole state of a run.
+pub(crate) struct World<'a, 's> {
     pub(crate) env: Env,
-    pub(crate) clients: Clients<'s>,
-    pub(crate) hosts: H,
+    pub(crate) clients: Clients,
+    pub(crate) hosts: Subjects<'a, 's>,
     steps: u64,
     /// Steps so far at this moment.
     steps_at_now: u64,
-    /// Extra events in the chaos.
-    overtime: u64,
 }
 
-/// What runs on the machines: our replicas, or the processes of any [`Subject`](crate::subject::Subject). The hosts show what their
-/// processes do to the rules, so each method may end with a breach.
-pub(crate) trait Hosts<'s>: Servers + Processes<'s> + Sized {
-    /// Before the first event.
-    fn begin(&mut self, _: &mut Context<'_, 's>) {}
-
-    /// Before each event.
-    fn begin_event(&mut self) {}
-
-    /// A process starts, unless there is one.
-    fn start(&mut self, context: &mut Context<'_, 's>, node: usize) -> Result<(), Breach>;
-
-    /// Whether a process takes requests.
-    fn listens(&self, node: usize) -> bool;
-
-    /// A datagram reaches a machine. The hosts release it.
-    fn receive(&mut self, context: &mut Context<'_, 's>, node: usize, packet: u32) -> Result<(), Breach>;
-
-    /// A request reaches a process that listens.
-    fn request(
-        &mut self,
-        context: &mut Context<'_, 's>,
-        node: usize,
-        request: Request<'s>,
-    ) -> Result<(), Breach>;
-
-    /// An event that the hosts have planned, or the end of a fault.
-    fn handle(&mut self, context: &mut Context<'_, 's>, event: Event) -> Result<(), Breach>;
-
-    /// Now and then in the chaos.
-    fn look(&mut self, _: &mut Context<'_, 's>) -> Result<(), Breach> {
-        Ok(())
-    }
-
-    /// Heals a quorum at least, and begins [`Period::Healed`].
-    fn heal(&mut self, context: &mut Context<'_, 's>) -> Result<(), Breach>;
-
-    /// Now and then after the healing. Returns whether the healed nodes have done all that they must.
-    fn has_settled(&mut self, context: &mut Context<'_, 's>) -> Result<bool, Breach>;
-
-    /// Whether a state machine has asked to be woken after more than so many microseconds.
-    fn has_wake_up_after(&self, _: u64) -> bool {
-        false
-    }
-
-    /// Nothing is planned soon. Returns whether the time goes on nevertheless.
-    fn pass_idle_time(&mut self, context: &mut Context<'_, 's>) -> bool;
-
-    /// Whether an [exemption](crate::exemptions) covers a breach.
-    fn excuses(&mut self, _: &mut Context<'_, 's>, _: &Breach) -> bool {
-        false
-    }
-
-    /// The run is over.
-    fn findings(self, env: &mut Env) -> Findings;
-}
-
-/// What hosts add to the report of a run.
-#[derive(Debug, Default)]
-pub(crate) struct Findings {
-    pub(crate) last_marks: Vec<Counter>,
-    pub(crate) measures: Measures,
-    pub(crate) longest_still: u64,
-    pub(crate) converged_in: u64,
-}
-
-impl<'s, H: Hosts<'s>> World<'s, H> {
+impl<'a, 's> World<'a, 's> {
     /// A world before its first event.
-    pub(crate) fn new(
-        mut env: Env,
-        workload: Box<dyn AnyWorkload + 's>,
-        hosts: impl FnOnce(&mut Env) -> H,
-    ) -> Self {
-        let mut clients = Clients::new(&mut env, workload);
-        let mut hosts = hosts(&mut env);
+    pub(crate) fn new(mut env: Env, hosts: impl FnOnce(&Env) -> Subjects<'a, 's>) -> Self {
+        let (clients, hosts) = (Clients::new(&mut env), hosts(&env));
         (0..env.machines.len()).for_each(|node| env.plan_start(node, 0));
         clients.begin(&mut env);
         for fault in 0..env.setup.faults.len() {
             env.plan(env.setup.faults[fault].at, Event::FaultBegins { fault: fault as u32 });
         }
-        hosts.begin(&mut Context { env: &mut env, clients: &mut clients });
-        World { env, clients, hosts, steps: 0, steps_at_now: 0, overtime: 0 }
+        World { env, clients, hosts, steps: 0, steps_at_now: 0 }
     }
 
     /// Goes on until so many events are handled, or to the end of the run. After a breach only the records of the world may be read: a
     /// panic may leave it inconsistent.
     pub(crate) fn run_until(&mut self, events: u64) -> Result<(), Breach> {
         let ended = catch_unwind(AssertUnwindSafe(|| {
-            while self.env.events < events && self.advance()? {}
+            while self.env.events < events && self.take_step()? {}
             Ok(())
         }));
-        let (breach, node) = match ended {
-            Ok(Ok(())) => return Ok(()),
-            Ok(Err(breach)) => (breach, None),
-            Err(panic) => (Breach::new(FailureKind::Panic, "panic", panic_message(&*panic)), self.env.acting),
-        };
-        let explained = self.clients.workload.explain(breach.clone().into_failure());
-        let breach = if explained == breach.clone().into_failure() { breach } else { explained.into() };
-        Err(Breach { node: node.filter(|_| breach.kind == FailureKind::Panic).or(breach.node), ..breach })
+        ended.unwrap_or_else(|panic| Err(Breach::new(FailureKind::Panic, "panic", panic_message(&*panic))))
     }
 
-    /// A run that ends with its chaos gets so many events more. The setup stays: some faults begin at a share of its events.
-    pub(crate) fn prolong(&mut self, events: u64) {
-        if self.env.setup.skips_healing {
-            self.overtime = events;
-        }
-    }
-
-    /// Goes on by one step. Returns false after the last one.
-    fn advance(&mut self) -> Result<bool, Breach> {
-        self.env.acting = None;
-        match self.take_step() {
-            // What the clients saw until then is judged all the same.
-            Err(breach) if self.excuses(&breach) => match self.clients.check_history(&mut self.env) {
-                Err(breach) if !self.excuses(&breach) => Err(breach),
-                Ok(()) | Err(_) => Ok(false),
-            },
-            step => step,
-        }
-    }
-
-    pub(crate) fn with_hosts<T>(&mut self, call: impl FnOnce(&mut H, &mut Context<'_, 's>) -> T) -> T {
+    pub(crate) fn with_hosts<T>(
+        &mut self,
+        call: impl FnOnce(&mut Subjects<'a, 's>, &mut Context<'_>) -> T,
+    ) -> T {
         call(&mut self.hosts, &mut Context { env: &mut self.env, clients: &mut self.clients })
     }
 
-    fn excuses(&mut self, breach: &Breach) -> bool {
-        self.with_hosts(|hosts, context| hosts.excuses(context, breach))
+    /// The last step: judges what the clients saw.
+    fn end(&self) -> Result<bool, Breach> {
+        self.clients.workload.verdict().map(|()| false).map_err(Breach::from)
     }
 
-    /// Whether the cluster sleeps, and has a wake-up far ahead. A jump to that could pass a deadline, and find the cluster at work.
-    fn sleeps_long(&self) -> bool {
-        let span = LONG_SLEEP_TIMEOUTS * self.env.setup.settings.election_timeout;
-        !self.env.queue.has_event_by(self.env.now + span) && self.hosts.has_wake_up_after(span)
-    }
-
+    /// Goes on by one step. Returns false after the last one.
     fn take_step(&mut self) -> Result<bool, Breach> {
         if self.env.is_healed() {
             self.steps += 1;
-            if (self.steps.is_multiple_of(LOOK_EVERY) || self.sleeps_long())
-                && self.with_hosts(H::has_settled)?
-            {
-                return self.clients.check_history(&mut self.env).map(|()| false);
+            if self.steps.is_multiple_of(LOOK_EVERY) && self.with_hosts(Subjects::has_settled)? {
+                return self.end();
             }
             if self.steps > STEPS_MAX {
                 let what = format!("the run has not ended after {STEPS_MAX} steps");
                 return Err(Breach::new(FailureKind::Liveness, "liveness", what));
             }
-            let has_idled = self.sleeps_long() && self.with_hosts(H::pass_idle_time);
-            if !has_idled && !self.step()? {
+            if !self.step()? {
                 let what = "no events are left, and the healed nodes have not converged".to_owned();
                 return Err(Breach::new(FailureKind::Liveness, "liveness", what));
             }
@@ -201,21 +88,18 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
         }
         if !self.env.is_closing() {
             let Env { setup, events, now, .. } = &self.env;
-            if *events < setup.events + self.overtime && *now < setup.horizon && self.step()? {
+            if *events < setup.events && *now < setup.horizon && self.step()? {
                 self.steps += 1;
-                if self.steps.is_multiple_of(4 * LOOK_EVERY) {
-                    self.with_hosts(H::look)?;
-                }
                 return Ok(true);
             }
             if self.env.setup.skips_healing {
-                return self.clients.check_history(&mut self.env).map(|()| false);
+                return self.end();
             }
             self.begin_outage();
         }
         let is_outage = matches!(self.env.period, Period::Outage { until } if self.env.now < until);
         if !is_outage || !self.step()? {
-            self.with_hosts(H::heal)?;
+            self.with_hosts(Subjects::heal)?;
         }
         Ok(true)
     }
@@ -238,7 +122,7 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
     /// Handles the next event. Returns false if there is none.
     pub(crate) fn step(&mut self) -> Result<bool, Breach> {
         let Some((at, event)) = self.env.queue.pop() else {
-            return Ok(self.with_hosts(H::pass_idle_time));
+            return Ok(self.with_hosts(Subjects::pass_idle_time));
         };
         assert!(at >= self.env.now, "time never goes back");
         self.steps_at_now = if at == self.env.now { self.steps_at_now + 1 } else { 0 };
@@ -247,7 +131,6 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
             return Err(Breach::new(FailureKind::Liveness, "busy-loop", what));
         }
         (self.env.now, self.env.present) = (at, event);
-        self.hosts.begin_event();
         self.handle(event).map(|()| true)
     }
 
@@ -257,8 +140,8 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
         match event {
             Event::Deliver { packet } => return self.deliver(packet),
             Event::Request { id } => return self.request_arrives(id),
-            Event::Reply { id } => clients.handle_reply(env, hosts, id),
-            Event::Client { client, token } => clients.handle_timer(env, hosts, (client, token)),
+            Event::Reply { id } => clients.handle_reply(env, hosts.addressed(), id),
+            Event::Client { client, token } => clients.handle_timer(env, hosts.addressed(), (client, token)),
             Event::Start { node, generation } => {
                 if env.machines[usize::from(node)].generation == generation {
                     env.count_event(event, 0);
@@ -269,8 +152,7 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
             Event::PowerLoss { node } => {
                 env.count_event(event, 0);
                 if !env.is_closing() {
-                    let crash = Crash::PowerLoss { down: None };
-                    hosts.crash(&mut Context { env, clients }, node.into(), crash)?;
+                    hosts.end(env, node.into(), Crash::PowerLoss { down: None });
                 }
             }
             Event::FaultBegins { fault } => {
@@ -279,8 +161,7 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
             }
             Event::FaultEnds { fault } => {
                 env.count_event(event, 0);
-                faults::end(env, fault);
-                hosts.handle(&mut Context { env, clients }, event)?;
+                env.network.mend(fault);
             }
             _ => hosts.handle(&mut Context { env, clients }, event)?,
         }
@@ -316,7 +197,7 @@ impl<'s, H: Hosts<'s>> World<'s, H> {
             return Ok(());
         }
         match clients.hand_over(env, id) {
-            Some(request) if hosts.listens(node) => {
+            Some(request) if !hosts.is_down(node) => {
                 hosts.request(&mut Context { env, clients }, node, request)?
             }
             Some(request) => clients.bounce(env, node, request.asker),

@@ -174,7 +174,10 @@ fn replayed(text: &str) -> Option<(&str, &str)> {
     let mut bracketed = text.lines().filter_map(|line| Some(line.strip_suffix(']')?.rsplit_once(" [")?.1));
     let is_name =
         |rule: &&str| !rule.is_empty() && rule.chars().all(|it| it.is_ascii_lowercase() || it == '-');
-    Some((if text.contains(": a walk of ") { "walk" } else { "timed" }, bracketed.find(is_name)?))
+    Some((
+        if text.contains(": a shuffled walk of ") { "shuffled" } else { "timed" },
+        bracketed.find(is_name)?,
+    ))
 }
 
 #[cfg(test)]
@@ -188,7 +191,8 @@ mod tests {
         let tried = RefCell::new(String::new());
         let with_bug = |run: &str| {
             tried.borrow_mut().push_str(run);
-            let catch = Catch { run: run.to_owned(), schedule: "walk".to_owned(), rule: "seal".to_owned() };
+            let catch =
+                Catch { run: run.to_owned(), schedule: "shuffled".to_owned(), rule: "seal".to_owned() };
             Ok(match run {
                 "1" => Outcome::Crashed,
                 "2" | "3" | "5" => Outcome::Failed(catch),
@@ -208,9 +212,13 @@ mod tests {
 
     #[test]
     fn a_replay_names_its_schedule_and_its_rule() {
-        let walk = "seed 13: a walk of 83 steps\nvoters [1, 2]\n\nCluster does not recover [liveness]\n";
-        assert_eq!(replayed(walk), Some(("walk", "liveness")));
-        assert_eq!(replayed("seed 1: 3 voters\nEarly answer [ack-durable]"), Some(("timed", "ack-durable")));
+        let walk =
+            "seed 13: a shuffled walk of 83 steps\nvoters [1, 2]\n\nCluster does not recover [liveness]\n";
+        assert_eq!(replayed(walk), Some(("shuffled", "liveness")));
+        assert_eq!(
+            replayed("seed 1: a timed walk of 9 steps\nEarly answer [ack-durable]"),
+            Some(("timed", "ack-durable"))
+        );
         assert_eq!(replayed("seed 1: 3 voters\nok"), None);
     }
 

@@ -19,32 +19,29 @@ pub(super) fn print(report: &RunReport, arguments: &ReplayArguments) {
     if arguments.details {
         out!("{}", counters(report));
     }
-    let is_of_replicas = report.trace.world.kind == WorldKind::Replica;
+    let is_of_walks = report.trace.world.kind == WorldKind::Replica;
     let next = next_steps(report, arguments).join("\n");
     match Story::of(report) {
         Some(story) if arguments.details => out!("{story}\n{next}"),
         Some(story) => out!("{}\n\n{next}", evidence(report, &story).join("\n")),
-        None if !is_of_replicas => out!("{next}"),
+        None if !is_of_walks => out!("{next}"),
         None => {
-            // A walk has none of these counters.
-            if report.trace.walk.is_none() {
-                let counts = report.counts.to_map();
-                let reached = floors::measured().filter(|(name, _)| counts.contains_key(name)).count();
-                let coverage =
-                    format!("{reached} of {} effects and situations reached", floors::measured().count());
-                out!("{}", overview::faults(&Vec::from_iter(counts)).join("\n"));
-                out!("{}\n", item("coverage", &coverage));
-            }
+            let counts = report.counts.to_map();
+            let reached = floors::measured().filter(|(name, _)| counts.contains_key(name)).count();
+            let coverage =
+                format!("{reached} of {} effects and situations reached", floors::measured().count());
+            out!("{}", overview::faults(&Vec::from_iter(counts)).join("\n"));
+            out!("{}\n", item("coverage", &coverage));
             let verdict = report.failure_line().map_or("ok".to_owned(), |line| hint::failed_line(&line));
             out!("{next}\n\n{verdict}");
         }
     }
-    if !is_of_replicas {
+    if !is_of_walks {
         out!("\n{}\nfingerprint {:016x}", verdict(report), report.fingerprint);
     }
 }
 
-/// The size of the run. The other worlds have no setup to describe.
+/// The size of the run.
 pub(crate) fn headline(report: &RunReport) -> String {
     if report.trace.world.kind == WorldKind::Replica {
         return report.headline().to_string();

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use raft_sim_world::exemptions::EXEMPT;
 use serde::Deserialize;
 
 use super::Total;
@@ -32,7 +31,7 @@ struct Seeds {
 
 impl Early {
     pub(super) fn into_counters(self) -> BTreeMap<String, Total> {
-        let exemptions = self.exemptions.into_iter().map(|(name, row)| (format!("{EXEMPT}{name}"), row));
+        let exemptions = self.exemptions.into_iter().map(|(name, row)| (format!("exempt: {name}"), row));
         let rows = self.effects.into_iter().chain(self.tallies).chain(self.marks).chain(exemptions);
         let mut counters = BTreeMap::new();
         for (name, Row { times, seeds }) in rows {

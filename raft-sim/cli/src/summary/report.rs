@@ -42,11 +42,8 @@ impl Totals {
         if occasion.details {
             self.print_tables();
         }
-        let (mut gates, ceilings) =
-            if occasion.seeds.is_some() { (self.gates(), self.ceilings()) } else { Default::default() };
+        let gates = if occasion.seeds.is_some() { self.gates() } else { Vec::new() };
         let mut lines = self.overview(occasion, gates.len());
-        // These come last, because the first gates are hidden if there are many.
-        gates.extend(ceilings);
         if self.failures.is_empty() {
             lines.insert(0, String::new());
             lines.push(String::new());

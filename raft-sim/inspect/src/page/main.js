@@ -186,7 +186,7 @@ function tellVerdict() {
     header.seed !== undefined && `seed ${header.seed}`, header.group !== undefined && `group g${header.group}`,
     nodeCount && `${nodeCount} ${nodeCount === 1 ? 'node' : 'nodes'}`, clientCount && `${clientCount} ${clientCount === 1 ? 'client' : 'clients'}`,
     header.events && `${number(header.events)} events`, header.time && `${seconds(header.time, 1)} of virtual time`,
-    header.lives > 1 && `the last of ${header.lives} lives`, ...(header.deployment ?? []),
+    header.schedule && `${header.schedule} schedule`,
   ];
   $('run').textContent = facts.filter(Boolean).join(' · ');
   const count = (outcome) => operations.filter((operation) => operation.outcome === outcome).length;

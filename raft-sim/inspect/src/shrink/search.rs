@@ -6,26 +6,32 @@
 use std::ops::Range;
 
 use raft_sim_oracles::failure::FailureKind;
-use raft_sim_world::Plan;
-use raft_sim_world::choices::{Choices, Draw};
-use raft_sim_world::run::{RunOptions, RunReport};
+use raft_sim_world::run::{FailureReport, RunOptions, RunReport};
 use raft_sim_world::seeds::{cores, sweep};
-use raft_sim_world::swarm::{Deployment, Setup};
+use raft_sim_world::swarm::Setup;
 
-use super::{DECISIONS_MAX, Run, Wanted, decisions, setups, wanted};
+use super::{DECISIONS_MAX, Wanted, decisions, setups, wanted};
+use crate::worlds::Runner;
 
 /// Candidates with about so many events run between two looks at the time.
 const BATCH_EVENTS: u64 = 20_000;
 
+/// A setup, and the report of its run.
+#[derive(Clone)]
+pub(super) struct Run {
+    pub(super) setup: Setup,
+    pub(super) report: RunReport,
+}
+
 /// A search for smaller runs.
 pub(super) struct Search<'a> {
-    run: Run<'a>,
+    run: &'a Runner<'a, Setup>,
     wanted: Wanted,
     is_over: &'a dyn Fn() -> bool,
-    on_smaller: &'a mut dyn FnMut(&RunReport),
+    on_smaller: &'a mut dyn FnMut(&Run),
     cores: usize,
     /// The run from which the search goes on.
-    pub(super) best: RunReport,
+    best: Run,
     /// How many other seeds a candidate gets.
     pub(super) seeds: u64,
     /// No candidate may have more events.
@@ -35,13 +41,15 @@ pub(super) struct Search<'a> {
 }
 
 /// A seed weighs as much as the longest list of decisions that a person would read.
-fn weight(setup: &Setup, deployment: &Deployment) -> u64 {
-    setups::weight(setup, deployment) + 3 * decisions::count(setup).unwrap_or(DECISIONS_MAX) as u64
+fn weight(setup: &Setup) -> u64 {
+    setups::weight(setup) + 3 * decisions::count(setup).unwrap_or(DECISIONS_MAX) as u64
 }
 
-/// Of two runs with the same cost, the one with the weaker faults counts as smaller.
-pub(super) fn cost(report: &RunReport) -> (u64, u64) {
-    (report.events * weight(&report.setup, &report.trace.deployment), setups::strength(&report.setup))
+impl Run {
+    /// Of two runs with the same cost, the one with the weaker faults counts as smaller.
+    pub(super) fn cost(&self) -> (u64, u64) {
+        (self.report.events * weight(&self.setup), setups::strength(&self.setup))
+    }
 }
 
 pub(super) fn wanted_of(report: &RunReport) -> Option<Wanted> {
@@ -51,12 +59,12 @@ pub(super) fn wanted_of(report: &RunReport) -> Option<Wanted> {
 impl<'a> Search<'a> {
     /// A search that begins at a run. None if the run does not fail.
     pub(super) fn new(
-        run: Run<'a>,
-        best: RunReport,
+        run: &'a Runner<'a, Setup>,
+        best: Run,
         is_over: &'a dyn Fn() -> bool,
-        on_smaller: &'a mut dyn FnMut(&RunReport),
+        on_smaller: &'a mut dyn FnMut(&Run),
     ) -> Option<Search<'a>> {
-        let (wanted, seed, events_max) = (wanted_of(&best)?, best.setup.seed, best.events);
+        let (wanted, seed, events_max) = (wanted_of(&best.report)?, best.setup.seed, best.report.events);
         Some(Search { run, wanted, is_over, on_smaller, cores: cores(), best, seeds: 0, events_max, seed })
     }
 
@@ -65,9 +73,13 @@ impl<'a> Search<'a> {
         &self.best.setup
     }
 
-    /// The deployment of the best run.
-    pub(super) fn deployment(&self) -> &Deployment {
-        &self.best.trace.deployment
+    /// The number of its events.
+    pub(super) fn events(&self) -> u64 {
+        self.best.report.events
+    }
+
+    pub(super) fn failure(&self) -> &FailureReport {
+        self.best.report.failure.as_ref().expect("a search keeps only runs that fail")
     }
 
     /// Whether the failure is a lack of progress.
@@ -89,32 +101,27 @@ impl<'a> Search<'a> {
         if self.setup().lives > 1 || (self.is_over)() {
             return;
         }
-        let mut listed =
-            (self.run)(&self.best.plan(), RunOptions { lists_decisions: true, ..RunOptions::default() });
-        if wanted_of(&listed).as_ref() != Some(&self.wanted) {
+        let mut report =
+            (self.run)(self.setup(), RunOptions { lists_decisions: true, ..RunOptions::default() });
+        if wanted_of(&report).as_ref() != Some(&self.wanted) {
             return;
         }
-        listed.setup.decisions = listed.decisions.take();
+        let listed =
+            Run { setup: Setup { decisions: report.decisions.take(), ..self.setup().clone() }, report };
         let before = (std::mem::replace(&mut self.best, listed), self.seeds, self.events_max);
-        (self.seeds, self.events_max) = (0, self.events_max.min(self.best.events * 3 / 2));
+        (self.seeds, self.events_max) = (0, self.events_max.min(self.events() * 3 / 2));
         while simplify(self) {}
         (self.best, self.seeds, self.events_max) = before;
     }
 
     /// Tries a change of the setup: first with the same decisions, then with other seeds. Returns whether it was kept.
     pub(super) fn try_change(&mut self, change: impl FnOnce(&mut Setup)) -> bool {
-        self.try_plan(|plan| change(&mut plan.setup))
-    }
-
-    /// The same for a change of the whole plan.
-    pub(super) fn try_plan(&mut self, change: impl FnOnce(&mut Plan)) -> bool {
         if (self.is_over)() {
             return false;
         }
-        let mut plan = self.best.plan();
-        change(&mut plan);
-        let is_changed = (&plan.setup, &plan.deployment) != (self.setup(), self.deployment());
-        is_changed && self.try_seeds(&plan, 0..self.seeds + 1)
+        let mut setup = self.setup().clone();
+        change(&mut setup);
+        setup != *self.setup() && self.try_seeds(&setup, 0..self.seeds + 1)
     }
 
     /// Makes a change again and again, as long as it is kept.
@@ -124,27 +131,7 @@ impl<'a> Search<'a> {
 
     /// Tries the same setup with so many other seeds: they may lead to the failure sooner.
     pub(super) fn try_other_seeds(&mut self, count: u64) -> bool {
-        self.try_seeds(&self.best.plan(), 1..count + 1)
-    }
-
-    /// Tries so many setups that `draw` makes, each with a new seed and with so many events at most. Returns whether one was kept.
-    pub(super) fn try_drawn(
-        &mut self,
-        count: u64,
-        events: u64,
-        deployment: &Deployment,
-        draw: impl Fn(&mut Draw<'_>) -> Setup,
-    ) -> bool {
-        let last = self.seed;
-        self.seed = last.wrapping_add(count);
-        let candidates = (1..=count).map(|number| {
-            let seed = last.wrapping_add(number);
-            let mut choices = Choices::seeded(seed);
-            let stream = choices.stream("sketch", 0, 0);
-            let setup = Setup { seed, ..draw(&mut Draw::new(&mut choices, stream)) };
-            Plan { setup, deployment: deployment.clone() }
-        });
-        self.try_all(candidates.filter(|plan| plan.validate().is_ok()), events)
+        self.try_seeds(&self.setup().clone(), 1..count + 1)
     }
 
     /// Leaves parts away: first all together, then fewer and fewer, then each one alone.
@@ -168,50 +155,49 @@ impl<'a> Search<'a> {
         is_smaller
     }
 
-    /// Number 0 is the plan as it is. Each further number gives it a seed that was not tried yet.
-    fn try_seeds(&mut self, plan: &Plan, numbers: Range<u64>) -> bool {
-        if plan.validate().is_err() {
+    /// Number 0 is the setup as it is. Each further number gives it a seed that was not tried yet.
+    fn try_seeds(&mut self, setup: &Setup, numbers: Range<u64>) -> bool {
+        if setup.validate().is_err() {
             return false;
         }
         let last = self.seed;
         self.seed = last.wrapping_add(numbers.end - 1);
         let candidate = |number: u64| {
-            let mut plan = plan.clone();
+            let mut setup = setup.clone();
             if number > 0 {
-                (plan.setup.seed, plan.setup.decisions) = (last.wrapping_add(number), None);
+                (setup.seed, setup.decisions) = (last.wrapping_add(number), None);
             }
-            plan
+            setup
         };
-        let events_max =
-            (cost(&self.best).0 / weight(&plan.setup, &plan.deployment)).clamp(1, self.events_max.max(1));
+        let events_max = (self.best.cost().0 / weight(setup)).clamp(1, self.events_max.max(1));
         self.try_all(numbers.map(candidate), events_max)
     }
 
     /// Keeps the first candidate that is smaller. Returns whether there is one.
-    fn try_all(&mut self, mut candidates: impl Iterator<Item = Plan>, events_max: u64) -> bool {
+    fn try_all(&mut self, mut candidates: impl Iterator<Item = Setup>, events_max: u64) -> bool {
         let size = self.cores.max((BATCH_EVENTS / events_max) as usize);
         let found = std::iter::repeat_with(|| Vec::from_iter(candidates.by_ref().take(size)))
             .take_while(|batch| !batch.is_empty() && !(self.is_over)())
             .find_map(|batch| self.first_smaller(&batch, events_max));
-        let Some(report) = found else { return false };
-        self.best = report;
+        let Some(smaller) = found else { return false };
+        self.best = smaller;
         (self.on_smaller)(&self.best);
         true
     }
 
     /// The first candidate in their order that is smaller, whichever run ended first.
-    fn first_smaller(&self, candidates: &[Plan], events_max: u64) -> Option<RunReport> {
-        let (run, wanted, cost_now) = (self.run, &self.wanted, cost(&self.best));
+    fn first_smaller(&self, candidates: &[Setup], events_max: u64) -> Option<Run> {
+        let (run, wanted, cost_now) = (self.run, &self.wanted, self.best.cost());
         let attempt = |place: u64| {
-            let plan = &candidates[place as usize];
-            let lists_decisions = plan.setup.decisions.is_some();
+            let setup = &candidates[place as usize];
+            let lists_decisions = setup.decisions.is_some();
             let mut report = run(
-                plan,
+                setup,
                 RunOptions { events_max: Some(events_max), lists_decisions, ..RunOptions::default() },
             );
             // Decisions that the run did not ask for are gone.
-            report.setup.decisions = report.decisions.take();
-            (wanted_of(&report).as_ref() == Some(wanted) && cost(&report) < cost_now).then_some(report)
+            let found = Run { setup: Setup { decisions: report.decisions.take(), ..setup.clone() }, report };
+            (wanted_of(&found.report).as_ref() == Some(wanted) && found.cost() < cost_now).then_some(found)
         };
         let mut found = None;
         sweep(self.cores, 0..candidates.len() as u64, &attempt, &Option::is_some, &mut |it| found = it);

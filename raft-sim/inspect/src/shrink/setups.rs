@@ -4,10 +4,10 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use raft_sim_world::schedule::{Fault, FaultKind, Target};
-use raft_sim_world::swarm::{CrashSetup, Deployment, NetworkSetup, Noise, Setup};
+use raft_sim_world::swarm::{CrashSetup, NetworkSetup, Noise, Setup};
 
+use super::EVENTS_SHORT;
 use super::search::Search;
-use super::{EVENTS_SHORT, is_judged_at_end, sketches};
 
 /// A search for other seeds alone gets so many times as many of them as a change does.
 const SEEDS_FACTOR: u64 = 4;
@@ -23,40 +23,35 @@ const REST_TIMEOUTS: u64 = 3;
 const HARSH_PPM: u32 = 50_000;
 
 /// Each of these turns off something that is no fault of the schedule.
-pub(super) const FEATURES: [fn(&mut Setup); 20] = [
-    |setup| (setup.outage, setup.laggard, setup.leftovers) = (0, false, false),
-    |setup| (setup.bad_link, setup.loses_leader, setup.loses_quorum) = (false, false, false),
-    |setup| setup.old_version = false,
+const FEATURES: [fn(&mut Setup); 15] = [
+    |setup| setup.outage = 0,
     |setup| setup.priorities.clear(),
     |setup| setup.clock_ppm.fill(0),
-    |setup| (setup.settings.quiescence, setup.settings.lease_drift_ppm) = (false, None),
     |setup| setup.crash.action_ppm = 0,
     |setup| setup.crash.disk_ppm = 0,
-    |setup| (setup.crash.recovery_ppm, setup.crash.transfer_ppm) = (0, 0),
     |setup| setup.crash.power_ppm = 0,
     |setup| setup.network.noise = Noise::default(),
     |setup| setup.network.loss_ppm = 0,
     |setup| (setup.network.duplicate_ppm, setup.network.old_ppm, setup.network.old) = (0, 0, 0),
     |setup| (setup.network.reorder_ppm, setup.network.spike_ppm, setup.network.spike) = (0, 0, 0),
-    |setup| (setup.network.corrupt_ppm, setup.network.misdirect_ppm, setup.network.foreign_ppm) = (0, 0, 0),
-    |setup| (setup.network.bytes_per_second, setup.network.queue_bytes) = (0, 0),
+    |setup| (setup.network.corrupt_ppm, setup.network.misdirect_ppm) = (0, 0),
+    |setup| (setup.network.distance, setup.network.far, setup.network.far_distance) = (0, 0, 0),
     |setup| (setup.network.jitter, setup.network.asymmetry) = (0, 1),
-    |setup| (setup.disk.sync_steady, setup.disk.read_latency, setup.disk.bytes_per_second) = (0, 0, 0),
     |setup| (setup.load.burst_ppm, setup.load.padding) = (0, 0),
     |setup| setup.load.keys = 1,
 ];
 
-/// How much of a plan a reader must keep in mind. A fault or an addition counts as much as a node, and a setting counts least.
-pub(super) fn weight(setup: &Setup, deployment: &Deployment) -> u64 {
+/// How much of a plan a reader must keep in mind. A fault counts as much as a node.
+pub(super) fn weight(setup: &Setup) -> u64 {
     let mut plain = Setup { faults: Vec::new(), decisions: None, ..setup.clone() };
     let features = FEATURES.iter().filter(|turn_off| {
         let before = plain.clone();
         turn_off(&mut plain);
         plain != before
     });
-    let large = usize::from(setup.nodes()) + setup.faults.len() + setup.lives as usize + deployment.count();
+    let large = usize::from(setup.nodes()) + setup.faults.len() + setup.lives as usize;
     let small = features.count() + setup.load.clients as usize;
-    (20 * large + 3 * small + setup.settings.changed().len()) as u64
+    (20 * large + 3 * small) as u64
 }
 
 /// Grows with the length of the chaos, the duration of the faults in milliseconds, and the nodes that they strike.
@@ -71,35 +66,21 @@ pub(super) fn strength(setup: &Setup) -> u64 {
 /// Tries each way once. Returns whether the run became smaller.
 pub(super) fn simplify(search: &mut Search<'_>) -> bool {
     let ways = [
-        fewer_additions,
         only_chance,
-        sketches::simplify,
         shorten,
         isolate_fault,
-        // Again, since shorter runs get further with the same seeds.
-        fewer_additions,
         fewer_participants,
         fewer_faults,
         fewer_features,
-        standard_settings,
         weaker_faults,
     ];
     ways.iter().filter(|way| way(search)).count() > 0
 }
 
-/// Takes the boldest simpler deployment with which the run fails, and goes on from that one.
-fn fewer_additions(search: &mut Search<'_>) -> bool {
-    let mut try_each = || {
-        let candidates = search.deployment().simpler();
-        candidates.into_iter().any(|simpler| search.try_plan(|plan| plan.deployment = simpler))
-    };
-    std::iter::from_fn(|| try_each().then_some(())).count() > 0
-}
-
 /// A long run mostly fails by one of its last faults, and some luck. Any change before that fault loses the luck. So each of these faults
 /// strikes alone, again and again, and has many chances in a short run.
 fn isolate_fault(search: &mut Search<'_>) -> bool {
-    let end = search.best.failure.as_ref().map_or(0, |failure| failure.time);
+    let end = search.failure().time;
     let mut suspects = search.setup().faults.clone();
     suspects.retain(|fault| fault.at <= end);
     if search.setup().lives > 1 || suspects.len() <= REPEATS as usize {
@@ -109,7 +90,7 @@ fn isolate_fault(search: &mut Search<'_>) -> bool {
     suspects.sort_by_key(|fault| Reverse(((fault.at + fault.duration).min(end), fault.at)));
     suspects.iter().take(SUSPECTS).any(|fault| {
         search.try_change(|setup| {
-            let rest = REST_TIMEOUTS * setup.settings.election_timeout;
+            let rest = REST_TIMEOUTS * setup.election_timeout;
             let at = |number| rest + number * (fault.duration + rest);
             setup.faults = (0..REPEATS).map(|number| Fault { at: at(number), ..fault.clone() }).collect();
             setup.horizon = setup.horizon.min(at(REPEATS));
@@ -120,16 +101,16 @@ fn isolate_fault(search: &mut Search<'_>) -> bool {
 /// Less happens before the failure, and nothing is planned after it. This comes first, since it makes all other tries faster.
 fn shorten(search: &mut Search<'_>) -> bool {
     let mut is_smaller = false;
-    let failure = |search: &Search<'_>| search.best.failure.as_ref().map_or((0, 0), |it| (it.life, it.time));
+    let failure = |search: &Search<'_>| (search.failure().life, search.failure().time);
     if search.setup().lives > 1 {
         let (life, _) = failure(search);
-        is_smaller |= search.try_plan(|plan| *plan = plan.of_life(life));
+        is_smaller |= search.try_change(|setup| *setup = setup.of_life(life));
     }
-    let size = |search: &Search<'_>| search.best.events * weight(search.setup(), search.deployment());
+    let size = |search: &Search<'_>| search.events() * weight(search.setup());
     loop {
         is_smaller |= end_sooner(search);
         let size_before = size(search);
-        let ((life, end), events) = (failure(search), search.best.events);
+        let ((life, end), events) = (failure(search), search.events());
         let is_after_chaos = events >= search.setup().events && !search.setup().skips_healing;
         let may_be_harsher = !search.is_liveness() && search.setup().decisions.is_none();
         is_smaller |= life == 0 && search.try_change(|setup| setup.faults.retain(|fault| fault.at <= end));
@@ -151,35 +132,26 @@ fn shorten(search: &mut Search<'_>) -> bool {
 }
 
 /// A history that is wrong stays wrong. So the run needs no healing, and bisection finds an early event after which it may end.
-pub(super) fn end_sooner(search: &mut Search<'_>) -> bool {
-    if !search.best.failure.as_ref().is_some_and(is_judged_at_end) {
+fn end_sooner(search: &mut Search<'_>) -> bool {
+    if !search.failure().is_of_history() {
         return false;
     }
-    let before = search.best.events;
+    let before = search.events();
     search.try_change(|setup| setup.skips_healing = true);
     // The last events of a long run are not worth a try each.
-    let (mut passing, few) = (0, search.best.events / 256 + 1);
-    let mut end = search.best.events.saturating_sub(few);
-    while search.setup().skips_healing && passing + few < search.best.events {
+    let (mut passing, few) = (0, search.events() / 256 + 1);
+    let mut end = search.events().saturating_sub(few);
+    while search.setup().skips_healing && passing + few < search.events() {
         if !search.try_within(0, end, |setup| setup.events = end) {
             passing = end;
         }
-        end = u64::midpoint(passing, search.best.events);
+        end = u64::midpoint(passing, search.events());
     }
-    search.best.events < before
-}
-
-/// The same for runs that take long: the shortest ends are tried first, each twice as late as the one before.
-pub(super) fn end_early(search: &mut Search<'_>) -> bool {
-    let events = search.best.events;
-    (1..=6)
-        .rev()
-        .map(|halvings| events >> halvings)
-        .any(|end| search.try_within(0, end, |setup| (setup.events, setup.skips_healing) = (end, true)))
+    search.events() < before
 }
 
 /// What happens by chance happens more often, and so the failure may come sooner. The list of decisions later keeps only what it needs.
-pub(super) fn harsher(Setup { network, crash, .. }: &mut Setup) {
+fn harsher(Setup { network, crash, .. }: &mut Setup) {
     let of_links =
         [&mut network.loss_ppm, &mut network.duplicate_ppm, &mut network.old_ppm, &mut network.spike_ppm];
     for ppm in of_links.into_iter().chain([&mut crash.action_ppm, &mut crash.disk_ppm]) {
@@ -207,7 +179,7 @@ fn fewer_participants(search: &mut Search<'_>) -> bool {
     // Clients that ask less make less progress, too.
     if !search.is_liveness() {
         is_smaller |= search.try_change(|setup| setup.load.attempts = 1);
-        is_smaller |= search.try_change(|setup| setup.load.think = 4 * setup.settings.election_timeout);
+        is_smaller |= search.try_change(|setup| setup.load.think = 4 * setup.election_timeout);
         is_smaller |= search.repeat(|setup| setup.load.think *= 3);
     }
     is_smaller
@@ -236,25 +208,6 @@ fn fewer_features(search: &mut Search<'_>) -> bool {
     is_smaller
 }
 
-/// Gives each setting its standard value, unless it matters. Where progress failed, all stay: disks and links are drawn fast enough for
-/// them, and with others the cluster might never work.
-fn standard_settings(search: &mut Search<'_>) -> bool {
-    if search.is_liveness() {
-        return false;
-    }
-    let mut is_smaller = search.leave_away(
-        |setup| setup.settings.changed().len(),
-        |setup, range| setup.settings = setup.settings.with_standard(&setup.settings.changed()[range]),
-    );
-    // Fewer heartbeats are less to read.
-    is_smaller |=
-        search.try_change(|setup| setup.settings.heartbeat_interval = setup.settings.election_timeout / 3);
-    is_smaller |= search.try_change(|setup| setup.settings.commit_notices = false);
-    // The questions of a node that starts are most of the messages of a short run. Only a disk that is set back needs them.
-    is_smaller
-        | (!search.setup().has_set_backs() && search.try_change(|setup| setup.settings.recall_timeout = 0))
-}
-
 /// The faults that are left come sooner, are shorter, and strike fewer nodes.
 fn weaker_faults(search: &mut Search<'_>) -> bool {
     let mut is_smaller = false;
@@ -280,13 +233,13 @@ fn only_chance(search: &mut Search<'_>) -> bool {
     if search.is_liveness() || search.setup().decisions.is_some() {
         return false;
     }
-    let is_of_history = search.best.failure.as_ref().is_some_and(is_judged_at_end);
+    let is_of_history = search.failure().is_of_history();
     let mut is_smaller = false;
     for (voters, crashes) in [(2, false), (2, true), (3, false), (3, true)] {
         is_smaller |= search.try_within(search.seeds.max(CHANCE_SEEDS), EVENTS_SHORT, |setup| {
             (setup.lives, setup.events, setup.skips_healing) = (1, EVENTS_SHORT, is_of_history);
             setup.load.clients = setup.load.clients.min(2);
-            let timeout = setup.settings.election_timeout;
+            let timeout = setup.election_timeout;
             (setup.voters, setup.spares, setup.clock_ppm) = (voters, 0, vec![0; voters.into()]);
             (setup.faults, setup.priorities) = (Vec::new(), Vec::new());
             let network = &mut setup.network;
@@ -301,7 +254,7 @@ fn only_chance(search: &mut Search<'_>) -> bool {
 }
 
 /// Removes the last nodes of a kind, if there are so many. A fault that strikes only them moves to the nodes before them.
-pub(super) fn remove_nodes(setup: &mut Setup, count: u8, kind: fn(&mut Setup) -> &mut u8) {
+fn remove_nodes(setup: &mut Setup, count: u8, kind: fn(&mut Setup) -> &mut u8) {
     let Some(left) = kind(setup).checked_sub(count) else { return };
     *kind(setup) = left;
     setup.clock_ppm.truncate(setup.nodes().into());

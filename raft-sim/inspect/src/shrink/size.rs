@@ -9,7 +9,7 @@ use raft_sim_world::trace::{Arrival, Loss, What, counted};
 /// With more kinds of fault, only their number is told.
 const KINDS_SHOWN: usize = 4;
 
-/// The size of a run. If the run has several lives (clusters that run one after the other), only the last life counts.
+/// The size of a run. Only the cluster that its trace shows counts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Size {
     /// The initial members and the spare nodes.
@@ -40,7 +40,7 @@ impl Size {
             }
         }
         Size {
-            nodes: report.trace.walk.as_ref().map_or(report.setup.nodes(), |walk| walk.nodes().0).into(),
+            nodes: report.trace.nodes.into(),
             events: report.failure.as_ref().map_or(report.events, |failure| failure.event),
             operations: count(|what| matches!(what, What::Called { .. })),
             crashes: count(is_crash),

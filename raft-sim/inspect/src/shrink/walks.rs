@@ -1,53 +1,62 @@
 //! Shrinks a failing walk. Any subset of its steps is a walk, so runs of steps are deleted, the long ones first. Then the remaining
-//! steps are repeated less often.
+//! steps are repeated less often, the cluster gets fewer voters and clients, and its hardware gets the usual speeds.
 
-use raft_sim_world::Plan;
+use raft_sim_world::plan::{Walk, Walks};
 use raft_sim_world::run::{RunOptions, RunReport};
 
-use super::{Run, is_judged_at_end};
+use super::{Shrunk, Size, is_judged_at_end};
+use crate::worlds::{IsOver, Runner};
 
-/// A plan that is the walk of this report alone.
-pub(crate) fn alone(report: &RunReport) -> Plan {
-    report.trace.walk.clone().map_or_else(|| report.plan(), |walk| Plan::of_walk(&report.setup, walk))
-}
+/// The lengths of the runs of steps that are deleted.
+const LENGTHS: [usize; 8] = [64, 32, 16, 8, 4, 3, 2, 1];
 
-/// The walk of this report, without the steps that its failure does not need.
-pub(super) fn shrink(
-    run: Run<'_>,
-    first: &RunReport,
-    is_over: &dyn Fn() -> bool,
+/// The walk that fails, without all that its failure does not need. None if no walk of the plan fails.
+pub(crate) fn shrink(
+    plan: &Walks,
+    run: &Runner<'_, Walks>,
+    is_over: IsOver<'_>,
     on_progress: &mut dyn FnMut(&RunReport),
-) -> Plan {
-    let mut best = alone(first);
-    let Some(mut walk) = first.trace.walk.clone() else { return best };
+) -> Option<Shrunk> {
+    let first = run(plan, RunOptions::traced());
+    let wanted = cause(&first)?;
+    let mut best = plan.with_only(first.trace.walk.clone()?);
+    let mut try_plan = |best: &mut Walks, smaller: Walks| {
+        let report = (!is_over()).then(|| run(&smaller, RunOptions::default()));
+        let Some(report) = report.filter(|report| cause(report).as_ref() == Some(&wanted)) else {
+            return false;
+        };
+        on_progress(&report);
+        *best = smaller;
+        true
+    };
     let mut before = None;
-    while before.replace(walk.clone()).is_none_or(|before| before != walk) {
-        let deletions = [64_usize, 32, 16, 8, 4, 3, 2, 1].into_iter().flat_map(|length| {
-            (0..walk.length()).step_by(length.div_ceil(4)).rev().map(move |start| start..start + length)
-        });
-        // An empty range stands for halving the repetitions of its step.
-        let edits: Vec<_> = deletions.chain((0..walk.length()).map(|place| place..place)).collect();
-        for edit in edits.into_iter().take_while(|_| !is_over()) {
-            let smaller = if edit.is_empty() { walk.halved(edit.start) } else { walk.without(edit) };
-            let Some(smaller) = smaller else { continue };
-            let mut plan = best.clone();
-            plan.deployment.walk = Some(smaller.clone());
-            let report = run(&plan, RunOptions::default());
-            if cause(&report) == cause(first) {
-                on_progress(&report);
-                (best, walk) = (plan, smaller);
+    while before.replace(best.clone()).as_ref() != Some(&best) {
+        let mut try_walk = |best: &mut Walks, walk: Walk| try_plan(best, best.with_only(walk));
+        for length in LENGTHS {
+            for start in (0..best.walks[0].length()).step_by(length.div_ceil(4)).rev() {
+                best.walks[0].without(start..start + length).map(|walk| try_walk(&mut best, walk));
             }
         }
+        for place in 0..best.walks[0].length() {
+            while best.walks[0].halved(place).is_some_and(|walk| try_walk(&mut best, walk)) {}
+        }
+        while best.walks[0].simpler().into_iter().any(|walk| try_walk(&mut best, walk)) {}
+        if best.clients > 1 {
+            let fewer = Walks { clients: best.clients / 2, ..best.clone() };
+            try_plan(&mut best, fewer);
+        }
     }
-    best
+    // Code that is not deterministic may end otherwise this time.
+    let last = Some(run(&best, RunOptions::traced())).filter(|report| cause(report) == Some(wanted));
+    Some(Shrunk { before: Size::of(&first), report: last.unwrap_or(first) })
 }
 
-/// Most rules of a walk have several causes, which only their words tell apart. The words about a user's state machine contain its
-/// commands and states, which change as the walk shrinks.
-fn cause(report: &RunReport) -> Option<(&str, String)> {
+/// Most rules of a walk have several causes, which only their words tell apart. The words about an application contain its commands
+/// and states, which change as the walk shrinks.
+fn cause(report: &RunReport) -> Option<(String, String)> {
     let failure = report.failure.as_ref()?;
-    let is_users = report.trace.walk.as_ref()?.is_of_application()
+    let is_of_application = report.trace.clients > 0
         && (is_judged_at_end(failure) || ["clients", "panic"].contains(&&*failure.oracle));
-    let words = if is_users { "" } else { &failure.what };
-    Some((&failure.oracle, words.replace(|it: char| it.is_ascii_hexdigit(), "")))
+    let words = if is_of_application { "" } else { &failure.what };
+    Some((failure.oracle.clone(), words.replace(|it: char| it.is_ascii_hexdigit(), "")))
 }

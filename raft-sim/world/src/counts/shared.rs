@@ -48,9 +48,8 @@ pub const CORRUPT_SECTORS: Counter = "sectors rotted";
 pub const LOST_FILES: Counter = "files that a disk lost";
 
 // Walks.
+pub const WALKS: Counter = "random walks";
 pub const WALK_INPUTS: Counter = "inputs in walks";
-pub const WALK_REQUESTS: Counter = "requests carried out in walks";
-pub const WALK_CRASHES: Counter = "crashes in walks";
 pub const WALK_SNAPSHOTS: Counter = "snapshots taken in walks";
 pub const WALK_RESTORES: Counter = "snapshots restored in walks";
 pub const WALK_FLOODS: Counter = "floods in walks";

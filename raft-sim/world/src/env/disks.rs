@@ -4,28 +4,15 @@ use super::{Env, Machine};
 use crate::disk::SECTOR;
 
 impl Env {
-    /// The end of an operation that begins now and moves this many bytes.
-    pub(crate) fn disk_time(&mut self, node: usize, syncs: bool, bytes: u64) -> u64 {
+    /// The end of an operation that begins now.
+    pub(crate) fn disk_time(&mut self, node: usize, syncs: bool) -> u64 {
         let (stream, setup) = (self.machines[node].disk_stream, &self.setup.disk);
         let latency = if syncs {
-            self.counts.sometimes("syncs on disks that are slow all the time", setup.sync_steady > 0);
-            1 + self.choices.exponential(stream, setup.sync_latency) + setup.sync_steady
+            1 + self.choices.exponential(stream, setup.sync_latency)
         } else {
             1 + self.choices.below(stream, setup.write_latency + 1)
         };
-        let for_bytes = (bytes * 1_000_000).checked_div(setup.bytes_per_second).unwrap_or(0);
-        self.counts.add("microseconds that disk operations took for their bytes", for_bytes);
-        self.now + (latency + for_bytes) * (1 + self.machines[node].slowness(self.now))
-    }
-
-    /// How many reads of a node's disk succeed in one job. Half of the failing jobs fail at the first read.
-    pub(crate) fn reads_left(&mut self, node: usize) -> u64 {
-        const READS: u64 = 12;
-        let (stream, condition) = (self.machines[node].disk_stream, &self.machines[node].condition);
-        if self.now >= condition.unread_until || !self.choices.chance(stream, condition.unread_ppm) {
-            return u64::MAX;
-        }
-        self.choices.below(stream, 2 * READS).saturating_sub(READS)
+        self.now + latency * (1 + self.machines[node].slowness(self.now))
     }
 
     /// Whether the operation of the present event ends now: its process still exists, and neither the process nor the disk is paused.
@@ -47,14 +34,9 @@ impl Env {
         if bytes == 0 || size == u64::MAX { 0 } else { (disk.used() + bytes).saturating_sub(size) }
     }
 
-    /// The free space on the disk of a node.
-    pub(crate) fn free_bytes(&self, node: usize) -> u64 {
-        self.disk_size(node).saturating_sub(self.machines[node].disk.used())
-    }
-
     fn disk_size(&self, node: usize) -> u64 {
-        let Machine { condition, capacity, .. } = &self.machines[node];
-        if self.now < condition.full_until { condition.room.min(*capacity) } else { *capacity }
+        let condition = &self.machines[node].condition;
+        if self.now < condition.full_until { condition.room } else { u64::MAX }
     }
 
     /// Only some of the sectors of a write reach the cache, in order. Returns whether these are some, and not all.

@@ -39,21 +39,9 @@ impl Queue {
         self.heap.push(Planned { at, number: self.planned, event });
     }
 
-    /// Whether an event is planned for this time or before.
-    pub(crate) fn has_event_by(&self, time: u64) -> bool {
-        self.heap.peek().is_some_and(|next| next.at <= time)
-    }
-
     /// The next event, and its time.
     pub(crate) fn pop(&mut self) -> Option<(u64, Event)> {
         self.heap.pop().map(|Planned { at, event, .. }| (at, event))
-    }
-
-    /// Drops events. They are looked at from the last one back, and not in the order of the heap.
-    pub(super) fn retain(&mut self, mut stays: impl FnMut(Event) -> bool) {
-        let mut all = std::mem::take(&mut self.heap).into_sorted_vec();
-        all.retain(|planned| stays(planned.event));
-        self.heap = all.into();
     }
 
     /// Plans some events for this time instead of their own.
@@ -69,14 +57,6 @@ impl Queue {
 pub(crate) enum Event {
     /// A datagram reaches the end of its link.
     Deliver { packet: u32 },
-    /// The disk operation under way ends.
-    DiskDone { node: u8, generation: u32 },
-    /// An operation of a snapshot's writing ends.
-    WritingDone { node: u8, generation: u32 },
-    /// An operation on an incoming snapshot ends.
-    ReceivingDone { node: u8, generation: u32 },
-    /// A read from the disk ends.
-    ReadDone { node: u8, generation: u32, read: u32 },
     /// The timer of a process is due.
     Tick { node: u8, generation: u32 },
     /// A process starts.
@@ -95,22 +75,8 @@ pub(crate) enum Event {
     FaultEnds { fault: u32 },
     /// A fault with several steps takes the next one.
     FaultGoesOn { fault: u32 },
-    /// The nodes that overtake a leader take snapshots.
-    Compact { fault: u32 },
-    /// A further fault of the deployment strikes.
-    Further { fault: u32 },
-    /// The next commands of a steady load come. `round` counts the loads of the run.
-    Load { round: u32 },
-    /// The next queries of a steady load come.
-    Reads,
     /// An operation of a job of a subject ends.
     JobDone { node: u8, generation: u32, job: u32 },
-    /// The applier of a process ends its work.
-    WorkDone { node: u8, generation: u32 },
-    /// The scrubber of a process has a job, or its job ends.
-    Scrub { node: u8, generation: u32 },
-    /// The timer of a process's links is due.
-    Links { node: u8, generation: u32 },
     /// An event of the crate that drives this world.
     Cue { number: u32 },
 }
@@ -118,38 +84,13 @@ pub(crate) enum Event {
 impl Event {
     /// The node whose disk operation ends.
     pub(crate) fn disk(self) -> Option<u8> {
-        match self {
-            Event::DiskDone { node, .. }
-            | Event::WritingDone { node, .. }
-            | Event::ReceivingDone { node, .. }
-            | Event::JobDone { node, .. }
-            | Event::ReadDone { node, .. } => Some(node),
-            Event::Deliver { .. }
-            | Event::Tick { .. }
-            | Event::Start { .. }
-            | Event::PowerLoss { .. }
-            | Event::Request { .. }
-            | Event::Reply { .. }
-            | Event::Client { .. }
-            | Event::FaultBegins { .. }
-            | Event::FaultEnds { .. }
-            | Event::FaultGoesOn { .. }
-            | Event::Further { .. }
-            | Event::Load { .. }
-            | Event::Reads
-            | Event::WorkDone { .. }
-            | Event::Scrub { .. }
-            | Event::Links { .. }
-            | Event::Cue { .. }
-            | Event::Compact { .. } => None,
-        }
+        if let Event::JobDone { node, .. } = self { Some(node) } else { None }
     }
 
     /// Its kind and its subject, for the fingerprint.
     pub(crate) fn number(self) -> (u64, u64) {
         match self {
             Event::Deliver { packet } => (1, packet.into()),
-            Event::DiskDone { node, .. } => (2, node.into()),
             Event::Tick { node, .. } => (3, node.into()),
             Event::Start { node, .. } => (4, node.into()),
             Event::PowerLoss { node } => (5, node.into()),
@@ -158,18 +99,8 @@ impl Event {
             Event::Client { client, .. } => (8, client.into()),
             Event::FaultBegins { fault } => (9, fault.into()),
             Event::FaultEnds { fault } => (10, fault.into()),
-            Event::WritingDone { node, .. } => (11, node.into()),
-            Event::ReadDone { node, .. } => (12, node.into()),
-            Event::Compact { fault } => (13, fault.into()),
             Event::FaultGoesOn { fault } => (14, fault.into()),
-            Event::ReceivingDone { node, .. } => (15, node.into()),
-            Event::Further { fault } => (16, fault.into()),
-            Event::Load { round } => (17, round.into()),
-            Event::Reads => (18, 0),
             Event::JobDone { node, .. } => (19, node.into()),
-            Event::WorkDone { node, .. } => (20, node.into()),
-            Event::Scrub { node, .. } => (21, node.into()),
-            Event::Links { node, .. } => (22, node.into()),
             Event::Cue { number } => (24, number.into()),
         }
     }

@@ -4,7 +4,7 @@ use super::{Env, Event};
 use crate::choices::{Choices, PPM, Stream};
 use crate::counts;
 use crate::disk::{Loss, VirtualDisk};
-use crate::swarm::Spec;
+use crate::swarm::Setup;
 use crate::trace::What;
 
 /// The machine of one node.
@@ -12,8 +12,6 @@ use crate::trace::What;
 #[doc(hidden)]
 pub struct Machine {
     pub disk: VirtualDisk,
-    /// The size of the disk.
-    pub(crate) capacity: u64,
     pub clock: Clock,
     /// For the disk's latency, and for the effects of a crash.
     pub(crate) disk_stream: Stream,
@@ -21,8 +19,6 @@ pub struct Machine {
     pub(crate) crash_stream: Stream,
     /// Counts the processes that have ended. Events for an old generation are void.
     pub generation: u32,
-    /// The starts of replicas since one last ran.
-    pub(crate) false_starts: u32,
     pub condition: Condition,
 }
 
@@ -35,11 +31,6 @@ pub struct Condition {
     /// Until then, other files leave the node only `room` bytes.
     pub full_until: u64,
     pub room: u64,
-    /// Only the reserve of the disk is left until then.
-    pub(crate) low_until: u64,
-    /// Reads fail until then, each with this probability in parts per million.
-    pub(crate) unread_until: u64,
-    pub(crate) unread_ppm: u32,
     pub(crate) slow_until: u64,
     pub(crate) slow_factor: u32,
     pub sync_error: bool,
@@ -61,17 +52,15 @@ pub enum Crash {
 }
 
 impl Machine {
-    pub(super) fn new(setup: &Spec, choices: &mut Choices, node: usize) -> Machine {
+    pub(super) fn new(setup: &Setup, choices: &mut Choices, node: usize) -> Machine {
         let disk_stream = choices.stream("disk", node as u64, 0);
         let offset = choices.below(disk_stream, 1 << 40);
         Machine {
             disk: VirtualDisk::default(),
-            capacity: u64::MAX,
             clock: Clock::new(offset, setup.clock_ppm.get(node).copied().unwrap_or(0)),
             disk_stream,
             crash_stream: choices.stream("crash", node as u64, 0),
             generation: 0,
-            false_starts: 0,
             condition: Condition::default(),
         }
     }
@@ -107,7 +96,6 @@ impl Env {
     /// The process of a node ends, perhaps with the power. The next one starts after `down`, or after a time that is drawn.
     pub(crate) fn end_process(&mut self, node: usize, loses_power: bool, down: Option<u64>) {
         self.counts.hit(if loses_power { counts::POWER_LOSSES } else { counts::KILLS });
-        self.struck = self.struck.max(self.now);
         let loss = loses_power.then(|| self.lose_power(node));
         self.record(Some(node), || match loss {
             Some(Loss { sectors, names }) => What::PowerLost { sectors, names },
@@ -127,14 +115,10 @@ impl Env {
         self.plan(self.now + after, Event::Start { node: node as u8, generation });
     }
 
-    /// How long a process stays down. In the simulator's own runs, a supervisor backs off while its starts fail. After the chaos, the time is short.
+    /// How long a process stays down. After the chaos, the time is short.
     pub(crate) fn draw_down(&mut self, node: usize) -> u64 {
-        let (timeout, one) = (self.setup.settings.election_timeout, &self.machines[node]);
-        // A setup without additions keeps its meaning.
-        let back_off = timeout / 4
-            * u64::from(one.false_starts.saturating_sub(3).min(16))
-            * u64::from(self.setup.has_walks);
-        let down = 1 + self.choices.exponential(one.crash_stream, self.setup.crash.down) + back_off;
+        let (timeout, one) = (self.setup.election_timeout, &self.machines[node]);
+        let down = 1 + self.choices.exponential(one.crash_stream, self.setup.crash.down);
         if self.is_closing() { down.min(timeout) } else { down }
     }
 
@@ -154,27 +138,23 @@ impl Env {
     }
 }
 
-/// A clock with its own rate and offset. Its reading only grows, unless the clock is set back.
+/// A clock with its own rate and offset. Its reading only grows.
 #[derive(Clone, Copy, Debug)]
 #[doc(hidden)]
 pub struct Clock {
     offset: i64,
-    /// How much faster than true time the clock runs, in parts per million, if no fault slows it down.
+    /// How much faster than true time the clock runs, in parts per million.
     ppm: i32,
-    /// The part of its own rate at which the clock runs, in parts per million. It is less than the whole only while a fault slows
-    /// the clock down.
-    share: u32,
 }
 
 impl Clock {
     /// A clock that shows `offset` at first, and runs `ppm` parts per million faster than true time.
     pub fn new(offset: u64, ppm: i32) -> Clock {
-        Clock { offset: offset as i64, ppm, share: PPM as u32 }
+        Clock { offset: offset as i64, ppm }
     }
 
     fn rate(self) -> u128 {
-        let own = (1_000_000 + i64::from(self.ppm)).max(1) as u64;
-        u128::from((own * u64::from(self.share) / PPM).max(1))
+        (1_000_000 + i64::from(self.ppm)).max(1) as u128
     }
 
     /// The reading at a true time.
@@ -202,27 +182,6 @@ impl Clock {
     pub(crate) fn jump(&mut self, by: u64) {
         self.offset += by as i64;
     }
-
-    /// From now on the clock runs at this part of its own rate, in parts per million.
-    pub(crate) fn slow_down(&mut self, now: u64, share: u32) {
-        let shown = self.at(now);
-        self.share = share;
-        self.offset += shown as i64 - self.at(now) as i64;
-    }
-
-    /// From now on the clock runs at its own rate. Returns whether a fault had slowed it down.
-    pub(crate) fn recover(&mut self, now: u64) -> bool {
-        let was_slow = self.share != PPM as u32;
-        self.slow_down(now, PPM as u32);
-        was_slow
-    }
-
-    /// Sets the clock back, but not below zero. Returns by how much.
-    pub(crate) fn set_back(&mut self, now: u64, by: u64) -> u64 {
-        let by = by.min(self.at(now));
-        self.offset -= by as i64;
-        by
-    }
 }
 
 #[cfg(test)]
@@ -232,8 +191,7 @@ mod tests {
     #[test]
     fn a_clock_shows_a_time_at_when_and_not_before() {
         for ppm in [0, 100_000, -100_000, 37] {
-            let mut clock = Clock::new(5_000, ppm);
-            assert!(clock.set_back(0, 3_000) == 3_000 && clock.at(0) == 2_000);
+            let clock = Clock::new(2_000, ppm);
             for shown in [5_000, 5_001, 77_777, 1_000_000_007, 1 << 50] {
                 let when = clock.when(shown);
                 assert!(clock.at(when) >= shown);

@@ -1,15 +1,9 @@
 //! The links between nodes. Datagrams can be late, lost, duplicated, old, corrupted, misdirected or cut off.
 
-mod kept;
-
-use std::collections::VecDeque;
-
 use crate::choices::{Choices, Stream};
 use crate::counts::{self, Counter, Counts};
-use crate::schedule::{Shape, kinds};
+use crate::schedule::Shape;
 use crate::swarm::{NetworkSetup, Noise};
-
-use kept::{Kept, KeptDatagram, PIECES_KEPT, keep};
 
 /// The number in the trace of a packet of a link. Its loss is not that of a message.
 pub(crate) const NO_MESSAGE: u32 = u32::MAX;
@@ -21,8 +15,6 @@ pub(crate) struct Packet {
     pub(crate) to: u8,
     /// The kind of its message, for partitions by kind.
     pub(crate) kind: u8,
-    /// The sender's generation at the time of sending.
-    pub(crate) generation: u32,
     /// The number of the datagram on its link.
     order: u64,
     pub(crate) duplicate: bool,
@@ -58,6 +50,7 @@ pub(crate) enum Arrival {
 #[doc(hidden)]
 pub struct Network {
     setup: NetworkSetup,
+    is_healed: bool,
     nodes: usize,
     links: Vec<Link>,
     packets: Vec<Packet>,
@@ -65,13 +58,6 @@ pub struct Network {
     cuts: Vec<Cut>,
     holds: Vec<Hold>,
     stretches: Vec<Stretch>,
-    /// By receiver: the last answers that were sent to it. Empty unless the schedule delivers old answers again.
-    kept: Vec<Kept>,
-    /// By receiver: the last pieces of snapshots that were sent to it. Empty unless links deliver old datagrams.
-    pieces: Vec<VecDeque<KeptDatagram>>,
-    /// The nodes of the healed core, as bits. The links between them follow `quiet` instead of `setup`.
-    healed: u16,
-    quiet: NetworkSetup,
 }
 
 #[derive(Clone, Debug)]
@@ -84,15 +70,6 @@ struct Link {
     /// The highest order that arrived.
     arrived: u64,
     clogged_until: u64,
-    /// Until then the link is busy with bytes that were sent before.
-    busy_until: u64,
-    /// Bytes that the link took so far, and bytes that did not fit into its queue.
-    passed: u64,
-    overflowed: u64,
-    /// The link is cut for ever.
-    severed: bool,
-    /// Datagrams up to this order are lost.
-    lost_through: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -134,42 +111,26 @@ pub(crate) struct Outgoing<'a> {
     pub(crate) from: usize,
     pub(crate) to: usize,
     pub(crate) kind: u8,
-    pub(crate) generation: u32,
-    /// The round of heartbeats that the message confirms, 0 for none.
-    pub(crate) round: u64,
     /// The number of the message in the trace.
     pub(crate) message: u32,
     pub(crate) bytes: &'a [u8],
 }
 
 impl Network {
-    /// `keeps`: whether answers are kept, to be delivered again.
-    pub(crate) fn new(setup: NetworkSetup, nodes: usize, keeps: bool, choices: &mut Choices) -> Network {
+    pub(crate) fn new(setup: NetworkSetup, nodes: usize, choices: &mut Choices) -> Network {
         let mut links = Vec::with_capacity(nodes * nodes);
         for from in 0..nodes {
             for to in 0..nodes {
                 let stream = choices.stream("net", from as u64, to as u64);
                 let factor = choices.between(stream, 1, setup.asymmetry.max(1));
-                links.push(Link {
-                    stream,
-                    factor,
-                    distance: 0,
-                    sent: 0,
-                    arrived: 0,
-                    clogged_until: 0,
-                    busy_until: 0,
-                    passed: 0,
-                    overflowed: 0,
-                    severed: false,
-                    lost_through: 0,
-                });
+                let is_far = (setup.far >> from ^ setup.far >> to) & 1 == 1;
+                let distance = setup.distance + if is_far { setup.far_distance } else { 0 };
+                links.push(Link { stream, factor, distance, sent: 0, arrived: 0, clogged_until: 0 });
             }
         }
-        let kept = if keeps { vec![Kept::default(); nodes] } else { Vec::new() };
         let (packets, free, cuts, holds) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
-        let pieces = if setup.old_ppm > 0 { vec![VecDeque::new(); nodes] } else { Vec::new() };
-        let (quiet, stretches) = (setup.healed(), Vec::new());
-        Network { setup, nodes, links, packets, free, cuts, holds, stretches, kept, pieces, healed: 0, quiet }
+        let stretches = Vec::new();
+        Network { setup, nodes, links, packets, free, cuts, holds, stretches, is_healed: false }
     }
 
     /// Sends a datagram: calls `deliver(time, packet)` for each copy that will arrive. Returns an effect if it is lost at once.
@@ -181,16 +142,7 @@ impl Network {
         out: &Outgoing<'_>,
         deliver: &mut dyn FnMut(u64, u32),
     ) -> Option<Counter> {
-        if let Some(kept) = self.kept.get_mut(out.to) {
-            kept.add(out);
-        }
-        if out.kind == kinds::CHUNK
-            && let Some(pieces) = self.pieces.get_mut(out.to)
-        {
-            keep(pieces, PIECES_KEPT, out);
-        }
-        let healed = self.healed >> out.from & self.healed >> out.to & 1 == 1;
-        let setup = if healed { &self.quiet } else { &self.setup };
+        let (setup, healed) = (&self.setup, self.is_healed);
         let link = &mut self.links[out.from * self.nodes + out.to];
         let stream = link.stream;
         link.sent += 1;
@@ -198,15 +150,11 @@ impl Network {
         // Each datagram takes two decisions. Only rare cases take more.
         let fate = Fate::draw(setup, choices, stream);
         let latency = (setup.latency + choices.below(stream, setup.jitter + 1)) * link.factor;
-        let Some(left) = link.leave(setup, counts, now, out.bytes.len() as u64) else {
-            return counts.lost(counts::LOST_AT_FULL_QUEUE);
-        };
-        let mut at = left + latency.max(1) + link.distance;
+        let mut at = now + latency.max(1) + link.distance;
         let mut packet = Packet {
             from: out.from as u8,
             to: out.to as u8,
             kind: out.kind,
-            generation: out.generation,
             order,
             message: out.message,
             ..Packet::default()
@@ -268,9 +216,6 @@ impl Network {
         let (from, to) = (usize::from(from), usize::from(to));
         let cut = self.cuts(now, (from, to), kind);
         let (packet, link) = (&mut self.packets[id as usize], &mut self.links[from * self.nodes + to]);
-        if link.severed || packet.order <= link.lost_through {
-            return Arrival::Dropped("datagrams dropped: outside of the core");
-        }
         if let Some(effect) = cut {
             return Arrival::Dropped(effect);
         }
@@ -300,20 +245,8 @@ impl Network {
         Arrival::Delivered
     }
 
-    /// For each link: its sender and receiver, the bytes that it took, and the bytes that did not fit into its queue. Both are 0
-    /// for a link without a limited rate.
-    pub(crate) fn overflows(&self) -> impl Iterator<Item = ((usize, usize), u64, u64)> {
-        let ends = |place: usize| (place / self.nodes, place % self.nodes);
-        (0..).zip(&self.links).map(move |(place, link)| (ends(place), link.passed, link.overflowed))
-    }
-
     pub(crate) fn packet(&self, id: u32) -> &Packet {
         &self.packets[id as usize]
-    }
-
-    /// A packet of a link has completed the message with this number in the trace.
-    pub(crate) fn name_message(&mut self, id: u32, message: u32) {
-        self.packets[id as usize].message = message;
     }
 
     /// The effect of a cut that drops this kind of message between two nodes now.
@@ -355,104 +288,24 @@ impl Network {
         self.cuts.push(Cut { fault, since: until, shape: Shape::Unheard, cut, messages: u32::MAX });
     }
 
-    /// From now on, all links take `distance` longer than their latency, and those between a `far` node and another one
-    /// `far_distance` more.
-    pub(crate) fn route(&mut self, distance: u64, far: u16, far_distance: u64) {
-        for (place, link) in self.links.iter_mut().enumerate() {
-            let is_far = (far >> (place / self.nodes) ^ far >> (place % self.nodes)) & 1 == 1;
-            link.distance = distance + if is_far { far_distance } else { 0 };
-        }
-    }
-
-    /// From now on, links lose this many datagrams in a million.
-    pub(crate) fn set_loss(&mut self, ppm: u32) {
-        self.setup.loss_ppm = ppm;
-    }
-
-    /// Whether a cut of this fault is still active and lets the node reach another one.
-    pub(crate) fn is_one_of_many(&self, fault: u32, node: usize) -> bool {
-        let all = (1u16 << self.nodes) - 1;
-        self.cuts.iter().any(|cut| {
-            let reaches = cut.cut.get(node).map_or(all, |cut| all & !cut & !(1 << node));
-            cut.fault == fault && reaches != 0
-        })
-    }
-
     pub fn mend(&mut self, fault: u32) {
         self.cuts.retain(|cut| cut.fault != fault);
     }
 
-    /// Mends the cuts of one shape that a fault made.
-    pub(crate) fn mend_shape(&mut self, fault: u32, shape: Shape) {
-        self.cuts.retain(|cut| (cut.fault, cut.shape) != (fault, shape));
-    }
-
-    /// Ends all partitions and clogs. From now on, links inside the core have only faults that a cluster must tolerate.
-    pub(crate) fn heal(&mut self, core: u16) {
+    /// Ends all partitions and clogs. From now on, links have only faults that a cluster must tolerate.
+    pub(crate) fn heal(&mut self) {
         self.cuts.clear();
         self.holds.clear();
         self.stretches.clear();
-        self.kept.fill(Kept::default());
-        self.pieces.clear();
         for link in &mut self.links {
-            (link.clogged_until, link.lost_through) = (0, link.lost_through.min(link.sent));
+            link.clogged_until = 0;
         }
-        self.healed = core;
+        (self.setup, self.is_healed) = (self.setup.healed(), true);
     }
 
-    /// From now on links inside the core have latency only.
+    /// From now on links have latency only.
     pub(crate) fn end_noise(&mut self) {
-        self.quiet = NetworkSetup { noise: Noise::default(), ..self.setup.clone() }.healed();
-    }
-
-    /// Drops all datagrams that are on their way from a node outside of the core to a node inside, however late they are.
-    pub(crate) fn lose_strays(&mut self, core: u16) {
-        for (place, link) in self.links.iter_mut().enumerate() {
-            let (from, to) = (place / self.nodes, place % self.nodes);
-            if core >> from & 1 == 0 && core >> to & 1 == 1 {
-                link.lost_through = link.sent;
-            }
-        }
-    }
-
-    /// Drops all datagrams that a node has sent and that have not arrived, however late they are, and all that are kept.
-    pub(crate) fn silence(&mut self, node: usize) {
-        for link in &mut self.links[node * self.nodes..(node + 1) * self.nodes] {
-            link.lost_through = link.sent;
-        }
-        self.kept.iter_mut().for_each(|kept| kept.forget(node));
-    }
-
-    /// The next `count` datagrams on each link to this node are lost, and so are those that are under way.
-    pub(crate) fn deafen(&mut self, node: usize, count: u64) {
-        for link in self.links.iter_mut().skip(node).step_by(self.nodes) {
-            link.lost_through = link.sent + count;
-        }
-    }
-
-    /// Cuts a link for ever.
-    pub(crate) fn sever(&mut self, from: usize, to: usize) {
-        self.links[from * self.nodes + to].severed = true;
-    }
-}
-
-impl Link {
-    /// When a datagram that is sent now has left the queue of the link; none if the queue is full.
-    fn leave(&mut self, setup: &NetworkSetup, counts: &mut Counts, now: u64, bytes: u64) -> Option<u64> {
-        if setup.bytes_per_second == 0 {
-            return Some(now);
-        }
-        let takes = |bytes: u64| bytes * 1_000_000 / setup.bytes_per_second;
-        if self.busy_until > now {
-            if self.busy_until > now + takes(setup.queue_bytes) {
-                self.overflowed += bytes;
-                return None;
-            }
-            counts.add("bytes that waited in the queue of a link", bytes);
-        }
-        self.busy_until = self.busy_until.max(now) + takes(bytes);
-        self.passed += bytes;
-        Some(self.busy_until)
+        self.setup = NetworkSetup { noise: Noise::default(), ..self.setup.clone() }.healed();
     }
 }
 
@@ -490,11 +343,10 @@ mod tests {
 
     fn sent(setup: NetworkSetup, datagrams: u64) -> (Network, Vec<(u64, u32)>, Counts) {
         let mut choices = Choices::seeded(5);
-        let mut network = Network::new(setup, 3, true, &mut choices);
+        let mut network = Network::new(setup, 3, &mut choices);
         let (mut counts, mut due) = (Counts::default(), Vec::new());
         for now in 0..datagrams {
-            let out =
-                Outgoing { from: 0, to: 1, kind: 4, generation: 1, round: 0, message: 0, bytes: &[7; 40] };
+            let out = Outgoing { from: 0, to: 1, kind: 4, message: 0, bytes: &[7; 40] };
             network.send(&mut choices, &mut counts, now, &out, &mut |at, id| due.push((at, id)));
         }
         due.sort_unstable();
@@ -510,20 +362,6 @@ mod tests {
             assert!(matches!(network.arrive(at, id, &mut counts), Arrival::Delivered));
         }
         assert_eq!(counts, Counts::default());
-    }
-
-    #[test]
-    fn a_datagram_leaves_behind_those_before_it_and_too_many_are_lost() {
-        // 40 bytes take 40 ms; one is sent each microsecond.
-        let slow = NetworkSetup { latency: 10, asymmetry: 1, bytes_per_second: 1_000, ..Default::default() };
-        let (_, due, counts) = sent(NetworkSetup { queue_bytes: 100, ..slow.clone() }, 50);
-        assert_eq!(due.iter().map(|(at, _)| *at).collect::<Vec<_>>(), [40_010, 80_010, 120_010]);
-        assert_eq!(
-            (counts.get(counts::LOST_AT_FULL_QUEUE), counts.get("bytes that waited in the queue of a link")),
-            (47, 80)
-        );
-        let (_, due, counts) = sent(NetworkSetup { queue_bytes: 1 << 20, ..slow }, 50);
-        assert_eq!((due.len(), due[49].0, counts.get(counts::LOST_AT_FULL_QUEUE)), (50, 2_000_010, 0));
     }
 
     #[test]

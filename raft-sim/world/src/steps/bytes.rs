@@ -40,6 +40,14 @@ impl Walk {
             .take(STEPS_MAX - 1)
             .chain([Step::new(Checkup, Any, &mut Dice(bytes.len() as u64 / 4))])
             .collect();
-        Walk { is_of_pair: false, settings, voters: None, timing: None, steps, fork: None }
+        Walk {
+            is_of_pair: false,
+            is_of_store: false,
+            settings,
+            voters: None,
+            timing: None,
+            steps,
+            fork: None,
+        }
     }
 }

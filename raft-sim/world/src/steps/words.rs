@@ -42,6 +42,8 @@ impl Move {
             Move::Scrub => "scrub the files",
             Move::DiskLow => "change whether the disk is low on space",
             Move::Crash => "crash the process",
+            Move::Kill => "kill the process",
+            Move::PowerLoss => "cut the power",
             Move::FailDisk => "fail the disk",
             Move::FailStore => "fail the store",
             Move::DamageState => "damage the state",

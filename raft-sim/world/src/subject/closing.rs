@@ -23,9 +23,6 @@ const REPLY_TIMEOUTS: u64 = 10;
 /// The time after the healing.
 #[derive(Clone, Debug)]
 pub(super) struct Closing {
-    since: u64,
-    /// When the first stage ended.
-    converged: Option<u64>,
     stage: Stage,
     deadline: u64,
 }
@@ -43,10 +40,10 @@ enum Stage {
 
 impl Closing {
     /// Ends all faults.
-    pub(super) fn begin(Context { env, clients }: &mut Context<'_, '_>, view: &View) -> Closing {
+    pub(super) fn begin(Context { env, clients }: &mut Context<'_>, view: &View) -> Closing {
         env.record_healing(env.all());
         env.period = Period::Healed;
-        env.network.heal(env.all());
+        env.network.heal();
         env.end_waits(env.all());
         for node in 0..env.machines.len() {
             env.machines[node].condition = Condition::default();
@@ -54,18 +51,13 @@ impl Closing {
         }
         clients.forget_waits();
         clients.wake(env);
-        Closing { since: env.now, converged: None, stage: Stage::Asking, deadline: bound(env, view) }
-    }
-
-    /// How long the first stage took, or has taken so far.
-    pub(super) fn took(&self, now: u64) -> u64 {
-        self.converged.unwrap_or(now) - self.since
+        Closing { stage: Stage::Asking, deadline: bound(env, view) }
     }
 }
 
 /// The deadline of a stage that begins now. A slow leader sends one entry at a time, and repeats a lost one with its next heartbeat.
 fn bound(env: &Env, view: &View) -> u64 {
-    let (timeout, disk) = (env.setup.settings.election_timeout, &env.setup.disk);
+    let (timeout, disk) = (env.setup.election_timeout, &env.setup.disk);
     let entries = view.nodes.iter().map(|node| node.last()).fold(view.told, u64::max);
     let each = env.round_trip() + 8 * (disk.sync_latency + disk.write_latency) + timeout / 8;
     env.now.saturating_add(TIMEOUTS_MAX * timeout).saturating_add(entries.saturating_mul(each))
@@ -73,22 +65,22 @@ fn bound(env: &Env, view: &View) -> u64 {
 
 impl Subjects<'_, '_> {
     /// Goes on to the next stage if the present one is over. Returns true after the last one.
-    pub(super) fn advance_closing(&mut self, context: &mut Context<'_, '_>) -> Result<bool, Breach> {
+    pub(super) fn advance_closing(&mut self, context: &mut Context<'_>) -> Result<bool, Breach> {
         let Context { env, clients } = context;
         let is_done = clients.are_finished() && self.is_level();
         let roles = Vec::from_iter(
             nodes_of(self.members()).map(|node| &self.view.nodes[node]).map(|it| (it.role, it.term)),
         );
         let Some(closing) = &mut self.closing else { return Ok(false) };
-        let timeout = env.setup.settings.election_timeout;
+        let timeout = env.setup.election_timeout;
         match &closing.stage {
             Stage::Asking if is_done => {
                 env.network.end_noise();
-                (closing.stage, closing.converged) = (Stage::Calming, Some(env.now));
+                closing.stage = Stage::Calming;
                 closing.deadline = env.now + CALM_TIMEOUTS * timeout + env.setup.network.noise.spike;
             }
             Stage::Calming if env.now >= closing.deadline => {
-                clients.close_again(usize::MAX);
+                clients.close_again();
                 clients.wake(env);
                 (closing.stage, closing.deadline) =
                     (Stage::AskingAgain { since: env.now, roles }, bound(env, &self.view));

@@ -10,12 +10,8 @@ use super::{Capabilities, DiskOp, Fact, Io, Reply, Subject, Subjects};
 use crate::choices::Choices;
 use crate::env::Event;
 pub use crate::env::{Clock, Crash, Env};
-use crate::erased::Desk;
-use crate::faults::Processes;
-use crate::kv::Kv;
 use crate::swarm::Setup;
 use crate::trace::Trace;
-use crate::workload::kv::KvWorkload;
 use crate::world::World;
 
 /// A datagram with this name is left out of the trace. A copy of a large state has hundreds of thousands.
@@ -53,7 +49,7 @@ pub enum Deed<'a> {
 }
 
 /// A world without clients and faults of its own, which is never healed. `R` is the type of its rig wherever it appears.
-pub struct Driven<'a, 's>(World<'s, Subjects<'a, 's>>);
+pub struct Driven<'a, 's>(World<'a, 's>);
 
 impl<'a, 's> Driven<'a, 's> {
     /// A world before its first event. No process starts until the driver says so.
@@ -63,12 +59,11 @@ impl<'a, 's> Driven<'a, 's> {
         (start, capabilities): (&'a Start<'s>, &'a Capabilities),
         rig: impl FnOnce(&mut Env) -> Box<dyn Rig>,
     ) -> Self {
-        let mut env = Env::new(setup.clone().into(), Choices::seeded(setup.seed), Trace::new(trace));
+        let mut env = Env::new(setup.clone(), Choices::seeded(setup.seed), Trace::new(trace));
         // A stream must stay in order while its receiver is paused.
         env.wake_spread = 1;
-        let (desk, rig) = (Desk::new(Kv::default()), rig(&mut env));
-        let workload = desk.workload(KvWorkload::new(&setup.load));
-        Driven(World::new(env, workload, |env| Subjects::new(env, start, capabilities, desk, Some(rig))))
+        let rig = rig(&mut env);
+        Driven(World::new(env, |env| Subjects::new(env, start, capabilities, Some(rig))))
     }
 
     /// Handles the next event. Returns its number if the driver has planned it with [`Env::plan_cue`].

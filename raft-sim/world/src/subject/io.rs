@@ -73,7 +73,7 @@ impl Io<'_> {
     /// and time limits to this value.
     #[must_use]
     pub fn election_timeout(&self) -> u64 {
-        self.env.setup.settings.election_timeout
+        self.env.setup.election_timeout
     }
 
     /// The election priority of this node. In most runs, all nodes have priority 0.
@@ -134,12 +134,12 @@ impl Io<'_> {
         self.act_or_crash();
         let (from, kind) = (self.node, self.capabilities.kind_of(about.name));
         let Some(to) = (0..self.env.machines.len()).find(|node| *node as u64 + 1 == to) else { return };
-        let (mut message, generation) = (NO_MESSAGE, self.env.machines[from].generation);
+        let mut message = NO_MESSAGE;
         if about.name != driven::UNTRACED {
             message = self.env.trace.next_message();
             self.env.record(Some(from), || What::Sent { message, to: number(to), facts: about });
         }
-        let out = Outgoing { from, to, kind, generation, round: 0, message, bytes };
+        let out = Outgoing { from, to, kind, message, bytes };
         let lost = match self.rig.as_mut().map(|rig| rig.departure(self.env, from, to, bytes.len())) {
             None => self.env.send(&out),
             Some(Some(leaves)) => self.env.send_at(leaves, &out),

@@ -58,7 +58,7 @@ impl OldDatagrams {
 
 impl Subjects<'_, '_> {
     /// Delivers the next old datagram of a fault, as an event of its own.
-    pub(super) fn deliver_old(&mut self, context: &mut Context<'_, '_>, fault: u32) -> Result<(), Breach> {
+    pub(super) fn deliver_old(&mut self, context: &mut Context<'_>, fault: u32) -> Result<(), Breach> {
         let (env, event) = (&mut *context.env, Event::FaultGoesOn { fault });
         let Some((node, due)) = self.old.due.get_mut(&fault) else { return Ok(()) };
         let node = *node;

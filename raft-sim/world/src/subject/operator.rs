@@ -30,7 +30,7 @@ impl Subjects<'_, '_> {
     #[allow(clippy::wildcard_enum_match_arm, reason = "the others are no requests")]
     pub(super) fn order(
         &mut self,
-        context: &mut Context<'_, '_>,
+        context: &mut Context<'_>,
         number: u32,
         fault: &Fault,
     ) -> Result<(), Breach> {
@@ -50,14 +50,14 @@ impl Subjects<'_, '_> {
         Ok(())
     }
 
-    fn want(&mut self, context: &mut Context<'_, '_>, number: u32, goal: Goal) -> Result<(), Breach> {
+    fn want(&mut self, context: &mut Context<'_>, number: u32, goal: Goal) -> Result<(), Breach> {
         let until = context.env.now + context.env.setup.faults[number as usize].duration;
         self.operator.0.insert(number, (goal, until));
         self.operate(context, number)
     }
 
     /// The operator asks the leader for what it wants, and again later, until it has it.
-    pub(super) fn operate(&mut self, context: &mut Context<'_, '_>, fault: u32) -> Result<(), Breach> {
+    pub(super) fn operate(&mut self, context: &mut Context<'_>, fault: u32) -> Result<(), Breach> {
         let env = &mut *context.env;
         let Some((mut goal, until)) = self.operator.0.remove(&fault).filter(|_| !env.is_closing()) else {
             return Ok(());
@@ -89,7 +89,7 @@ impl Subjects<'_, '_> {
         let env = &mut *context.env;
         if env.now < until {
             self.operator.0.insert(fault, (goal, until));
-            env.plan(env.now + env.setup.settings.election_timeout / AGAIN, Event::FaultGoesOn { fault });
+            env.plan(env.now + env.setup.election_timeout / AGAIN, Event::FaultGoesOn { fault });
         }
         Ok(())
     }

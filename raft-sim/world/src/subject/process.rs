@@ -1,10 +1,7 @@
 //! The processes of a subject on the machines of a run: they start, get their calls, and end.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::rc::Rc;
 
-use raft_core::replica::Outcome;
-use raft_core::{ReadBasis, Refused};
 use raft_sim_oracles::failure::{Breach, FailureKind, panic_message};
 use raft_sim_oracles::sorted::Map;
 
@@ -14,19 +11,16 @@ use super::machine::{End, Port};
 use super::old_datagrams::{Datagram, OldDatagrams};
 use super::operator::Operator;
 use super::store::encode;
-use super::{Capabilities, Io, Reply, Request, Role, Subject};
-use crate::clients::{self, Asker, Body, Context, OutcomeOf, Servers};
+use super::{Capabilities, Io, Reply, Request, Subject};
+use crate::clients::{self, Asker, Context, Outcome, Servers};
 use crate::counts;
 use crate::disk_ops::interrupt;
 use crate::env::{Crash, Env, Event};
-use crate::erased::Desk;
-use crate::faults::Processes;
-use crate::kv::{Kv, Response, Versioned};
+use crate::kv::{Response, Versioned};
 use crate::rules::raft::{Rules, View};
 use crate::schedule::{Fault, FaultKind};
 use crate::trace::What;
-use crate::workload::Ask;
-use crate::world::{Findings, Hosts};
+use crate::workload::{Answer, Ask};
 
 /// A timer is looked at again after so many election timeouts. So an idle cluster does not jump to the end of time.
 const TIMER_TIMEOUTS_MAX: u64 = 4;
@@ -37,7 +31,6 @@ const OVERDUE_MAX: u32 = 10_000;
 pub(crate) struct Subjects<'a, 's> {
     start: &'a Start<'s>,
     pub(super) capabilities: &'a Capabilities,
-    desk: Rc<Desk<Kv>>,
     /// By node.
     pub(super) processes: Vec<Option<Process<'s>>>,
     rules: Rules,
@@ -77,13 +70,11 @@ impl<'a, 's> Subjects<'a, 's> {
         env: &Env,
         start: &'a Start<'s>,
         capabilities: &'a Capabilities,
-        desk: Rc<Desk<Kv>>,
         rig: Option<Box<dyn Rig>>,
     ) -> Self {
         Subjects {
             start,
             capabilities,
-            desk,
             processes: env.machines.iter().map(|_| None).collect(),
             rules: Rules::default(),
             view: View::new(env.machines.len()),
@@ -98,7 +89,7 @@ impl<'a, 's> Subjects<'a, 's> {
     }
 
     /// Starts the process of a node that has none.
-    pub(super) fn launch(&mut self, context: &mut Context<'_, '_>, node: usize) -> Result<(), Breach> {
+    pub(super) fn launch(&mut self, context: &mut Context<'_>, node: usize) -> Result<(), Breach> {
         let env = &mut *context.env;
         env.counts.sometimes(counts::RESTARTS, env.machines[node].generation > 0);
         env.record(Some(node), || What::Started { torn: 0, damaged: None });
@@ -118,7 +109,7 @@ impl<'a, 's> Subjects<'a, 's> {
     /// Hands a request to a process, if there is one.
     pub(super) fn ask(
         &mut self,
-        context: &mut Context<'_, '_>,
+        context: &mut Context<'_>,
         node: usize,
         request: Request,
     ) -> Result<(), Breach> {
@@ -127,7 +118,7 @@ impl<'a, 's> Subjects<'a, 's> {
 
     pub(super) fn call(
         &mut self,
-        context: &mut Context<'_, '_>,
+        context: &mut Context<'_>,
         node: usize,
         call: impl FnOnce(&mut dyn Subject, &mut Io<'_>),
     ) -> Result<(), Breach> {
@@ -141,7 +132,7 @@ impl<'a, 's> Subjects<'a, 's> {
     /// Runs code of the subject, and then does what it has left to do.
     fn run(
         &mut self,
-        context: &mut Context<'_, '_>,
+        context: &mut Context<'_>,
         node: usize,
         code: impl FnOnce(&mut Option<Box<dyn Subject + 's>>, &mut Io<'_>),
     ) -> Result<(), Breach> {
@@ -173,10 +164,10 @@ impl<'a, 's> Subjects<'a, 's> {
         Ok(())
     }
 
-    fn arm_timer(&mut self, env: &mut Env, node: usize) {
+    pub(crate) fn arm_timer(&mut self, env: &mut Env, node: usize) {
         let Some(process) = &mut self.processes[node] else { return };
         let machine = &env.machines[node];
-        let latest = env.now + TIMER_TIMEOUTS_MAX * env.setup.settings.election_timeout;
+        let latest = env.now + TIMER_TIMEOUTS_MAX * env.setup.election_timeout;
         let at = process.port.timer.map(|due| machine.clock.when(due).clamp(env.now + 1, latest));
         if let Some(at) = at.filter(|at| process.timer_at.is_none_or(|planned| *at < planned)) {
             process.timer_at = Some(at);
@@ -184,7 +175,7 @@ impl<'a, 's> Subjects<'a, 's> {
         }
     }
 
-    fn tick(&mut self, context: &mut Context<'_, '_>, node: usize) -> Result<(), Breach> {
+    fn tick(&mut self, context: &mut Context<'_>, node: usize) -> Result<(), Breach> {
         let env = &mut *context.env;
         // An earlier event may have replaced this one.
         let is_planned = |process: &&mut Process<'_>| process.timer_at == Some(env.now);
@@ -209,20 +200,14 @@ impl<'a, 's> Subjects<'a, 's> {
         }
     }
 
-    fn reply(
-        &mut self,
-        context: &mut Context<'_, '_>,
-        node: usize,
-        id: u64,
-        reply: Reply,
-    ) -> Result<(), Breach> {
+    fn reply(&mut self, context: &mut Context<'_>, node: usize, id: u64, reply: Reply) -> Result<(), Breach> {
         let Some(&Open { asker, is_query, .. }) = self.open.get(&id).filter(|open| open.node == node) else {
             return Ok(());
         };
         self.open.remove(&id);
         self.view.asked.remove(&id);
         let outcome = match reply {
-            Reply::Refused => Outcome::Refused(Refused::NotLeader(None)),
+            Reply::Refused => Outcome::Refused,
             Reply::Unknown => Outcome::Unknown,
             Reply::Done(bytes) => self.done(is_query, &bytes).ok_or_else(|| {
                 let what = format!(
@@ -232,27 +217,27 @@ impl<'a, 's> Subjects<'a, 's> {
                 Breach::new(FailureKind::Invariant, "outcome", what).at(node)
             })?,
         };
-        let reply = clients::Reply { asker, node, outcome: Some(outcome), from_leader: self.leads(node) };
+        let reply = clients::Reply { asker, node, outcome };
         context.clients.answer(context.env, reply);
         Ok(())
     }
 
     /// Reads what the store returned, and notes of which entry the client learns.
-    fn done(&mut self, is_query: bool, bytes: &[u8]) -> Option<OutcomeOf<'static>> {
-        let (Versioned { version, .. }, outcome) = if is_query {
+    fn done(&mut self, is_query: bool, bytes: &[u8]) -> Option<Outcome> {
+        let (Versioned { version, .. }, answer) = if is_query {
             let held = postcard::from_bytes(bytes).ok()?;
-            (held, Outcome::Answer(self.desk.answers.wrap(held), ReadBasis::Round))
+            (held, Answer::Answer(held))
         } else {
             let response @ (Response::Changed(held) | Response::Mismatch(held)) =
                 postcard::from_bytes(bytes).ok()?;
-            (held, Outcome::Done(self.desk.responses.wrap(response)))
+            (held, Answer::Response(response))
         };
         self.view.told = self.view.told.max(version.0);
-        Some(outcome)
+        Some(Outcome::Done(answer))
     }
 
     /// Ends the process of a node, if there is one, and plans its next start.
-    pub(super) fn end(&mut self, env: &mut Env, node: usize, crash: Crash) {
+    pub(crate) fn end(&mut self, env: &mut Env, node: usize, crash: Crash) {
         let (loses_power, down) = env.draw_crash(node, crash);
         let process = self.processes[node].take();
         if process.is_none() && !loses_power {
@@ -269,45 +254,36 @@ impl<'a, 's> Subjects<'a, 's> {
     }
 }
 
-impl Servers for Subjects<'_, '_> {
-    fn addressed(&self) -> u16 {
-        if self.closing.is_some() { self.members() } else { self.known }
+impl Subjects<'_, '_> {
+    /// The nodes that receive requests.
+    pub(crate) fn addressed(&self) -> Servers {
+        Servers(if self.closing.is_some() { self.members() } else { self.known })
     }
 
-    fn leads(&self, node: usize) -> bool {
-        self.view.nodes[node].role == Role::Leader
-    }
-}
-
-impl<'c> Processes<'c> for Subjects<'_, '_> {
-    fn leader(&self) -> Option<usize> {
+    /// The node that says that it leads; that of the highest term, if there are several.
+    pub(crate) fn leader(&self) -> Option<usize> {
         self.view.leader()
     }
 
-    fn is_down(&self, node: usize) -> bool {
+    pub(crate) fn is_down(&self, node: usize) -> bool {
         self.processes[node].is_none()
     }
 
-    fn crash(&mut self, context: &mut Context<'_, 'c>, node: usize, crash: Crash) -> Result<(), Breach> {
-        self.end(context.env, node, crash);
-        Ok(())
-    }
-
-    fn clock_jumped(&mut self, context: &mut Context<'_, 'c>, node: usize) -> Result<(), Breach> {
-        self.arm_timer(context.env, node);
-        Ok(())
-    }
-
-    fn strike(&mut self, context: &mut Context<'_, 'c>, number: u32, fault: &Fault) -> Result<(), Breach> {
+    /// Performs the part of a fault that is a request to the processes.
+    pub(crate) fn strike(
+        &mut self,
+        context: &mut Context<'_>,
+        number: u32,
+        fault: &Fault,
+    ) -> Result<(), Breach> {
         if let (FaultKind::OldAnswers, Some(leader)) = (&fault.what, self.view.leader()) {
             self.old.begin(context.env, number, leader);
         }
         self.order(context, number, fault)
     }
-}
 
-impl<'c> Hosts<'c> for Subjects<'_, '_> {
-    fn start(&mut self, context: &mut Context<'_, 'c>, node: usize) -> Result<(), Breach> {
+    /// A process starts, unless there is one.
+    pub(crate) fn start(&mut self, context: &mut Context<'_>, node: usize) -> Result<(), Breach> {
         // A driver starts the processes itself.
         let is_abandoned = context.env.machines[node].condition.abandoned;
         if is_abandoned || self.processes[node].is_some() || self.rig.is_some() {
@@ -316,11 +292,8 @@ impl<'c> Hosts<'c> for Subjects<'_, '_> {
         self.launch(context, node)
     }
 
-    fn listens(&self, node: usize) -> bool {
-        self.processes[node].is_some()
-    }
-
-    fn receive(&mut self, context: &mut Context<'_, 'c>, node: usize, id: u32) -> Result<(), Breach> {
+    /// A datagram reaches a machine.
+    pub(crate) fn receive(&mut self, context: &mut Context<'_>, node: usize, id: u32) -> Result<(), Breach> {
         let env = &mut *context.env;
         let packet = env.network.packet(id);
         let datagram =
@@ -340,30 +313,30 @@ impl<'c> Hosts<'c> for Subjects<'_, '_> {
         Ok(())
     }
 
-    fn request(
+    /// A client's request reaches a process.
+    pub(crate) fn request(
         &mut self,
-        context: &mut Context<'_, 'c>,
+        context: &mut Context<'_>,
         node: usize,
-        request: clients::Request<'c>,
+        request: clients::Request,
     ) -> Result<(), Breach> {
-        // Only an edited plan has clients with sessions.
-        let Body::Ask(ask, None) = &request.body else { return Ok(()) };
+        let ask = &request.ask;
         self.last_id += 1;
         let (id, is_query) = (self.last_id, matches!(ask, Ask::Query(_)));
         self.open.insert(id, Open { node, since: context.env.now, is_query, asker: request.asker });
         self.view.asked.insert(id, self.view.told);
         let request = match ask {
             Ask::Command(command) => {
-                let bytes = [&encode(&self.desk.commands.content(command)), &request.padding[..]].concat();
+                let bytes = [&encode(command), &request.padding[..]].concat();
                 Request::Command { id, bytes }
             }
-            Ask::Query(query) => Request::Query { id, bytes: encode(&self.desk.queries.content(query)) },
+            Ask::Query(query) => Request::Query { id, bytes: encode(query) },
         };
         self.ask(context, node, request)
     }
 
     #[allow(clippy::wildcard_enum_match_arm, reason = "the others are not planned here")]
-    fn handle(&mut self, context: &mut Context<'_, 'c>, event: Event) -> Result<(), Breach> {
+    pub(crate) fn handle(&mut self, context: &mut Context<'_>, event: Event) -> Result<(), Breach> {
         let env = &mut *context.env;
         match event {
             Event::Tick { node, generation } if env.machines[usize::from(node)].generation == generation => {
@@ -385,23 +358,21 @@ impl<'c> Hosts<'c> for Subjects<'_, '_> {
         }
     }
 
-    fn heal(&mut self, context: &mut Context<'_, 'c>) -> Result<(), Breach> {
+    /// Ends all faults.
+    pub(crate) fn heal(&mut self, context: &mut Context<'_>) -> Result<(), Breach> {
         self.closing = Some(Closing::begin(context, &self.view));
         Ok(())
     }
 
-    fn has_settled(&mut self, context: &mut Context<'_, 'c>) -> Result<bool, Breach> {
+    /// Whether the healed nodes have done all that they must.
+    pub(crate) fn has_settled(&mut self, context: &mut Context<'_>) -> Result<bool, Breach> {
         self.retire_outsiders(context.env);
         self.advance_closing(context)
     }
 
-    fn pass_idle_time(&mut self, Context { env, .. }: &mut Context<'_, 'c>) -> bool {
-        env.now += u64::from(env.is_healed()) * env.setup.settings.election_timeout / 16;
+    /// Nothing is planned. Returns whether the time goes on nevertheless.
+    pub(crate) fn pass_idle_time(&mut self, Context { env, .. }: &mut Context<'_>) -> bool {
+        env.now += u64::from(env.is_healed()) * env.setup.election_timeout / 16;
         env.is_healed()
-    }
-
-    fn findings(self, env: &mut Env) -> Findings {
-        let took = self.closing.map_or(0, |closing| closing.took(env.now));
-        Findings { converged_in: took * 100 / env.setup.settings.election_timeout, ..Findings::default() }
     }
 }

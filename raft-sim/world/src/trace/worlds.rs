@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum WorldKind {
-    /// One replica, or one process of the system under test, on each machine.
+    /// Walks of the complete node, or the processes of a `Hunt`, under many short faults.
     #[default]
     Replica,
     /// The complete node, under faults that persist.
@@ -28,15 +28,15 @@ impl WorldKind {
     /// Its name in messages, with the call that runs it in a test.
     pub fn name(self) -> &'static str {
         match self {
-            WorldKind::Replica => "single replicas (`run()`)",
-            WorldKind::Lasting => "the whole node (`lasting().run()`)",
+            WorldKind::Replica => "short faults (`run()`)",
+            WorldKind::Lasting => "persistent faults (`lasting().run()`)",
             WorldKind::Groups => "multi-Raft (`in_groups().run()`)",
         }
     }
 }
 
-/// Further results of a multi-Raft run or a run with persistent faults, for which `RunReport` has no fields. A run of
-/// single replicas leaves it at its default.
+/// Further results of a multi-Raft run or a run with persistent faults, for which `RunReport` has no fields. Any other
+/// run leaves it at its default.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WorldReport {
     /// The world of the run.

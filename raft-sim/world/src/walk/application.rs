@@ -22,6 +22,11 @@ pub trait Application {
     /// The client of an open operation, and that operation in words.
     fn describe(&self, id: u64) -> (u32, String);
 
+    /// The key that an open operation is about, if the state machine has keys.
+    fn key(&self, _id: u64) -> Option<String> {
+        None
+    }
+
     /// Ends an operation. If `is_traced`, returns the operation and its answer in words.
     fn end(&mut self, now: u64, id: u64, result: Result<Answer, Failed>, is_traced: bool) -> String;
 
@@ -39,6 +44,16 @@ pub trait Application {
 
     /// Whether all final operations were answered.
     fn is_closed(&self) -> bool;
+
+    /// The operations so far, if they have a form that `raft-sim check` reads.
+    fn history(&self) -> Option<String> {
+        None
+    }
+
+    /// If there is no such form: the operations that show why the history is wrong, first the one that fits nowhere.
+    fn wrong_operations(&self) -> Vec<u64> {
+        Vec::new()
+    }
 
     /// Checks the history of the clients, and the state machine itself.
     ///

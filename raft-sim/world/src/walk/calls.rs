@@ -14,6 +14,7 @@ use super::ledger::Ledger;
 use super::rules::{Called, Verdict, broken};
 use super::settings::{ELECTION_TIMEOUT, HEARTBEAT};
 use crate::choices::Choices;
+use crate::counts;
 use crate::steps::Move;
 use crate::trace::{OperationEnd, What};
 
@@ -125,7 +126,8 @@ impl Cluster<'_> {
         self.operations.begun += 1;
         if self.log.trace.is_on() {
             let (client, asks) = application.describe(id);
-            self.log.record(None, &|| What::Called { client, operation: id, key: None, asks: asks.clone() });
+            let called = What::Called { client, operation: id, key: application.key(id), asks: asks.clone() };
+            self.log.record(None, &|| called.clone());
             self.log.record(Some(node), &|| What::Requested { client, asks: asks.clone() });
         }
         true
@@ -201,6 +203,8 @@ impl Cluster<'_> {
             Err(Failed::Unknown) => OperationEnd::Unknown,
         };
         self.log.served += u64::from(result.is_ok());
+        self.log.counts.sometimes(counts::OPERATIONS_WITHOUT_EFFECT, outcome == OperationEnd::Failed);
+        self.log.counts.sometimes(counts::OPERATIONS_UNKNOWN, outcome == OperationEnd::Unknown);
         let is_traced = self.log.trace.is_on();
         let client = if is_traced { application.describe(operation).0 } else { 0 };
         let answer = application.end(self.log.now, operation, result, is_traced);

@@ -103,6 +103,7 @@ impl Cluster<'_> {
             Move::Scrub => return (0..d.octaves(4)).try_for_each(|_| self.order(what, node)),
             Move::Backup => return self.back_up(node),
             Move::Crash => return self.crash(node),
+            Move::Kill | Move::PowerLoss => return self.end_process(node, Some(what == Move::PowerLoss)),
             Move::FailDisk | Move::FailStore | Move::DamageState => return self.harm_process(what, node),
             Move::Rot => self.rot(node),
             Move::LoseStore => return self.lose_store(node),

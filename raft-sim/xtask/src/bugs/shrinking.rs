@@ -1,12 +1,11 @@
 //! Measures `shrink` and `why` on a run that a planted bug fails. Both commands were developed with many of these bugs, and their
 //! results depend on the speed of the machine.
 
-use std::ops::Range;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use raft_sim_cli::shared::{lost_at, out, read, read_plan};
+use raft_sim_cli::shared::{lost_at, out, read};
 use serde_json::Value;
 
 use crate::process::{printed, run, verdict};
@@ -23,7 +22,7 @@ pub(super) struct Shrunk {
     events: Option<u64>,
     /// The event at which it was lost, according to `why`.
     lost_at: Option<u64>,
-    /// The first event in which the wrong code has a wrong result.
+    /// The first event that the wrong code changes.
     first_mistake: Option<u64>,
 }
 
@@ -52,11 +51,11 @@ impl Shrunk {
         let mut shrunk = Shrunk { needs_bug, events, lost_at: None, first_mistake: None };
         if let Some(time) = why {
             shrunk.lost_at = planted.lost_at(file, time)?;
-            shrunk.first_mistake = planted.first_mistake(file, control)?;
+            shrunk.first_mistake = planted.first_effect(file, control)?;
             let event = |event: Option<u64>| event.map_or("none".to_owned(), |event| event.to_string());
             let (lost_at, first_mistake) = (event(shrunk.lost_at), event(shrunk.first_mistake));
             out!(
-                "       lost at event {lost_at}; the wrong code first has a wrong result at event {first_mistake}"
+                "       lost at event {lost_at}; the wrong code first changes the trace at event {first_mistake}"
             );
         }
         Ok(shrunk)
@@ -85,39 +84,6 @@ impl Planted<'_> {
         let output =
             run(self.program(Program::Sim).arg("why").arg(file).arg(format!("--for={}s", time.as_secs())))?;
         Ok(String::from_utf8_lossy(&output.stdout).lines().find_map(lost_at))
-    }
-
-    /// The first event in which the wrong code has a wrong result: without the bug, a node keeps something else in memory, or does something else.
-    fn first_mistake(&self, file: &Path, control: &Planted<'_>) -> Result<Option<u64>, String> {
-        // A trace is that of the last life, which is another one without the bug.
-        let plan = read_plan(file)?;
-        if plan.deployment.walk.is_some() {
-            return self.first_effect(file, control);
-        }
-        if plan.setup().lives > 1 {
-            return Ok(None);
-        }
-        let effect = self.first_effect(file, control)?;
-        // Another build may have other fields, and then its memory differs from the start.
-        let Some(effect) = effect.filter(|_| self.is_switched()) else { return Ok(effect) };
-        // The events of which it is not known yet. In a long run, a difference that soon vanishes may be overlooked.
-        let mut open = 1..effect;
-        while !open.is_empty() {
-            let (planted, clean) = (self.memories(file, &open)?, control.memories(file, &open)?);
-            let same = planted.iter().zip(&clean).take_while(|(planted, clean)| planted == clean).count();
-            let Some((last, _)) = planted[..same].last() else { return Ok(Some(open.start)) };
-            open = last + 1..planted.get(same).map_or(open.end, |(event, _)| *event);
-        }
-        Ok(Some(open.end))
-    }
-
-    /// Some of these events, each with a hash over the memory of the nodes after it.
-    fn memories(&self, file: &Path, events: &Range<u64>) -> Result<Vec<(u64, String)>, String> {
-        let text = printed(
-            self.program(Program::Sim).arg("why").arg(file).args(["--memories", &format!("{events:?}")]),
-        )?;
-        let pairs = text.lines().filter_map(|line| line.split_once(' '));
-        Ok(pairs.filter_map(|(event, hash)| Some((event.parse().ok()?, hash.to_owned()))).collect())
     }
 
     /// The first event whose trace differs between the planted simulator and the control.

@@ -11,9 +11,9 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use raft_sim_cli::shared::{EXIT_OK, Output, out, read};
 use raft_sim_oracles::failure::FailureKind;
+use raft_sim_world::Plan;
 use raft_sim_world::dice::Dice;
 use raft_sim_world::run::{RunOptions, run_plan};
-use raft_sim_world::text_file;
 use serde_json::Value;
 
 use super::records::{Record, in_checkout};
@@ -87,7 +87,7 @@ pub(super) fn renew(
 pub(crate) fn vary(VaryArguments { file, from }: &VaryArguments) -> Result<u8, String> {
     let plan = read_json(file)?;
     for number in *from..VARIANTS_MAX {
-        let variant = text_file::parse_plan(file, &variant(&plan, number).to_string())?;
+        let variant = Plan::parse(file, &variant(&plan, number).to_string())?;
         if run_plan(&variant, &RunOptions::default()).failure.is_some_and(|it| it.kind != FailureKind::Panic)
         {
             out!("{number}");
@@ -105,7 +105,11 @@ fn read_json(file: &Path) -> Result<Value, String> {
 /// gets another seed.
 fn variant(plan: &Value, number: u64) -> Value {
     let (mut plan, mut dice) = (plan.clone(), Dice(number).split());
-    if let Some(walk) = plan.pointer_mut("/deployment/walk").filter(|walk| walk.is_object()) {
+    // The second place is that in the files of earlier releases.
+    let pointer = ["/walks/0", "/deployment/walk"]
+        .into_iter()
+        .find(|it| plan.pointer(it).is_some_and(Value::is_object));
+    if let Some(walk) = pointer.and_then(|pointer| plan.pointer_mut(pointer)) {
         let rarity = 1 << dice.below(4);
         for step in walk["steps"].as_array_mut().into_iter().flatten() {
             if dice.one_in(rarity) {
@@ -141,9 +145,9 @@ mod tests {
     #[test]
     fn the_variants_of_a_walk_keep_its_steps_and_mostly_its_settings() {
         let steps = [json!({"what": "Calm", "dice": 1}), json!({"what": "Depose", "dice": 1})];
-        let plan = json!({"deployment": {"walk": {"settings": 1, "steps": steps}}});
+        let plan = json!({"walks": [{"settings": 1, "steps": steps}]});
         let count = |pointer: &str| {
-            let pointer = format!("/deployment/walk/{pointer}");
+            let pointer = format!("/walks/0/{pointer}");
             (0..100).filter(|it| variant(&plan, *it).pointer(&pointer) == plan.pointer(&pointer)).count()
         };
         assert_eq!([count("steps/0/what"), count("steps/1/what")], [100; 2]);

@@ -171,6 +171,11 @@ impl Cluster<'_> {
 
     /// The process ends somewhere in its jobs, and perhaps the power fails. The next one starts by itself.
     pub(in crate::walk) fn crash(&mut self, node: usize) -> Verdict {
+        self.end_process(node, None)
+    }
+
+    /// The same. Unless `loses_power` says whether the power fails, chance decides that.
+    pub(in crate::walk) fn end_process(&mut self, node: usize, loses_power: Option<bool>) -> Verdict {
         let (mut performed, d) = (Vec::new(), &mut self.dice);
         self.inputs.take(&mut |of, input| {
             if let (true, Input::Batch(ops) | Input::Receive(ops) | Input::Write(ops, _)) =
@@ -184,7 +189,8 @@ impl Cluster<'_> {
         self.replay_recordings(node)?;
         self.lose_operations(node);
         let (machine, d) = (&mut self.nodes[node], &mut self.dice);
-        let loss = d.one_in(2).then(|| machine.disk.power_loss(&mut || d.one_in(2)));
+        let loss =
+            loses_power.unwrap_or_else(|| d.one_in(2)).then(|| machine.disk.power_loss(&mut || d.one_in(2)));
         // The disk of a store is taken away first, so that dropping the store does not close it cleanly.
         let mut survives = || d.one_in(2);
         machine.store_disk = machine.store_disk.for_next_process(loss.is_some().then_some(&mut survives));
@@ -192,7 +198,7 @@ impl Cluster<'_> {
             machine.store = Store::of(&mut process.applier).map(|store| store.after_crash(d.one_in(2)));
         }
         self.inputs.add(node, Input::Start, d);
-        self.log.counts.hit(counts::WALK_CRASHES);
+        self.log.counts.hit(if loss.is_some() { counts::POWER_LOSSES } else { counts::KILLS });
         self.rules.crashed(node)?;
         self.oracles.tell(|oracles| oracles.crashed(node));
         // It may have been the only one that has heard a promise.
