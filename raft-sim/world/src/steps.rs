@@ -1,6 +1,7 @@
 //! The steps of a walk. They are drawn without a look at the cluster, and each is possible at any time. So any part of a walk is a walk.
 
 mod bytes;
+mod scenario;
 mod timing;
 mod words;
 
@@ -8,6 +9,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::scenario::Scenario;
 pub(crate) use self::timing::Timing;
 use crate::dice::Dice;
 
@@ -256,6 +258,16 @@ pub(crate) enum Move {
     Shutdown,
     /// Under the timed schedule, requests begin to arrive at a steady rate.
     Load,
+    /// Messages for another cluster, epoch or disk arrive.
+    Foreign,
+    /// An operation in the next batch fails. A failed sync leaves data readable that is not durable.
+    FailWrite,
+    /// The next read of entries or of a snapshot fails.
+    FailRead,
+    /// The files are copied to another disk, which the next process notices.
+    CopyFiles,
+    /// A calm, after which a fixed sequence of faults must have one outcome.
+    Scenario(Scenario),
 }
 
 impl Move {
@@ -283,6 +295,10 @@ impl Move {
                 | Outage
                 | Read
                 | Feed
+                | Foreign
+                | FailRead
+                | CopyFiles
+                | Move::Scenario(_)
         )
     }
 }
@@ -294,7 +310,7 @@ use Place::{Any, Focus, Leader};
 type Phrase = &'static [(Move, Place)];
 
 /// One round in so many has a phrase, with a multiple of this weight.
-const PHRASES: [(u64, u64, Phrase); 52] = [
+const PHRASES: [(u64, u64, Phrase); 57] = [
     (1, 8, &[(Beat, Any)]),
     (2, 2, &[(Wait, Any)]),
     (6, 2, &[(ClockBack, Focus)]),
@@ -353,6 +369,12 @@ const PHRASES: [(u64, u64, Phrase); 52] = [
     (6, 2, &[(Swamp, Focus), (Beat, Any), (Seal, Focus), (Beat, Any), (Mend, Any)]),
     (2, 3, DIVERGE),
     (4, 2, &[(Depose, Leader)]),
+    (8, 2, &[(Foreign, Any)]),
+    (6, 2, &[(FailWrite, Focus), (Commands, Leader)]),
+    (8, 2, &[(FailRead, Leader)]),
+    (8, 1, &[(CopyFiles, Focus)]),
+    // Answers to an earlier process reach the next one, which numbers its questions anew.
+    (8, 2, &[(Query, Focus), (Crash, Focus), (Commands, Leader), (Beat, Any), (Query, Focus), (Echo, Focus)]),
 ];
 
 /// A leader is cut off with entries that nobody else gets, and is replaced. One of the `SEQUELS` follows.
@@ -438,6 +460,8 @@ fn draw(workload: Workload, schedule: Schedule, d: &mut Dice) -> Vec<Step> {
         let outage = Step::new(Outage, d.pick(&[Leader, Leader, Any]), d);
         // The last two steps heal all faults.
         steps.insert(steps.len() - 2, outage);
+        let scenario = Step::new(Move::Scenario(Scenario::draw(schedule, d)), Any, d);
+        steps.insert(steps.len() - 1, scenario);
     }
     steps
 }

@@ -43,6 +43,8 @@ mod drift;
 mod drills;
 mod false_starts;
 mod floods;
+mod foreign;
+mod ghosts;
 mod host;
 mod inputs;
 mod ledger;
@@ -57,6 +59,7 @@ mod recordings;
 mod reflexes;
 mod refounding;
 mod rules;
+mod scenarios;
 mod settings;
 mod ticks;
 mod timing;
@@ -98,7 +101,7 @@ impl Walk {
             matches!(end, Ok(Err(End::QuorumLost))),
         );
         let breach = match end {
-            Ok(Ok(()) | Err(End::QuorumLost)) => None,
+            Ok(Ok(()) | Err(End::QuorumLost | End::Finished)) => None,
             Ok(Err(End::Broken(breach))) => Some(*breach),
             Err(panic) => Some(panicked(&*panic)),
         };

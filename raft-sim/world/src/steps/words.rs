@@ -7,6 +7,11 @@ impl Move {
         match self {
             Move::Weather => "change the rates of delay, loss and duplication",
             Move::Load => "begin a steady load",
+            Move::Foreign => "deliver messages for another cluster, epoch or disk",
+            Move::FailWrite => "fail an operation of the next batch",
+            Move::FailRead => "fail the next read",
+            Move::CopyFiles => "copy the files to another disk",
+            Move::Scenario(scenario) => scenario.words(),
             Move::Calm => "heal all faults",
             Move::Beat => "advance the time by up to a heartbeat interval",
             Move::Wait => "advance the time by several heartbeat intervals",

@@ -8,7 +8,7 @@ use raft_core::journal::{DiskOp, OnDamage, Recovery};
 use raft_core::{Entry, RestoreError, Restored};
 
 use super::host::Cluster;
-use super::rules::{Verdict, broken};
+use super::rules::{Verdict, broken, limits};
 use crate::dice::Dice;
 use crate::disk::{SECTOR, VirtualDisk};
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS, Unreadable, perform};
@@ -211,6 +211,9 @@ impl Cluster<'_> {
         self.rules.check_disk(node, &found, false)?;
         let (Ok(found), Some(process)) = (found, &self.nodes[node].process) else { return Ok(()) };
         self.rules.check_at_rest(node, &found, process.node.replica().raft())?;
+        if !self.rules.has_lost_data(node) {
+            limits::check_segment_room(node, process.node.replica().disk_use(), &disk)?;
+        }
         if found.entries().iter().map(Entry::size).sum::<u64>() > self.settings.journal.recovered_bytes_max {
             return broken("memory", node, "would start with more entries than `recovered_bytes_max`");
         }

@@ -27,6 +27,7 @@ impl Cluster<'_> {
             let store = Store::of(&mut process.applier).filter(|store| !store.is_failing());
             store.into_iter().for_each(|store| store.calls_left.set(u64::MAX));
             store_disk.heal();
+            (process.fails_write, process.fails_read) = (false, false);
             if store_disk.struck().is_some() {
                 self.crash(node)?;
             }
@@ -192,7 +193,7 @@ impl Cluster<'_> {
     }
 
     /// A query wakes a node. The clients of an application decide themselves what they send, so there the host wakes it.
-    fn wake(&mut self, node: usize) -> Verdict {
+    pub(super) fn wake(&mut self, node: usize) -> Verdict {
         if self.application.is_none() {
             return self.ask(Move::Query, node);
         }

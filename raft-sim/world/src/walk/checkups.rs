@@ -71,7 +71,7 @@ impl Cluster<'_> {
         }
     }
 
-    fn at(&mut self, node: usize) -> &mut Recorder<Erased> {
+    pub(super) fn at(&mut self, node: usize) -> &mut Recorder<Erased> {
         self.replica_mut(node).expect("all nodes of a cluster at rest run")
     }
 
@@ -209,7 +209,7 @@ impl Cluster<'_> {
             .try_for_each(|what| self.make(what, leader).and_then(|()| self.flow(u64::MAX)))
     }
 
-    fn configure(&mut self, node: usize, change: fn(&mut Config)) {
+    pub(super) fn configure(&mut self, node: usize, change: fn(&mut Config)) {
         let now = self.reading(node);
         let Some(process) = &mut self.nodes[node].process else { return };
         change(&mut process.config);
@@ -218,6 +218,7 @@ impl Cluster<'_> {
             .replica_mut()
             .reconfigure(now, process.config.clone())
             .expect("these settings are valid");
+        self.note_reconfigured(node);
     }
 
     /// A follower catches up although its leader must read the entries from a damaged disk.

@@ -12,7 +12,7 @@ use raft_core::{Configuration, Incarnation, Member};
 
 use super::host::{Cluster, Machine};
 use super::ledger::{Ledger, Store};
-use super::rules::{Loss, Verdict};
+use super::rules::{End, Loss, Verdict};
 use crate::dice::Dice;
 use crate::disk::{SECTOR, VirtualDisk};
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
@@ -58,10 +58,14 @@ impl Cluster<'_> {
     }
 
     pub(super) fn rot(&mut self, node: usize) {
-        let Machine { disk, member, .. } = &mut self.nodes[node];
-        if self.rules.can_spare(*member)
-            && let Some(harm) = rot(disk, &mut self.dice)
-        {
+        if self.rules.can_spare(self.nodes[node].member) {
+            self.corrupt_file(node);
+        }
+    }
+
+    /// The same, whether or not the cluster can spare the node.
+    pub(super) fn corrupt_file(&mut self, node: usize) {
+        if let Some(harm) = rot(&mut self.nodes[node].disk, &mut self.dice) {
             self.lose(node, Loss::Rot);
             self.log.note(node, &|| harm.clone());
         }
@@ -103,9 +107,23 @@ impl Cluster<'_> {
             self.crash(node)?;
             let member = Member { id, incarnation: Incarnation(incarnation.0 + 1) };
             self.nodes[node] = Machine::new(member, &Configuration::default(), &self.settings);
-            self.rules.wiped(node);
-            self.log.fault(node, "empty disk");
-            self.oracles.tell(|oracles| oracles.replaced(node, member));
+            self.note_wiped(node);
+        }
+        Ok(())
+    }
+
+    pub(super) fn note_wiped(&mut self, node: usize) {
+        self.rules.wiped(node);
+        self.log.fault(node, "empty disk");
+        self.oracles.tell(|oracles| oracles.replaced(node, self.nodes[node].member));
+    }
+
+    /// The operator moves a node to another disk. The node cannot tell how old the copies of its files are, so it counts as a loss.
+    pub(super) fn copy_files(&mut self, node: usize) -> Verdict {
+        if self.rules.can_spare(self.nodes[node].member) {
+            self.crash(node)?;
+            self.nodes[node].has_copied_files = true;
+            self.lose(node, Loss::CopiedFiles);
         }
         Ok(())
     }
@@ -131,7 +149,19 @@ impl Cluster<'_> {
     }
 
     pub(super) fn restore_copy(&mut self, node: usize) -> Verdict {
-        let Some(copy) = self.nodes[node].copy.take() else { return Ok(()) };
+        if !self.replace_by_copy(node)? {
+            return Ok(());
+        }
+        self.without_latency(Self::end_faults)?;
+        self.replica(node).map_or(Ok(()), |replica| self.rules.check_promises(node, replica.raft()))?;
+        self.rules.recalled(node);
+        self.inputs.end_calm();
+        Ok(())
+    }
+
+    /// Returns whether the machine has a copy. Its next process has not started yet.
+    pub(super) fn replace_by_copy(&mut self, node: usize) -> Result<bool, End> {
+        let Some(copy) = self.nodes[node].copy.take() else { return Ok(false) };
         self.crash(node)?;
         // The next process may take the same boot number. A transport has sessions, which end with a process.
         self.inputs.end_sessions(self.nodes[node].member);
@@ -140,22 +170,24 @@ impl Cluster<'_> {
             self.nodes[node].store = copy.1;
         }
         self.lose(node, Loss::Rollback);
-        self.without_latency(Self::end_faults)?;
-        self.replica(node).map_or(Ok(()), |replica| self.rules.check_promises(node, replica.raft()))?;
-        self.rules.recalled(node);
-        self.inputs.end_calm();
-        Ok(())
+        Ok(true)
     }
 
-    fn lose(&mut self, node: usize, loss: Loss) {
+    pub(super) fn lose(&mut self, node: usize, loss: Loss) {
         let name = match loss {
             Loss::Rot => "corrupt file",
             Loss::Store => "lost store",
             Loss::Rollback => "rollback",
+            Loss::Clone => "cloned disk",
+            Loss::CopiedFiles => "copied files",
         };
         self.log.fault(node, name);
         self.rules.lost(node, loss);
-        self.oracles.0 = None;
+        match loss {
+            Loss::Rot => self.oracles.tell(|oracles| oracles.rotted(node)),
+            Loss::Store | Loss::CopiedFiles => {}
+            Loss::Rollback | Loss::Clone => self.oracles.0 = None,
+        }
         self.log.counts.hit("losses of data in walks");
     }
 }

@@ -7,12 +7,14 @@ mod actions;
 mod jobs;
 mod lifecycle;
 
-use raft_core::journal::{self, Directory};
+use raft_core::journal;
 use raft_core::message::Envelope;
+use raft_core::replica::StopReason;
 use raft_core::replica::erased::{AnyApplier, Erased};
 use raft_core::replica::recording::Recorder;
 use raft_core::{
-    ClusterId, Config, Configuration, Identity, Incarnation, Instant, LogId, Member, NodeId, Raft,
+    ClusterId, Config, Configuration, Identity, Incarnation, Index, Instant, Loaded, LogId, Member, NodeId,
+    Raft,
 };
 use raft_node::Node;
 use raft_sim_oracles::oracle::Oracles;
@@ -26,7 +28,8 @@ use super::log::Log;
 use super::oracles::Watch;
 use super::recordings::Recordings;
 use super::reflexes::Reflexes;
-use super::rules::{Rules, Verdict, broken};
+use super::rules::{Rules, Verdict, broken, limits};
+use super::scenarios::Embedded;
 use super::settings::{ProcessSettings, Settings};
 use super::timing::Load;
 use crate::dice::Dice;
@@ -43,6 +46,8 @@ pub(super) struct Cluster<'l> {
     pub(super) dice: Dice,
     pub(super) reflexes: Reflexes,
     pub(super) load: Option<Load>,
+    /// The program of a machine that runs no node.
+    pub(super) embedded: Option<Box<Embedded>>,
     /// The moves that floods have made, and the operations of an application.
     pub(super) flooded: u64,
     /// The kinds of batch whose crash points were tried, each as a hash.
@@ -65,6 +70,10 @@ pub(super) struct Machine {
     pub(super) copy: Option<Box<(VirtualDisk, Option<Store>)>>,
     /// How far its clock is ahead.
     pub(super) clock: u64,
+    /// Its files were copied from another disk, and no process has noticed that yet.
+    pub(super) has_copied_files: bool,
+    /// Why a process has last stopped by itself.
+    pub(super) last_stop: Option<StopReason>,
     pub(super) process: Option<Box<Process>>,
 }
 
@@ -85,6 +94,17 @@ pub(super) struct Process {
     pub(super) settings: ProcessSettings,
     /// The settings that its core has now.
     pub(super) config: Config,
+    /// The same with the widest limits that it has had.
+    pub(super) widest: Config,
+    /// Some node has had other limits since this process started.
+    pub(super) has_met_other_limits: bool,
+    /// An operation of its next batch fails, or its next read.
+    pub(super) fails_write: bool,
+    pub(super) fails_read: bool,
+    /// The end of the snapshot with which it has started.
+    pub(super) started_from: Index,
+    /// The end of the last snapshot of a leader that has replaced its state.
+    pub(super) copied_through: Option<Index>,
     /// Whether a tick, or a poll, is among the pending inputs.
     pub(super) awaits_tick: bool,
     pub(super) awaits_poll: bool,
@@ -125,6 +145,8 @@ impl Machine {
             store_disk: Disk::default(),
             copy: None,
             clock: 1 << 48,
+            has_copied_files: false,
+            last_stop: None,
             process: None,
         }
     }
@@ -176,6 +198,7 @@ impl<'l> Cluster<'l> {
             dice,
             reflexes: Reflexes::new(),
             load: None,
+            embedded: None,
             flooded: 0,
             audited_batches: Vec::new(),
             application,
@@ -242,6 +265,9 @@ impl<'l> Cluster<'l> {
     }
 
     pub(super) fn handle(&mut self, node: usize, input: Input) -> Verdict {
+        if self.embedded.as_ref().is_some_and(|embedded| embedded.node == node) {
+            return self.deliver_to_embedded(node, input);
+        }
         if self.nodes[node].process.is_some() == matches!(input, Input::Start) {
             return Ok(());
         }
@@ -254,7 +280,7 @@ impl<'l> Cluster<'l> {
             self.rules.look_closely();
         }
         let now = self.reading(node);
-        let Machine { process: Some(process), disk, .. } = &mut self.nodes[node] else {
+        let Some(process) = &mut self.nodes[node].process else {
             return self.start(node);
         };
         match input {
@@ -283,17 +309,24 @@ impl<'l> Cluster<'l> {
             Input::Written(Some(written)) => {
                 let before = process.node.replica().raft().status();
                 process.node.handle_snapshot_written(now, &written);
+                let replica = process.node.replica();
+                if replica.is_damaged() && replica.raft().status().snapshot != before.snapshot {
+                    return broken("damaged-state", node, "goes on with a snapshot of its damaged state");
+                }
                 super::rules::logs::check_cut(node, &before, process.node.replica().raft(), &process.config)?;
             }
             Input::Written(None) => {
                 (process.has_put_off, process.was_short_of_space) = (true, true);
                 process.node.handle_snapshot_put_off(now, self.settings.ballast);
             }
-            Input::Load(job) => {
-                let outcome = job.run(&mut |file, offset, bytes| Directory::read(disk, file, offset, bytes));
-                return self.report(node, Input::Loaded(Box::new(outcome)));
+            Input::Load(job) => return self.load(node, &job),
+            Input::Loaded(outcome) => {
+                let is_damaged = matches!(outcome.loaded(), Loaded::Damaged);
+                process.node.replica_mut().handle_loaded(now, *outcome);
+                if is_damaged && process.node.replica().stopping().is_none() {
+                    return broken("damage-read", node, "has read damaged data from its disk, and goes on");
+                }
             }
-            Input::Loaded(outcome) => process.node.replica_mut().handle_loaded(now, *outcome),
             Input::Work(work) => return self.work(node, work),
             Input::Worked(worked) => {
                 process.has_restored = false;
@@ -314,7 +347,8 @@ impl<'l> Cluster<'l> {
         let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
         let raft = process.node.replica().raft();
         let matched = (envelope.message.term() < raft.term()).then(|| matched_sum(raft));
-        let vote = raft.status().vote.map(|vote| (raft.term(), vote));
+        let before = raft.status();
+        let is_for_earlier_start = envelope.message.is_answer() && envelope.to_boot != raft.boot();
         let received = process.node.handle_envelope(now, envelope.clone());
         if received.dropped.is_some() && received.violation.is_none() {
             return self.rules.dropped(node);
@@ -322,11 +356,14 @@ impl<'l> Cluster<'l> {
         self.oracles.tell(|oracles| oracles.delivered(node, &envelope));
         let raft = process.node.replica().raft();
         match &received.violation {
-            None => self.rules.handled(node, &envelope, vote, raft, elapsed)?,
+            None => self.rules.handled(node, &envelope, &before, raft, elapsed)?,
             Some(violation) => self.rules.violated(node, violation)?,
         }
         if matched.is_some_and(|before| before < matched_sum(raft)) {
             return broken("void-message", node, "counts an answer of an earlier term");
+        }
+        if is_for_earlier_start && raft.stopped().is_none() && raft.status() != before {
+            return broken("void-message", node, "takes an answer that was meant for an earlier process");
         }
         Ok(())
     }
@@ -341,6 +378,12 @@ impl<'l> Cluster<'l> {
         let is_late = std::mem::replace(&mut process.awaits_poll, true)
             || self.inputs.pass(node, Input::Poll, &mut self.dice).is_none();
         if is_late { Ok(()) } else { self.poll(node) }
+    }
+
+    /// The operator has changed the settings of a node.
+    pub(super) fn note_reconfigured(&mut self, node: usize) {
+        self.nodes[node].process.iter_mut().for_each(|it| limits::widen(&mut it.widest, &it.config));
+        self.nodes.iter_mut().flat_map(|it| &mut it.process).for_each(|it| it.has_met_other_limits = true);
     }
 
     /// A job has ended. Its node learns of that now, or after further inputs.

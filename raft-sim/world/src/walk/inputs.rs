@@ -259,6 +259,16 @@ impl Inputs {
         self.is_calm = false;
     }
 
+    /// New inputs suffer no faults again. Those that are delayed stay so.
+    pub(super) fn resume_calm(&mut self) {
+        self.is_calm = true;
+    }
+
+    /// The messages that were kept for a node, the latest first.
+    pub(super) fn kept_for(&self, node: usize) -> impl Iterator<Item = &Envelope> {
+        self.kept.iter().rev().filter(move |(to, _)| *to == node).map(|(_, envelope)| envelope)
+    }
+
     pub(super) fn count_step(&mut self) {
         self.turn += STEP_TURNS * u64::from(self.hardware.is_none());
     }
@@ -337,7 +347,7 @@ impl Inputs {
             return self.delay(self.after(turns(d)), to, input);
         }
         let Some(hardware) = &mut self.hardware else { return self.due.push_back((to, input)) };
-        let arrival = hardware.arrival(self.turn, from, &input, (!self.is_calm).then_some(d));
+        let arrival = hardware.arrival(self.turn, (from, to), &input, (!self.is_calm).then_some(d));
         self.delay(arrival, to, input);
     }
 

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use raft_core::Index;
 use raft_core::replica::erased::AnyApplier;
 use raft_core::replica::store::{DiskMachine, Mark, OnDisk, StoreError, Stored};
-use raft_core::replica::{Format, Now, Plain, PlainMachine, StateMachine, Time};
+use raft_core::replica::{Format, Now, Plain, PlainMachine, StateMachine, Time, Versioned};
 use raft_core::snapshot::{Sink, Source};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -74,6 +74,12 @@ impl Ledger {
         Store::of(applier).map(|store| &mut store.ledger)
     }
 
+    /// Makes its digest and its snapshots wrong, but not its answers. Returns false if it has no ballast that could differ.
+    pub(super) fn diverge(&mut self) -> bool {
+        self.ballast = self.ballast.iter().map(|byte| !byte).collect();
+        !self.ballast.is_empty()
+    }
+
     pub(super) fn balance(&self) -> Balance {
         Balance { hash: self.balance.hash ^ u64::from(self.is_damaged), ..self.balance }
     }
@@ -112,6 +118,42 @@ impl PlainMachine for Ledger {
     fn wake_at(&self) -> Option<Time> {
         self.alarm
     }
+}
+
+/// The next release of the ledger. Its responses have one more field.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(transparent)]
+pub(super) struct Later(pub(super) Ledger);
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct LaterReceipt(u8, Receipt);
+
+impl Versioned for LaterReceipt {
+    type Previous = Receipt;
+    const PREVIOUS: Format<Receipt> = Format::FIRST;
+
+    fn upgrade(receipt: Receipt) -> LaterReceipt {
+        LaterReceipt(0, receipt)
+    }
+
+    fn downgrade(&self) -> Option<Receipt> {
+        None
+    }
+}
+
+impl PlainMachine for Later {
+    type Command = Command;
+    type Response = LaterReceipt;
+    type Query = ();
+    type Answer = ();
+    const COMMANDS: Format<Command> = COMMANDS;
+    const RESPONSES: Format<LaterReceipt> = Format::VERSIONED;
+
+    fn apply(&mut self, command: Command) -> LaterReceipt {
+        LaterReceipt::upgrade(self.0.apply(command))
+    }
+
+    fn query(&self, (): ()) {}
 }
 
 /// A ledger on disk.
@@ -226,7 +268,7 @@ impl DiskMachine for Store {
     }
 
     fn digest(&self) -> Option<u64> {
-        Some(self.ledger.balance().hash)
+        Some(self.ledger.balance().hash ^ u64::from(self.ledger.ballast.first().copied().unwrap_or_default()))
     }
 
     fn frees_room(command: &Command) -> bool {

@@ -10,6 +10,11 @@ use super::host::{Cluster, place_of};
 use super::inputs::Input;
 use super::rules::{Verdict, broken};
 
+use crate::dice::Dice;
+
+/// While there are faults, one datagram in this many is preceded by a corrupted copy.
+const CORRUPTION_ODDS: u64 = 32;
+
 impl Cluster<'_> {
     pub(super) fn send(&mut self, node: usize, envelope: Envelope) -> Verdict {
         let now = self.reading(node);
@@ -28,6 +33,7 @@ impl Cluster<'_> {
 
     pub(super) fn receive(&mut self, node: usize, from: Member, datagram: &[u8]) -> Verdict {
         let now = self.reading(node);
+        self.check_corrupted_copy(node, from, datagram)?;
         // A packet may be for a link that has ended, so one that is not accepted is no failure.
         self.nodes[node].process.iter_mut().for_each(|it| _ = it.node.handle_payload(now, from, datagram));
         while let Some(process) = &mut self.nodes[node].process
@@ -37,6 +43,20 @@ impl Cluster<'_> {
             self.handle(node, Input::Message(envelope))?;
         }
         Ok(())
+    }
+
+    /// Some datagrams first arrive with a flipped bit, and the links must refuse those.
+    fn check_corrupted_copy(&mut self, node: usize, from: Member, datagram: &[u8]) -> Verdict {
+        let (now, d) = (self.reading(node), &mut Dice(!self.log.inputs));
+        let is_struck = self.settings.has_wires && !self.inputs.is_calm() && d.one_in(CORRUPTION_ODDS);
+        let Some(process) = self.nodes[node].process.as_mut().filter(|_| is_struck) else { return Ok(()) };
+        let mut corrupted = datagram.to_vec();
+        corrupted[d.place(datagram.len())] ^= 1 << d.below(8);
+        self.log.counts.hit("datagrams with a flipped bit");
+        match process.node.links_mut().handle_datagram(now, from, &corrupted) {
+            Ok(()) => broken("wire-checksum", node, "takes a datagram with a flipped bit"),
+            Err(_) => Ok(()),
+        }
     }
 
     /// Sends the datagrams that are due.

@@ -69,6 +69,11 @@ impl Cluster<'_> {
                 self.reflexes.change(d);
             }
             Move::Load => self.begin_load(d),
+            Move::Scenario(scenario) => return self.perform_scenario(scenario, node),
+            Move::Foreign => return self.send_foreign_messages(node),
+            Move::FailWrite => self.nodes[node].process.iter_mut().for_each(|it| it.fails_write = true),
+            Move::FailRead => self.nodes[node].process.iter_mut().for_each(|it| it.fails_read = true),
+            Move::CopyFiles => return self.copy_files(node),
             Move::Calm => return self.calm(node),
             Move::Outage => return self.endure_outage(node),
             Move::Checkup => return self.check_up(node),
@@ -170,6 +175,7 @@ impl Cluster<'_> {
         for node in 0..self.nodes.len() {
             let (now, gone) = (self.reading(node), self.nodes[leader].member);
             self.replica_mut(node).into_iter().for_each(|it| it.handle_leader_gone(now, gone));
+            self.rules.suspects_leader(node);
             self.poll_soon(node)?;
         }
         let end = self.log.now + 2 * ELECTION_TIMEOUT;
@@ -213,6 +219,9 @@ impl Cluster<'_> {
             (Move::Close, Some(session), _) => (replica.close_session(now, session), Asked::Close(session)),
             _ => (replica.open_session(now), Asked::Open),
         };
+        if what == Move::Query {
+            self.oracles.tell(|oracles| oracles.read_asked(node, ticket));
+        }
         self.rules.requests.asked(node, ticket, asked, self.elapsed(node));
         self.log.note(node, &|| format!("takes request {}: {asked:?}", ticket.0));
         self.poll_soon(node)
@@ -294,6 +303,7 @@ impl Cluster<'_> {
                 process.config =
                     if self.inputs.is_calm() { config } else { self.settings.with_limits(config, d) };
                 replica.reconfigure(now, process.config.clone()).expect("these settings are valid");
+                self.note_reconfigured(node);
             }
             Move::Seal => {
                 (process.wants_new_recording, process.audit) = (true, Audit::ToSeal);

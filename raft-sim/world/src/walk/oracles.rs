@@ -1,12 +1,13 @@
 //! Shows a walk to the [safety oracles](raft_sim_oracles::oracle), which read each message and each synced byte.
 //!
-//! They make an input much more expensive, so only some walks have them. A walk loses them with its first loss of data, because the
-//! walk's own rules know which promises a loss excuses.
-//!
-//! The oracles do not see the reads or the applied commands of a walk.
+//! They make an input much more expensive, so only some walks have them. A walk loses them with its first rollback or restore, because
+//! the walk's own rules know which promises those excuse.
 
+use super::ledger::{Balance, Receipt};
 use raft_core::Raft;
 use raft_core::journal::DiskOp;
+use raft_core::replica::erased::Erased;
+use raft_core::replica::{Outcome, Ticket, Worked};
 use raft_sim_oracles::oracle::{self, Oracles};
 
 use super::rules::{End, Verdict};
@@ -36,6 +37,26 @@ impl Watch {
     pub(super) fn compare(&mut self, node: usize, raft: &Raft) -> Verdict {
         self.tell(|oracles| oracles.handled(node, raft));
         self.ask(node, |oracles| oracles.check_paper(node))
+    }
+
+    /// A single request has ended.
+    pub(super) fn replied(
+        &mut self,
+        node: usize,
+        ticket: Ticket,
+        outcome: &Outcome<Receipt, Balance>,
+    ) -> Verdict {
+        if let Outcome::Answer(_, basis) = outcome {
+            return self.ask(node, |oracles| oracles.read_answered(node, ticket, *basis));
+        }
+        self.tell(|oracles| oracles.read_ended(node, ticket));
+        Ok(())
+    }
+
+    /// Tells the model of the session table which entries a state machine has applied, and not skipped.
+    pub(super) fn worked(&mut self, worked: &Worked<Erased>) {
+        let applied = worked.entries().filter(|(_, is_skipped)| !is_skipped);
+        self.tell(|oracles| applied.for_each(|(index, _)| oracles.responded(index)));
     }
 
     pub(super) fn performed(&mut self, node: usize, op: &DiskOp, disk: &VirtualDisk) -> Verdict {

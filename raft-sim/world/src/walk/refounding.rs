@@ -271,6 +271,8 @@ impl Cluster<'_> {
         self.log.served += self.rules.requests.served();
         self.rules = Rules::new((found.base(), found.configuration().clone()), &ledger, &self.settings);
         self.rules.level = level;
+        let lost = (node + 1) % self.nodes.len();
+        let lost_disk = self.nodes[lost].disk.clone();
         for (place, one) in self.nodes.iter_mut().enumerate() {
             one.member.incarnation.0 += u64::from(place != node);
             *one = Machine::new(one.member, &Configuration::default(), &self.settings);
@@ -284,6 +286,7 @@ impl Cluster<'_> {
             return broken("restore", node, "keeps sessions of the lost cluster");
         }
         self.come_to_rest(node)?;
+        self.check_epoch_ends(lost, &lost_disk)?;
         if self.dice.one_in(2) { self.join_all() } else { Ok(()) }
     }
 

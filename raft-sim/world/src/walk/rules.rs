@@ -4,6 +4,8 @@
 mod calls;
 mod changes;
 mod disks;
+mod elections;
+pub(super) mod limits;
 pub(super) mod logs;
 mod losses;
 mod requests;
@@ -44,6 +46,8 @@ pub(super) enum End {
     Broken(Box<Breach>),
     /// An only voter has lost data, or a rollback has lost its witness. No Raft survives either.
     QuorumLost,
+    /// A scenario has passed, and has left the cluster in a state from which only an operator could go on.
+    Finished,
 }
 
 impl End {
@@ -67,6 +71,9 @@ pub(super) enum Loss {
     Rot,
     Store,
     Rollback,
+    /// Another process has started from a copy of its disk.
+    Clone,
+    CopiedFiles,
 }
 
 /// The latest that a node has promised.
@@ -149,6 +156,13 @@ struct OfProcess {
     /// Since then it leads, although the latest configuration is committed and does not have it as a voter.
     removed_since: Option<u64>,
     has_failed: bool,
+    has_failed_read: bool,
+    /// Its state has become wrong.
+    has_diverged: bool,
+    elections: elections::Elections,
+    /// It promises nothing before this time, unless a member has answered its rollback check.
+    recalls_until: u64,
+    has_started_abstaining: bool,
     /// The last round that it has answered, and a later one of the same term that it has taken.
     answered: (Term, Round),
     unanswered: Option<(Term, Round)>,
@@ -201,6 +215,8 @@ pub(super) struct Rules {
     configurations: Vec<(LogId, Configuration)>,
     /// Those that leaders have appended, and that may still be committed.
     proposed: Vec<(LogId, Configuration)>,
+    /// Some state has become wrong.
+    has_divergence: bool,
     polls: u64,
     drift: Drift,
     /// The highest feature level that any log has had. No node starts with a version that lacks it.
@@ -325,6 +341,7 @@ impl Rules {
                 broken("leader-completeness", node, &format!("leads without the committed entry {last}"))
             }
             None => {
+                self.check_votes(node, raft)?;
                 self.leaders.push((term, node));
                 // Its wait for answers begins now, however old its first votes are.
                 self.records[node].process.heard.fill(u64::MAX);
@@ -411,6 +428,7 @@ impl Rules {
     /// Returns whether the message makes a new promise.
     pub(super) fn sent(&mut self, node: usize, envelope: &Envelope, raft: &Raft) -> Result<bool, End> {
         let message = &envelope.message;
+        self.note_sent_in_election(node, message)?;
         let is_among_members = self.members().names(envelope.from) && self.members().names(envelope.to);
         let Record { sent, process, heard_leader_at, granted_until, .. } = &mut self.records[node];
         if let Message::AppendAcknowledgement(AppendAcknowledgement { follower, .. })
@@ -423,6 +441,14 @@ impl Rules {
         }
         if vote_in(envelope).zip(sent.vote).is_some_and(|(new, old)| new.0 == old.0 && new.1 != old.1) {
             broken("vote-once", node, &format!("votes twice in term {}", message.term().0))?;
+        }
+        let is_promise = matches!(message, Message::AppendAcknowledgement(_) | Message::VoteAnswer(_));
+        if is_promise && process.has_asked != 0 && process.called < process.recalls_until {
+            broken(
+                "recall-first",
+                node,
+                &format!("sends {} before its rollback check has ended", message.name()),
+            )?;
         }
         if process.lacks_target && matches!(message, Message::AppendAcknowledgement(_)) {
             broken("abstaining", node, "acknowledges entries before it knows its repair target")?;
@@ -446,20 +472,25 @@ impl Rules {
         Ok(*sent != before)
     }
 
-    /// A core has taken a message, before which it had this vote.
+    /// A core has taken a message, before which it had this status.
     #[allow(clippy::wildcard_enum_match_arm, reason = "the others promise nothing that is judged here")]
     pub(super) fn handled(
         &mut self,
         node: usize,
         envelope: &Envelope,
-        vote: Option<(Term, Member)>,
+        before: &Status,
         raft: &Raft,
         now: u64,
     ) -> Verdict {
         self.note_heard(node, envelope, raft, now);
+        self.note_taken_in_election(node, envelope, (before, raft), now)?;
+        let vote = before.vote.map(|vote| (before.term, vote));
         let (Record { process, patience, was_rolled_back, .. }, from) =
             (&mut self.records[node], envelope.from);
         process.called = now;
+        if let Message::RecallAnswer(_) = envelope.message {
+            process.recalls_until = 0;
+        }
         let is_first = !std::mem::replace(&mut process.has_heard, true) && envelope.to_boot == raft.boot();
         process.changes.iter_mut().for_each(|change| change.has_heard = true);
         if envelope.message.class() == MessageClass::ReplicationAnswer {
@@ -542,7 +573,7 @@ impl Rules {
 
     pub(super) fn clock_went_back(&mut self, node: usize) {
         let process = &mut self.records[node].process;
-        (process.has_lost_time, process.has_bad_clock) = (true, true);
+        (process.has_lost_time, process.has_bad_clock, process.recalls_until) = (true, true, 0);
     }
 
     /// A node has dropped a message before its replica saw it.
@@ -565,7 +596,8 @@ impl Rules {
             violation,
             Violation::Misaddressed | Violation::Stranger(_) | Violation::BootWentBack { .. }
         );
-        if is_old && !violation.to_string().is_empty() {
+        let is_true = self.has_divergence && matches!(violation, Violation::StatesDiffer { .. });
+        if (is_old || is_true) && !violation.to_string().is_empty() {
             Ok(())
         } else {
             broken("violation", node, &format!("reports: {violation}"))

@@ -37,7 +37,7 @@ impl Cluster<'_> {
             self.tick_early(node, span)?;
             self.request_tick(node);
         }
-        Ok(())
+        self.poll_embedded()
     }
 
     /// A node gets a tick if it has asked for one, or if its clock has gone back since.

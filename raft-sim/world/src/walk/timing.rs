@@ -22,6 +22,8 @@ pub(super) struct Hardware {
     pub(super) timing: Timing,
     /// By machine: when all that it has sent so far has left it.
     lines: [u64; MACHINES_MAX],
+    /// The machines at a second site, as bits, and the latency between the two sites.
+    far_site: (u8, u64),
 }
 
 /// Requests that arrive at a steady rate, whether or not the earlier ones were answered.
@@ -41,14 +43,26 @@ impl Timing {
 
 impl Hardware {
     pub(super) fn new(timing: Timing) -> Hardware {
-        Hardware { timing, lines: [0; MACHINES_MAX] }
+        Hardware { timing, lines: [0; MACHINES_MAX], far_site: (0, 0) }
+    }
+
+    pub(super) fn with_far_site(self, machines: u8, latency: u64) -> Hardware {
+        Hardware { far_site: (machines, latency), ..self }
     }
 
     /// When a message or a datagram arrives that is sent now. Only jitter lets it overtake an earlier one.
-    pub(super) fn arrival(&mut self, now: u64, from: usize, input: &Input, jitter: Option<&mut Dice>) -> u64 {
+    pub(super) fn arrival(
+        &mut self,
+        now: u64,
+        (from, to): (usize, usize),
+        input: &Input,
+        jitter: Option<&mut Dice>,
+    ) -> u64 {
         let Timing { latency_us, jitter_us, bytes_per_second, .. } = self.timing;
         self.lines[from] = self.lines[from].max(now) + time_for(wire_bytes(input), bytes_per_second);
-        self.lines[from] + latency_us + jitter.map_or(0, |d| d.below(jitter_us + 1))
+        let (far, distance) = self.far_site;
+        let latency = if (far >> from ^ far >> to) & 1 == 1 { distance } else { latency_us };
+        self.lines[from] + latency + jitter.map_or(0, |d| d.below(jitter_us + 1))
     }
 
     /// How long a job takes. Timers, polls and the reports of jobs take no time.
@@ -127,6 +141,7 @@ impl Cluster<'_> {
         self.inputs.set_time(self.log.now);
         self.note_partition();
         (0..self.nodes.len()).for_each(|node| self.request_tick(node));
+        self.poll_embedded()?;
         self.send_load()
     }
 

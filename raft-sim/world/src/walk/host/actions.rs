@@ -2,16 +2,16 @@
 
 use raft_core::Index;
 use raft_core::journal::Directory;
-use raft_core::message::Envelope;
+use raft_core::message::{Envelope, Message};
 use raft_core::replica::erased::Erased;
 use raft_core::replica::{ActionOf, ReplicaAction, StopReason};
 use raft_node::{Action, Notice};
 
-use super::{Cluster, Machine, place_of};
+use super::{Cluster, Machine, Process, place_of};
 use crate::dice::Dice;
 use crate::walk::inputs::Input;
 use crate::walk::ledger::Store;
-use crate::walk::rules::{Verdict, broken, opened};
+use crate::walk::rules::{Verdict, broken, limits, opened};
 
 /// One in this many promises that a node sends while its disk is busy is looked up on a copy of that disk, after a power loss.
 const POWER_LOSS_ODDS: u64 = 3;
@@ -61,6 +61,7 @@ impl Cluster<'_> {
         self.check_due_snapshot(node)?;
         if let Some(process) = self.nodes[node].process.as_ref().filter(|_| self.can_afford_check()) {
             self.rules.check_closely(node, process.node.replica(), now, elapsed)?;
+            limits::check_memory(node, process, &self.settings)?;
         }
         self.audit(node)
     }
@@ -73,7 +74,13 @@ impl Cluster<'_> {
         let is_failing = store_disk.struck().is_some()
             || Store::of(&mut process.applier).is_some_and(|store| store.is_failing());
         self.rules.stopped(node, reason, process.node.replica(), is_failing, process.config.feature_level)?;
-        self.crash(node)
+        self.crash(node)?;
+        // Such a node refuses to start until an operator has looked at it.
+        if matches!(reason, StopReason::Differs { .. }) {
+            self.inputs.take(&mut |of, input| of == node && matches!(input, Input::Start));
+        }
+        self.nodes[node].last_stop = Some(reason.clone());
+        Ok(())
     }
 
     fn act(&mut self, node: usize, action: Action) -> Verdict {
@@ -91,6 +98,7 @@ impl Cluster<'_> {
                 let is_forged = !self.inputs.is_calm() && self.dice.one_in(FORGED_SIGN_ODDS);
                 if is_forged || self.replica(place_of(peer)).is_none() {
                     self.nodes[node].process.iter_mut().for_each(|it| it.node.handle_sign(peer));
+                    self.rules.suspects_leader(node);
                 }
             }
             Action::Scrub(job) => {
@@ -137,6 +145,7 @@ impl Cluster<'_> {
                 return self.check_sent(node, &envelope).and_then(|()| self.send(node, envelope));
             }
             ReplicaAction::Disk(batch) => {
+                limits::check_batch(node, &batch.ops)?;
                 process.audit.note(&batch.ops);
                 process.batch = Some((self.dice.roll(), elapsed));
                 Input::Batch(batch.ops)
@@ -146,12 +155,12 @@ impl Cluster<'_> {
             ReplicaAction::TakeSnapshot(job) => {
                 process.has_put_off = false;
                 self.oracles.ask(node, |oracles| oracles.froze(node, job.last(), None))?;
-                self.encode_snapshot(node, &job);
-                return Ok(());
+                return self.encode_snapshot(node, &job);
             }
             ReplicaAction::Reply(ticket, outcome) => {
                 let (outcome, applied) = (opened(outcome), process.node.replica().applied());
                 self.log.note(node, &|| format!("ends request {}: {outcome:?}", ticket.0));
+                self.oracles.replied(node, ticket, &outcome)?;
                 return self.rules.requests.ended(node, ticket, &outcome, applied, elapsed);
             }
             ReplicaAction::RoleChanged(change) => {
@@ -178,6 +187,8 @@ impl Cluster<'_> {
             let what = format!("sends {} at an unsupported feature level", envelope.message.name());
             return broken("feature-level", node, &what);
         }
+        limits::check_message(node, &envelope.message, process)?;
+        check_digest_of_copy(node, &envelope.message, process)?;
         let is_promise = self.rules.sent(node, envelope, replica.raft())?;
         let ends_repair = self.rules.ends_repair(node, envelope);
         // A crash hardly ever comes right after a promise.
@@ -188,4 +199,23 @@ impl Cluster<'_> {
         }
         Ok(())
     }
+}
+
+/// A copy of a leader's state is no second opinion. So it must be compared a few times before it tells a digest, except to a new member.
+fn check_digest_of_copy(node: usize, message: &Message, process: &Process) -> Verdict {
+    let (Message::StateDigest(digest), Some(copied)) = (message, process.copied_through) else {
+        return Ok(());
+    };
+    let replica = process.node.replica();
+    let is_recent = replica.applied().0 < copied.0 + 2 * process.settings.replica.digest_every;
+    let compared =
+        || (copied.0..=replica.applied().0).filter(|it| replica.digest_at(Index(*it)).is_some()).count();
+    if digest.last.index > copied && is_recent && !replica.raft().is_leader() && compared() < 3 {
+        let what = format!(
+            "has copied a state at index {copied}, and already sends its digest for {}",
+            digest.last.index
+        );
+        return broken("divergence", node, &what);
+    }
+    Ok(())
 }

@@ -2,24 +2,57 @@
 
 use raft_core::journal::{Directory, DiskOp, WrittenSnapshot};
 use raft_core::replica::erased::{AnyApplier, AnyImage, Erased};
-use raft_core::replica::{SnapshotJob, Work};
+use raft_core::replica::{LoadJob, SnapshotJob, Work};
 
 use super::{Cluster, FreeSpace, Machine};
 use crate::counts;
-use crate::disk_ops::perform;
+use crate::disk_ops::{Unreadable, perform};
+use crate::steps::Move;
 use crate::walk::inputs::Input;
 use crate::walk::ledger::{Ledger, Store};
 use crate::walk::read_back::check_work;
-use crate::walk::rules::{End, Verdict, broken};
+use crate::walk::rules::{End, Verdict, broken, limits};
 
 impl Cluster<'_> {
     pub(super) fn write_batch(&mut self, node: usize, ops: &[DiskOp]) -> Verdict {
         self.audit_double_crash(node, ops)?;
         self.audit_crash_points(node, ops)?;
         self.drill_within(node, ops)?;
+        if self.nodes[node].process.as_ref().is_some_and(|process| process.fails_write) {
+            return self.fail_batch(node, ops);
+        }
         self.perform(node, ops)?;
         self.audit_compaction(node, ops)?;
         self.report(node, Input::BatchDone)
+    }
+
+    /// One operation of a batch fails. If that is a sync, the next process can still read the sectors that never became durable.
+    fn fail_batch(&mut self, node: usize, ops: &[DiskOp]) -> Verdict {
+        let (done, failed) = ops.split_at(self.dice.place(ops.len()));
+        self.perform(node, done)?;
+        if let Some(DiskOp::Sync { file }) = failed.first() {
+            _ = self.nodes[node].disk.fail_sync(file, &mut || self.dice.one_in(2));
+            self.log.counts.hit("syncs that failed");
+        }
+        self.harm_process(Move::FailDisk, node)
+    }
+
+    /// Reads entries or a chunk of a snapshot.
+    pub(super) fn load(&mut self, node: usize, job: &LoadJob) -> Verdict {
+        let Machine { process: Some(process), disk, .. } = &mut self.nodes[node] else { return Ok(()) };
+        let disk = Unreadable::after(disk, if process.fails_read { 0 } else { u64::MAX });
+        let mut reads = Vec::new();
+        let outcome = job.run(&mut |file, offset, bytes| {
+            reads.push((file.to_owned(), offset));
+            disk.read(file, offset, bytes)
+        });
+        if disk.has_failed() {
+            self.rules.read_failed(node);
+            self.log.fault(node, "failed read");
+            self.log.counts.hit("reads that failed");
+        }
+        limits::check_reads(node, &reads)?;
+        self.report(node, Input::Loaded(Box::new(outcome)))
     }
 
     /// Stores pieces of an incoming snapshot.
@@ -34,17 +67,22 @@ impl Cluster<'_> {
         self.report(node, Input::Received(fitting))
     }
 
-    pub(super) fn encode_snapshot(&mut self, node: usize, job: &SnapshotJob<AnyImage>) {
+    pub(super) fn encode_snapshot(&mut self, node: usize, job: &SnapshotJob<AnyImage>) -> Verdict {
         let (mut ops, now) = (Vec::new(), self.reading(node));
-        let written = job.write_within(self.dice.pick(&[0, 4 << 10, u64::MAX]), &mut |op| {
+        let room = self.dice.pick(&[0, 4 << 10, u64::MAX]);
+        let written = job.write_within(room, &mut |op| {
             ops.push(op);
             Ok::<(), !>(())
         });
         match (written, self.replica_mut(node)) {
-            (Ok(written), _) => self.inputs.add(node, Input::Write(ops, Box::new(written)), &mut self.dice),
+            (Ok(written), _) => {
+                limits::check_allocated(node, &ops, room)?;
+                self.inputs.add(node, Input::Write(ops, Box::new(written)), &mut self.dice);
+            }
             (Err(error), Some(replica)) => replica.handle_snapshot_failed(now, &error.to_string()),
             (Err(_), None) => {}
         }
+        Ok(())
     }
 
     pub(super) fn write_snapshot(
@@ -74,6 +112,14 @@ impl Cluster<'_> {
             let what = format!("applies more, while its store has not synced {before} bytes");
             return broken("snapshot-due", node, &what);
         }
+        let is_repair = process.node.replica().is_damaged();
+        if applier.applied() < from && !is_repair {
+            return broken("apply-order", node, &format!("takes its state back from index {from}"));
+        }
+        if worked.restored().is_some_and(|last| is_repair || last > process.started_from) {
+            process.copied_through = worked.restored();
+        }
+        self.oracles.worked(&worked);
         let is_intact = Store::of(applier).is_none_or(|store| !store.is_failing());
         let index = is_intact.then(|| applier.applied());
         if let Some(application) = &mut self.application {
@@ -94,7 +140,7 @@ impl Cluster<'_> {
         ops.iter().position(|op| needs_space(op) && (is_full || (is_cramped && self.dice.one_in(4))))
     }
 
-    pub(super) fn perform(&mut self, node: usize, ops: &[DiskOp]) -> Verdict {
+    pub(in crate::walk) fn perform(&mut self, node: usize, ops: &[DiskOp]) -> Verdict {
         for op in ops {
             match perform(&mut self.nodes[node].disk, op) {
                 Ok(()) => self.oracles.performed(node, op, &self.nodes[node].disk)?,

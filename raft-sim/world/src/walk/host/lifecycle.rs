@@ -62,7 +62,7 @@ impl Cluster<'_> {
         self.log.note(node, &|| settings.words());
         self.check_store(node, replica.misfit())?;
         let stored = store.as_ref().map(|it| it.stored.index()).unwrap_or_default();
-        self.rules.started(node, &replica, stored, &settings.replica)?;
+        self.rules.started(node, &replica, stored, &settings.replica, self.elapsed(node))?;
         if let Some(application) = &mut self.application {
             application.worked(node, applier.state_mut()).map_err(|failure| End::at(node, failure))?;
         }
@@ -100,9 +100,9 @@ impl Cluster<'_> {
         node: usize,
         settings: &ProcessSettings,
     ) -> Result<Option<(Journal, Restored)>, End> {
-        let Machine { disk, space, .. } = &self.nodes[node];
+        let Machine { disk, space, has_copied_files, .. } = &self.nodes[node];
         let free = if *space == FreeSpace::Full { 0 } else { u64::MAX };
-        let directory = Unreadable::after(disk, u64::MAX).with_room(free);
+        let directory = Unreadable::after(disk, u64::MAX).with_room(free).copied(*has_copied_files);
         let recovery = match Recovery::start(settings.journal.clone(), &directory, OnDamage::Abstain) {
             Ok(recovery) => recovery,
             Err(error) => return self.rules.refused(node, &DetachError::Restore(error)).map(|()| None),
@@ -112,12 +112,16 @@ impl Cluster<'_> {
             self.perform(node, &recovery.ops()[..performed])?;
             return self.crash(node).map(|()| None);
         }
+        self.try_other_starts(node, &recovery)?;
         self.perform(node, recovery.ops())?;
         self.try_false_start(node, &recovery)?;
         let report = recovery.report().clone();
         let (journal, restored) = recovery.finish();
         self.oracles
             .ask(node, |oracles| oracles.recovered(node, &restored, &report, &self.nodes[node].disk))?;
+        if std::mem::take(&mut self.nodes[node].has_copied_files) && !restored.hard_state().copied {
+            return broken("set-back", node, "trusts its log, although its files are copies").map(|()| None);
+        }
         self.rules.check_knowledge(node, &restored)?;
         self.audit_recovery(node, &restored)?;
         Ok(Some((journal, restored)))
@@ -148,7 +152,18 @@ impl Cluster<'_> {
             founding: (self.nodes.iter().map(record).collect(), self.settings.epoch),
             addresses: Default::default(),
         };
+        let is_reconfigured = |process: &Process| process.has_met_other_limits;
         Process {
+            started_from: replica.raft().snapshot_last().index,
+            copied_through: None,
+            widest: settings.replica.raft.clone(),
+            has_met_other_limits: self
+                .nodes
+                .iter()
+                .filter_map(|it| it.process.as_deref())
+                .any(is_reconfigured),
+            fails_write: false,
+            fails_read: false,
             node: Node::new(config, replica, self.reading(node)).0,
             applier,
             config: settings.replica.raft.clone(),

@@ -20,21 +20,16 @@ impl Rules {
         replica: &Replica<Erased>,
         stored: Index,
         config: &ReplicaConfig,
+        now: u64,
     ) -> Verdict {
         if Some(replica.raft().term()) < self.committed_term(stored) {
             return broken("set-back", node, "starts in an earlier term than its store has seen");
         }
+        self.configured(node, config);
         self.records[node].process.committed_at_start = self.last_committed();
         let record = &mut self.records[node];
         record.has_unread_rot = false;
-        record.process.election_timeout = config.raft.election_timeout.0;
-        record.process.has_leases = config.raft.lease_drift_ppm.is_some();
-        // A process with other settings is bound only by the grants that have left its predecessor.
-        let lease_length = record.process.has_leases.then_some(record.process.election_timeout);
-        if std::mem::replace(&mut record.lease_length, lease_length) != lease_length {
-            record.patience.iter_mut().for_each(|(.., until)| *until = record.granted_until.min(*until));
-        }
-        self.requests.started(node, config);
+        (record.process.called, record.process.recalls_until) = (now, now + config.raft.recall_timeout.0);
         let abstains = replica.raft().status().abstaining;
         if record.losses.is_empty() && (abstains || replica.misfit().is_some()) {
             return broken("damaged-start", node, "treats an intact disk or store as damaged");
@@ -43,12 +38,25 @@ impl Rules {
             return broken("set-back", node, "does not abstain, although its store is ahead of its log");
         }
         record.process.must_ask = super::others(replica.raft().configuration(), node);
-        record.process.lacks_target = abstains;
+        (record.process.lacks_target, record.process.has_started_abstaining) = (abstains, abstains);
         record.process.abstains_in = abstains.then(|| replica.raft().boot());
         if abstains {
             (record.sent.entry, record.heard.entry) = Default::default();
         }
         if record.is_recalling { Ok(()) } else { self.check_promises(node, replica.raft()) }
+    }
+
+    /// A process starts with these settings.
+    pub(in crate::walk) fn configured(&mut self, node: usize, config: &ReplicaConfig) {
+        let record = &mut self.records[node];
+        record.process.election_timeout = config.raft.election_timeout.0;
+        record.process.has_leases = config.raft.lease_drift_ppm.is_some();
+        // A process with other settings is bound only by the grants that have left its predecessor.
+        let lease_length = record.process.has_leases.then_some(record.process.election_timeout);
+        if std::mem::replace(&mut record.lease_length, lease_length) != lease_length {
+            record.patience.iter_mut().for_each(|(.., until)| *until = record.granted_until.min(*until));
+        }
+        self.requests.started(node, config);
     }
 
     /// A process that has started has all that the ones before it have promised, unless it knows of its loss.
@@ -101,7 +109,8 @@ impl Rules {
         #[allow(clippy::wildcard_enum_match_arm, reason = "a walk gives no cause for the others")]
         let has_cause = match reason {
             StopReason::DiskFailed => record.process.has_failed,
-            StopReason::Damaged => record.has_unread_rot,
+            StopReason::Damaged => record.has_unread_rot || record.process.has_failed_read,
+            StopReason::Differs { .. } => record.process.has_diverged,
             StopReason::Snapshot { .. } => {
                 record.process.has_failed || record.has_unread_rot || is_store_failing || is_stateless
             }
@@ -137,6 +146,27 @@ impl Rules {
         self.records[node].process.has_failed = true;
     }
 
+    pub(in crate::walk) fn read_failed(&mut self, node: usize) {
+        self.records[node].process.has_failed_read = true;
+    }
+
+    pub(in crate::walk) fn diverged(&mut self, node: usize) {
+        (self.has_divergence, self.records[node].process.has_diverged) = (true, true);
+    }
+
+    pub(in crate::walk) fn has_started_abstaining(&self, node: usize) -> bool {
+        self.records[node].process.has_started_abstaining
+    }
+
+    /// Whether the rollback check of a node has asked another one since [`forget_questions`](Rules::forget_questions).
+    pub(in crate::walk) fn has_asked(&self, node: usize, other: usize) -> bool {
+        self.records[node].process.has_asked >> other & 1 == 1
+    }
+
+    pub(in crate::walk) fn forget_questions(&mut self, node: usize) {
+        (self.records[node].process.has_asked, self.records[node].process.must_ask) = (0, 0);
+    }
+
     /// Ends the walk if another node is in the check that must reveal its rollback: this process may have been the only witness.
     pub(in crate::walk) fn crashed(&mut self, node: usize) -> Verdict {
         self.records[node].process = OfProcess::default();
@@ -166,6 +196,7 @@ impl Rules {
         if loss == Loss::Rollback {
             (record.sent, record.was_rolled_back, record.is_recalling) = (record.heard, true, true);
         }
+        record.was_rolled_back |= loss == Loss::Clone;
     }
 
     pub(in crate::walk) fn recalled(&mut self, node: usize) {

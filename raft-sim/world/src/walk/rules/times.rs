@@ -30,6 +30,9 @@ impl Rules {
         {
             return broken("stalled-disk", node, "campaigns, while its disk stands still");
         }
+        if (before, raft.status().role) == (RoleName::Follower, RoleName::PreCandidate) {
+            return self.check_campaign(node, now);
+        }
         Ok(())
     }
 

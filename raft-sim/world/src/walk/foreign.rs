@@ -1,0 +1,44 @@
+//! Messages that are meant for somebody else: for a member with the same number in another cluster or epoch, or for another disk.
+//!
+//! They are made from recent messages of our own, so that they fit the situation. A node must refuse each, without any other effect.
+
+use raft_core::message::{Envelope, Message};
+use raft_core::{ClusterId, Epoch, Incarnation, Violation};
+
+use super::host::Cluster;
+use super::rules::{Verdict, broken};
+
+/// A step sends at most this many messages.
+const MESSAGES_MAX: usize = 8;
+
+impl Cluster<'_> {
+    pub(super) fn send_foreign_messages(&mut self, node: usize) -> Verdict {
+        let recent: Vec<Envelope> = self.inputs.kept_for(node).take(MESSAGES_MAX).cloned().collect();
+        let (now, member) = (self.reading(node), self.nodes[node].member);
+        for mut envelope in recent.into_iter().filter(|envelope| envelope.to == member) {
+            let of = match self.dice.below(3) {
+                // Such an answer rightly tells a node that its epoch is over.
+                0 if !matches!(envelope.message, Message::RecallAnswer(_)) => {
+                    envelope.epoch = Epoch(envelope.epoch.0.wrapping_add(1));
+                    "a later epoch"
+                }
+                1 => {
+                    envelope.to.incarnation = Incarnation(member.incarnation.0 + 1);
+                    "another disk"
+                }
+                _ => {
+                    envelope.cluster = ClusterId(envelope.cluster.0 + 1);
+                    "another cluster"
+                }
+            };
+            let Some(replica) = self.replica_mut(node).filter(|it| it.stopping().is_none()) else { break };
+            let (name, before) = (envelope.message.name(), replica.raft().status());
+            let is_refused = replica.handle_message(now, envelope) == Err(Violation::Misaddressed);
+            if !is_refused || replica.raft().status() != before {
+                return broken("void-message", node, &format!("takes a message {name} for {of}"));
+            }
+            self.log.counts.hit("messages for another cluster, epoch or disk");
+        }
+        self.poll_soon(node)
+    }
+}

@@ -1,0 +1,84 @@
+//! The rollback check, in which a node that starts asks the other members what they have heard of it.
+
+use raft_core::Raft;
+use raft_core::journal::{OnDamage, Recovery};
+use raft_core::replica::StopReason;
+
+use super::{TIMEOUT_BEATS, Voters};
+use crate::walk::ghosts::messages_of;
+use crate::walk::host::{Cluster, place_of};
+use crate::walk::inputs::Input;
+use crate::walk::rules::{Loss, Verdict, broken};
+
+impl Cluster<'_> {
+    /// A virtual machine is cloned, so two processes take one boot number. The members hear the clone first, and must stop the other.
+    pub(super) fn clone_disk(&mut self, voters: &Voters) -> Verdict {
+        let node = voters.followers[0];
+        self.crash(node)?;
+        let Ok(recovery) =
+            Recovery::start(self.settings.journal.clone(), &self.nodes[node].disk, OnDamage::Refuse)
+        else {
+            return Ok(());
+        };
+        let (config, seed) = (self.settings.replica.raft.clone(), self.dice.roll());
+        let Ok(mut clone) = Raft::new(config, recovery.finish().1, self.reading(node), seed) else {
+            return Ok(());
+        };
+        self.lose(node, Loss::Clone);
+        for envelope in messages_of(&mut clone) {
+            self.handle(place_of(envelope.to), Input::Message(envelope))?;
+        }
+        self.nodes[node].last_stop = None;
+        self.flow(u64::MAX)?;
+        self.rules.recalled(node);
+        self.check_rollback_noticed(node, "does not notice that a clone has used its boot number")
+    }
+
+    /// No node knows that its disk is the newest one. So it asks a member that has not answered, as soon as that member is up.
+    pub(super) fn restart_beside_late_member(&mut self, Voters { leader, followers }: &Voters) -> Verdict {
+        let (node, late) = (followers[0], followers[1]);
+        (self.inputs.cuts[node], self.inputs.cuts[late]) = (1 << late, 1 << node);
+        self.crash(node)?;
+        self.wake(*leader)?;
+        self.wait(2 * TIMEOUT_BEATS)?;
+        self.inputs.cuts = Default::default();
+        self.rules.forget_questions(node);
+        self.crash(late)?;
+        self.flow(u64::MAX)?;
+        if self.rules.has_asked(node, late) {
+            return Ok(());
+        }
+        broken(
+            "recall-first",
+            node,
+            &format!("does not repeat its rollback check when n{} turns up", late + 1),
+        )
+    }
+
+    /// Only the leader knows what the node had acknowledged, and the node's rollback check does not reach it. The leader must tell it later.
+    pub(super) fn roll_back_beside_late_witness(&mut self, Voters { leader, followers }: &Voters) -> Verdict {
+        let node = followers[0];
+        self.nodes[node].copy = None;
+        self.copy_disk(node);
+        let before = self.at(node).raft().status().last;
+        self.write()?;
+        if self.at(node).raft().status().last == before || !self.replace_by_copy(node)? {
+            return Ok(());
+        }
+        self.nodes[node].last_stop = None;
+        self.inputs.lasting.loses = Some(|message| matches!(message, raft_core::message::Message::Recall(_)));
+        self.wake(*leader)?;
+        self.wait(2 * TIMEOUT_BEATS)?;
+        self.end_faults()?;
+        self.rules.recalled(node);
+        self.check_rollback_noticed(node, "is not reminded of the entries that it had acknowledged")
+    }
+
+    fn check_rollback_noticed(&mut self, node: usize, otherwise: &str) -> Verdict {
+        let has_stopped = matches!(self.nodes[node].last_stop, Some(StopReason::SetBack { .. }));
+        if has_stopped || self.rules.has_started_abstaining(node) {
+            return self.come_to_rest(node);
+        }
+        broken("set-back", node, otherwise)
+    }
+}
