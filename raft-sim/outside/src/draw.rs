@@ -149,6 +149,7 @@ impl Plan {
             byte_weight,
             signs: Signs::None,
             has_readers: false,
+            has_shared_seed: false,
             network,
             hardware,
             load,

@@ -121,6 +121,8 @@ impl World<'_> {
 
     pub(crate) fn end_fault(&mut self, number: usize) {
         self.note(format!("fault {} ends", number + 1));
+        let (env, rig) = self.cluster.parts::<Rig>();
+        rig.meter.note_fault_end(env.now);
         self.flap(number, false);
         self.faults.retain(|struck| struck.number != number);
         (0..self.machines().len()).for_each(|machine| self.follow_faults(machine));

@@ -223,7 +223,7 @@ impl World<'_> {
         if *reply == Reply::Refused && self.try_again(id) {
             return;
         }
-        let Some(Open { first: id, machine, is_write, shown_as: (client, operation), .. }) =
+        let Some(Open { first: id, since, machine, is_write, shown_as: (client, operation), .. }) =
             self.clients.open.remove(&id)
         else {
             return;
@@ -236,6 +236,10 @@ impl World<'_> {
             }
         };
         self.count(name);
+        if let Reply::Done(_) = reply {
+            let now = self.now;
+            self.rig().meter.note_done(now, since);
+        }
         self.clients.free_lanes.insert(client);
         let (operations, env) = (&mut self.clients.operations, self.cluster.env());
         env.counts.hit(counter);

@@ -51,6 +51,9 @@ pub struct Plan {
     /// Further clients read within bounds, and follow the applied commands. They need the keys of the usual state machine.
     #[serde(default)]
     pub has_readers: bool,
+    /// Every process of the whole node gets the plan's seed instead of a random one, as on a host without a source of entropy.
+    #[serde(default)]
+    pub has_shared_seed: bool,
     /// What is between the machines.
     pub network: Network,
     /// What each machine has.
@@ -334,11 +337,12 @@ impl Plan {
         let (network, hardware, load) = (line(&self.network), line(&self.hardware), line(&self.load));
         let (signs, has_readers) = (line(&self.signs), self.has_readers);
         let (mixed, clocks) = (self.has_mixed_settings, line(&self.clock_ppm));
+        let shared_seed = if self.has_shared_seed { " \"has_shared_seed\": true," } else { "" };
         let (faults, tasks) = (list(&self.faults), list(&self.tasks));
         format!(
             "{{\n  \"seed\": {seed}, \"voters\": {voters}, \"seconds\": {seconds}, \"has_default_settings\": {has_default_settings},\n  \
              \"is_bare\": {is_bare}, \"byte_weight\": {byte_weight}, \"signs\": {signs}, \"has_readers\": {has_readers},\n  \
-             \"has_mixed_settings\": {mixed}, \"clock_ppm\": {clocks},\n  \
+             \"has_mixed_settings\": {mixed}, \"clock_ppm\": {clocks},{shared_seed}\n  \
              \"network\": {network},\n  \"hardware\": {hardware},\n  \"load\": {load},\n  \
              \"faults\": [{faults}],\n  \"tasks\": [{tasks}]\n}}"
         )

@@ -9,6 +9,7 @@ use raft_sim_world::subject::driven::{self, Deed, Env};
 use raft_sim_world::subject::{DiskOp, Fact, Io};
 
 use crate::lines::Lines;
+use crate::metrics::Meter;
 use crate::plan::Plan;
 use crate::world::{Call, Event};
 use crate::{machines_of, time_for};
@@ -32,6 +33,7 @@ pub(crate) struct Rig {
     /// What processes have done during the present event.
     pub(crate) heard: VecDeque<Event>,
     pub(crate) counts: Counts,
+    pub(crate) meter: Meter,
     /// Each line with its time.
     pub(crate) story: Vec<(u64, String)>,
 }
@@ -110,9 +112,9 @@ impl Rig {
     pub(crate) fn new(plan: &Plan, env: &mut Env) -> Rig {
         let founders = (1 << plan.voters) - 1;
         let machines = machines_of(founders).map(|at| Machine::new(at as u64 + 1, founders)).collect();
-        let (lines, agenda, heard, counts, story) = Default::default();
+        let (lines, agenda, heard, counts, meter, story) = Default::default();
         let (plan, chance) = (plan.clone(), env.choices.stream("syncs", 0, 0));
-        Rig { plan, machines, lines, chance, agenda, cues: 0, heard, counts, story }
+        Rig { plan, machines, lines, chance, agenda, cues: 0, heard, counts, meter, story }
     }
 
     pub(crate) fn plan_event(&mut self, env: &mut Env, at: u64, event: Event) {
@@ -154,7 +156,9 @@ impl driven::Rig for Rig {
             self.count("datagrams that met a full send buffer");
             return None;
         }
-        self.lines.departure(&self.plan, env.now, (from, to), bytes as u64).filter(|_| !is_full)
+        let departure = self.lines.departure(&self.plan, env.now, (from, to), bytes as u64);
+        self.meter.note_datagram(bytes as u64, departure.is_none());
+        departure.filter(|_| !is_full)
     }
 
     fn disk_time(&mut self, env: &mut Env, node: usize, op: Option<&DiskOp>, others: usize) -> u64 {
@@ -188,11 +192,16 @@ impl driven::Rig for Rig {
             Deed::Fact(Fact::Members { voters, outgoing, learners }) => {
                 Event::Members(node, [voters, outgoing, learners].map(<[u64]>::to_vec))
             }
-            Deed::Fact(Fact::Applied { index, content }) if self.plan.has_readers => {
+            Deed::Fact(Fact::Applied { index, content }) => {
+                self.meter.note_applied(node, index);
+                if !self.plan.has_readers {
+                    return;
+                }
                 Event::Applied(index, content.to_vec())
             }
             Deed::Fact(Fact::Restored { index, .. }) => {
                 self.machines[node].awaits_repair = false;
+                self.meter.note_restored(node, index);
                 return self.story.push((env.now, format!("n{} has the state of index {index}", node + 1)));
             }
             Deed::Fact(_) => return,

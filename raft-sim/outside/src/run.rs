@@ -11,6 +11,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::keys::Keys;
 use crate::load::Operations;
+use crate::metrics::Metrics;
 use crate::plan::Plan;
 use crate::rig::Rig;
 use crate::world::World;
@@ -28,6 +29,8 @@ pub struct Report {
     pub failure: Option<Breach>,
     /// How often each thing has happened.
     pub counts: Counts,
+    /// How fast the cluster was.
+    pub metrics: Metrics,
     /// Faults, tasks, leaders and copies, each with its time.
     pub story: Vec<String>,
 }
@@ -76,6 +79,7 @@ pub fn run_recorded(
     let mut counts = std::mem::take(&mut rig.counts);
     counts.add_all(&env.counts);
     counts.add("events", env.events);
+    let metrics = std::mem::take(&mut rig.meter).finish(env.now, world.last_term);
 
     setup.load.clients = world.clients.lanes;
     let run = RunReport {
@@ -90,7 +94,7 @@ pub fn run_recorded(
         history: trace.is_on().then(|| world.clients.operations.history()).flatten(),
         ..RunReport::of_steps((0, 0), trace, None)
     };
-    (run, Report { failure: breach, counts, story })
+    (run, Report { failure: breach, counts, metrics, story })
 }
 
 /// The environment of a plan. It has no clients, faults or crashes of its own, and a machine for each newcomer.

@@ -139,7 +139,7 @@ impl<'s> WholeNode<'s> {
         io.report(Fact::Recovered { term, vote, last: disk.last().index.0 });
 
         let (now, raft) = (Instant(io.now()), settings.raft.clone());
-        let seed = io.random();
+        let seed = if rig(io).plan.has_shared_seed { rig(io).plan.seed } else { io.random() };
         let (replica, applier) =
             service.open(io, Box::new(move |machine| machine.detach(settings, journal, disk, now, seed)))?;
         // The first byte of a datagram names its sender.

@@ -169,6 +169,8 @@ impl<'p> World<'p> {
         self.judge_availability();
         self.watch_succession();
         self.read();
+        let (env, Rig { meter, machines, .. }) = self.cluster.parts();
+        meter.sample(env.now, (0..machines.len()).filter(|at| machines[*at].is_running));
         (0..self.machines().len()).for_each(|at| self.supervise(at));
         self.is_over = self.now >= self.plan.seconds * SECOND && self.close();
     }

@@ -1,4 +1,4 @@
-//! `speed`: runs fixed plans, and compares their speed in virtual time with recorded results.
+//! `speed`: runs fixed plans of the preset `lasting`, and compares their speed in virtual time with recorded results.
 //!
 //! No formula predicts the speed of every deployment that a seed can draw, so a bound on fresh seeds raises false alarms. A fixed
 //! plan needs no formula: it is compared with itself. The figures do not depend on the machine.
@@ -10,12 +10,9 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use raft_sim_cli::shared::{EXIT_OK, Output, out, read_plan};
+use raft_sim_cli::shared::{EXIT_OK, Output, out, read};
 use raft_sim_oracles::failure::FailureKind;
-use raft_sim_world::counts;
-use raft_sim_world::measures::Measure;
-use raft_sim_world::run::{RunOptions, RunReport, run_plan};
-use raft_sim_world::text_file;
+use raft_sim_outside::{Plan, Report, run_recorded, whole_node};
 
 use crate::checkout::source_root;
 
@@ -25,26 +22,19 @@ const RESULTS: &str = "raft-sim/bugs/speed/results.json";
 const SEEDS: u64 = 7;
 
 /// The name of a figure, how to read it, and a difference that is too small to count.
-type Figure = (&'static str, fn(&RunReport) -> u64, u64);
+type Figure = (&'static str, fn(&Report) -> u64, u64);
 
-const FIGURES: [Figure; 9] = [
-    ("operations answered", |run| run.operations().0, 20),
-    ("elections", |run| run.counts.get(counts::ELECTIONS), 0),
-    ("time to converge, % of an election timeout", |run| run.converged_in, 20),
-    ("milliseconds to catch up", |run| run.counts.get(counts::CATCH_UP_MICROSECONDS) / 1_000, 20),
-    ("% of steady writes committed", |run| run.counts.get(counts::CATCH_UP_COMMIT_PERCENT), 0),
-    ("datagrams delivered", |run| run.counts.get(counts::DATAGRAMS_DELIVERED), 200),
-    ("datagrams dropped by full queues", |run| run.counts.get(counts::LOST_AT_FULL_QUEUE), 200),
-    (
-        "slowest answer, % of the expected time",
-        |run| run.measures.get(Measure::SlowestAnswer).unwrap_or(0),
-        20,
-    ),
-    (
-        "answers before losses, 50 for as many as after",
-        |run| run.measures.get(Measure::Throughput).unwrap_or(0),
-        0,
-    ),
+const FIGURES: [Figure; 10] = [
+    ("requests done", |run| run.metrics.latencies.len() as u64, 20),
+    ("median latency, ms", |run| run.metrics.latency(50) / 1_000, 2),
+    ("p99 latency, ms", |run| run.metrics.latency(99) / 1_000, 200),
+    ("longest pause, ms", |run| run.metrics.longest_pause / 1_000, 200),
+    ("time to catch up, ms", |run| run.metrics.lagging / 1_000, 200),
+    ("kilobytes sent", |run| run.metrics.bytes_sent / 1_000, 20),
+    ("datagrams dropped by full queues", |run| run.metrics.queue_drops, 200),
+    ("snapshots installed", |run| run.counts.get("states installed"), 0),
+    ("leaders", |run| run.counts.get("leaders"), 0),
+    ("terms", |run| run.metrics.last_term, 1),
 ];
 
 /// The figures of each plan, by the name of its file.
@@ -76,12 +66,14 @@ pub(crate) fn main(arguments: &SpeedArguments) -> Result<u8, String> {
         results.iter_mut().filter(|(name, _)| arguments.plan.as_ref().is_none_or(|plan| plan == *name))
     {
         let runs = run_all(&path.with_file_name(name))?;
-        if let Some((seed, failure)) = runs.iter().find_map(|run| Some((run.seed, run.failure.as_ref()?))) {
+        if let Some((seed, failure)) =
+            runs.iter().enumerate().find_map(|(seed, run)| Some((seed, run.failure.as_ref()?)))
+        {
             out!("FAILED {name} with the seed {seed}: {}: {}", failure.oracle, failure.what);
             return Ok(failure.kind.exit_code());
         }
-        for (figure, read, noise) in FIGURES {
-            let mut values: Vec<u64> = runs.iter().map(read).collect();
+        for (figure, measure, noise) in FIGURES {
+            let mut values: Vec<u64> = runs.iter().map(measure).collect();
             values.sort_unstable();
             let present = values[values.len() / 2];
             let before = recorded.insert(figure.to_owned(), present).unwrap_or(0);
@@ -109,8 +101,7 @@ pub(crate) fn plan_names(root: &Path) -> Result<Vec<String>, String> {
 }
 
 fn read_results(path: &Path) -> Result<Results, String> {
-    let text = text_file::read(path).map_err(|error| error.to_string())?;
-    let results: Results = serde_json::from_str(&text).map_err(|error| {
+    let results: Results = serde_json::from_str(&read(path)?).map_err(|error| {
         format!("{}: {error}; it must name plans, as in {{\"plan.json\": {{}}}}", path.display())
     })?;
     if results.is_empty() {
@@ -119,12 +110,9 @@ fn read_results(path: &Path) -> Result<Results, String> {
     Ok(results)
 }
 
-fn run_all(file: &Path) -> Result<Vec<RunReport>, String> {
-    let mut plan = read_plan(file)?;
-    let run = |seed| {
-        plan.setup.seed = seed;
-        run_plan(&plan, &RunOptions::default())
-    };
+fn run_all(file: &Path) -> Result<Vec<Report>, String> {
+    let plan = Plan::from_json(&read(file)?).map_err(|error| format!("{}: {error}", file.display()))?;
+    let run = |seed| run_recorded(&Plan { seed, ..plan.clone() }, &whole_node::start, None, false).1;
     Ok((0..SEEDS).map(run).collect())
 }
 

@@ -21,9 +21,9 @@ fn a_plan_is_compared_with_its_record_until_that_is_written_again() {
     xtask(&folder, &format!("speed results.json --plan {PLAN}"), 0, "as fast as recorded");
     xtask(&folder, "speed results.json --plan other.json", 2, "does not name the plan other.json");
 
-    record[PLAN]["operations answered"] = 9_000.into();
+    record[PLAN]["requests done"] = 9_000.into();
     fs::write(&results, record.to_string()).unwrap();
-    assert!(xtask(&folder, "speed results.json", 5, "operations answered").contains("9000"));
+    assert!(xtask(&folder, "speed results.json", 5, "requests done").contains("9000"));
     xtask(&folder, "speed results.json --write", 0, "recorded");
     xtask(&folder, "speed results.json", 0, "as fast as recorded");
 
