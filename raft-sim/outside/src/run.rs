@@ -10,6 +10,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::keys::Keys;
 use crate::load::Operations;
+use crate::metrics::Metrics;
 use crate::plan::Plan;
 use crate::rig::Rig;
 use crate::world::World;
@@ -27,6 +28,8 @@ pub struct Report {
     pub failure: Option<Breach>,
     /// How often each thing has happened.
     pub counts: Counts,
+    /// How fast the cluster was.
+    pub metrics: Metrics,
     /// Faults, tasks, leaders and copies, each with its time.
     pub story: Vec<String>,
 }
@@ -75,13 +78,14 @@ pub fn run_recorded(
     let mut counts = std::mem::take(&mut rig.counts);
     counts.add_all(&env.counts);
     counts.add("events", env.events);
+    let metrics = std::mem::take(&mut rig.meter).finish(env.now, world.last_term);
 
     let mut run = RunReport::new(plan.seed, trace);
     (run.fingerprint, run.events, run.virtual_time) = (env.fingerprint.0, env.events, env.now);
     run.counts = counts.clone();
     run.failure = failure.map(|failure| FailureReport::of(failure, env.events, env.now));
     run.history = run.trace.is_on().then(|| world.clients.operations.history()).flatten();
-    (run, Report { failure: breach, counts, story })
+    (run, Report { failure: breach, counts, metrics, story })
 }
 
 /// The environment of a plan. It has no clients, faults or crashes of its own, and a machine for each newcomer.
