@@ -53,7 +53,8 @@ pub struct RunReport {
     /// The seed.
     pub seed: u64,
     /// None for a run that has a plan of another type: see [`WorldReport::plan`].
-    plan: Option<Plan>,
+    #[doc(hidden)]
+    pub plan: Option<Plan>,
     /// Whether `cargo sim` would generate another plan from the seed.
     pub is_edited: bool,
     /// Whether this is a path that the model checker found. Then there is no seed.

@@ -65,11 +65,16 @@ impl Log {
     }
 
     pub(super) fn step(&mut self, node: usize, what: Move) {
+        self.counts.sometimes(
+            "partitions",
+            matches!(what, Move::Isolate | Move::Strand | Move::Swamp | Move::CutLink),
+        );
         self.record(Some(node), &|| What::Note { about: "step", detail: what.words().to_owned() });
     }
 
-    /// Records a fault that has struck a node, and that has no duration.
-    pub(super) fn fault(&mut self, node: usize, name: &str) {
+    /// Counts and records a fault that has struck a node, and that has no duration.
+    pub(super) fn fault(&mut self, node: usize, name: &'static str) {
+        self.counts.hit(name);
         self.begin_fault(name, &[node]);
     }
 

@@ -44,7 +44,7 @@ impl Cluster<'_> {
     fn move_away(&mut self, nodes: &[usize], distance: u64) {
         let far = nodes.iter().fold(0, |bits, node| bits | 1 << node);
         self.inputs.hardware = Some(Hardware::new(Timing::FAST).with_far_site(far, distance));
-        nodes.iter().for_each(|node| self.log.fault(*node, &format!("{} ms away", distance / 1_000)));
+        nodes.iter().for_each(|node| self.log.fault(*node, "distant node"));
     }
 
     /// Each answer to a question of the damaged voter arrives after it has repeated that question.
