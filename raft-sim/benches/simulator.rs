@@ -1,5 +1,5 @@
-//! How fast worlds run, on one core: events and virtual seconds a second, for 5 nodes with everything on, for 3 nodes
-//! with latency alone, and for what `run` runs by default. The script `shares` beside this file says where the time goes.
+//! How fast walks run, on one core: events and virtual seconds a second, for each kind of walk and for whole seeds. The script
+//! `shares` beside this file says where the time goes.
 //!
 //! `cargo bench -p raft-sim --bench simulator`. Medians of seven rounds over the same seeds; nothing is asserted.
 
@@ -7,32 +7,27 @@
 
 use std::time::Instant;
 
-use raft_sim::choices::Choices;
-use raft_sim::run::{RunOptions, run_seed};
-use raft_sim::swarm::{self, Mode, Setup};
+use raft_sim::run::{RunOptions, run_built_in};
+use raft_sim_world::plan::{Schedule, Walk, Walks};
 
 const ROUNDS: usize = 7;
-const SEEDS: usize = 12;
+const SEEDS: u64 = 12;
 
 fn main() {
     println!(
         "{:<34} {:>12} {:>12} {:>14} {:>16}",
-        "world", "events/s", "(spread)", "virtual s/s", "events a seed"
+        "walks", "events/s", "(spread)", "virtual s/s", "events a seed"
     );
-    let everything = |setup: &Setup| setup.voters == 5 && setup.mode == Mode::Everything;
-    measure("5 nodes, everything on", everything);
-    measure("3 nodes, latency alone", |setup| setup.voters == 3 && setup.mode == Mode::Control);
-    measure("as drawn", |_| true);
+    measure("key-value store, timed", Walk::is_of_application);
+    measure("ledger, timed", |walk| !walk.is_of_application() && walk.schedule() == Schedule::Timed);
+    measure("ledger, shuffled", |walk| walk.schedule() == Schedule::Shuffled);
+    measure("all", |_| true);
 }
 
-fn seeds(wanted: impl Fn(&Setup) -> bool) -> Vec<u64> {
-    let is_wanted = |seed: &u64| wanted(&swarm::draw(*seed, &mut Choices::seeded(*seed)));
-    (0..).filter(is_wanted).take(SEEDS).collect()
-}
-
-fn measure(name: &str, wanted: impl Fn(&Setup) -> bool) {
-    let seeds = seeds(wanted);
-    let rounds: Vec<Round> = (0..ROUNDS).map(|_| round(&seeds)).collect();
+fn measure(name: &str, is_wanted: fn(&Walk) -> bool) {
+    let mut plans: Vec<Walks> = (1..=SEEDS).map(Walks::of_seed).collect();
+    plans.iter_mut().for_each(|plan| plan.walks.retain(is_wanted));
+    let rounds: Vec<Round> = (0..ROUNDS).map(|_| round(&plans)).collect();
     let events = rounds[0].events;
     let rate = |amount: u64, nanos: u64| (u128::from(amount) * 1_000_000_000 / u128::from(nanos)) as u64;
     let mut nanos: Vec<u64> = rounds.iter().map(|round| round.nanos).collect();
@@ -44,7 +39,7 @@ fn measure(name: &str, wanted: impl Fn(&Setup) -> bool) {
         "{name:<34} {:>12} {spread:>12} {:>14} {:>16}",
         rate(events, median),
         rate(rounds[0].micros, median) / 1_000_000,
-        events / SEEDS as u64
+        events / SEEDS
     );
 }
 
@@ -56,11 +51,11 @@ struct Round {
     micros: u64,
 }
 
-fn round(seeds: &[u64]) -> Round {
+fn round(plans: &[Walks]) -> Round {
     let started = Instant::now();
     let mut sum = Round { nanos: 0, events: 0, micros: 0 };
-    for seed in seeds {
-        let report = run_seed(*seed, &RunOptions::default());
+    for plan in plans {
+        let report = run_built_in(plan, &RunOptions::default());
         sum.events += report.events;
         sum.micros += report.virtual_time;
     }

@@ -2,20 +2,19 @@
 
 use super::layout::{amount, item};
 
-/// Each name also stands for the counters that continue it after a colon, such as `datagrams dropped: ring`.
-const LINES: [(&str, &[&str]); 5] = [
-    ("network", &["datagrams lost", "datagrams dropped"]),
-    ("crashes", &["processes killed", "power losses", "restarts"]),
-    ("disks", &["unsynced sectors lost", "sectors rotted", "disks wiped"]),
-    ("time", &["clock jumps", "slow nodes"]),
-    ("operator", &["membership changes done", "leaders asked to hand over"]),
+const LINES: [(&str, &[&str]); 4] = [
+    ("network", &["partitions", "datagrams with a flipped bit"]),
+    ("crashes", &["processes killed", "power losses"]),
+    ("disks", &["full disk", "disk failure", "losses of data in walks"]),
+    ("time", &["clock set back", "early ticks in walks"]),
 ];
 
 pub(crate) fn faults(counts: &[(&str, u64)]) -> Vec<String> {
     let figure = |name: &&str| {
-        let own = counts.iter().filter(|(counter, _)| counter.split(':').next() == Some(name));
-        let sum = own.fold(0_u64, |sum, (_, count)| sum.saturating_add(*count));
-        (sum > 0).then(|| format!("{name}: {}", amount(sum)))
+        counts
+            .iter()
+            .find(|(counter, count)| counter == name && *count > 0)
+            .map(|(_, count)| format!("{name}: {}", amount(*count)))
     };
     let line = |(place, (topic, names)): (usize, &(&str, &[&str]))| {
         let figures: Vec<String> = names.iter().filter_map(figure).collect();
@@ -37,6 +36,6 @@ mod tests {
         for name in LINES.iter().flat_map(|(_, names)| *names) {
             assert!(text.contains(name), "{name}");
         }
-        assert!(text.contains("processes killed: 1;") && !text.contains("dropped: 1\n"), "{text}");
+        assert!(text.contains("processes killed: 1;"), "{text}");
     }
 }

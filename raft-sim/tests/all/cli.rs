@@ -71,12 +71,12 @@ fn replay_prints_the_part_that_is_asked_for() {
         let lines = ended.out.strip_suffix(&plain).expect("the report follows").lines();
         lines.map(str::to_owned).collect::<Vec<_>>()
     };
-    let votes = part(&["--kind", "raft", "--node", "1,2", "--from", "100", "--to", "5000"]);
+    let votes = part(&["--kind", "raft", "--node", "1,2", "--from", "10", "--to", "5000"]);
     assert!(votes.len() > 5, "{votes:?}");
     for line in &votes {
         let mut words = line.split_whitespace();
         let event: u64 = words.next().and_then(|event| event.parse().ok()).expect("the event comes first");
-        assert!((100..=5_000).contains(&event), "{line}");
+        assert!((10..=5_000).contains(&event), "{line}");
         assert!(words.nth(1).is_some_and(|node| ["n1", "n2"].contains(&node)), "{line}");
         assert!(!line.contains("sends"), "{line}");
     }
@@ -143,10 +143,10 @@ fn diff_shows_where_two_runs_part() {
     let run = short_run(&folder);
     let same = raft_sim(&["diff", &run, &run]);
     assert_eq!((same.code, same.out.trim()), (Some(0), "the runs are the same, event by event"));
-    let mut setup: Value = serde_json::from_str(&folder.read("short.json")).expect("a setup is JSON");
-    let faults = setup["faults"].as_array_mut().expect("the faults are a list");
-    faults.retain(|fault| fault["at"].as_u64() > Some(1_000_000));
-    let file = scratch("diff.json", &setup.to_string());
+    let mut plan: Value = serde_json::from_str(&folder.read("short.json")).expect("a plan is JSON");
+    let steps = plan["walks"][0]["steps"].as_array_mut().expect("the steps are a list");
+    steps.retain(|step| step["what"] != "Kill");
+    let file = scratch("diff.json", &plan.to_string());
     let other = raft_sim(&["diff", &run, words(&file)]);
     assert_eq!(other.code, Some(1), "{}{}", other.out, other.err);
     assert!(other.out.contains(&format!("\n{run}:\n")) && other.out.contains(words(&file)), "{}", other.out);
@@ -154,7 +154,7 @@ fn diff_shows_where_two_runs_part() {
 }
 
 #[test]
-fn a_setup_is_printed_edited_and_run_again() {
+fn a_plan_is_printed_edited_and_run_again() {
     let printed = raft_sim(&["setup", "2"]);
     assert_eq!(printed.code, Some(0), "{}", printed.err);
     let file = scratch("setup.json", &printed.out);
@@ -163,23 +163,17 @@ fn a_setup_is_printed_edited_and_run_again() {
     assert_eq!((unchanged.code, unchanged.line("fingerprint")), (Some(0), of_the_seed.line("fingerprint")));
 
     let mut edited: Value = serde_json::from_str(&printed.out).expect("what was printed is JSON");
-    let faults = edited["faults"].as_array().expect("the faults are a list").len();
-    assert!(
-        faults > 0 && printed.out.lines().count() < faults + 200,
-        "a fault has one line: {}",
-        printed.out
-    );
-    edited["faults"] = Value::Array(Vec::new());
+    edited["walks"][0]["steps"].as_array_mut().expect("the steps are a list").truncate(9);
     fs::write(&file, edited.to_string()).expect("the file can be written");
     let changed = raft_sim(&["replay", words(&file)]);
     assert_eq!(changed.code, Some(0), "{}", changed.err);
-    changed.assert_says(&[" 0 faults planned"]);
+    changed.assert_says(&["a timed walk of 9 steps"]);
     assert_ne!(changed.line("fingerprint"), of_the_seed.line("fingerprint"));
     fs::remove_file(&file).expect("the file can be removed");
 }
 
 #[test]
-fn a_setup_that_cant_be_is_refused_with_its_place() {
+fn a_plan_that_cant_be_is_refused_with_its_place() {
     let good = raft_sim(&["setup", "2"]).out;
     let with = |change: &dyn Fn(&mut Value)| {
         let mut setup: Value = serde_json::from_str(&good).expect("what was printed is JSON");
@@ -188,33 +182,17 @@ fn a_setup_that_cant_be_is_refused_with_its_place() {
     };
     let second_line = good.replacen("\n", "\n  \"sed\": 1,\n", 1);
     let cases = [
-        (String::new(), ":1:0: this is not a setup"),
-        ("{\"v\": 1}".to_owned(), "unknown field `v`"),
-        (second_line, ":2:7: this is not a setup: unknown field `sed`"),
+        (String::new(), ":1:0: this is not a plan"),
+        ("{\"v\": 1}".to_owned(), "missing field `seed`"),
+        (second_line, ":2:7: this is not a plan: unknown field `sed`"),
         (good[..good.len() / 2].to_owned(), "EOF"),
-        (with(&|setup| setup["voters"] = 0.into()), "voters must be from 1 to 15"),
-        (with(&|setup| setup["voters"] = 300.into()), "expected u8"),
-        (with(&|setup| setup["voters"] = 7.into()), "clock_ppm must have one number for each node"),
-        (
-            with(&|setup| setup["settings"]["heartbeat_interval"] = 0.into()),
-            "heartbeat_interval must be above",
-        ),
-        (
-            with(&|setup| setup["settings"]["datagram_bytes_max"] = 1.into()),
-            "datagram_bytes_max must be at least",
-        ),
-        (
-            with(&|setup| setup["settings"]["segment_bytes"] = 5_000.into()),
-            "segment_bytes must be whole sectors",
-        ),
-        (with(&|setup| setup["network"]["loss_ppm"] = 1_000_001.into()), "network.loss_ppm must be at most"),
-        (
-            with(&|setup| setup["network"]["latency"] = u64::MAX.into()),
-            "network.latency must be at most 2^36",
-        ),
-        (with(&|setup| setup["load"]["weights"] = vec![0; 5].into()), "load.weights must not all be zero"),
-        (with(&|setup| setup["faults"][0]["at"] = u64::MAX.into()), "faults must have spans"),
-        (with(&|setup| setup["faults"][0]["what"] = "flood".into()), "unknown variant `flood`"),
+        (with(&|plan| plan["walks"][0]["voters"] = 0.into()), "walk 0 must have 1 to 7 voters"),
+        (with(&|plan| plan["walks"][0]["voters"] = 300.into()), "expected u8"),
+        (with(&|plan| plan["clients"] = 0.into()), "`clients` must be from 1"),
+        (with(&|plan| plan["scale"] = 0.into()), "`scale` must be from 1"),
+        (with(&|plan| plan["walks"] = Value::Array(Vec::new())), "`walks` must not be empty"),
+        (with(&|plan| plan["walks"][0]["timing"]["latency_us"] = u64::MAX.into()), "must have no time above"),
+        (with(&|plan| plan["walks"][1]["steps"][0]["what"] = "Dance".into()), "unknown variant `Dance`"),
     ];
     let file = scratch("impossible.json", "");
     for (content, words_of_it) in cases {
@@ -241,7 +219,7 @@ fn a_run_tells_of_every_seed_in_json_and_of_all_in_words() {
     let reports: Vec<Value> = reports.collect();
     assert_eq!(reports.iter().map(|report| report["seed"].as_u64()).collect::<Vec<_>>(), [Some(3), Some(4)]);
     for report in &reports {
-        assert!(report["failure"].is_null() && report["counts"]["datagrams delivered"].as_u64() > Some(0));
+        assert!(report["failure"].is_null() && report["counts"]["elections won"].as_u64() > Some(0));
         let replayed = raft_sim(&["replay", &report["seed"].to_string()]);
         let line = format!(
             "fingerprint {}, configuration {}",
@@ -432,16 +410,4 @@ fn help_names_the_commands_and_the_exit_codes() {
     for word in words {
         assert!(flat.contains(word), "no `{word}` in: {flat}");
     }
-}
-
-#[test]
-fn a_decision_that_the_run_does_not_take_is_named() {
-    let mut setup: Value = serde_json::from_str(&raft_sim(&["setup", "0"]).out).expect("a setup is JSON");
-    setup["events"] = 200.into();
-    setup["decisions"] = serde_json::json!({ "crash 0": { "3": 1 }, "disk 0 0": { "0": 5 } });
-    let file = scratch("decisions.json", &setup.to_string());
-    let ended = raft_sim(&["replay", words(&file)]);
-    assert_eq!((ended.code, ended.err.lines().count()), (Some(0), 2), "{}", ended.err);
-    assert!(ended.err.contains("decision 3 of \"crash 0\""), "{}", ended.err);
-    fs::remove_file(&file).expect("the file can be removed");
 }

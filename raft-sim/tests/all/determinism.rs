@@ -3,12 +3,12 @@
 use std::path::Path;
 use std::process::Command;
 
-use raft_sim::run::{RunOptions, run_seed};
+use raft_sim::run::{RunOptions, run_plan, run_seed};
 
 use crate::length::short_or_full;
 
 /// Seeds, the hashes of their configurations, and their fingerprints, which debug and release builds must both meet, on
-/// every platform. Another hash means that the swarm draws another run; the same hash and another fingerprint mean that
+/// every platform. Another hash means that the seed generates another plan; the same hash and another fingerprint mean that
 /// the same run goes another way.
 ///
 /// A change that is meant to alter traces updates them: the test prints the new table. Its commit message says that
@@ -64,11 +64,10 @@ fn a_seed_runs_the_same_twice_and_a_trace_changes_nothing() {
 }
 
 #[test]
-fn a_setup_that_was_printed_and_read_again_runs_the_same() {
+fn a_plan_that_was_printed_and_read_again_runs_the_same() {
     let first = run_seed(5, &RunOptions::default());
-    let json = serde_json::to_string(&first.setup).expect("a setup is plain data");
-    let setup = serde_json::from_str(&json).expect("what was printed can be read");
-    let again = run_seed(5, &RunOptions { setup: Some(setup), ..RunOptions::default() });
+    let plan = serde_json::from_str(&first.plan().to_text()).expect("what was printed can be read");
+    let again = run_plan(&plan, &RunOptions::default());
     assert_eq!((first.fingerprint, first.configuration_hash), (again.fingerprint, again.configuration_hash));
 }
 
@@ -97,10 +96,10 @@ fn long_one_job_and_many_find_the_same() {
 
 #[test]
 fn two_runs_that_differ_are_a_failure_with_a_command_that_shows_it() {
-    let mut first = run_seed(1, &RunOptions { events_max: Some(100), ..RunOptions::default() });
+    let mut first = run_seed(1, &RunOptions::default());
     first.compare(&first.clone());
     assert_eq!(first.failure_line(), None);
-    first.compare(&run_seed(1, &RunOptions { events_max: Some(200), ..RunOptions::default() }));
+    first.compare(&run_seed(2, &RunOptions::default()));
     let line = first.failure_line().expect("they differ");
     assert!(line.contains("[nondeterminism]") && line.ends_with("cargo sim diff 1 1"), "{line}");
 }

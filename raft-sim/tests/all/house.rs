@@ -4,7 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::marks::measured_counters;
+/// The counters that have a coverage minimum.
+pub(crate) fn measured_counters() -> impl Iterator<Item = &'static str> {
+    include_str!("../../cli/src/shares.txt").lines().filter_map(|line| Some(line.split_once(' ')?.1))
+}
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
@@ -44,8 +47,6 @@ fn no_folder_imports_itself_by_way_of_others() {
         ("raft-sim/inspect/src", "crate::"),
         ("raft-sim/oracles/src", "crate::"),
         ("raft-sim/world/src", "crate::"),
-        ("raft-sim/world/src/replicas", "crate::replicas::"),
-        ("raft-sim/world/src/rules", "crate::rules::"),
         ("raft-sim/check/src", "crate::"),
         ("raft-net/src", "crate::"),
         ("raft-net/kv/src", "crate::"),
@@ -84,25 +85,11 @@ fn the_environment_and_what_is_for_any_raft_name_no_type_of_the_core() {
 
 #[test]
 fn no_rule_can_change_the_world() {
-    let code = code(&root().join("raft-sim/world/src/rules"));
-    for mutable in ["mut Env", "mut Cluster", "mut Clients", "Cell<", "crate::replicas"] {
+    let code =
+        ["rules", "walk/rules"].map(|module| code(&root().join("raft-sim/world/src").join(module))).concat();
+    for mutable in ["mut Env", "mut Cluster", "mut Clients", "Cell<"] {
         assert!(!code.contains(mutable), "{mutable}");
     }
-}
-
-/// The types keep a fault from writing the cluster. These methods of the host are there for the stages after the healing.
-#[test]
-fn no_fault_judges_or_talks_to_a_rule() {
-    let code = code(&root().join("raft-sim/world/src/replicas/faults"));
-    assert!(code.contains("host.crash("));
-    for call in ["Breach::new", "crate::rules", ".rules()", "host.enter(", "host.finish("] {
-        assert!(!code.contains(call), "{call}");
-    }
-}
-
-#[test]
-fn only_rules_say_what_a_replica_has_broken() {
-    assert!(!code(&root().join("raft-sim/world/src/replicas")).contains("Breach::new"));
 }
 
 /// A line of `shares.txt` without a counter would fail each long seed sweep, and is found sooner here.

@@ -10,17 +10,12 @@ mod cli;
 mod contract;
 mod correct_machines;
 mod determinism;
-mod faults;
 #[cfg(feature = "cli")]
 mod fleet;
-mod host;
 mod house;
 mod in_groups;
-mod leases;
 mod length;
 mod long_commands;
-mod marks;
-mod membership;
 #[cfg(unix)]
 mod modes;
 mod page;
@@ -41,7 +36,6 @@ mod shrink;
 mod stores;
 mod subjects;
 mod sum;
-mod swarm;
 mod time;
 mod tutorial;
 mod walks;

@@ -1,96 +1,52 @@
 //! Plans, their files, and the runs that they mean.
 
-use std::path::Path;
-
 use raft_sim::Plan;
-use raft_sim::counts;
 use raft_sim::run::{RunOptions, run_plan, run_seed};
-use raft_sim::swarm::Setup;
-use raft_sim_world::text_file;
+use raft_sim::trace::{Role, What};
 use serde_json::json;
 
-fn plain() -> Plan {
-    Plan::of_seed(2).setup.into()
-}
-
-fn far() -> Plan {
-    let mut plan = plain();
-    plan.deployment.far = 1;
-    plan
-}
-
-fn parse(text: &str) -> Result<Plan, String> {
-    text_file::parse_plan(Path::new("plan.json"), text)
-}
-
-fn brief() -> RunOptions {
-    RunOptions { events_max: Some(300), ..RunOptions::default() }
-}
-
 #[test]
-fn a_plan_survives_its_file() {
-    let mut listed = far();
-    listed.setup.decisions = Some([("net 0 1".to_owned(), [(2, 1), (10, 0)].into())].into());
-    for plan in (0..32).map(Plan::of_seed).chain([plain(), far(), listed]) {
-        for text in [plan.to_text(), serde_json::to_string(&plan).unwrap()] {
-            assert_eq!(parse(&text).as_ref(), Ok(&plan));
-            assert_eq!(serde_json::from_str::<Setup>(&text).unwrap(), plan.setup, "an old program");
-        }
-    }
-}
-
-#[test]
-fn only_a_plan_with_additions_has_more_keys_than_its_setup() {
-    let plan = plain();
-    assert_eq!(plan.to_text(), plan.setup.to_text());
-    assert_eq!(serde_json::to_string(&plan).unwrap(), serde_json::to_string(&plan.setup).unwrap());
-    assert_eq!((&json!(far())["version"], &json!(far())["deployment"]["far"]), (&json!(2), &json!(1)));
-}
-
-#[test]
-fn the_file_of_a_setup_runs_with_the_additions_off() {
-    for seed in 0..16 {
-        let setup = Plan::of_seed(seed).setup;
-        let report = run_plan(&parse(&setup.to_text()).unwrap(), &brief());
-        assert_eq!(report.plan(), setup.into());
-    }
-}
-
-#[test]
-fn the_setup_of_a_seed_runs_its_plan_and_an_edited_one_has_no_additions() {
-    for seed in 0..16 {
-        let first = run_seed(seed, &brief());
-        assert_eq!((first.plan(), first.is_edited), (Plan::of_seed(seed), false));
-        let again = run_seed(seed, &RunOptions { setup: Some(first.setup.clone()), ..brief() });
-        assert_eq!((again.plan(), again.fingerprint), (first.plan(), first.fingerprint));
-        let edited = Setup { horizon: first.setup.horizon + 1, ..first.setup };
-        assert_eq!(Plan::implied_by(&edited), edited.into());
-    }
-}
-
-#[test]
-fn a_report_keeps_the_additions_and_its_hash_covers_them() {
-    let (with, without) = (run_plan(&far(), &brief()), run_plan(&plain(), &brief()));
-    assert_eq!(with.plan(), far());
-    assert_ne!(with.configuration_hash, without.configuration_hash);
-    assert!(with.headline().to_string().contains("\nalso simulated: "));
+fn only_a_plan_that_differs_from_that_of_its_seed_counts_as_edited() {
+    let mut plan = json!(Plan::of_seed(2));
+    let run = |plan: &serde_json::Value| {
+        run_plan(&serde_json::from_value(plan.clone()).unwrap(), &RunOptions::default())
+    };
+    let whole = run(&plan);
+    assert_eq!((whole.plan(), whole.is_edited), (Plan::of_seed(2), false));
+    plan["walks"].as_array_mut().unwrap().truncate(1);
+    let first = run(&plan);
+    assert!(first.is_edited && first.configuration_hash != whole.configuration_hash);
+    // The totals of a seed cover the walks that its trace does not show.
+    assert!(first.events < whole.events && first.virtual_time < whole.virtual_time);
+    assert!(first.operations().0 < whole.operations().0 && first.fingerprint != whole.fingerprint);
 }
 
 #[test]
 fn an_unknown_version_is_refused_as_such() {
-    let mut later = json!(far());
-    later["version"] = json!(3);
-    assert!(serde_json::from_value::<Plan>(later.clone()).unwrap_err().to_string().contains("version 3"));
-    later["new"] = json!(1);
-    assert!(parse(&later.to_string()).unwrap_err().starts_with("plan.json has version 3"));
+    let mut later = json!(Plan::of_seed(0));
+    (later["version"], later["new"]) = (json!(4), json!(1));
+    let error = Plan::parse("plan.json".as_ref(), &later.to_string()).unwrap_err();
+    assert!(error.starts_with("plan.json has version 4"), "{error}");
 }
 
 #[test]
 fn seed_0_is_small_enough_to_read_and_each_of_its_faults_costs_a_leader() {
-    assert_eq!(Plan::of_seed(0).validate(), Ok(()));
-    let report = run_seed(0, &RunOptions::default());
-    assert_eq!((report.failure_line(), report.setup.nodes()), (None, 3));
-    assert!(report.events < 3_000 && report.operations().0 >= 20, "{report}");
-    let elections = report.counts.get(counts::ELECTIONS);
-    assert!(elections > report.setup.faults.len() as u64, "{report}");
+    let report = run_seed(0, &RunOptions::traced());
+    assert_eq!((report.failure_line(), report.trace.nodes), (None, 3));
+    let (mut leader, mut story) = (None, Vec::new());
+    for record in &report.trace.records {
+        if matches!(record.what, What::Role { role: Role::Leader, .. }) {
+            leader = record.node;
+            story.push("elected");
+        } else if let What::Fault { name, nodes, .. } = &record.what {
+            assert_eq!(nodes.first().copied(), leader);
+            story.push(name);
+        } else if matches!(record.what, What::Killed | What::PowerLost { .. }) {
+            assert_eq!(record.node, leader);
+            story.push(if record.what == What::Killed { "killed" } else { "power lost" });
+        }
+    }
+    assert_eq!(story, ["elected", "killed", "elected", "partition", "elected", "power lost", "elected"]);
+    let answers = report.trace.records.iter().filter(|it| matches!(it.what, What::Ended { .. })).count();
+    assert!(report.trace.records.len() < 5_000 && answers >= 15, "{answers} answers");
 }

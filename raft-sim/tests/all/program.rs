@@ -122,23 +122,16 @@ pub(crate) fn json(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|error| panic!("{error}: {text:.200}"))
 }
 
-/// Writes a run of three nodes that passes, and is over soon.
+/// Writes the small walk of seed 0, which passes.
 pub(crate) fn short_run(folder: &Folder) -> String {
-    let mut setup = json(&released_text("setup.json"));
-    setup["events"] = 3_000.into();
-    folder.write("short.json", setup.to_string())
+    let mut plan = serde_json::json!(raft_sim::Plan::of_seed(0));
+    plan["walks"].as_array_mut().expect("the walks are a list").truncate(1);
+    folder.write("short.json", plan.to_string())
 }
 
-/// Writes a short run that breaks an invariant: a leader's clock is slower than its lease allows. Whether a
-/// client asks that leader in time depends on the seed.
+/// Writes a walk that shows a known defect, and so makes no progress.
 pub(crate) fn failing_run(folder: &Folder) -> String {
-    let mut setup = json(&released_text("shrunk-lease.json"));
-    let first = setup["seed"].as_u64().expect("a setup has a seed");
-    let files = (first..first + 2_000).map(|seed| {
-        setup["seed"] = seed.into();
-        folder.write("failing.json", setup.to_string())
-    });
-    { files }.find(|file| raft_sim(&["replay", file]).code == Some(3)).expect("some seed has a stale read")
+    folder.write("failing.json", include_str!("../../bugs/defects/quiet-cluster-ignores-damage.json"))
 }
 
 /// Writes the results of a whole hunt, in which these seeds failed: each with its kind and its rule.
@@ -158,9 +151,9 @@ pub(crate) fn erase_coverage(file: &str) {
     let text = fs::read_to_string(file).expect("the results can be read");
     let (before, totals) = text.trim_end().rsplit_once('\n').expect("a header, and totals");
     let mut totals = json(totals);
-    for total in totals["totals"]["effects"].as_object_mut().expect("effects by name").values_mut() {
-        total["seeds"]["reached"] = 0.into();
-    }
+    let missed = |name: &str| (name.to_owned(), serde_json::json!({ "times": 0, "seeds": 0 }));
+    totals["totals"]["counters"] = crate::house::measured_counters().map(missed).collect();
+    totals["totals"].as_object_mut().expect("the totals are an object").remove("effects");
     totals["totals"]["seeds"] = 400.into();
     fs::write(file, format!("{before}\n{totals}\n")).expect("the results can be written");
 }

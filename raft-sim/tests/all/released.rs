@@ -2,67 +2,78 @@
 //! nothing here depends on how a run goes.
 
 use raft_sim::Plan;
-use raft_sim::swarm::Setup;
 use serde_json::json;
 
 use crate::program::{Ended, Folder, json, raft_sim, released, released_by, released_text, text_released_by};
+use crate::sum::{self, Flaw};
 
-/// A plan file without the settings that this release skips, because their mechanism is gone.
-pub(crate) fn without_retired_settings(text: &str) -> serde_json::Value {
-    let retired = ["window_appends_max", "reorder_bytes_max", "chunks_in_flight_max", "joining_bytes_max"];
-    let mut plan = json(text);
-    let settings = plan["settings"].as_object_mut().expect("a plan has settings");
-    settings.retain(|name, _| !retired.contains(&name.as_str()));
-    plan
+/// The walk to which a saved plan is converted, and the sentences about that.
+fn converted(commit: &str, file: &str) -> (serde_json::Value, String) {
+    let plan: Plan = serde_json::from_str(&text_released_by(commit, file)).expect("it is a plan");
+    (json!(plan.walks().expect("it is no plan of a subject")), plan.conversion_notes().join("\n"))
 }
 
 #[test]
-fn a_setup_is_read_whole_and_runs() {
-    let text = released_text("setup.json");
-    let setup: Setup = serde_json::from_str(&text).expect("it is a setup");
-    assert_eq!(json!(setup), without_retired_settings(&text));
-    let ended = raft_sim(&["replay", &released("setup.json")]).exits(0);
-    ended.assert_says(&["seed 141: 3 voters, Swarm, 354 faults planned"]);
-}
-
-#[test]
-fn shrunk_runs_are_read_whole_and_run() {
-    for file in ["shrunk-lease.json", "shrunk-planted.json"] {
-        let text = released_text(file);
-        let setup: Setup = serde_json::from_str(&text).expect("it is a setup");
-        assert_eq!(json(&setup.to_text()), without_retired_settings(&text), "{file}");
-    }
-    // The bug that it shows is not in the core.
-    raft_sim(&["replay", &released("shrunk-planted.json")]).exits(0);
-    let lease = raft_sim(&["replay", &released("shrunk-lease.json")]);
-    lease.assert_says(&["seed 759: 3 voters, Swarm, 2 faults planned", "\nfingerprint "]);
-}
-
-#[test]
-fn a_plan_is_read_whole_and_runs() {
-    for (commit, file, summary) in [
-        ("d62c3969", "plan.json", "seed 32: 2 voters, Swarm, 623 faults planned"),
-        ("ef7c1de1", "plan.json", "seed 60: 3 voters, Swarm, 36 faults planned"),
-        ("ef7c1de1", "plan-linked.json", "seed 37: 3 voters, Swarm, 149 faults planned"),
+fn each_timed_plan_becomes_a_timed_walk_that_passes_and_says_so() {
+    for (commit, file) in [
+        ("b0c71e6", "setup.json"),
+        ("b0c71e6", "shrunk-lease.json"),
+        ("b0c71e6", "shrunk-planted.json"),
+        ("b0c71e6", "contract/setup-all.json"),
+        ("b0c71e6", "contract/setup-always.json"),
+        ("d62c3969", "plan.json"),
+        ("d62c3969", "shrunk-far.json"),
+        ("ef7c1de1", "plan.json"),
+        ("ef7c1de1", "plan-linked.json"),
     ] {
-        let text = text_released_by(commit, file);
-        let plan: Plan = serde_json::from_str(&text).expect("it is a plan");
-        let mut saved = without_retired_settings(&text);
-        let additions = saved["deployment"].as_object_mut().expect("the plan has additions");
-        additions.retain(|key, _| !["aimed_ppm", "makes_trials", "recorded"].contains(&&**key));
-        assert_eq!(json!(plan), saved, "{commit}/{file}");
+        let (saved, (plan, notes)) = (json(&text_released_by(commit, file)), converted(commit, file));
+        assert_eq!(
+            (&plan["seed"], &plan["walks"][0]["voters"]),
+            (&saved["seed"], &saved["voters"]),
+            "{file}"
+        );
+        assert_eq!(notes.contains("`decisions`"), saved.get("decisions").is_some(), "{file}: {notes}");
         let ended = raft_sim(&["replay", &released_by(commit, file)]).exits(0);
-        ended.assert_says(&[summary, &plan.additions().join(", ")]);
+        ended.assert_says(&[&format!("seed {}: a timed walk of ", saved["seed"])]);
+        assert!(
+            notes.contains("converted") && notes.lines().all(|note| ended.err.contains(note)),
+            "{}",
+            ended.err
+        );
     }
 }
 
 #[test]
-fn a_shrunk_plan_is_read_whole_and_runs() {
-    let text = text_released_by("d62c3969", "shrunk-far.json");
-    let plan: Plan = serde_json::from_str(&text).expect("it is a plan");
-    assert_eq!(json(&plan.to_text()), without_retired_settings(&text));
-    let ended = raft_sim(&["replay", &released_by("d62c3969", "shrunk-far.json")]);
-    ended.assert_says(&["seed 17: 3 voters, Swarm, 1 fault planned", "distant nodes", "\nfingerprint "]);
+fn a_converted_plan_keeps_its_speeds_and_the_order_of_its_faults() {
+    let (plan, _) = converted("b0c71e6", "shrunk-lease.json");
+    let walk = &plan["walks"][0];
+    assert_eq!((&walk["timing"]["latency_us"], &walk["timing"]["sync_us"]), (&json!(31), &json!(7_729)));
+    let moves = walk["steps"].as_array().unwrap().iter().map(|step| step["what"].as_str().unwrap());
+    let faults: Vec<&str> = moves.filter(|what| !["Call", "Wait"].contains(what)).collect();
+    assert_eq!(faults, ["Calm", "Snapshot", "Isolate", "Mend", "Checkup"]);
+
+    let (_, notes) = converted("b0c71e6", "contract/setup-all.json");
+    assert!(notes.contains("left out: `clock_jump`, `diverge`, `forgotten`."), "{notes}");
+    assert!(converted("d62c3969", "shrunk-far.json").1.contains("distant nodes"));
+}
+
+#[test]
+fn a_saved_walk_of_a_check_is_read_exactly() {
+    let mut saved = json(&released_text("shrunk-planted.json"));
+    let walk = json!({ "settings": 7, "voters": 5, "steps": [{ "what": "Call", "at": "Any", "times": 3, "dice": 9 }] });
+    (saved["deployment"], saved["scale"], saved["again"]) =
+        (json!({ "walk": walk }), json!(4), json!("cargo test"));
+    let plan: Plan = serde_json::from_value(saved.clone()).expect("it is a plan");
+    let expected =
+        json!({ "seed": saved["seed"], "clients": saved["load"]["clients"], "scale": 4, "walks": [walk] });
+    assert_eq!((json!(plan.walks().unwrap()), plan.conversion_notes()), (expected, &[][..]));
+}
+
+#[test]
+fn a_check_replays_a_timed_plan_with_its_own_state_machine() {
+    let plan = serde_json::from_str(&text_released_by("ef7c1de1", "plan.json")).expect("it is a plan");
+    let rule = |flaw| sum::check(flaw, sum::add_or_ask).replay(&plan).failure.map(|failure| failure.oracle);
+    assert_eq!([Flaw::None, Flaw::DividesByZero].map(rule), [None, Some("panic".to_owned())]);
 }
 
 /// Merges the two shards of a release, which must name its build.
@@ -95,15 +106,13 @@ fn shards_are_merged_with_their_figures_and_name_their_build() {
 }
 
 #[test]
-fn shards_with_tallies_and_exemptions_are_merged_with_them() {
+fn shards_with_tallies_and_exemptions_are_merged() {
     let merged = merge_shards_of("d62c3969", &["--details"]);
     merged.assert_says(&[
         "4 seeds in 1.3 s, added up over 2 of 2 shards",
         "127,302 events, 73 elections, 1,249 client operations",
         "processes killed: 427; power losses: 118",
     ]);
-    let exemption = merged.out.lines().find(|line| line.ends_with("clocks-beyond-bound"));
-    assert!(exemption.is_some_and(|line| line.contains(" 0 / 4 ")), "{}", merged.out);
     assert!(merged.line("2,138 ").ends_with("commands of clients that do not wait"), "{}", merged.out);
 }
 
@@ -121,16 +130,16 @@ fn a_history_is_checked_whole() {
 #[test]
 fn a_file_of_a_later_version_is_refused_as_such() {
     let folder = Folder::new("released-later");
-    let later = released_text("shrunk-planted.json").replacen('{', "{\"new\": 1, \"version\": 3,", 1);
+    let later = released_text("shrunk-planted.json").replacen('{', "{\"new\": 1, \"version\": 4,", 1);
     raft_sim(&["replay", &folder.write("later.json", later)])
-        .assert_refused(&["has version 3", "of version 1"]);
+        .assert_refused(&["has version 4", "of version 1"]);
     let same = released_text("shrunk-planted.json").replacen('{', "{\"version\": 1,", 1);
     let [with, without] = [folder.write("same.json", same), released("shrunk-planted.json")]
         .map(|file| raft_sim(&["replay", &file]).exits(0).line("fingerprint").to_owned());
     assert_eq!(with, without);
 
-    let later = released_text("shard-0.jsonl").replacen("\"version\":1", "\"version\":3", 1);
-    raft_sim(&["merge", &folder.write("shard.jsonl", later)]).assert_refused(&["have version 3"]);
+    let later = released_text("shard-0.jsonl").replacen("\"version\":1", "\"version\":4", 1);
+    raft_sim(&["merge", &folder.write("shard.jsonl", later)]).assert_refused(&["have version 4"]);
     let later = "{\"format\":\"raft-sim-history\",\"version\":9,\"new\":1}\n";
     raft_sim(&["check", &folder.write("history.jsonl", later), "--model", "kv"])
         .assert_refused(&["has version 9"]);

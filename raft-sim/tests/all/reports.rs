@@ -4,10 +4,10 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use crate::marks::measured_counters;
+use crate::house::measured_counters;
 use crate::program::{
-    Ended, Folder, SIMULATOR, erase_coverage, failed_hunt, failing_run, json, raft_sim, released,
-    released_text, short_run,
+    Ended, Folder, SIMULATOR, erase_coverage, failed_hunt, failing_run, raft_sim, released, released_text,
+    short_run,
 };
 
 #[track_caller]
@@ -27,7 +27,7 @@ fn a_hunt_fits_on_a_screen_and_has_its_tables_on_request() {
     ended.assert_says(&[" cargo sim replay 1 ", " cargo sim-release run --seeds 2..1002"]);
 
     let tables = raft_sim(&["merge", &released("shard-0.jsonl"), &released("shard-1.jsonl"), "--details"]);
-    tables.assert_says(&["p50", "p99", "power losses", "an election ended without a leader", "quorum-lost"]);
+    tables.assert_says(&["p50", "p99", "power losses", "an election ended without a leader"]);
     assert!(tables.out.lines().count() > measured_counters().count());
     assert!(tables.out.lines().all(|line| line.len() <= 110), "{}", tables.out);
     assert_eq!(tables.last_line(), "no violation in 4 seeds");
@@ -45,7 +45,7 @@ fn a_hunt_fits_however_it_fails() {
             (raft_sim(&["merge", &file]).exits(code), raft_sim(&["merge", &file, "--details"]));
         assert_fits(&short);
         let gates = all.out.lines().filter(|line| line.starts_with("gate: ")).count();
-        assert!(gates > 100, "{}", all.out);
+        assert!(gates > 3, "{}", all.out);
         short.assert_says(&[&format!("BELOW THE MINIMUM in {gates} ")]);
         assert_eq!(short.last_line(), all.last_line());
     }
@@ -61,19 +61,13 @@ fn a_replay_fits_and_keeps_the_rule_and_the_evidence() {
     let folder = Folder::new("reports-replay");
     let file = short_run(&folder);
     assert_fits(&raft_sim(&["replay", &file]).exits(0));
-    raft_sim(&["replay", &file, "--details"]).exits(0).assert_says(&[" datagrams delivered\n"]);
+    raft_sim(&["replay", &file, "--details"]).exits(0).assert_says(&[" elections won\n"]);
 
     let file = failing_run(&folder);
-    let failed = raft_sim(&["replay", &file]).exits(3);
+    let failed = raft_sim(&["replay", &file]).exits(5);
     assert_fits(&failed);
-    failed.assert_says(&["  rule:  ", "  found: ", "  what others had committed:", "  and yet:"]);
-    raft_sim(&["replay", &file, "--details"]).exits(3).assert_says(&["  node  role ", "  what happened"]);
-
-    let mut setup = json(&released_text("shrunk-planted.json"));
-    setup["decisions"] = (0..30).map(|node| (format!("crash {node}"), json("{\"900000\":1}"))).collect();
-    let unused = raft_sim(&["replay", &folder.write("unused.json", setup.to_string())]).exits(0);
-    assert_fits(&unused);
-    assert!(unused.err.contains("29 more of its streams"), "{}", unused.err);
+    failed.assert_says(&["  rule:  ", "  found: ", "  the last progress:", "  and still:"]);
+    raft_sim(&["replay", &file, "--details"]).exits(5).assert_says(&["  node  role ", "  what happened"]);
 }
 
 /// A root into which the program is installed. A link, unlike a copy, is never open for writing.

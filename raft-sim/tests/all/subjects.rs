@@ -9,7 +9,7 @@ use raft_sim::subject::{Capabilities, Fact, Io, Reply, Request, Store, Subject, 
 use raft_sim::{Hardship, Hunt, Plan};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Mistake {
+pub(crate) enum Mistake {
     None,
     SkipsSync,
     IgnoresFailure,
@@ -23,7 +23,7 @@ enum Mistake {
 }
 
 /// A cluster of one node.
-struct Alone {
+pub(crate) struct Alone {
     mistake: Mistake,
     wal: Wal,
     store: Store,
@@ -65,18 +65,19 @@ impl Subject for Alone {
     }
 }
 
-fn hunt(mistake: Mistake) -> Hunt<'static> {
-    let hunt = Hunt::new(Capabilities::default(), move |io| {
-        let (wal, commands) = Wal::open(io)?;
-        if mistake == Mistake::RefusesToStart && !commands.is_empty() {
-            return Err("the file is not empty".into());
-        }
-        io.set_timer(if mistake == Mistake::Spins { 0 } else { u64::MAX });
-        let mut store = Store::default();
-        (1..).zip(&commands).for_each(|(index, command)| _ = store.apply(index, command));
-        Ok(Alone { mistake, wal, store, last: commands.len() as u64 })
-    });
-    hunt.nodes(1).events(2_000).seeds(0..60)
+pub(crate) fn start(io: &mut Io<'_>, mistake: Mistake) -> Result<Alone, Box<dyn std::error::Error>> {
+    let (wal, commands) = Wal::open(io)?;
+    if mistake == Mistake::RefusesToStart && !commands.is_empty() {
+        return Err("the file is not empty".into());
+    }
+    io.set_timer(if mistake == Mistake::Spins { 0 } else { u64::MAX });
+    let mut store = Store::default();
+    (1..).zip(&commands).for_each(|(index, command)| _ = store.apply(index, command));
+    Ok(Alone { mistake, wal, store, last: commands.len() as u64 })
+}
+
+pub(crate) fn hunt(mistake: Mistake) -> Hunt<'static> {
+    Hunt::new(Capabilities::default(), move |io| start(io, mistake)).nodes(1).events(2_000).seeds(0..60)
 }
 
 #[test]
@@ -143,20 +144,6 @@ fn a_subject_that_is_not_deterministic_is_told() {
     let (mut one, other) = (hunt.replay(&hunt.plan(0)), hunt.replay(&hunt.plan(0)));
     one.compare(&other);
     assert_eq!(one.failure.unwrap().kind, FailureKind::Nondeterminism);
-}
-
-#[test]
-fn the_plans_of_subjects_are_valid() {
-    let able = Capabilities::default()
-        .changes_members()
-        .transfers()
-        .snapshots()
-        .fetches_snapshots()
-        .messages(&["a", "b"]);
-    for capabilities in [Capabilities::default(), able] {
-        let hunt = Hunt::new(capabilities, |_| Err::<Alone, _>("never started".into()));
-        (0..300).for_each(|seed| assert_eq!(hunt.plan(seed).validate(), Ok(()), "seed {seed}"));
-    }
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The random walks that follow a run.
+//! Walks: their plans, their traces, and what a `Check` does with them.
 
 use std::time::Duration;
 
@@ -8,7 +8,9 @@ use raft_sim::counts::Counts;
 use raft_sim::run::{FailureReport, RunOptions, RunReport, run_plan, run_seed};
 use raft_sim::trace::What;
 use raft_sim::{Ask, Check, Clients, Draw, Faults, Operation, Plan};
+use raft_sim_inspect::worlds::WorldPlan;
 use raft_sim_oracles::failure::Failure;
+use raft_sim_world::plan::Walks;
 use serde_json::{Value, json};
 
 use crate::sum::{self, Flaw, Sum};
@@ -19,9 +21,8 @@ fn one_walk(is_of_pair: bool, moves: &[&str]) -> Result<Plan, serde_json::Error>
         .zip(0..)
         .map(|(what, dice)| json!({ "what": what, "at": "Leader", "dice": dice }))
         .collect();
-    let mut plan = json!(Plan::of_seed(1));
-    plan["deployment"] = json!({ "walk": { "is_of_pair": is_of_pair, "settings": 7, "steps": steps } });
-    serde_json::from_value(plan)
+    let walk = json!({ "is_of_pair": is_of_pair, "settings": 7, "steps": steps });
+    serde_json::from_value(json!({ "version": 3, "seed": 1, "clients": 1, "walks": [walk] }))
 }
 
 fn traced(plan: &Plan) -> RunReport {
@@ -39,7 +40,7 @@ fn walks_change_much_and_hardly_ever_end_early() {
     let walks = counts.get("random walks");
     assert!(walks >= 4 * 4, "{walks}");
     for name in [
-        "elections in walks",
+        "elections won",
         "snapshots restored in walks",
         "calms in which the cluster of a walk settled",
         "calls that the shipped client answered in walks",
@@ -88,18 +89,18 @@ fn a_walk_goes_on_in_the_cluster_that_replaces_a_lost_one() {
 #[test]
 fn a_failing_walk_keeps_only_the_steps_that_it_needs() {
     // The core has no such defect, so this run has a rule of its own.
-    let run = |plan: &Plan, _| {
-        let mut report = traced(plan);
+    let run = |plan: &Walks, _| {
+        let mut report = traced(&plan.clone().into());
         let failure = Failure::new(raft_sim::FailureKind::Invariant, "core", "both".to_owned());
         let fails = has_step(&report, "seal the log") && has_step(&report, "crash the process");
         report.failure = fails.then(|| FailureReport::of(failure, report.events, 0));
         report
     };
     let plan = one_walk(false, &["Calm", "Seal", "Commands", "Beat", "Crash", "Query", "Calm"]).unwrap();
-    let shrunk = raft_sim::shrink::shrink_with(&run, &plan, &|| false, &mut |_| {}).unwrap();
+    let shrunk = plan.walks().unwrap().shrink(&run, &|| false, &mut |_| {}).unwrap();
     let left = json!(shrunk.report.plan());
     let moves: Vec<&Value> =
-        left["deployment"]["walk"]["steps"].as_array().unwrap().iter().map(|step| &step["what"]).collect();
+        left["walks"][0]["steps"].as_array().unwrap().iter().map(|step| &step["what"]).collect();
     assert_eq!(moves, ["Seal", "Crash"]);
 }
 
@@ -111,8 +112,8 @@ fn an_unknown_move_and_too_many_steps_are_refused() {
             .to_string()
             .contains("unknown variant `Dance`, expected one of")
     );
-    let error = one_walk(false, &["ClockBack"; 1_001]).unwrap().validate().unwrap_err();
-    assert_eq!((error.setting, error.rule), ("deployment.walk", "must have at most 1,000 steps"));
+    let error = one_walk(false, &["ClockBack"; 1_001]).unwrap_err().to_string();
+    assert!(error.contains("walk 0 must have at most 1,000 steps"), "{error}");
 }
 
 #[test]
@@ -137,8 +138,9 @@ fn the_trace_of_a_walk_has_its_members_and_how_long_its_faults_last() {
 fn a_step_that_is_repeated_too_often_and_too_many_voters_are_refused() {
     let rule_against = |edit: &dyn Fn(&mut Value)| {
         let mut plan = json!(one_walk(false, &["Call"]).unwrap());
-        edit(&mut plan["deployment"]["walk"]);
-        serde_json::from_value::<Plan>(plan).unwrap().validate().unwrap_err().rule
+        edit(&mut plan["walks"][0]);
+        let error = serde_json::from_value::<Plan>(plan).unwrap_err().to_string();
+        error[error.find("must").unwrap()..error.find(';').unwrap()].to_owned()
     };
     assert_eq!(
         rule_against(&|walk| walk["steps"][0]["times"] = json!(65)),
@@ -153,7 +155,7 @@ fn a_step_that_is_repeated_too_often_and_too_many_voters_are_refused() {
 }
 
 #[test]
-fn a_check_runs_the_users_state_machine_in_walks_unless_it_has_no_faults() {
+fn a_check_runs_the_users_state_machine_with_all_faults_or_with_none() {
     let counts = |faults, nodes| {
         let report =
             sum::check(Flaw::None, sum::add_or_ask).events(17_000).faults(faults).nodes(nodes).run_one(1);
@@ -162,7 +164,7 @@ fn a_check_runs_the_users_state_machine_in_walks_unless_it_has_no_faults() {
     };
     for nodes in [1, 3, 7] {
         let counts = counts(Faults::All, nodes);
-        for name in ["requests carried out in walks", "crashes in walks", "snapshots restored in walks"] {
+        for name in ["operations answered", "power losses", "snapshots restored in walks"] {
             assert!(
                 counts.get(name) > counts.get("random walks"),
                 "{nodes} nodes: {} {name}",
@@ -170,10 +172,14 @@ fn a_check_runs_the_users_state_machine_in_walks_unless_it_has_no_faults() {
             );
         }
     }
-    assert_eq!(counts(Faults::None, 3).get("random walks"), 0);
+    let calm = counts(Faults::None, 3);
+    assert!(calm.get("operations answered") > 100, "{calm:?}");
+    for name in ["processes killed", "power losses", "partitions", "full disk", "disk failure"] {
+        assert_eq!(calm.get(name), 0, "{name}");
+    }
 }
 
-/// Only a walk has this many clients.
+/// A walk adds this many clients only when all others are busy.
 fn one_from_client_20_on(_: &mut Draw<'_>, client: u32) -> Ask<u64, ()> {
     Ask::Command(if client >= 20 { 1 } else { 2 })
 }
@@ -194,9 +200,9 @@ fn a_users_failure_in_a_walk_is_shrunk_explained_and_replayed() {
 
     let panic = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| check.run())).unwrap_err();
     let message = panic.downcast_ref::<String>().expect("the message is formatted");
-    assert!(message.contains("specification: in a walk: the command 1 "), "{message}");
+    assert!(message.contains("specification: the command 1 "), "{message}");
     let left =
-        message.split("the walk has ").nth(1).and_then(|rest| rest.split(' ').next()?.parse::<u64>().ok());
+        message.split(" walk has ").nth(1).and_then(|rest| rest.split(' ').next()?.parse::<u64>().ok());
     assert!(left.is_some_and(|steps| steps <= 20), "{message}");
 }
 
@@ -228,7 +234,7 @@ fn operations_take_time_in_a_walk_and_the_final_ones_can_wait_for_the_clock() {
     let check = Check::with_clients(Sum::new(Flaw::None), Punctual::default()).events(2_000);
     for seed in 0..3 {
         let report = check.run_one(seed);
-        assert_eq!((report.failure_line(), report.counts.get("random walks")), (None, 1));
+        assert_eq!((report.failure_line(), report.counts.get("random walks")), (None, 2));
     }
 }
 
@@ -236,7 +242,7 @@ fn operations_take_time_in_a_walk_and_the_final_ones_can_wait_for_the_clock() {
 fn a_thousand_clients_finish_their_walks() {
     let report = sum::check(Flaw::None, sum::add_or_ask).clients(1_000).nodes(7).events(8_000).run_one(1);
     assert_eq!(report.failure_line(), None);
-    assert!(report.counts.get("requests carried out in walks") >= 3 * 1_000);
+    assert!(report.counts.get("operations answered") >= 3 * 1_000);
 }
 
 #[test]
@@ -244,7 +250,7 @@ fn why_finds_the_event_after_which_a_walk_fails() {
     // The core has no such defect, so this run has a rule of its own: it fails if the node that the seed picks crashes.
     let mut plan =
         json!(one_walk(false, &["Calm", "Commands", "Crash", "Calm", "Commands", "Calm"]).unwrap());
-    plan["deployment"]["walk"]["steps"][2]["at"] = json!("Any");
+    plan["walks"][0]["steps"][2]["at"] = json!("Any");
     let plan: Plan = serde_json::from_value(plan).unwrap();
     let crash = |report: &RunReport| {
         let record =
@@ -252,15 +258,17 @@ fn why_finds_the_event_after_which_a_walk_fails() {
         record.map(|it| (it.node, it.what == What::Killed, it.event)).expect("the step crashes a node")
     };
     let (node, is_kill, event) = crash(&traced(&plan));
-    let run = |plan: &Plan| {
-        let mut report = traced(plan);
+    let run = |plan: &Walks, _| {
+        let mut report = traced(&plan.clone().into());
         let failure = Failure::new(raft_sim::FailureKind::Invariant, "core", "that crash".to_owned());
         let (crashed, was_killed, _) = crash(&report);
         report.failure =
             ((crashed, was_killed) == (node, is_kill)).then(|| FailureReport::of(failure, report.events, 0));
         report
     };
-    let why = raft_sim_inspect::why::search_walk(&run(&plan), 32, &run, &|| false).unwrap();
+    let why =
+        raft_sim_inspect::why::why(&run(plan.walks().unwrap(), RunOptions::default()), 32, &run, &|| false)
+            .unwrap();
     assert_eq!(
         why.jump().map(|jump| (jump.from, jump.to, jump.percent_after)),
         Some((event, event + 1, 100))

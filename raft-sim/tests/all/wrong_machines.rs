@@ -256,7 +256,7 @@ fn long_a_right_machine_passes_in_clusters_of_every_size_with_all_faults_or_none
         for faults in [Faults::None, Faults::All] {
             let check = sum::check(Flaw::None, add_or_ask).nodes(nodes).faults(faults);
             let report = check.events(3_000).run_one(nodes.into());
-            assert_eq!((report.failure_line(), report.setup.voters), (None, nodes), "{faults:?}");
+            assert_eq!((report.failure_line(), report.trace.voters), (None, nodes), "{faults:?}");
         }
     }
 }

@@ -8,7 +8,7 @@ mod walks;
 use std::io;
 use std::path::Path;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use self::early::Early;
@@ -60,11 +60,12 @@ const VERSION: u64 = 3;
 /// use raft_sim::Plan;
 /// use raft_sim::run::{RunOptions, run_plan};
 ///
-/// let plan = Plan::parse("the plan".as_ref(), &Plan::of_seed(0).to_text())?;
+/// let plan: Plan = serde_json::from_str(&Plan::of_seed(0).to_text())?;
 /// assert_eq!(run_plan(&plan, &RunOptions::default()).plan(), plan);
-/// # Ok::<(), String>(())
+/// # Ok::<(), serde_json::Error>(())
 /// ```
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "Value", try_from = "Value")]
 pub struct Plan(Content);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -179,6 +180,20 @@ impl From<Walks> for Plan {
 impl From<Setup> for Plan {
     fn from(setup: Setup) -> Plan {
         Plan(Content::Setup(Box::new(setup)))
+    }
+}
+
+impl From<Plan> for Value {
+    fn from(plan: Plan) -> Value {
+        serde_json::from_str(&plan.to_text()).expect("the text of a plan is JSON")
+    }
+}
+
+impl TryFrom<Value> for Plan {
+    type Error = String;
+
+    fn try_from(keys: Value) -> Result<Plan, String> {
+        Plan::parse(Path::new("the JSON"), &keys.to_string())
     }
 }
 

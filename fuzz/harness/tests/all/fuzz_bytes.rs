@@ -43,5 +43,5 @@ fn the_plan_of_an_input_repeats_its_run_from_a_file() {
 #[test]
 fn no_bytes_are_a_cluster_that_serves() {
     let counts = run(&[]).counts;
-    assert!(counts.get("requests carried out in walks") >= 4, "{counts:?}");
+    assert!(counts.get("operations answered") >= 4, "{counts:?}");
 }

@@ -15,17 +15,12 @@ pub const COMMANDS_APPLIED: Counter = "commands applied";
 pub const MEMBERSHIP_CHANGES: Counter = "membership changes done";
 pub const TRANSFERS_REQUESTED: Counter = "leaders asked to hand over";
 pub const SNAPSHOTS_REQUESTED: Counter = "snapshots that a host asked for";
-pub const SNAPSHOTS_TAKEN: Counter = "snapshots taken over by the core";
-pub const SNAPSHOTS_INSTALLED: Counter = "snapshots installed";
 pub const RESTORES_AT_START: Counter = "states restored at a start";
 pub const RESTORES_WHILE_RUNNING: Counter = "states restored while running";
-pub const CATCH_UP_MICROSECONDS: Counter = "microseconds that followers took to catch up under steady writes";
-pub const CATCH_UP_COMMIT_PERCENT: Counter = "percent of those writes that were committed meanwhile";
 
 // The network.
 pub const DATAGRAMS_DELIVERED: Counter = "datagrams delivered";
 pub const DUPLICATES_DELIVERED: Counter = "duplicates delivered to a live node";
-pub const MESSAGES_HANDLED: Counter = "messages joined and handled";
 pub const STALE_RESPONSES: Counter =
     "answers of an earlier term delivered to a node that leads or campaigns again";
 pub const LOST_AT_RANDOM: Counter = "datagrams lost";
@@ -44,8 +39,6 @@ pub const RESTARTS: Counter = "restarts";
 pub const SYNCS: Counter = "syncs";
 pub const FULL_DISKS: Counter = "full disks that stopped a node";
 pub const WRITE_ERRORS: Counter = "failed writes that stopped a node";
-pub const CORRUPT_SECTORS: Counter = "sectors rotted";
-pub const LOST_FILES: Counter = "files that a disk lost";
 
 // Walks.
 pub const WALKS: Counter = "random walks";

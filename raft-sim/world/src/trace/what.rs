@@ -89,6 +89,7 @@ pub enum What {
         /// The index of its entry.
         index: u64,
         /// A hash of the command.
+        #[serde(skip_serializing_if = "String::is_empty")]
         command: String,
     },
     /// The node has a newer snapshot, or a shorter log.
@@ -285,6 +286,7 @@ impl What {
             | What::Applied { .. }
             | What::Snapshot { .. }
             | What::Members { .. }
+            | What::Note { about: "host", .. }
             | What::Abstains { .. } => Kind::Raft,
             What::Disk { .. } => Kind::Disk,
             What::Called { .. } | What::Requested { .. } | What::Ended { .. } | What::Answered { .. } => {

@@ -125,6 +125,7 @@ impl Trace {
                 format!("{kind}: {}{whom}{end}", term(name))
             }
             What::Healed { core } => format!("the faults are over; {} must make progress now", names(core)),
+            What::Note { about: "host", detail } => format!("{who} {}", plain(detail)),
             What::Note { about, detail } if detail.is_empty() => format!("{who}: {}", term(about)),
             What::Note { about, detail } => format!("{who}: {}: {}", term(about), plain(detail)),
             What::Failed { oracle, .. } => format!("the run fails here, by the rule {oracle}"),

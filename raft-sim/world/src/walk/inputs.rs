@@ -109,23 +109,19 @@ impl Input {
     }
 
     pub(super) fn words(&self) -> String {
-        let list = |ops: &[DiskOp]| {
-            let described: Vec<String> = ops.iter().map(crate::disk_ops::describe).collect();
-            described.join(", ").replace("-0000000000000000", "-")
-        };
         match self {
             Input::Message(envelope) => format!("gets {}", envelope.message.name()),
             Input::Datagram(from, bytes) => format!("gets a datagram of {} bytes from {from}", bytes.len()),
             Input::Start => "starts".to_owned(),
             Input::Tick => "ticks".to_owned(),
             Input::Poll => "is polled late".to_owned(),
-            Input::Batch(ops) => format!("performs a batch: {}", list(ops)),
+            Input::Batch(_) => "performs a batch".to_owned(),
             Input::BatchDone => "learns that its batch is done".to_owned(),
-            Input::Receive(ops) => format!("stores an incoming snapshot: {}", list(ops)),
+            Input::Receive(_) => "stores an incoming snapshot".to_owned(),
             Input::Received(None) => "learns that the incoming pieces are stored".to_owned(),
             Input::Received(Some(_)) => "learns that the incoming snapshot has no room".to_owned(),
-            Input::Write(ops, written) => {
-                format!("writes its snapshot of {}: {}", written.meta().last, list(ops))
+            Input::Write(_, written) => {
+                format!("writes its snapshot of {}", written.meta().last)
             }
             Input::Written(Some(_)) => "learns that its snapshot is written".to_owned(),
             Input::Written(None) => "learns that its snapshot has no room".to_owned(),
@@ -136,7 +132,8 @@ impl Input {
                 }
             },
             Input::Loaded(_) => "learns what was read".to_owned(),
-            Input::Work(work) => format!("works: {work:?}"),
+            Input::Work(work) if work.is_restore() => "restores its state from a snapshot".to_owned(),
+            Input::Work(_) => "runs its state machine".to_owned(),
             Input::Worked(_) => "learns that its work is done".to_owned(),
             Input::Scrubbed(_) => "learns what its scrubber has read".to_owned(),
         }

@@ -1,7 +1,7 @@
 //! The clock of a walk, its counts and its trace.
 
-use raft_core::Raft;
 use raft_core::message::Envelope;
+use raft_core::{Index, Raft};
 
 use crate::counts::Counts;
 use crate::dice::Dice;
@@ -126,6 +126,13 @@ impl Log {
         if let Some(message) = self.sent.iter().rposition(|sent| sent == envelope) {
             let (message, from) = (message as u32, envelope.from.id.0 as u8);
             self.record(Some(node), &|| What::Received { message, from, how: Arrival::OnTime });
+        }
+    }
+
+    /// Records the entries after `before` that a state machine has applied.
+    pub(super) fn applied(&mut self, node: usize, before: Index, last: Option<Index>) {
+        for index in before.0 + 1..=last.filter(|_| self.trace.is_on()).unwrap_or(before).0 {
+            self.record(Some(node), &|| What::Applied { index, command: String::new() });
         }
     }
 

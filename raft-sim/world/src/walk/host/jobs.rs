@@ -6,7 +6,7 @@ use raft_core::replica::{LoadJob, SnapshotJob, Work};
 
 use super::{Cluster, FreeSpace, Machine};
 use crate::counts;
-use crate::disk_ops::{Unreadable, perform};
+use crate::disk_ops::{Unreadable, perform, recorded};
 use crate::steps::Move;
 use crate::walk::inputs::Input;
 use crate::walk::ledger::{Ledger, Store};
@@ -122,6 +122,7 @@ impl Cluster<'_> {
         self.oracles.worked(&worked);
         let is_intact = Store::of(applier).is_none_or(|store| !store.is_failing());
         let index = is_intact.then(|| applier.applied());
+        self.log.applied(node, from, index.filter(|_| !process.has_restored));
         if let Some(application) = &mut self.application {
             application.worked(node, applier.state_mut()).map_err(|failure| End::at(node, failure))?;
         } else if let Some(ledger) = Ledger::of(applier) {
@@ -142,6 +143,7 @@ impl Cluster<'_> {
 
     pub(in crate::walk) fn perform(&mut self, node: usize, ops: &[DiskOp]) -> Verdict {
         for op in ops {
+            self.log.record(Some(node), &|| recorded(op, false));
             match perform(&mut self.nodes[node].disk, op) {
                 Ok(()) => self.oracles.performed(node, op, &self.nodes[node].disk)?,
                 Err(error) => self.rules.cannot_perform(node, op, error)?,
