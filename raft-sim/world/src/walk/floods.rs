@@ -44,9 +44,11 @@ impl Cluster<'_> {
     }
 
     /// Whether to make a check that reads a whole disk or replica. A flood multiplies both the cost of such checks and their occasions, so
-    /// they become rarer in proportion to it.
+    /// they become rarer in proportion to it. A wrong state ends them, because its node marks its disk.
     pub(super) fn can_afford_check(&self) -> bool {
-        self.is_audited() && Dice(self.log.inputs).one_in(1 + self.flooded / CHECKED_MOVES)
+        self.is_audited()
+            && !self.rules.has_divergence
+            && Dice(self.log.inputs).one_in(1 + self.flooded / CHECKED_MOVES)
     }
 
     pub(super) fn flood(&mut self, first: usize, d: &mut Dice) -> Verdict {

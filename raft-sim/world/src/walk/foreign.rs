@@ -5,7 +5,7 @@
 use raft_core::message::{Envelope, Message};
 use raft_core::{ClusterId, Epoch, Incarnation, Violation};
 
-use super::host::Cluster;
+use super::host::{Cluster, promises_in};
 use super::rules::{Verdict, broken};
 
 /// A step sends at most this many messages.
@@ -33,8 +33,10 @@ impl Cluster<'_> {
             };
             let Some(replica) = self.replica_mut(node).filter(|it| it.stopping().is_none()) else { break };
             let (name, before) = (envelope.message.name(), replica.raft().status());
+            // Any call runs the timers that are due.
+            let is_due = replica.next_tick().is_some_and(|due| due <= now);
             let is_refused = replica.handle_message(now, envelope) == Err(Violation::Misaddressed);
-            if !is_refused || replica.raft().status() != before {
+            if !is_refused || (!is_due && promises_in(&replica.raft().status()) != promises_in(&before)) {
                 return broken("void-message", node, &format!("takes a message {name} for {of}"));
             }
             self.log.counts.hit("messages for another cluster, epoch or disk");

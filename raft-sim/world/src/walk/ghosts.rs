@@ -47,7 +47,7 @@ impl Cluster<'_> {
 
     /// The next attempt to read may succeed, so a failed read is neither damage nor the end of the log.
     fn try_failing_read(&mut self, node: usize, d: &mut Dice) -> Verdict {
-        let disk = Unreadable::after(&self.nodes[node].disk, d.below(READS_MAX)).once();
+        let disk = Unreadable::after(&self.nodes[node].disk, d.below(READS_MAX));
         let result = Recovery::start(self.settings.journal.clone(), &disk, OnDamage::Abstain);
         self.log.counts.sometimes("starts on a copy whose read fails", disk.has_failed());
         if !disk.has_failed() || matches!(result, Err(RestoreError::Unreadable { .. })) {
@@ -175,7 +175,7 @@ impl Cluster<'_> {
         None
     }
 
-    /// A member of the lost cluster starts from its old disk. Each machine of the new cluster that it asks must make it stop.
+    /// A member of the lost cluster starts from its old disk. Each member of the new cluster that it asks must make it stop.
     pub(super) fn check_epoch_ends(&self, lost: usize, disk: &VirtualDisk) -> Verdict {
         let Ok(recovery) = Recovery::start(self.settings.journal.clone(), disk, OnDamage::Refuse) else {
             return Ok(());
@@ -184,7 +184,11 @@ impl Cluster<'_> {
         let Ok(mut old) = Raft::new(config, recovery.finish().1, Instant(0), 0) else { return Ok(()) };
         for question in messages_of(&mut old) {
             let (node, mut old) = (place_of(question.to), old.clone());
-            let Some(mut new) = self.replica(node).map(|replica| replica.raft().clone()) else { continue };
+            // Only a configuration proves that an epoch is over.
+            let is_member = |raft: &&Raft| raft.configuration().names(raft.identity().member);
+            let Some(mut new) = self.replica(node).map(|it| it.raft()).filter(is_member).cloned() else {
+                continue;
+            };
             _ = new.handle_message(self.reading(node), question);
             let member = old.identity().member;
             for answer in messages_of(&mut new).into_iter().filter(|it| it.to == member) {

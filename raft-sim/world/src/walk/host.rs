@@ -14,7 +14,7 @@ use raft_core::replica::erased::{AnyApplier, Erased};
 use raft_core::replica::recording::Recorder;
 use raft_core::{
     ClusterId, Config, Configuration, Identity, Incarnation, Index, Instant, Loaded, LogId, Member, NodeId,
-    Raft,
+    Raft, Status, Term,
 };
 use raft_node::Node;
 use raft_sim_oracles::oracle::Oracles;
@@ -164,6 +164,11 @@ pub(super) fn place_of(member: Member) -> usize {
 /// The sum of the indexes through which a leader takes its followers' logs for equal to its own.
 fn matched_sum(raft: &Raft) -> u64 {
     raft.progress().iter().map(|peer| peer.matched.0).sum()
+}
+
+/// The parts of a status that a message can change, and that the mere passing of time does not.
+pub(super) fn promises_in(status: &Status) -> (Term, Option<Member>, LogId, Index) {
+    (status.term, status.vote, status.last, status.commit)
 }
 
 impl<'l> Cluster<'l> {
@@ -348,7 +353,10 @@ impl<'l> Cluster<'l> {
         let raft = process.node.replica().raft();
         let matched = (envelope.message.term() < raft.term()).then(|| matched_sum(raft));
         let before = raft.status();
-        let is_for_earlier_start = envelope.message.is_answer() && envelope.to_boot != raft.boot();
+        // Any call runs the timers that are due.
+        let is_for_earlier_start = envelope.message.is_answer()
+            && envelope.to_boot != raft.boot()
+            && raft.next_tick().is_none_or(|due| due > now);
         let received = process.node.handle_envelope(now, envelope.clone());
         if received.dropped.is_some() && received.violation.is_none() {
             return self.rules.dropped(node);
@@ -362,7 +370,10 @@ impl<'l> Cluster<'l> {
         if matched.is_some_and(|before| before < matched_sum(raft)) {
             return broken("void-message", node, "counts an answer of an earlier term");
         }
-        if is_for_earlier_start && raft.stopped().is_none() && raft.status() != before {
+        if is_for_earlier_start
+            && raft.stopped().is_none()
+            && promises_in(&raft.status()) != promises_in(&before)
+        {
             return broken("void-message", node, "takes an answer that was meant for an earlier process");
         }
         Ok(())

@@ -235,7 +235,7 @@ impl Cluster<'_> {
     fn begin_cluster(
         &mut self,
         node: usize,
-        Survivor { mut disk, store, .. }: Survivor,
+        Survivor { mut disk, store, kept }: Survivor,
         due: Option<(Balance, Option<Time>)>,
         lost_time: Duration,
         ahead: Index,
@@ -286,8 +286,11 @@ impl Cluster<'_> {
             return broken("restore", node, "keeps sessions of the lost cluster");
         }
         self.come_to_rest(node)?;
-        self.check_epoch_ends(lost, &lost_disk)?;
-        if self.dice.one_in(2) { self.join_all() } else { Ok(()) }
+        if self.dice.one_in(2) {
+            self.join_all()?;
+        }
+        // A cluster from a backup is another one, and knows no earlier members.
+        if kept.is_some() { self.check_epoch_ends(lost, &lost_disk) } else { Ok(()) }
     }
 
     /// What an ordinary start would find.

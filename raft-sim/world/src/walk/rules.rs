@@ -115,6 +115,7 @@ struct Record {
     /// No start has read its disk since the last rot.
     has_unread_rot: bool,
     was_rolled_back: bool,
+    was_copied: bool,
     is_recalling: bool,
     /// The number of configurations when its disk was copied, unless it has led since.
     copied_at: Option<usize>,
@@ -216,7 +217,7 @@ pub(super) struct Rules {
     /// Those that leaders have appended, and that may still be committed.
     proposed: Vec<(LogId, Configuration)>,
     /// Some state has become wrong.
-    has_divergence: bool,
+    pub(super) has_divergence: bool,
     polls: u64,
     drift: Drift,
     /// The highest feature level that any log has had. No node starts with a version that lacks it.
@@ -393,7 +394,7 @@ impl Rules {
         if !self.polls.is_multiple_of(INVARIANTS_EVERY) {
             return Ok(());
         }
-        status::check(node, replica, reading)?;
+        status::check(node, replica, reading, self.records[node].was_copied)?;
         self.check_patience(node, raft, reading, now)?;
         let status = raft.status();
         let is_told =

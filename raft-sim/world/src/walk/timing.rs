@@ -145,9 +145,9 @@ impl Cluster<'_> {
         self.send_load()
     }
 
-    /// When a node needs its next tick, unless that is already among the inputs.
+    /// When a node needs its next tick, unless a tick or a poll is already among the inputs.
     fn next_timer(&self, node: usize) -> Option<u64> {
-        let process = self.nodes[node].process.as_ref().filter(|process| !process.awaits_tick)?;
+        let process = self.nodes[node].process.as_ref().filter(|it| !it.awaits_tick && !it.awaits_poll)?;
         let left = process.node.next_tick().0.saturating_sub(self.reading(node).0).min(HEARTBEAT);
         // A fast clock reaches the timer earlier, and a slow one needs a further move.
         Some(self.log.now + left - left * self.settings.drift.gain_ppm(node) / 1_000_000)

@@ -43,7 +43,7 @@ impl Cluster<'_> {
         let disk = Unreadable::after(disk, if process.fails_read { 0 } else { u64::MAX });
         let mut reads = Vec::new();
         let outcome = job.run(&mut |file, offset, bytes| {
-            reads.push((file.to_owned(), offset));
+            reads.push((file.to_owned(), offset, bytes));
             disk.read(file, offset, bytes)
         });
         if disk.has_failed() {

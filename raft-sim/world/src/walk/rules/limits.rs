@@ -98,14 +98,13 @@ pub(in crate::walk) fn check_segment_room(node: usize, told: DiskUse, disk: &Vir
     )
 }
 
-/// A read of the log reads no part of a file twice. `reads` has the file and the offset of each.
-pub(in crate::walk) fn check_reads(node: usize, reads: &[(String, u64)]) -> Verdict {
-    match (1..reads.len()).find(|place| reads[..*place].contains(&reads[*place])) {
-        Some(place) => {
-            broken("waste", node, &format!("reads {} twice from byte {}", reads[place].0, reads[place].1))
-        }
-        None => Ok(()),
+/// A job reads each byte about once. `reads` has the file, the offset and the length of each read.
+pub(in crate::walk) fn check_reads(node: usize, reads: &[(String, u64, u64)]) -> Verdict {
+    let is_repeated = |read| reads.iter().filter(|other| *other == read).count() > 1;
+    if reads.len() > 1 && reads.iter().all(is_repeated) {
+        return broken("waste", node, &format!("reads each part of {} twice", reads[0].0));
     }
+    Ok(())
 }
 
 /// Finds a queue that grows without a bound, long before a machine would run out of memory. The core reports these parts itself.

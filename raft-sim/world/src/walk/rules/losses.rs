@@ -197,6 +197,7 @@ impl Rules {
             (record.sent, record.was_rolled_back, record.is_recalling) = (record.heard, true, true);
         }
         record.was_rolled_back |= loss == Loss::Clone;
+        record.was_copied |= loss == Loss::CopiedFiles;
     }
 
     pub(in crate::walk) fn recalled(&mut self, node: usize) {

@@ -7,7 +7,7 @@ use raft_core::{Instant, RoleName, WaitsFor};
 use super::{Verdict, broken};
 
 /// The replica has no action left.
-pub(super) fn check(node: usize, replica: &Replica<Erased>, now: Instant) -> Verdict {
+pub(super) fn check(node: usize, replica: &Replica<Erased>, now: Instant, has_copied_files: bool) -> Verdict {
     let status = replica.raft().status();
     let (leads, is_committed) = (status.role == RoleName::Leader, status.commit >= status.last.index);
     let is_alone = status.role == RoleName::Follower && status.leader.is_none();
@@ -28,7 +28,7 @@ pub(super) fn check(node: usize, replica: &Replica<Erased>, now: Instant) -> Ver
                 && !is_committed
                 && replica.raft().progress().iter().any(|it| it.matched < status.last.index)
         }
-        WaitsFor::Repair(_) => status.abstaining,
+        WaitsFor::Repair(_) => status.abstaining || has_copied_files,
         WaitsFor::StateMachine => status.applied < status.commit.min(status.durable) || replica.is_damaged(),
         WaitsFor::Snapshot => replica.is_damaged(),
     };

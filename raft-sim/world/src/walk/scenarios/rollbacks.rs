@@ -2,6 +2,7 @@
 
 use raft_core::Raft;
 use raft_core::journal::{OnDamage, Recovery};
+use raft_core::message::Message;
 use raft_core::replica::StopReason;
 
 use super::{TIMEOUT_BEATS, Voters};
@@ -66,10 +67,14 @@ impl Cluster<'_> {
             return Ok(());
         }
         self.nodes[node].last_stop = None;
-        self.inputs.lasting.loses = Some(|message| matches!(message, raft_core::message::Message::Recall(_)));
+        self.inputs.cuts[node] = 1 << leader;
         self.wake(*leader)?;
-        self.wait(2 * TIMEOUT_BEATS)?;
-        self.end_faults()?;
+        self.wait(TIMEOUT_BEATS)?;
+        self.inputs.cuts = Default::default();
+        // The node would also learn of its rollback by asking again.
+        self.inputs.lasting.loses = Some(|message| matches!(message, Message::Recall(_)));
+        self.wake(*leader)?;
+        self.wait(TIMEOUT_BEATS)?;
         self.rules.recalled(node);
         self.check_rollback_noticed(node, "is not reminded of the entries that it had acknowledged")
     }
