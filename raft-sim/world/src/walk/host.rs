@@ -162,8 +162,8 @@ pub(super) fn place_of(member: Member) -> usize {
 }
 
 /// The sum of the indexes through which a leader takes its followers' logs for equal to its own.
-fn matched_sum(raft: &Raft) -> u64 {
-    raft.progress().iter().map(|peer| peer.matched.0).sum()
+fn matched_sum(raft: &Raft) -> u128 {
+    raft.progress().iter().map(|peer| u128::from(peer.matched.0)).sum()
 }
 
 /// The parts of a status that a message can change, and that the mere passing of time does not.
