@@ -4,6 +4,7 @@ mod faults;
 mod flaws;
 #[path = "../../../tests/all/length.rs"]
 mod length;
+mod metrics;
 mod plans;
 
 use std::collections::BTreeSet;
