@@ -4,7 +4,11 @@
 //! plan needs no formula: it is compared with itself. The figures do not depend on the machine.
 //!
 //! Each plan in `raft-sim/bugs/speed` runs with seven seeds, and the medians are compared. To add a plan, name its file in
-//! `results.json`, and run `speed --write`.
+//! `results.json`, and run `speed --write`. `cargo sim replay PLAN` shows what happens in a plan.
+//!
+//! A plan reaches its situation only with the right sizes. For example, a snapshot must fall due during the transfer in
+//! `catching-up-by-snapshot`, and the follower in `catching-up-by-log` must need entries that the leader no longer caches. After
+//! editing a plan, run `cargo xtask matrix --check speed`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
