@@ -2,6 +2,7 @@
 
 mod early;
 mod example;
+mod setups;
 mod simpler;
 mod walks;
 
@@ -203,12 +204,12 @@ fn without_header<'de, T: Deserialize<'de>>(text: &'de str) -> serde_json::Resul
 }
 
 /// The text of a file that has these keys after its version, each on its own line.
-pub(crate) fn file_text(keys: Vec<String>) -> String {
+fn file_text(keys: Vec<String>) -> String {
     format!("{{{}}}\n", indented([format!("\"version\": {VERSION}")].into_iter().chain(keys)))
 }
 
 /// The items between two brackets, each on lines of its own.
-pub(crate) fn indented(items: impl Iterator<Item = String>) -> String {
+fn indented(items: impl Iterator<Item = String>) -> String {
     let items: Vec<String> = items.map(|item| format!("\n{item}").replace('\n', "\n  ")).collect();
     if items.is_empty() { String::new() } else { items.join(",") + "\n" }
 }

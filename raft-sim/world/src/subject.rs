@@ -49,16 +49,15 @@
 //!
 //! # Limits
 //!
-//! - There are fewer faults than for this project's own replica. Synced sectors are not corrupted, disks are not wiped or
+//! - There are fewer faults than in a `Check`. Synced sectors are not corrupted, disks are not wiped or
 //!   rolled back, clocks do not go back, and bandwidth is unlimited. A round trip is shorter than an election timeout.
 //! - Progress is required of the entire healed cluster, and not of a bare quorum.
 //! - The rules trust the reported facts. They cannot read your disk format, so they notice a lost write only at the next start.
 //! - [`Io::perform`] delays later calls, but not what the current call sends.
 //! - A state that reverts to an older snapshot violates no rule until a client sees it.
-//! - The analysis `why` is not available, because it needs copies of a process.
+//! - The analysis `why` is not available.
 //! - A library with its own threads or clock cannot be simulated.
 
-mod capabilities;
 mod closing;
 #[doc(hidden)]
 pub mod driven;
@@ -76,8 +75,8 @@ use std::error::Error;
 pub use raft_core::journal::DiskOp;
 
 pub use crate::rules::raft::Fact;
+pub use crate::swarm::Capabilities;
 use crate::trace::Role;
-pub use capabilities::Capabilities;
 pub use io::{DiskFailed, Io};
 pub(crate) use process::Subjects;
 pub use store::Store;

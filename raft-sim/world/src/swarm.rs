@@ -6,15 +6,15 @@
 //!
 //! Messages and syncs take much less than an election timeout, as Raft requires (§5.6).
 
+mod capabilities;
 mod faults;
 mod partitions;
 mod setup;
 
+pub use capabilities::Capabilities;
 pub use setup::{CrashSetup, DiskSetup, LoadSetup, NetworkSetup, Noise, Setup};
 
 use crate::choices::{Choices, Draw};
-use crate::kv::clients::draw_weights;
-use crate::subject::Capabilities;
 
 /// Half of the runs have this election timeout, in microseconds.
 const USUAL_ELECTION_TIMEOUT: u64 = 300_000;
@@ -218,6 +218,11 @@ fn divide_into_lives(setup: &mut Setup, d: &mut Draw<'_>) {
     setup.events = u64::from(setup.lives) * d.between(300, 1_000);
     setup.crash.action_ppm *= 8;
     setup.crash.disk_ppm *= 8;
+}
+
+/// Draws the weights of the kinds of operation. The clients always write and read, because otherwise the history proves nothing.
+pub(crate) fn draw_weights(d: &mut Draw<'_>) -> [u32; 5] {
+    [5, 0, 0, 0, 10].map(|least| least + if d.below(4) == 0 { 0 } else { d.between(1, 100) as u32 })
 }
 
 #[cfg(test)]

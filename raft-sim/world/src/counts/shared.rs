@@ -27,8 +27,6 @@ pub const LOST_AT_RANDOM: Counter = "datagrams lost";
 pub const LOST_AFTER_HEALING: Counter = "datagrams lost while the healed core was to settle";
 pub const LOST_AT_FULL_QUEUE: Counter = "datagrams dropped: full queue of a link";
 pub const LOST_AT_DOWN_NODE: Counter = "datagrams to a node that was down";
-pub const CORRUPT_DATAGRAMS: Counter = "corrupted datagrams refused";
-pub const OTHER_VIOLATIONS: Counter = "other violations reported";
 
 // Processes and disks.
 pub const KILLS: Counter = "processes killed";

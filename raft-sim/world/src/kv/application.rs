@@ -8,8 +8,9 @@ use raft_sim_oracles::failure::{Breach, Failure};
 use raft_sim_oracles::sorted::Map;
 
 use super::Kv;
-use super::clients::{KvWorkload, draw_weights, words};
+use super::clients::{KvWorkload, words};
 use crate::choices::{Choices, Draw};
+use crate::swarm::draw_weights;
 use crate::walk::{Application, Failed};
 use crate::workload::{Answer, Ask, AskOf, At};
 

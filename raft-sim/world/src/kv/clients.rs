@@ -145,11 +145,6 @@ fn told(action: &Action, answer: &AnswerOf<Kv>) -> (Told, Versioned) {
     }
 }
 
-/// Draws the weights of the kinds of operation. The clients always write and read, because otherwise the history proves nothing.
-pub(crate) fn draw_weights(d: &mut Draw<'_>) -> [u32; 5] {
-    [5, 0, 0, 0, 10].map(|least| least + if d.below(4) == 0 { 0 } else { d.between(1, 100) as u32 })
-}
-
 /// The key of an operation, and the operation in words, with its answer if there is one.
 pub(crate) fn words(ask: &AskOf<Kv>, answer: Option<&AnswerOf<Kv>>) -> (Option<String>, String) {
     let operation = operation(ask);

@@ -7,7 +7,7 @@ use crate::steps::{Move, Place, Step, Timing, Walk};
 
 pub(super) const CLIENTS: u32 = 2;
 /// This seed draws three machines, and limits that the few commands of this walk do not reach.
-const SETTINGS: Dice = Dice(1);
+const SETTINGS: Dice = Dice(88);
 
 /// The leader is killed, the next one is partitioned from the others, and the third one loses power.
 const STEPS: [(Move, Place); 23] = [

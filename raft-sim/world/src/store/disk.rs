@@ -4,10 +4,13 @@ use std::fmt;
 use std::io::{self, ErrorKind};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use crate::dice::Dice;
 use crate::disk::{DiskError, SECTOR, VirtualDisk};
 
 /// The longest file, so that a wrong offset is an error and takes no memory.
 const FILE_BYTES_MAX: u64 = 1 << 30;
+/// One power loss in this many tears sectors.
+const TEAR_ODDS: u64 = 4;
 
 /// A directory on the simulated disk of one process. Clones are handles to the same directory.
 ///
@@ -43,6 +46,12 @@ pub struct Fuse {
 }
 
 impl Fuse {
+    /// A fuse that strikes within about `1 << octaves` operations.
+    pub(crate) fn draw(octaves: u64, d: &mut Dice) -> Fuse {
+        let mishap = d.pick(&[Mishap::Crash, Mishap::Crash, Mishap::Error, Mishap::Full]);
+        Fuse { after: d.octaves(octaves) - 1, mishap, sectors: d.below(64) }
+    }
+
     /// A store that writes many pages has few syncs, and most is at stake in them. So a quarter of the fuses waits for a sync, and
     /// another quarter for the sync of a file that has grown.
     fn strikes(self, operation: Operation) -> bool {
@@ -191,7 +200,16 @@ impl Disk {
     #[must_use]
     pub fn for_next_process(&self, survives: Option<&mut dyn FnMut() -> bool>) -> Disk {
         let mut files = self.end();
-        survives.into_iter().for_each(|survives| _ = lose_power(&mut files, None, survives));
+        survives.into_iter().for_each(|survives| lose_power(&mut files, None, survives));
+        Disk::of_process(files, None)
+    }
+
+    /// The same with a power loss of any kind: all, some or none of the unsynced sectors survive, and some may be torn.
+    pub(crate) fn after_power_loss(&self, d: &mut Dice) -> Disk {
+        let mut files = self.end();
+        let tear = d.one_in(TEAR_ODDS).then(|| 1 + d.place(SECTOR - 1));
+        let same_for_all = d.pick(&[Some(false), None, None, Some(true)]);
+        lose_power(&mut files, tear, &mut || same_for_all.unwrap_or_else(|| d.one_in(2)));
         Disk::of_process(files, None)
     }
 
@@ -245,21 +263,17 @@ impl fmt::Debug for Disk {
     }
 }
 
-/// The power of a store's disk fails. With `tear`, so many bytes of one unsynced sector in each file are new. Returns the sectors
-/// that are lost, and those that are torn.
-pub(crate) fn lose_power(
-    files: &mut VirtualDisk,
-    tear: Option<usize>,
-    survives: &mut dyn FnMut() -> bool,
-) -> (u64, u64) {
-    let mut torn = 0;
+/// The power of a store's disk fails. With `tear`, so many bytes of one unsynced sector in each file are new.
+fn lose_power(files: &mut VirtualDisk, tear: Option<usize>, survives: &mut dyn FnMut() -> bool) {
     for file in files.names().map(str::to_owned).collect::<Vec<_>>() {
         if survives() {
             let _ = files.settle_length(&file); // It has that name.
         }
-        torn += u64::from(tear.is_some_and(|bytes| files.tear(&file, bytes)));
+        if let Some(bytes) = tear {
+            files.tear(&file, bytes);
+        }
     }
-    (files.power_loss(survives).sectors, torn)
+    files.power_loss(survives);
 }
 
 #[cfg(test)]

@@ -1,9 +1,9 @@
 //! Draws the schedule of faults. Each kind has a stream of its own, so that a new kind changes no other one.
 
+use super::Capabilities;
 use super::{Mode, Setup, one_in, partitions};
 use crate::choices::{Choices, Draw};
 use crate::schedule::{Change, Deception, Fault, FaultKind, Shape, Target};
-use crate::subject::Capabilities;
 
 /// The longest schedule, whatever the intensities are.
 const FAULTS_MAX: usize = 600;

@@ -1,10 +1,8 @@
 //! A setup: everything that a run starts from, as plain data. A setup that is printed as JSON and read again gives the same run.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use crate::choices::{Choices, Decisions, PPM};
-use crate::plan::{file_text, indented};
 use crate::schedule::{Fault, FaultKind};
 
 /// The longest span in a setup, in microseconds: about 19 hours. Sums and products of a few spans then fit into a number.
@@ -93,39 +91,6 @@ impl Setup {
         own.faults.retain(|fault| (begin..begin + horizon).contains(&fault.at));
         own.faults.iter_mut().for_each(|fault| fault.at -= begin);
         own
-    }
-
-    /// Formats the setup as the text of a plan file, with one line for each section, each fault and each stream of decisions.
-    #[must_use]
-    #[inline]
-    pub fn to_text(&self) -> String {
-        let defaults = json!({
-            "network": NetworkSetup::default(),
-            "disk": DiskSetup::default(),
-            "crash": CrashSetup::default(),
-        });
-        let (mut all, mut lines) = (json!(self), Vec::new());
-        for (name, part) in all.as_object_mut().into_iter().flatten() {
-            if let Value::Object(fields) = part {
-                fields.retain(|field, value| defaults[name][field] != *value);
-            }
-            if name != "faults" && name != "decisions" {
-                lines.push(format!("\"{name}\": {part}"));
-            }
-        }
-        lines.push(format!(
-            "\"faults\": [{}]",
-            indented(self.faults.iter().map(|fault| json!(fault).to_string()))
-        ));
-        if let Some(decisions) = &self.decisions {
-            let streams = decisions.iter().map(|(stream, answers)| {
-                let answers: Vec<String> =
-                    answers.iter().map(|(number, answer)| format!("\"{number}\":{answer}")).collect();
-                format!("{}: {{{}}}", json!(stream), answers.join(","))
-            });
-            lines.push(format!("\"decisions\": {{{}}}", indented(streams)));
-        }
-        file_text(lines)
     }
 
     /// Checks that a run can start from this setup, even if it was edited.

@@ -1,7 +1,7 @@
-//! The short names of the core, such as `t3.i17` and `n2x258`, in words.
+//! The short names of the core, such as `t3.i17` and `n2x1`, in words.
 
-/// The incarnation of a node's first disk is this much above the node's number.
-const FIRST_DISK: u64 = 0x100;
+/// The incarnation of a node's first disk.
+const FIRST_DISK: u64 = 1;
 
 /// Spells out the core's short names for terms, entries and members. For example, `t3.i17` becomes "entry 17 of term
 /// 3".
@@ -38,7 +38,7 @@ fn word(name: &str, is_named: bool) -> Option<String> {
     }
     if let Some((node, disk)) = name.split_once('x') {
         let (node, disk) = (number(node, 'n')?, disk.parse::<u64>().ok()?);
-        let is_first = disk == FIRST_DISK + node;
+        let is_first = disk == FIRST_DISK;
         return Some(if is_first { format!("n{node}") } else { format!("n{node} (with a new disk)") });
     }
     let term = number(name, 't').map(|term| format!("term {term}"));
@@ -64,7 +64,7 @@ mod tests {
     #[test]
     fn short_names_become_words_and_all_else_stays() {
         for (short, words) in [
-            ("n3x259 leads in t4, and so did n1x257", "n3 leads in term 4, and so did n1"),
+            ("n3x1 leads in t4, and so did n1x1", "n3 leads in term 4, and so did n1"),
             ("n1x7 has i5 after t3.i17.", "n1 (with a new disk) has entry 5 after entry 17 of term 3."),
             ("the committed entry i5; it ended at t0.i0", "the committed entry 5; it ended at nothing"),
             ("time it is 10.0.0.1:7000, ti5 x4 n2", "time it is 10.0.0.1:7000, ti5 x4 n2"),

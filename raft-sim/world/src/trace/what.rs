@@ -359,10 +359,6 @@ pub enum Loss {
     Partition,
     /// No process ran at the receiver.
     Down,
-    /// A bit had flipped, and the receiver noticed it.
-    Corrupted,
-    /// The receiver could not decode the datagram.
-    Unreadable,
 }
 
 impl Loss {
@@ -372,8 +368,6 @@ impl Loss {
             counts::LOST_AT_RANDOM | counts::LOST_AFTER_HEALING => Loss::Link,
             counts::LOST_AT_FULL_QUEUE => Loss::Queue,
             counts::LOST_AT_DOWN_NODE => Loss::Down,
-            counts::CORRUPT_DATAGRAMS => Loss::Corrupted,
-            counts::OTHER_VIOLATIONS => Loss::Unreadable,
             _ => Loss::Partition,
         }
     }

@@ -122,12 +122,12 @@ impl Trace {
                 } else {
                     format!(", until {}", seconds(*until))
                 };
-                format!("{kind}: {}{whom}{end}", term(name))
+                format!("{kind}: {name}{whom}{end}")
             }
             What::Healed { core } => format!("the faults are over; {} must make progress now", names(core)),
             What::Note { about: "host", detail } => format!("{who} {}", plain(detail)),
-            What::Note { about, detail } if detail.is_empty() => format!("{who}: {}", term(about)),
-            What::Note { about, detail } => format!("{who}: {}: {}", term(about), plain(detail)),
+            What::Note { about, detail } if detail.is_empty() => format!("{who}: {about}"),
+            What::Note { about, detail } => format!("{who}: {about}: {}", plain(detail)),
             What::Failed { oracle, .. } => format!("the run fails here, by the rule {oracle}"),
         }
     }
@@ -217,8 +217,6 @@ impl Loss {
             Loss::Queue => "the queue of the link is full",
             Loss::Partition => "the link is cut",
             Loss::Down => "the receiver is down",
-            Loss::Corrupted => "a bit has flipped",
-            Loss::Unreadable => "the receiver can't read it",
         }
     }
 }
@@ -255,13 +253,4 @@ fn short(file: &str) -> String {
 #[doc(hidden)]
 pub fn seconds(time: u64) -> String {
     format!("{}.{:03} s", time / 1_000_000, time / 1_000 % 1_000)
-}
-
-/// The manual's word for a name that the JSON of a trace must keep.
-fn term(name: &str) -> &str {
-    match name {
-        "set back" => "rollback",
-        "founded anew" | "founding anew" => "forced bootstrap",
-        other => other,
-    }
 }

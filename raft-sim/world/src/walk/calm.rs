@@ -23,10 +23,10 @@ impl Cluster<'_> {
 
     pub(super) fn heal_stores(&mut self) -> Verdict {
         for node in 0..self.nodes.len() {
+            self.nodes[node].store_disk.heal();
             let Machine { process: Some(process), store_disk, .. } = &mut self.nodes[node] else { continue };
             let store = Store::of(&mut process.applier).filter(|store| !store.is_failing());
             store.into_iter().for_each(|store| store.calls_left.set(u64::MAX));
-            store_disk.heal();
             (process.fails_write, process.fails_read) = (false, false);
             if store_disk.struck().is_some() {
                 self.crash(node)?;

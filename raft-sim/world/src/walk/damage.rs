@@ -17,7 +17,7 @@ use crate::dice::Dice;
 use crate::disk::{SECTOR, VirtualDisk};
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
 use crate::steps::Move;
-use crate::store::{Disk, Fuse, Mishap};
+use crate::store::{Disk, Fuse};
 
 impl Cluster<'_> {
     pub(super) fn harm_process(&mut self, what: Move, node: usize) -> Verdict {
@@ -29,8 +29,7 @@ impl Cluster<'_> {
         let Machine { process: Some(process), store_disk, .. } = &mut self.nodes[node] else { return Ok(()) };
         let (replica, d) = (process.node.replica_mut(), &mut self.dice);
         if what == Move::FailStore && self.application.as_ref().is_some_and(|it| it.has_store()) {
-            let mishap = d.pick(&[Mishap::Crash, Mishap::Error, Mishap::Full]);
-            store_disk.arm(Fuse { after: d.octaves(5) - 1, mishap, sectors: d.below(64) });
+            store_disk.arm(Fuse::draw(5, d));
             self.log.fault(node, "failing store");
         } else if what == Move::DamageState {
             // The host has found the state damaged that the replica knows of.

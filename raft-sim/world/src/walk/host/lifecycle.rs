@@ -15,6 +15,7 @@ use super::{Cluster, FreeSpace, Machine, Process, place_of};
 use crate::counts;
 use crate::disk::Loss;
 use crate::disk_ops::Unreadable;
+use crate::store::Fuse;
 use crate::trace::What;
 use crate::walk::audits::Audit;
 use crate::walk::inputs::Input;
@@ -50,6 +51,11 @@ impl Cluster<'_> {
             };
             machine.detach(settings.replica.clone(), journal, restored, now, seed)
         });
+        if store_disk.struck().is_some() && detached.as_ref().ok().is_none_or(|(it, _)| it.misfit().is_some())
+        {
+            self.log.fault(node, "failing store");
+            return self.crash(node);
+        }
         let (mut replica, mut applier) = match detached {
             Ok((replica, applier)) => (Recorder::new(replica), applier),
             Err(error) => {
@@ -207,8 +213,15 @@ impl Cluster<'_> {
         let loss =
             loses_power.unwrap_or_else(|| d.one_in(2)).then(|| machine.disk.power_loss(&mut || d.one_in(2)));
         // The disk of a store is taken away first, so that dropping the store does not close it cleanly.
-        let mut survives = || d.one_in(2);
-        machine.store_disk = machine.store_disk.for_next_process(loss.is_some().then_some(&mut survives));
+        if self.application.as_ref().is_some_and(|it| it.has_store()) {
+            let old = &machine.store_disk;
+            machine.store_disk =
+                if loss.is_some() { old.after_power_loss(d) } else { old.for_next_process(None) };
+            // A fault may strike the next process while it opens its store, or soon after.
+            if !self.inputs.is_calm() && d.one_in(2) {
+                machine.store_disk.arm(Fuse::draw(8, d));
+            }
+        }
         if let Some(mut process) = machine.process.take() {
             machine.store = Store::of(&mut process.applier).map(|store| store.after_crash(d.one_in(2)));
         }

@@ -2,7 +2,7 @@
 
 use crate::schedule::MESSAGE_KINDS;
 
-/// The features that a [`Subject`](super::Subject) supports beyond elections, commands and queries. By default it has
+/// The features that a [`Subject`](crate::subject::Subject) supports beyond elections, commands and queries. By default it has
 /// none.
 ///
 /// Whatever its capabilities, a process can be killed or paused, and its machine can lose power or be slow. Clocks
@@ -19,26 +19,26 @@ pub struct Capabilities {
 }
 
 impl Capabilities {
-    /// Declares that the process handles [`Request::Members`](super::Request::Members), and reports the facts `Role`
+    /// Declares that the process handles [`Request::Members`](crate::subject::Request::Members), and reports the facts `Role`
     /// and `Members`. Some runs then have spare nodes, which are not members at first.
     #[must_use]
     pub fn changes_members(self) -> Capabilities {
         Capabilities { changes_members: true, ..self }
     }
 
-    /// Declares that the process handles [`Request::Transfer`](super::Request::Transfer), and reports the fact `Role`.
+    /// Declares that the process handles [`Request::Transfer`](crate::subject::Request::Transfer), and reports the fact `Role`.
     #[must_use]
     pub fn transfers(self) -> Capabilities {
         Capabilities { transfers: true, ..self }
     }
 
-    /// Declares that the process handles [`Request::Snapshot`](super::Request::Snapshot).
+    /// Declares that the process handles [`Request::Snapshot`](crate::subject::Request::Snapshot).
     #[must_use]
     pub fn snapshots(self) -> Capabilities {
         Capabilities { snapshots: true, ..self }
     }
 
-    /// Declares that the process handles [`Request::FetchSnapshot`](super::Request::FetchSnapshot).
+    /// Declares that the process handles [`Request::FetchSnapshot`](crate::subject::Request::FetchSnapshot).
     #[must_use]
     pub fn fetches_snapshots(self) -> Capabilities {
         Capabilities { fetches_snapshots: true, ..self }
@@ -51,7 +51,7 @@ impl Capabilities {
         Capabilities { checks_datagrams: true, ..self }
     }
 
-    /// Declares the names of the kinds of message that the process passes to [`Io::send`](super::Io::send). Some faults
+    /// Declares the names of the kinds of message that the process passes to [`Io::send`](crate::subject::Io::send). Some faults
     /// then drop or delay only one kind of message.
     ///
     /// # Panics
@@ -74,12 +74,12 @@ impl Capabilities {
     }
 
     /// Whether the operator must know the leader, and the members.
-    pub(super) fn needs(&self) -> (bool, bool) {
+    pub(crate) fn needs(&self) -> (bool, bool) {
         (self.transfers || self.changes_members, self.changes_members)
     }
 
     /// The number of a kind of message, for faults.
-    pub(super) fn kind_of(&self, name: &str) -> u8 {
+    pub(crate) fn kind_of(&self, name: &str) -> u8 {
         self.messages.iter().position(|known| *known == name).unwrap_or(0) as u8
     }
 }
