@@ -267,6 +267,10 @@ pub(crate) enum Move {
     Load,
     /// Messages for another cluster, epoch or disk arrive.
     Foreign,
+    /// Answers of an earlier term arrive that name the leader's present round.
+    OldAnswers,
+    /// The next leader stores its first entry, sends it to nobody, and then crashes or is cut off.
+    FailNextLeader,
     /// An operation in the next batch fails. A failed sync leaves data readable that is not durable.
     FailWrite,
     /// The next read of entries or of a snapshot fails.
@@ -303,6 +307,7 @@ impl Move {
                 | Read
                 | Feed
                 | Foreign
+                | OldAnswers
                 | FailRead
                 | CopyFiles
                 | Move::Scenario(_)
@@ -317,7 +322,7 @@ use Place::{Any, Focus, Leader};
 type Phrase = &'static [(Move, Place)];
 
 /// One round in so many has a phrase, with a multiple of this weight.
-const PHRASES: [(u64, u64, Phrase); 57] = [
+const PHRASES: [(u64, u64, Phrase); 59] = [
     (1, 8, &[(Beat, Any)]),
     (2, 2, &[(Wait, Any)]),
     (6, 2, &[(ClockBack, Focus)]),
@@ -377,6 +382,8 @@ const PHRASES: [(u64, u64, Phrase); 57] = [
     (2, 3, DIVERGE),
     (4, 2, &[(Depose, Leader)]),
     (8, 2, &[(Foreign, Any)]),
+    (8, 2, &[(Isolate, Leader), (Query, Leader), (OldAnswers, Leader)]),
+    (8, 1, &[(Crash, Leader), (FailNextLeader, Any), (Wait, Any), (Mend, Any)]),
     (6, 2, &[(FailWrite, Focus), (Commands, Leader)]),
     (8, 2, &[(FailRead, Leader)]),
     (8, 1, &[(CopyFiles, Focus)]),
@@ -428,6 +435,9 @@ fn draw(workload: Workload, schedule: Schedule, d: &mut Dice) -> Vec<Step> {
         if steps.is_empty() && !is_of_pair && d.one_in(2) {
             // A member that has joined knows less than a founder.
             to_come.extend([(Beat, Any), (Join, Leader), (Calm, Any)]);
+        } else if steps.is_empty() && !is_of_pair && d.one_in(2) {
+            // Logs that are empty, or have one entry, are an edge case of each comparison of logs.
+            to_come.extend([(Wait, Any), (Mend, Any), (Wait, Any), (FailNextLeader, Any)]);
         }
         while let Some((what, at)) = to_come.pop().filter(|_| (steps.len() as u64) < end) {
             let inputs = d.one_in(haste).then(|| d.octaves(4) - 1);

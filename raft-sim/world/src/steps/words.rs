@@ -12,6 +12,8 @@ impl Move {
             Move::FailRead => "fail the next read",
             Move::CopyFiles => "copy the files to another disk",
             Move::Scenario(scenario) => scenario.words(),
+            Move::OldAnswers => "deliver answers of an earlier term",
+            Move::FailNextLeader => "lose the first entry of the next leader, and that leader too",
             Move::Calm => "heal all faults",
             Move::Beat => "advance the time by up to a heartbeat interval",
             Move::Wait => "advance the time by several heartbeat intervals",

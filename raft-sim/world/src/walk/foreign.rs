@@ -1,11 +1,13 @@
-//! Messages that are meant for somebody else: for a member with the same number in another cluster or epoch, or for another disk.
+//! Messages that are meant for somebody else: for a member with the same number in another cluster or epoch, for another disk,
+//! or for an earlier term.
 //!
 //! They are made from recent messages of our own, so that they fit the situation. A node must refuse each, without any other effect.
 
 use raft_core::message::{Envelope, Message};
-use raft_core::{ClusterId, Epoch, Incarnation, Violation};
+use raft_core::{ClusterId, Epoch, Incarnation, Term, Violation};
 
 use super::host::{Cluster, promises_in};
+use super::inputs::Input;
 use super::rules::{Verdict, broken};
 
 /// A step sends at most this many messages.
@@ -42,5 +44,20 @@ impl Cluster<'_> {
             self.log.counts.hit("messages for another cluster, epoch or disk");
         }
         self.poll_soon(node)
+    }
+
+    /// Each leadership numbers its rounds anew. So a late answer from an earlier term may name the round that a leader now waits for.
+    pub(super) fn send_old_answers(&mut self, node: usize) -> Verdict {
+        let (term, round) = self.rules.latest_round(node);
+        let is_answer = |envelope: &&Envelope| matches!(envelope.message, Message::HeartbeatAnswer(_));
+        let answers: Vec<Envelope> =
+            self.inputs.kept_for(node).filter(is_answer).take(MESSAGES_MAX).cloned().collect();
+        for mut envelope in answers.into_iter().filter(|_| term > Term(1)) {
+            if let Message::HeartbeatAnswer(answer) = &mut envelope.message {
+                (answer.term, answer.round) = (answer.term.min(Term(term.0 - 1)), round);
+            }
+            self.handle(node, Input::Message(envelope))?;
+        }
+        Ok(())
     }
 }

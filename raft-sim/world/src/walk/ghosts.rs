@@ -10,6 +10,7 @@ use raft_core::{
 use super::host::{Cluster, place_of};
 use super::ledger::Later;
 use super::rules::{Verdict, broken};
+use super::settings::ELECTION_TIMEOUT;
 use crate::dice::Dice;
 use crate::disk::{SECTOR, VirtualDisk};
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS, Unreadable, perform};
@@ -18,6 +19,9 @@ use crate::disk_ops::{SEGMENTS, SNAPSHOTS, Unreadable, perform};
 const ODDS: u64 = 32;
 /// A recovery of a walk makes fewer reads.
 const READS_MAX: u64 = 16;
+
+/// An only voter leads after this many election timeouts.
+const TICKS_MAX: u64 = 4;
 
 /// The messages that a core has ready. None of its writes is reported as done.
 pub(super) fn messages_of(raft: &mut Raft) -> Vec<Envelope> {
@@ -146,10 +150,16 @@ impl Cluster<'_> {
     ) -> Option<(Replica<Plain<M>>, Option<SessionId>)> {
         let recovery = Recovery::start(self.settings.journal.clone(), &disk, OnDamage::Refuse).ok()?;
         recovery.ops().iter().try_for_each(|op| perform(&mut disk, op)).ok()?;
-        let ((journal, restored), now) = (recovery.finish(), Instant(1 << 40));
+        let ((journal, restored), mut now) = (recovery.finish(), Instant(1 << 40));
         let mut replica =
             Replica::new(ReplicaConfig::default(), journal, restored, Plain(state), now, 0).ok()?;
-        while let Some(action) = replica.poll_action() {
+        let mut ticks = (1..=TICKS_MAX).map(move |number| now.plus(Span(number * ELECTION_TIMEOUT)));
+        loop {
+            let Some(action) = replica.poll_action() else {
+                now = ticks.next().filter(|_| opens_session)?;
+                replica.tick(now);
+                continue;
+            };
             let mut read = |file: &str, offset, bytes| journal::Directory::read(&disk, file, offset, bytes);
             #[allow(
                 clippy::wildcard_enum_match_arm,
@@ -172,7 +182,6 @@ impl Cluster<'_> {
                 _ => {}
             }
         }
-        None
     }
 
     /// A member of the lost cluster starts from its old disk. Each member of the new cluster that it asks must make it stop.

@@ -7,6 +7,7 @@
 
 use std::time::Duration;
 
+use raft_core::message::Message;
 use raft_core::replica::erased::{AnyCommand, AnyQuery};
 use raft_core::replica::{Plain, Scrubber, SessionRequest};
 use raft_core::{Member, Target};
@@ -27,7 +28,7 @@ impl Cluster<'_> {
         self.dice = self.log.dice_of_step(step.dice);
         self.inputs.count_step();
         // Without a leader, most steps would do nothing.
-        if self.leader().is_none() && self.dice.one_in(2) {
+        if step.what != Move::FailNextLeader && self.leader().is_none() && self.dice.one_in(2) {
             self.wait(2)?;
         }
         let any = self.dice.place(self.nodes.len());
@@ -70,6 +71,8 @@ impl Cluster<'_> {
             }
             Move::Load => self.begin_load(d),
             Move::Scenario(scenario) => return self.perform_scenario(scenario, node),
+            Move::OldAnswers => return self.send_old_answers(node),
+            Move::FailNextLeader => return self.fail_next_leader(),
             Move::Foreign => return self.send_foreign_messages(node),
             Move::FailWrite => self.nodes[node].process.iter_mut().for_each(|it| it.fails_write = true),
             Move::FailRead => self.nodes[node].process.iter_mut().for_each(|it| it.fails_read = true),
@@ -170,6 +173,22 @@ impl Cluster<'_> {
             self.replica_mut(leader).into_iter().for_each(|it| it.handle_link(now, peer, room));
         }
         self.poll_soon(leader)
+    }
+
+    fn fail_next_leader(&mut self) -> Verdict {
+        let (elections, end) = (self.rules.elections(), self.log.now + 3 * ELECTION_TIMEOUT);
+        self.inputs.lasting.loses = Some(|message| matches!(message, Message::Append(_)));
+        while self.log.now < end && self.rules.elections() == elections {
+            self.pass(HEARTBEAT / 4)?;
+            self.flow(u64::MAX)?;
+        }
+        self.inputs.lasting.loses = None;
+        let Some(leader) = self.leader() else { return Ok(()) };
+        if self.dice.one_in(2) {
+            return self.crash(leader);
+        }
+        self.inputs.isolate(leader);
+        Ok(())
     }
 
     fn depose(&mut self, leader: usize) -> Verdict {

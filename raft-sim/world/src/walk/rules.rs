@@ -167,6 +167,8 @@ struct OfProcess {
     /// The last round that it has answered, and a later one of the same term that it has taken.
     answered: (Term, Round),
     unanswered: Option<(Term, Round)>,
+    /// The last round of heartbeats that it has begun.
+    asked: (Term, Round),
     /// When it last had a tick.
     ticked: u64,
     /// When it last heard each node in its present term, or began to wait for it. The highest time while it waits for none.
@@ -459,6 +461,9 @@ impl Rules {
         }
         let is_heartbeat = matches!(message, Message::Heartbeat(_) | Message::Quiesce(_));
         process.has_lost_time &= !is_heartbeat;
+        if let Message::Heartbeat(it) = message {
+            process.asked = (it.term, it.round);
+        }
         if let Message::TimeoutNow(it) = message {
             process.asked_successor_in = Some(it.term);
         }
@@ -561,6 +566,10 @@ impl Rules {
     /// Such a request may arrive at any time, so its sender has no lease for the rest of its term.
     pub(super) fn has_asked_successor(&self, leader: usize) -> bool {
         self.records[leader].process.asked_successor_in == self.leaders.iter().map(|(term, _)| *term).max()
+    }
+
+    pub(super) fn latest_round(&self, leader: usize) -> (Term, Round) {
+        self.records[leader].process.asked
     }
 
     /// Something rare is about to happen, so the next poll is followed by all checks.

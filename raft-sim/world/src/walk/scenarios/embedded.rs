@@ -3,6 +3,7 @@
 //! The shipped node runs its state machine on another thread. An embedded replica calls it directly, and has code of its own for
 //! applying entries, answering queries and restoring snapshots. It must agree with the other members, whose digests it gets.
 
+use raft_core::Index;
 use raft_core::journal::{Directory, OnDamage, Recovery};
 use raft_core::replica::{Outcome, Plain, Replica, ReplicaAction, RestoreJob, Ticket};
 
@@ -22,6 +23,8 @@ pub(in crate::walk) struct Embedded {
     pub(in crate::walk) node: usize,
     replica: Replica<Plain<Ledger>>,
     restore: Option<RestoreJob>,
+    /// It has applied the entries after this index itself.
+    restored: Index,
     /// Each open query, with the number of commands that were applied before it.
     queries: Vec<(Ticket, usize)>,
 }
@@ -54,6 +57,11 @@ impl Cluster<'_> {
         let reads = self.dice.pick(&[0, u64::MAX]);
         self.restore_embedded(reads)?;
         self.wait(5 * TIMEOUT_BEATS)?;
+        let committed = self.rules.committed();
+        let at_rest = self.embedded.as_ref().map(|it| &it.replica).filter(|it| it.applied() == committed);
+        if at_rest.is_some_and(|it| it.sessions().bytes() > self.settings.replica.session_bytes_max) {
+            return broken("memory", node, "keeps more responses for sessions than `session_bytes_max`");
+        }
         Err(End::Finished)
     }
 
@@ -86,7 +94,9 @@ impl Cluster<'_> {
         };
         self.rules.configured(node, &settings.replica);
         self.log.note(node, &|| "starts as a program that embeds its replica".to_owned());
-        self.embedded = Some(Box::new(Embedded { node, replica, restore: None, queries: Vec::new() }));
+        let restored = replica.applied();
+        self.embedded =
+            Some(Box::new(Embedded { node, replica, restore: None, restored, queries: Vec::new() }));
         self.poll_embedded()
     }
 
@@ -145,6 +155,12 @@ impl Cluster<'_> {
         if let Some(reason) = replica.stopping() {
             return broken("stopped", node, &format!("stops without a cause: {reason}"));
         }
+        // A batch of entries may end after the index at which the members compare their states.
+        let every = self.settings.replica.digest_every;
+        let due = Index(replica.applied().0 / every * every);
+        if due > embedded.restored && replica.digest_at(due).is_none() && embedded.restore.is_none() {
+            return broken("divergence", node, &format!("has taken no digest at index {due}"));
+        }
         self.log.look(node, replica.raft());
         self.rules.moved(node, replica.raft())?;
         let applied = embedded.restore.is_none().then(|| replica.applied());
@@ -155,7 +171,7 @@ impl Cluster<'_> {
 
     fn act_for_embedded(
         &mut self,
-        Embedded { node, replica, restore, queries }: &mut Embedded,
+        Embedded { node, replica, restore, restored, queries }: &mut Embedded,
         action: raft_core::replica::ActionOf<Plain<Ledger>>,
     ) -> Verdict {
         let (node, now) = (*node, self.reading(*node));
@@ -184,7 +200,7 @@ impl Cluster<'_> {
                     Err(_) => return broken("disk-operation", node, "cannot write its snapshot"),
                 }
             }
-            ReplicaAction::RestoreSnapshot(job) => *restore = Some(job),
+            ReplicaAction::RestoreSnapshot(job) => (*restored, *restore) = (job.last().index, Some(job)),
             ReplicaAction::Reply(ticket, outcome) => {
                 let due =
                     queries.extract_if(.., |(open, _)| *open == ticket).next().map(|(_, commands)| commands);
