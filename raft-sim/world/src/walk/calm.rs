@@ -39,8 +39,9 @@ impl Cluster<'_> {
     pub(super) fn free_disk_space(&mut self) -> Verdict {
         for node in 0..self.nodes.len() {
             self.set_free_space(node, FreeSpace::Ample)?;
-            // The node's timers for these states need a monotonic clock.
-            let awaits_timer = self.has_calls(node)
+            // The node's timers for these states, and for silent peers of its links, need a monotonic clock.
+            let awaits_timer = self.settings.has_wires
+                || self.has_calls(node)
                 || self.nodes[node]
                     .process
                     .as_ref()
@@ -120,6 +121,8 @@ impl Cluster<'_> {
             self.make(Move::Limits, node)?;
             self.serve(Move::Commands, entry)?;
             self.settle(entry)?;
+            // A leader keeps the entries whose acknowledgements are still on their way.
+            self.wait(u64::from(self.is_timed()))?;
             self.make(Move::Snapshot, node)?;
             self.flow(u64::MAX)?;
             let segments = self.nodes[node].disk.names().filter(|it| it.starts_with(SEGMENTS)).count();

@@ -197,6 +197,8 @@ struct OfProcess {
     /// The nodes that its rollback check must ask, and those that it has asked, as bits.
     must_ask: u8,
     has_asked: u8,
+    /// The nodes that it has told what it has heard of them, as bits.
+    has_reminded: u8,
     /// It has taken a message.
     has_heard: bool,
     /// The nodes that have agreed to fall quiet since its log last changed, as bits.
@@ -374,7 +376,9 @@ impl Rules {
         self.check_lease(node, raft, reading, now)?;
         self.check_overdue(node, replica, reading, self.drift.local(node, now))?;
         let process = &mut self.records[node].process;
-        if process.unanswered.take().is_some_and(|asked| asked > process.answered) {
+        if process.unanswered.take().is_some_and(|asked| asked > process.answered)
+            && replica.stopping().is_none()
+        {
             return broken("late-answer", node, "does not answer a heartbeat at once");
         }
         if process.must_ask & !process.has_asked != 0 {
@@ -466,6 +470,9 @@ impl Rules {
         }
         if let Message::TimeoutNow(it) = message {
             process.asked_successor_in = Some(it.term);
+        }
+        if let Message::RecallAnswer(_) = message {
+            process.has_reminded |= 1 << place_of(envelope.to);
         }
         if let Message::Recall(_) = message {
             self.recalls += 1;

@@ -142,6 +142,10 @@ impl Cluster<'_> {
     }
 
     pub(in crate::walk) fn perform(&mut self, node: usize, ops: &[DiskOp]) -> Verdict {
+        // The oracles read what each sync adds, and could not tell where a log goes on behind damage that its node has not seen.
+        if self.nodes[node].process.is_some() && self.rules.has_unread_rot(node) && !ops.is_empty() {
+            self.oracles.0 = None;
+        }
         for op in ops {
             self.log.record(Some(node), &|| recorded(op, false));
             match perform(&mut self.nodes[node].disk, op) {

@@ -56,6 +56,7 @@ impl Rules {
         {
             process.elections.pre_vote = Some((it.round, process.called));
             process.elections.campaigns += 1;
+            process.elections.was_told_of_removal = false;
         }
         let is_checked = matches!(message, Message::VoteAnswer(it) if it.decision == VoteDecision::Granted);
         if is_checked && process.abstains_in.is_some() {

@@ -146,6 +146,10 @@ impl Rules {
         self.records[node].process.has_failed = true;
     }
 
+    pub(in crate::walk) fn has_unread_rot(&self, node: usize) -> bool {
+        self.records[node].has_unread_rot
+    }
+
     pub(in crate::walk) fn read_failed(&mut self, node: usize) {
         self.records[node].process.has_failed_read = true;
     }
@@ -163,8 +167,14 @@ impl Rules {
         self.records[node].process.has_asked >> other & 1 == 1
     }
 
+    /// Whether a node has told another one since then what it has heard of it.
+    pub(in crate::walk) fn has_reminded(&self, node: usize, other: usize) -> bool {
+        self.records[node].process.has_reminded >> other & 1 == 1
+    }
+
     pub(in crate::walk) fn forget_questions(&mut self, node: usize) {
-        (self.records[node].process.has_asked, self.records[node].process.must_ask) = (0, 0);
+        let process = &mut self.records[node].process;
+        (process.has_asked, process.must_ask, process.has_reminded) = (0, 0, 0);
     }
 
     /// Ends the walk if another node is in the check that must reveal its rollback: this process may have been the only witness.

@@ -32,7 +32,10 @@ impl Cluster<'_> {
         self.nodes[node].last_stop = None;
         self.flow(u64::MAX)?;
         self.rules.recalled(node);
-        self.check_rollback_noticed(node, "does not notice that a clone has used its boot number")
+        if self.has_noticed_rollback(node) {
+            return self.come_to_rest(node);
+        }
+        broken("set-back", node, "does not notice that a clone has used its boot number")
     }
 
     /// No node knows that its disk is the newest one. So it asks a member that has not answered, as soon as that member is up.
@@ -67,6 +70,7 @@ impl Cluster<'_> {
             return Ok(());
         }
         self.nodes[node].last_stop = None;
+        self.rules.forget_questions(*leader);
         self.inputs.cuts[node] = 1 << leader;
         self.wake(*leader)?;
         self.wait(TIMEOUT_BEATS)?;
@@ -76,14 +80,15 @@ impl Cluster<'_> {
         self.wake(*leader)?;
         self.wait(TIMEOUT_BEATS)?;
         self.rules.recalled(node);
-        self.check_rollback_noticed(node, "is not reminded of the entries that it had acknowledged")
-    }
-
-    fn check_rollback_noticed(&mut self, node: usize, otherwise: &str) -> Verdict {
-        let has_stopped = matches!(self.nodes[node].last_stop, Some(StopReason::SetBack { .. }));
-        if has_stopped || self.rules.has_started_abstaining(node) {
+        // The entries may overtake the reminder, and then the node has lost nothing.
+        if self.has_noticed_rollback(node) || self.rules.has_reminded(*leader, node) {
             return self.come_to_rest(node);
         }
-        broken("set-back", node, otherwise)
+        broken("set-back", node, "is not reminded of the entries that it had acknowledged")
+    }
+
+    fn has_noticed_rollback(&self, node: usize) -> bool {
+        matches!(self.nodes[node].last_stop, Some(StopReason::SetBack { .. }))
+            || self.rules.has_started_abstaining(node)
     }
 }
