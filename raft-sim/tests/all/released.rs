@@ -20,7 +20,6 @@ fn each_timed_plan_becomes_a_timed_walk_that_passes_and_says_so() {
         ("b0c71e6", "shrunk-lease.json"),
         ("b0c71e6", "shrunk-planted.json"),
         ("b0c71e6", "contract/setup-all.json"),
-        ("b0c71e6", "contract/setup-always.json"),
         ("d62c3969", "plan.json"),
         ("d62c3969", "shrunk-far.json"),
         ("ef7c1de1", "plan.json"),

@@ -103,7 +103,7 @@ impl Walk {
         let breach = match end {
             Ok(Ok(()) | Err(End::QuorumLost | End::Finished)) => None,
             Ok(Err(End::Broken(breach))) => Some(*breach),
-            Err(panic) => Some(panicked(&*panic)),
+            Err(panic) => Some(Breach { node: log.applying, ..panicked(&*panic) }),
         };
         let Some(application) = application else { return (log, breach) };
         let verdict = || match catch_unwind(AssertUnwindSafe(|| application.verdict())) {

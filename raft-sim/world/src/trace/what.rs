@@ -89,7 +89,6 @@ pub enum What {
         /// The index of its entry.
         index: u64,
         /// A hash of the command.
-        #[serde(skip_serializing_if = "String::is_empty")]
         command: String,
     },
     /// The node has a newer snapshot, or a shorter log.

@@ -1,7 +1,8 @@
 //! The clock of a walk, its counts and its trace.
 
 use raft_core::message::Envelope;
-use raft_core::{Index, Raft};
+use raft_core::{Index, Payload, Raft};
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::counts::Counts;
 use crate::dice::Dice;
@@ -18,6 +19,8 @@ pub(crate) struct Log {
     /// A hash of the time, the node and the kind of each input.
     pub(crate) fingerprint: Fingerprint,
     fork: Option<Fork>,
+    /// The node whose state machine is running. A panic is blamed on it.
+    pub(super) applying: Option<usize>,
     pub(crate) counts: Counts,
     pub(crate) trace: Trace,
     /// If there is a trace: each message, by its number there.
@@ -34,6 +37,7 @@ impl Log {
             served: 0,
             fingerprint: Fingerprint::default(),
             fork,
+            applying: None,
             counts: Counts::default(),
             trace: Trace::new(is_traced),
             sent: Vec::new(),
@@ -130,9 +134,16 @@ impl Log {
     }
 
     /// Records the entries after `before` that a state machine has applied.
-    pub(super) fn applied(&mut self, node: usize, before: Index, last: Option<Index>) {
+    pub(super) fn applied(&mut self, node: usize, raft: &Raft, before: Index, last: Option<Index>) {
         for index in before.0 + 1..=last.filter(|_| self.trace.is_on()).unwrap_or(before).0 {
-            self.record(Some(node), &|| What::Applied { index, command: String::new() });
+            let command = match raft.entries(Index(index)).next().map(|entry| &entry.payload) {
+                Some(Payload::Command(bytes)) => bytes.as_ref(),
+                Some(Payload::Noop | Payload::Configuration(_)) | None => &[],
+            };
+            self.record(Some(node), &|| What::Applied {
+                index,
+                command: format!("{:016x}", xxh3_64(command)),
+            });
         }
     }
 

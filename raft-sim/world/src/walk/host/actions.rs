@@ -73,7 +73,20 @@ impl Cluster<'_> {
         let Machine { process: Some(process), store_disk, .. } = &mut self.nodes[node] else { return Ok(()) };
         let is_failing = store_disk.struck().is_some()
             || Store::of(&mut process.applier).is_some_and(|store| store.is_failing());
-        self.rules.stopped(node, reason, process.node.replica(), is_failing, process.config.feature_level)?;
+        let verdict = self.rules.stopped(
+            node,
+            reason,
+            process.node.replica(),
+            is_failing,
+            process.config.feature_level,
+        );
+        let has_store = self.application.as_ref().is_some_and(|it| it.has_store());
+        if verdict.is_err() && has_store && matches!(reason, StopReason::Differs { .. }) {
+            let what = "has a store whose state or sessions differ from those of most members. A store must report \
+                        each write that fails, and must not continue as if it were durable";
+            return broken("store-durable", node, what);
+        }
+        verdict?;
         self.crash(node)?;
         // Such a node refuses to start until an operator has looked at it.
         if matches!(reason, StopReason::Differs { .. }) {

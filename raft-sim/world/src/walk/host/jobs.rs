@@ -107,7 +107,9 @@ impl Cluster<'_> {
         let unsynced = |applier: &mut AnyApplier| Store::of(applier).map_or(0, |store| store.unsynced_bytes);
         let (applier, limit) = (&mut process.applier, process.settings.replica.snapshot_after_bytes);
         let (before, from) = (unsynced(applier), applier.applied());
+        self.log.applying = Some(node);
         let worked = applier.run(work, &mut read, &mut || self.dice.one_in(6));
+        self.log.applying = None;
         if before >= limit && unsynced(applier) > before {
             let what = format!("applies more, while its store has not synced {before} bytes");
             return broken("snapshot-due", node, &what);
@@ -122,7 +124,7 @@ impl Cluster<'_> {
         self.oracles.worked(&worked);
         let is_intact = Store::of(applier).is_none_or(|store| !store.is_failing());
         let index = is_intact.then(|| applier.applied());
-        self.log.applied(node, from, index.filter(|_| !process.has_restored));
+        self.log.applied(node, process.node.replica().raft(), from, index.filter(|_| !process.has_restored));
         if let Some(application) = &mut self.application {
             application.worked(node, applier.state_mut()).map_err(|failure| End::at(node, failure))?;
         } else if let Some(ledger) = Ledger::of(applier) {
