@@ -6,7 +6,7 @@ const LINES: [(&str, &[&str]); 4] = [
     ("network", &["partitions", "datagrams with a flipped bit"]),
     ("crashes", &["processes killed", "power losses"]),
     ("disks", &["full disk", "disk failure", "losses of data in walks"]),
-    ("time", &["clock set back", "early ticks in walks"]),
+    ("time", &["clock set back", "clock set ahead", "early ticks in walks"]),
 ];
 
 pub(crate) fn faults(counts: &[(&str, u64)]) -> Vec<String> {

@@ -59,7 +59,8 @@ document.body.append(result);
 
 #[test]
 fn the_page_opens_moves_and_filters() {
-    let html = page::of_run(&run_seed(2, &RunOptions { trace: true, ..RunOptions::default() }));
+    let run = run_seed(2, &RunOptions::traced());
+    let html = page::of_run(&run);
     for outside in ["src=\"http", "href=\"http", "@import", "url(http", "fetch("] {
         assert!(!html.contains(outside), "the page needs nothing from elsewhere: {outside}");
     }
@@ -78,7 +79,7 @@ fn the_page_opens_moves_and_filters() {
         let rows = seen[name]["rows"].as_array().expect("rows are a list");
         rows.iter().map(|row| row.as_str().unwrap_or_default().to_owned()).collect()
     };
-    assert_eq!(seen["opened"]["place"], "event 1");
+    assert_eq!(seen["opened"]["place"], format!("event {}", run.trace.records[0].event));
     assert_eq!(seen["stepped"]["chosen"], rows("opened")[1].as_str(), "a step is one row");
     assert_ne!(seen["scrubbed"]["chosen"], seen["stepped"]["chosen"]);
     assert!(seen["scrubbed"]["entries"].as_u64() > Some(0), "the logs are drawn");

@@ -52,7 +52,7 @@ fn a_converted_plan_keeps_its_speeds_and_the_order_of_its_faults() {
     assert_eq!(faults, ["Calm", "Snapshot", "Isolate", "Mend", "Checkup"]);
 
     let (_, notes) = converted("b0c71e6", "contract/setup-all.json");
-    assert!(notes.contains("left out: `clock_jump`, `diverge`, `forgotten`."), "{notes}");
+    assert!(notes.contains("left out: `diverge`, `forgotten`."), "{notes}");
     assert!(converted("d62c3969", "shrunk-far.json").1.contains("distant nodes"));
 }
 

@@ -200,6 +200,8 @@ pub(crate) enum Move {
     /// Several of them pass, one by one or at once.
     Wait,
     ClockBack,
+    /// The clock of a leader jumps ahead, and with it the time that an application sees. The ledger ignores this move.
+    ClockAhead,
     /// Some delayed inputs are due.
     Release,
     /// Old messages come again.
@@ -404,6 +406,9 @@ const SEQUELS: [Phrase; 6] = [
     &[(CopyDisk, Focus), (Mend, Any), (Beat, Any), (Commands, Leader), (RollBack, Focus)],
 ];
 
+/// In a round in which clocks jump ahead, this follows one step in so many.
+const JUMP_ODDS: u64 = 12;
+
 /// The moves that mean something to a pair of links.
 const OF_PAIRS: [Move; 9] = [Beat, Wait, Release, Isolate, CutLink, Mend, Link, Commands, Crash];
 
@@ -428,6 +433,7 @@ fn draw(workload: Workload, schedule: Schedule, d: &mut Dice) -> Vec<Step> {
             sum
         });
         let (haste, end) = (d.pick(&[2, 4, 16]), steps.len() as u64 + STEPS / 4 + d.below(3 * STEPS / 2));
+        let has_jumps = is_of_application && (has_all || d.one_in(4));
         let mut to_come = vec![(Weather, Any)];
         if schedule == Schedule::Timed {
             to_come.insert(0, (Load, Any));
@@ -451,6 +457,9 @@ fn draw(workload: Workload, schedule: Schedule, d: &mut Dice) -> Vec<Step> {
                     inputs,
                     ..Step::new(Call, d.pick(&[Leader, Leader, Any]), d)
                 });
+            }
+            if has_jumps && d.one_in(JUMP_ODDS) {
+                steps.push(Step::new(ClockAhead, Leader, d));
             }
             if to_come.is_empty() || d.one_in(4) {
                 let drawn = d.below(sum);

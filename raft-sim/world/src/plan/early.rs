@@ -230,6 +230,7 @@ fn moves_of(name: &str) -> Option<(Move, Option<Move>)> {
         "kill" => Move::Kill,
         "power_loss" | "kill_then_power_loss" | "cluster_power_loss" => Move::PowerLoss,
         "pause" | "slow" | "disk_stall" => Move::Pause,
+        "clock_jump" => Move::ClockAhead,
         "clock_back" => Move::ClockBack,
         "sync_error" | "write_error" => Move::FailWrite,
         "read_errors" => Move::FailRead,

@@ -17,6 +17,7 @@ impl Move {
             Move::Calm => "heal all faults",
             Move::Beat => "advance the time by up to a heartbeat interval",
             Move::Wait => "advance the time by several heartbeat intervals",
+            Move::ClockAhead => "set the clock ahead",
             Move::ClockBack => "set the clock back",
             Move::Release => "deliver delayed inputs",
             Move::Echo => "deliver old messages again",

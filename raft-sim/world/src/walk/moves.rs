@@ -83,6 +83,7 @@ impl Cluster<'_> {
             Move::Beat => return self.pass(HEARTBEAT >> d.pick(&[0, 0, 0, 1, 4])),
             Move::Wait if d.one_in(4) => return self.pass(HEARTBEAT * d.octaves(5)),
             Move::Wait => return self.wait(1 + d.octaves(4)),
+            Move::ClockAhead => return self.set_clock_ahead(node),
             Move::ClockBack => return self.set_clock_back(node),
             Move::Release => self.inputs.release(d),
             Move::Echo => self.inputs.echo(node, d),
@@ -160,6 +161,17 @@ impl Cluster<'_> {
         self.rules.clock_went_back(node);
         self.log.fault(node, "clock set back");
         Ok(())
+    }
+
+    /// Only a leader's clock jumps. That shortens its own lease, whereas a jump at a follower would break a promise to the leader.
+    fn set_clock_ahead(&mut self, node: usize) -> Verdict {
+        if self.application.is_none() || self.leader() != Some(node) {
+            return Ok(());
+        }
+        self.nodes[node].clock += HEARTBEAT * self.dice.octaves(8);
+        self.rules.clock_went_back(node);
+        self.log.fault(node, "clock set ahead");
+        self.poll(node)
     }
 
     /// Drops all further messages from a node, and tells the leader that its link to that node was reset.
