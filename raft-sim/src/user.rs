@@ -447,7 +447,7 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
 
     /// Sets the length of a run. The default is 24,000. Shorter runs are faster, but find fewer bugs.
     ///
-    /// A seed has one timed and one shuffled walk for every 8,000 events or part of that. Below 8,000, the clients of those two walks
+    /// A seed has one timed and one shuffled walk for every 12,000 events or part of that. Below 12,000, the clients of those two walks
     /// send fewer operations. With `lasting` and `in_groups`, the number scales the duration of a run.
     ///
     /// # Panics

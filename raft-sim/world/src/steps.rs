@@ -408,6 +408,8 @@ const SEQUELS: [Phrase; 6] = [
 
 /// In a round in which clocks jump ahead, this follows one step in so many.
 const JUMP_ODDS: u64 = 12;
+/// Restarts reveal most mistakes of a state machine, so a further crash follows one step of an application in so many.
+const CRASH_ODDS: u64 = 16;
 
 /// The moves that mean something to a pair of links.
 const OF_PAIRS: [Move; 9] = [Beat, Wait, Release, Isolate, CutLink, Mend, Link, Commands, Crash];
@@ -457,6 +459,9 @@ fn draw(workload: Workload, schedule: Schedule, d: &mut Dice) -> Vec<Step> {
                     inputs,
                     ..Step::new(Call, d.pick(&[Leader, Leader, Any]), d)
                 });
+            }
+            if is_of_application && d.one_in(CRASH_ODDS) {
+                steps.push(Step::new(Crash, Any, d));
             }
             if has_jumps && d.one_in(JUMP_ODDS) {
                 steps.push(Step::new(ClockAhead, Leader, d));

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{example, file_text, indented};
 use crate::dice::Dice;
-use crate::steps::{Move, Schedule, Step, TIMES_MAX, Timing, Walk, Workload};
+use crate::steps::{Move, Schedule, Step, Timing, Walk, Workload};
 use crate::swarm::{Mode, Wishes};
 use crate::trace::to_json;
 
@@ -17,7 +17,9 @@ const STORE_CALLS_MAX: u64 = 8;
 /// The `events` of a `Check` that does not set them.
 const USUAL_EVENTS: u64 = 24_000;
 /// A `Check` gets one walk under each schedule for this many of its `events`. With fewer events, the walks make fewer calls.
-const EVENTS_PER_PAIR: u64 = 8_000;
+const EVENTS_PER_PAIR: u64 = 12_000;
+/// A step of a `Check` makes at most this many calls.
+const CHECK_CALLS_MAX: u64 = 24;
 /// The initial numbers of voters, each as often as it should occur.
 const VOTERS: [u8; 12] = [3, 3, 3, 3, 5, 5, 5, 1, 2, 4, 6, 7];
 /// One seed in this many has every kind of fault in each round.
@@ -85,7 +87,7 @@ impl Walks {
     pub fn of_check(seed: u64, wishes: &Wishes, scale: u64) -> Walks {
         let (voters, clients, has_all_faults) = draw_cluster(seed, wishes);
         let events = wishes.events.unwrap_or(USUAL_EVENTS);
-        let calls_max = (TIMES_MAX * events.min(EVENTS_PER_PAIR) / EVENTS_PER_PAIR / scale).max(1);
+        let calls_max = (CHECK_CALLS_MAX * events.min(EVENTS_PER_PAIR) / EVENTS_PER_PAIR / scale).max(1);
         let workload = Workload::Application { voters, has_all_faults, calls_max };
         let walk = |number: u64| {
             let schedule = if number.is_multiple_of(2) { Schedule::Timed } else { Schedule::Shuffled };

@@ -169,7 +169,7 @@ impl Cluster<'_> {
             return Ok(());
         }
         self.nodes[node].clock += HEARTBEAT * self.dice.octaves(8);
-        self.rules.clock_went_back(node);
+        self.rules.clock_jumped_ahead(node);
         self.log.fault(node, "clock set ahead");
         self.poll(node)
     }

@@ -175,7 +175,7 @@ struct OfProcess {
     heard: [u64; MACHINES_MAX],
     /// Its voters and its outgoing ones at its last poll, as bits.
     halves: [u8; 2],
-    /// Its clock has gone back at some time.
+    /// Its clock has gone back or jumped ahead at some time.
     has_bad_clock: bool,
     /// Since then its disk has entries to write and has finished nothing.
     stalls_since: Option<u64>,
@@ -586,6 +586,11 @@ impl Rules {
 
     pub(super) fn has_bad_clock(&self, node: usize) -> bool {
         self.records[node].process.has_bad_clock
+    }
+
+    pub(super) fn clock_jumped_ahead(&mut self, node: usize) {
+        let process = &mut self.records[node].process;
+        (process.has_bad_clock, process.recalls_until) = (true, 0);
     }
 
     pub(super) fn clock_went_back(&mut self, node: usize) {
