@@ -445,7 +445,7 @@ function drawMarks(high) {
     pen.beginPath();
     pen.arc(px, y, 9, 0, 7);
     pen.fill();
-    if (at && story.operations?.length) {
+    if (at && at === story.facts.length - 1 && story.operations?.length) {
       write('up to here, there is an order', px - 8, AXIS + 6, { colour: colours.alarm, size: 10.5, align: 'right' });
     }
     write(`${at + 1}`, px, y + 0.5, { colour: colours.paper, size: 11, weight: 700, align: 'center' });
