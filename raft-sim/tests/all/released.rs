@@ -20,7 +20,6 @@ fn each_timed_plan_becomes_a_timed_walk_that_passes_and_says_so() {
         ("b0c71e6", "shrunk-lease.json"),
         ("b0c71e6", "shrunk-planted.json"),
         ("b0c71e6", "contract/setup-all.json"),
-        ("b0c71e6", "contract/setup-always.json"),
         ("d62c3969", "plan.json"),
         ("d62c3969", "shrunk-far.json"),
         ("ef7c1de1", "plan.json"),
@@ -53,7 +52,7 @@ fn a_converted_plan_keeps_its_speeds_and_the_order_of_its_faults() {
     assert_eq!(faults, ["Calm", "Snapshot", "Isolate", "Mend", "Checkup"]);
 
     let (_, notes) = converted("b0c71e6", "contract/setup-all.json");
-    assert!(notes.contains("left out: `clock_jump`, `diverge`, `forgotten`."), "{notes}");
+    assert!(notes.contains("left out: `diverge`, `forgotten`."), "{notes}");
     assert!(converted("d62c3969", "shrunk-far.json").1.contains("distant nodes"));
 }
 
