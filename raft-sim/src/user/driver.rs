@@ -92,9 +92,9 @@ impl Driver {
             panic!("{text}{}", if off.is_empty() { off } else { format!("\noff:    {off}") });
         }
         self.assert_conclusive(&swept);
-        // A short run will do. It comes last, when much has run before.
+        // A short run will do. It comes last, when much has run before, and has a seed that has not run yet.
         let short = worlds(Wishes { events: Some(REPEATED_EVENTS), ..self.wishes.clone() });
-        if let Some(advice) = depends(&short.plan(seeds.start)).filter(|_| !self.is_off("repeatable-run")) {
+        if let Some(advice) = depends(&short.plan(seeds.end)).filter(|_| !self.is_off("repeatable-run")) {
             panic!("[nondeterminism] repeatable-run: {advice}");
         }
         println!("{}", self.line_of_success(&swept, mode));

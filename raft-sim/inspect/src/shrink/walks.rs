@@ -1,5 +1,6 @@
 //! Shrinks a failing walk. Any subset of its steps is a walk, so runs of steps are deleted, the long ones first. Then the remaining
-//! steps are repeated less often, the cluster gets fewer voters and clients, and its hardware gets the usual speeds.
+//! steps are repeated less often, the cluster gets fewer voters and clients, and its hardware gets the usual speeds. Finally,
+//! each step of a short walk tries other random numbers, and keeps those with which the run is smaller.
 
 use raft_sim_world::plan::{Walk, Walks};
 use raft_sim_world::run::{RunOptions, RunReport};
@@ -9,6 +10,9 @@ use crate::worlds::{IsOver, Runner};
 
 /// The lengths of the runs of steps that are deleted.
 const LENGTHS: [usize; 8] = [64, 32, 16, 8, 4, 3, 2, 1];
+/// Each step of a walk with at most `FEW_STEPS` steps tries this many other random numbers.
+const REROLLS: u64 = 16;
+const FEW_STEPS: usize = 12;
 
 /// The walk that fails, without all that its failure does not need. None if no walk of the plan fails.
 pub(crate) fn shrink(
@@ -20,18 +24,23 @@ pub(crate) fn shrink(
     let first = run(plan, RunOptions::traced());
     let wanted = cause(&first)?;
     let mut best = plan.with_only(first.trace.walk.clone()?);
-    let mut try_plan = |best: &mut Walks, smaller: Walks| {
+    let mut least = effort(&first);
+    let mut try_plan = |best: &mut Walks, smaller: Walks, must_do_less: bool| {
         let report = (!is_over()).then(|| run(&smaller, RunOptions::default()));
         let Some(report) = report.filter(|report| cause(report).as_ref() == Some(&wanted)) else {
             return false;
         };
+        if must_do_less && effort(&report) >= least {
+            return false;
+        }
+        least = effort(&report);
         on_progress(&report);
         *best = smaller;
         true
     };
     let mut before = None;
     while before.replace(best.clone()).as_ref() != Some(&best) {
-        let mut try_walk = |best: &mut Walks, walk: Walk| try_plan(best, best.with_only(walk));
+        let mut try_walk = |best: &mut Walks, walk: Walk| try_plan(best, best.with_only(walk), false);
         for length in LENGTHS {
             for start in (0..best.walks[0].length()).step_by(length.div_ceil(4)).rev() {
                 best.walks[0].without(start..start + length).map(|walk| try_walk(&mut best, walk));
@@ -43,12 +52,25 @@ pub(crate) fn shrink(
         while best.walks[0].simpler().into_iter().any(|walk| try_walk(&mut best, walk)) {}
         if best.clients > 1 {
             let fewer = Walks { clients: best.clients / 2, ..best.clone() };
-            try_plan(&mut best, fewer);
+            try_plan(&mut best, fewer, false);
+        }
+        let length = best.walks[0].length();
+        for place in (0..length).filter(|_| length <= FEW_STEPS) {
+            for dice in 0..REROLLS {
+                let rerolled = best.with_only(best.walks[0].with_dice(place, dice));
+                try_plan(&mut best, rerolled, true);
+            }
         }
     }
     // Code that is not deterministic may end otherwise this time.
     let last = Some(run(&best, RunOptions::traced())).filter(|report| cause(report) == Some(wanted));
     Some(Shrunk { before: Size::of(&first), report: last.unwrap_or(first) })
+}
+
+/// The operations of a run, and then its events.
+fn effort(report: &RunReport) -> (u64, u64) {
+    let (answered, without_effect, unknown) = report.operations();
+    (answered + without_effect + unknown, report.events)
 }
 
 /// Most rules of a walk have several causes, which only their words tell apart. The words about an application contain its commands

@@ -1,5 +1,6 @@
 //! The ways in which a walk becomes simpler without losing a step. The shrinker tries each of them.
 
+use crate::dice::Dice;
 use crate::steps::{Timing, Walk};
 
 impl Walk {
@@ -21,5 +22,13 @@ impl Walk {
             (1..self.voters.unwrap_or(0)).map(|voters| Walk { voters: Some(voters), ..self.clone() });
         let faster = timings.map(|timing| Walk { timing: Some(timing), ..self.clone() });
         smaller.chain(faster).filter(|walk| walk != self).collect()
+    }
+
+    /// The same walk, but the step at this place has other random numbers.
+    #[must_use]
+    pub fn with_dice(&self, place: usize, dice: u64) -> Walk {
+        let mut walk = self.clone();
+        walk.steps[place].dice = Dice(dice);
+        walk
     }
 }

@@ -589,8 +589,8 @@ impl Rules {
     }
 
     pub(super) fn clock_jumped_ahead(&mut self, node: usize) {
-        let process = &mut self.records[node].process;
-        (process.has_bad_clock, process.recalls_until) = (true, 0);
+        let Record { process, patience, .. } = &mut self.records[node];
+        (process.has_bad_clock, process.recalls_until, *patience) = (true, 0, None);
     }
 
     pub(super) fn clock_went_back(&mut self, node: usize) {
