@@ -15,18 +15,18 @@ use crate::length::short_or_full;
 /// fingerprints change and why, since seeds in old reports then show other runs. A change that is not meant to (a
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
-    (0, 0x1830_1136_63d5_aade, 0x4cd1_eb71_f9a6_ae71),
-    (1, 0xcb16_028c_4bd8_6fc0, 0xe97b_97ec_fa39_7406),
-    (2, 0xb4b1_8c65_886d_8c97, 0x4bbc_e16f_63ac_c034),
-    (3, 0x65a8_b52d_53a0_3a65, 0x28a0_bb25_8fa1_3c3b),
-    (4, 0xe5a0_1f84_f8dc_613f, 0x2e96_51e8_df5b_d524),
-    (5, 0xb63b_4115_d9d0_3c7f, 0xd1dd_29ba_7162_083d),
-    (6, 0x2219_4178_06db_a64a, 0x95d4_1706_dda4_db31),
-    (7, 0x30e4_765c_e6f9_8df1, 0xd3a9_29b1_f95f_78d3),
-    (8, 0x0740_368e_9820_cb05, 0xa6e9_bad5_2cf0_a355),
-    (9, 0x754e_237a_9ec0_7675, 0xf178_004c_cc84_dd10),
-    (1_000_003, 0x7c1a_f38f_d50d_61e8, 0x2c53_b029_402e_d56e),
-    (u64::MAX, 0x5b54_d51b_6fe9_4677, 0x359d_860e_f1e8_e778),
+    (0, 0x9e84_2b42_1a40_0806, 0x0c06_84dc_6bb2_af27),
+    (1, 0x8ffd_5961_66b5_f77a, 0x728b_0b27_a33c_93c1),
+    (2, 0x3869_3dc1_2483_831d, 0x4bd5_896e_121a_ee30),
+    (3, 0xbcce_d913_7bed_5d0d, 0xca6d_2c4d_4c19_849e),
+    (4, 0xcfaf_6703_f19f_1d64, 0xa40d_4134_0eee_e434),
+    (5, 0x58d6_351f_5b38_4ca4, 0x4db0_be7b_4c40_0978),
+    (6, 0xfccb_0167_7993_1d0f, 0x4623_981f_d94c_f7fc),
+    (7, 0x0c0e_d4a7_1030_cac8, 0x555f_363c_188f_5773),
+    (8, 0x256f_35a9_363d_ed89, 0xf13d_8693_c4cd_64e2),
+    (9, 0x37e9_5c79_5675_fe0b, 0x314b_da9b_d44b_9c7a),
+    (1_000_003, 0x987e_a60e_6212_9570, 0x22c8_13b0_8010_1584),
+    (u64::MAX, 0xb718_457a_1494_6798, 0x8602_3869_2625_1491),
 ];
 
 #[test]

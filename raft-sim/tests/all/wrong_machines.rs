@@ -213,15 +213,20 @@ fn long_a_state_that_leaks_between_runs() {
     }
 }
 
+/// No two runs begin with the same command by chance.
+fn add_anything(draw: &mut Draw<'_>, _client: u32) -> Ask<u64, ()> {
+    if draw.below(2) == 0 { Ask::Command(draw.below(1 << 32)) } else { Ask::Query(()) }
+}
+
 #[test]
 fn a_state_that_leaks_although_replicas_agree() {
-    let message = failure(sum::check(Flaw::KeepsTheFirstInAStatic, add_or_ask).seeds(0..3).events(2_000));
+    let message = failure(sum::check(Flaw::KeepsTheFirstInAStatic, add_anything).seeds(0..3).events(2_000));
     assert!(message.contains("repeatable-run: state leaks between runs"), "{message}");
 }
 
 /// Each mode has a test of its own, because the new process that repeats a run skips the earlier checks of its test.
 fn assert_leak_is_found(run: fn(Check<sum::Sum, raft_sim::Drawn<sum::Asker>>)) {
-    let check = sum::check(Flaw::KeepsTheFirstInAStatic, add_or_ask).seeds(0..1).events(2_000);
+    let check = sum::check(Flaw::KeepsTheFirstInAStatic, add_anything).seeds(0..1).events(2_000);
     let panic = catch_unwind(AssertUnwindSafe(|| run(check))).expect_err("it leaks");
     let message = *panic.downcast::<String>().expect("a message");
     assert!(message.contains("repeatable-run: state leaks between runs"), "{message}");
