@@ -324,7 +324,7 @@ use Place::{Any, Focus, Leader};
 type Phrase = &'static [(Move, Place)];
 
 /// One round in so many has a phrase, with a multiple of this weight.
-const PHRASES: [(u64, u64, Phrase); 59] = [
+const PHRASES: [(u64, u64, Phrase); 60] = [
     (1, 8, &[(Beat, Any)]),
     (2, 2, &[(Wait, Any)]),
     (6, 2, &[(ClockBack, Focus)]),
@@ -384,6 +384,12 @@ const PHRASES: [(u64, u64, Phrase); 59] = [
     (2, 3, DIVERGE),
     (4, 2, &[(Depose, Leader)]),
     (8, 2, &[(Foreign, Any)]),
+    // Two leaders in a row have entries that nobody else gets, and the first may be elected again (Raft figure 8).
+    (
+        6,
+        2,
+        &[(Strand, Leader), (FailNextLeader, Any), (Commands, Leader), (Wait, Any), (Wait, Any), (Mend, Any)],
+    ),
     (8, 2, &[(Isolate, Leader), (Query, Leader), (OldAnswers, Leader)]),
     (8, 1, &[(Crash, Leader), (FailNextLeader, Any), (Wait, Any), (Mend, Any)]),
     (6, 2, &[(FailWrite, Focus), (Commands, Leader)]),

@@ -197,8 +197,9 @@ struct OfProcess {
     /// The nodes that its rollback check must ask, and those that it has asked, as bits.
     must_ask: u8,
     has_asked: u8,
-    /// The nodes that it has told what it has heard of them, as bits.
-    has_reminded: u8,
+    /// By node: the latest boot that it has told what it has heard of that node, and the latest one that it must tell.
+    reminded: [Boot; MACHINES_MAX],
+    must_remind: [Boot; MACHINES_MAX],
     /// It has taken a message.
     has_heard: bool,
     /// The nodes that have agreed to fall quiet since its log last changed, as bits.
@@ -381,6 +382,14 @@ impl Rules {
         {
             return broken("late-answer", node, "does not answer a heartbeat at once");
         }
+        let mut reminders = process.must_remind.iter().zip(process.reminded);
+        if reminders.any(|(due, told)| told < *due) && replica.stopping().is_none() {
+            return broken(
+                "set-back",
+                node,
+                "does not remind a follower whose disk was rolled back of what it had acknowledged",
+            );
+        }
         if process.must_ask & !process.has_asked != 0 {
             return broken("set-back", node, "leaves a member out of its rollback check");
         }
@@ -472,7 +481,8 @@ impl Rules {
             process.asked_successor_in = Some(it.term);
         }
         if let Message::RecallAnswer(_) = message {
-            process.has_reminded |= 1 << place_of(envelope.to);
+            let reminded = &mut process.reminded[place_of(envelope.to)];
+            *reminded = envelope.to_boot.max(*reminded);
         }
         if let Message::Recall(_) = message {
             self.recalls += 1;
@@ -498,6 +508,7 @@ impl Rules {
         self.note_heard(node, envelope, raft, now);
         self.note_taken_in_election(node, envelope, (before, raft), now)?;
         let vote = before.vote.map(|vote| (before.term, vote));
+        let is_rollback_unnoticed = self.records[place_of(envelope.from)].is_recalling;
         let (Record { process, patience, was_rolled_back, .. }, from) =
             (&mut self.records[node], envelope.from);
         process.called = now;
@@ -508,6 +519,16 @@ impl Rules {
         process.changes.iter_mut().for_each(|change| change.has_heard = true);
         if envelope.message.class() == MessageClass::ReplicationAnswer {
             let known = process.answers[place_of(from)].map(|(boot, _)| boot);
+            // The follower has gone on without this node's answer to its rollback check.
+            let is_restarted = known.is_some_and(|boot| boot < envelope.from_boot);
+            if is_restarted
+                && is_rollback_unnoticed
+                && envelope.to_boot == raft.boot()
+                && raft.is_leader()
+                && raft.configuration().names(from)
+            {
+                process.must_remind[place_of(from)] = envelope.from_boot;
+            }
             process.answers[place_of(from)] = Some((known.unwrap_or_default().max(envelope.from_boot), now));
         }
         let level = match &envelope.message {

@@ -167,14 +167,9 @@ impl Rules {
         self.records[node].process.has_asked >> other & 1 == 1
     }
 
-    /// Whether a node has told another one since then what it has heard of it.
-    pub(in crate::walk) fn has_reminded(&self, node: usize, other: usize) -> bool {
-        self.records[node].process.has_reminded >> other & 1 == 1
-    }
-
     pub(in crate::walk) fn forget_questions(&mut self, node: usize) {
         let process = &mut self.records[node].process;
-        (process.has_asked, process.must_ask, process.has_reminded) = (0, 0, 0);
+        (process.has_asked, process.must_ask) = (0, 0);
     }
 
     /// Ends the walk if another node is in the check that must reveal its rollback: this process may have been the only witness.
@@ -187,6 +182,10 @@ impl Rules {
 
     pub(in crate::walk) fn wiped(&mut self, node: usize) {
         self.records[node] = Record::default();
+        // The new member numbers its boots anew.
+        for Record { process, .. } in &mut self.records {
+            (process.reminded[node], process.must_remind[node]) = Default::default();
+        }
     }
 
     pub(in crate::walk) fn copied(&mut self, node: usize, raft: &Raft) {

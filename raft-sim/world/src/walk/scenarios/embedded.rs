@@ -158,8 +158,10 @@ impl Cluster<'_> {
         // A batch of entries may end after the index at which the members compare their states.
         let every = self.settings.replica.digest_every;
         let due = Index(replica.applied().0 / every * every);
-        if due > embedded.restored && replica.digest_at(due).is_none() && embedded.restore.is_none() {
-            return broken("divergence", node, &format!("has taken no digest at index {due}"));
+        let mut others =
+            self.nodes.iter().flat_map(|it| &it.process).filter_map(|it| it.node.replica().digest_at(due));
+        if due > embedded.restored && others.any(|other| replica.digest_at(due) != Some(other)) {
+            return broken("divergence", node, &format!("has another digest at index {due} than the others"));
         }
         self.log.look(node, replica.raft());
         self.rules.moved(node, replica.raft())?;
