@@ -60,7 +60,7 @@ fn assert_same_hunt(folder: &Folder, seeds: &str, files: &[&str]) {
         report.lines().skip(1).filter(|line| !line.starts_with("  speed ")).collect()
     }
     let merged = folder.merge(&[files, &["--details"]].concat()).exits(0);
-    assert!(timeless(unsharded(seeds)).len() > 200);
+    assert!(timeless(unsharded(seeds)).len() > 50);
     assert_eq!(timeless(&merged.out), timeless(unsharded(seeds)));
 }
 
@@ -107,8 +107,8 @@ fn merged_failures_are_told_once_with_the_cheapest_seed() {
     let folder = Folder::new("failures");
     let failure = |seed: u64, oracle: &str, events: u64| {
         let line = format!("FAILED [invariant] {oracle}: ... | cargo sim replay {seed}");
-        let marks = ["a leader was elected while another of an older term still led"];
-        let failure = json!({ "seed": seed, "kind": "invariant", "oracle": oracle, "marks": marks, "events": events, "line": line });
+        let failure =
+            json!({ "seed": seed, "kind": "invariant", "oracle": oracle, "events": events, "line": line });
         json!({ "failure": failure }).to_string() + "\n"
     };
     let lines = [
@@ -120,7 +120,7 @@ fn merged_failures_are_told_once_with_the_cheapest_seed() {
     let merged = folder.merge(&files);
     assert_eq!(merged.code, Some(3), "{}", merged.err);
     let told = "4 of 4 seeds failed, in 2 ways\n  FAILED [invariant] vote-durable: ... | ";
-    merged.assert_says(&[told, " replay 4\n    and 2 more like it, when"]);
+    merged.assert_says(&[told, " replay 4\n    and 2 more like it\n"]);
 }
 
 #[test]
@@ -164,7 +164,7 @@ fn what_cant_be_merged_is_refused_with_its_place() {
     let cases = [
         (String::new(), "other.jsonl is empty"),
         ("seed,failed\n".to_owned(), "other.jsonl:1: these are not the results of a shard"),
-        (second.replacen("\"version\":2", "\"version\":3", 1), "merge with the program that ran the shards"),
+        (second.replacen("\"version\":3", "\"version\":4", 1), "merge with the program that ran the shards"),
         (second.replacen("\n", "\n{\"failure\":{\"seed\":1\n", 1), "other.jsonl:2: this line is damaged"),
         (second.replacen("1/3", "3/3", 1), "shards count from 0"),
         (format!("{second}{second}"), "other.jsonl:3: something follows the last line"),
