@@ -2,8 +2,6 @@
 //! that moment, and the events that led there.
 
 mod evidence;
-mod groups;
-mod lasting;
 mod nodes;
 mod page;
 mod rules;
@@ -56,16 +54,16 @@ impl<'a> Story<'a> {
             // A multi-Raft node has failed as a whole, so the records of the group that is shown are no evidence.
             facts = vec![Fact { place: trace.records.len() - 1, label: "the node breaks the rule" }];
         }
-        let rule =
-            trace.group.and_then(|_| groups::rule_of(&failure.oracle)).or_else(|| rule_of(&failure.oracle));
+        let rule = rule_of(&failure.oracle);
         Some(Story { trace, failure, rule, facts, operations })
     }
 
     /// A rule, with the file that checks it in this run.
     fn as_checked(&self, rule: &Rule) -> Rule {
-        let file = match rule.file.split('/').next().filter(|_| self.trace.is_of_subject) {
-            Some("oracle") => "rules/raft.rs",
-            Some("walk") => "subject.rs",
+        let file = match rule.file.split('/').next() {
+            Some("walk" | "outside") if self.trace.group.is_some() => "groups/judge.rs",
+            Some("oracle") if self.trace.is_of_subject => "rules/raft.rs",
+            Some("walk") if self.trace.is_of_subject => "subject.rs",
             Some(_) | None => rule.file,
         };
         Rule { file, ..*rule }

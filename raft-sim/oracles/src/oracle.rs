@@ -22,7 +22,6 @@ mod commit_quorum;
 mod configuration;
 mod durability;
 mod election_safety;
-mod epoch;
 mod ghost;
 mod image;
 mod in_force;
@@ -37,9 +36,9 @@ mod quorum;
 mod read_index;
 mod read_state;
 mod reads;
+mod rollback;
 mod sealed;
 mod sessions;
-mod set_back;
 #[cfg(feature = "groups")]
 #[doc(hidden)]
 pub mod shared;
@@ -61,7 +60,6 @@ use self::paper::Paper;
 #[doc(hidden)]
 pub use self::quorum::{elects_with, is_quorum};
 use self::sessions::Sessions;
-use self::set_back::Heard;
 
 pub use self::alone::Alone;
 pub use self::medium::Medium;
@@ -136,7 +134,6 @@ pub struct Oracles {
     models: Vec<MemberModel>,
     /// By node, the place of its present member in `models`.
     places: Vec<usize>,
-    heard: Heard,
     sessions: Sessions,
     /// By node.
     papers: Vec<Paper>,
@@ -152,7 +149,6 @@ impl Oracles {
             ghost: Ghost::new(founding),
             models: members.iter().map(|member| MemberModel::new(*member)).collect(),
             places: (0..members.len()).collect(),
-            heard: Heard::default(),
             sessions: Sessions::default(),
             papers: vec![Paper::default(); members.len()],
         }
@@ -162,6 +158,13 @@ impl Oracles {
     pub fn founded_anew(&mut self, node: usize, epoch: Epoch) {
         self.take_silent_commits(node);
         self.ghost.founded_anew = Some((self.models[self.places[node]].member, epoch));
+    }
+
+    /// An only voter commits without a message, and its state machine may not have shown that before its epoch ends.
+    fn take_silent_commits(&mut self, node: usize) {
+        let place = self.places[node];
+        let mut unseen = (self.committed().0 + 1..=self.models[place].image.log.end().0).rev();
+        let _ = unseen.any(|index| self.takes_as_committed(place, Index(index)).is_ok());
     }
 
     /// The end of the log that is known to be committed.
@@ -191,9 +194,6 @@ impl Oracles {
         abstaining::check_sent(&self.ghost, &self.models[place], &envelope.message)?;
         reads::check_sent(&self.ghost, &mut self.models[place], envelope)?;
         check_durable(&mut self.models[place], envelope)?;
-        if let Message::Recall(question) = &envelope.message {
-            self.heard.asked(place, envelope.to, question.nonce);
-        }
         let (ghost, model) = (&mut self.ghost, &mut self.models[place]);
         match &envelope.message {
             Message::RequestVote(request) => {
@@ -304,17 +304,5 @@ impl Oracles {
         {
             election_safety::note_vote(model, envelope.from, answer);
         }
-    }
-
-    /// Whether two members have skipped different commands of the same log. [`applied`](Oracles::applied) has failed then.
-    #[doc(hidden)]
-    pub fn skips_differ(&self) -> bool {
-        self.ghost.skips_differ
-    }
-
-    /// The newest term in which an entry was committed.
-    #[must_use]
-    pub fn committing_term(&self) -> Term {
-        self.ghost.advances.last().map_or(Term(0), |(_, term)| *term)
     }
 }

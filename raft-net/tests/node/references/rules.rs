@@ -8,10 +8,10 @@ pub(super) fn page() -> String {
 
 A rule is an invariant that the simulator checks. There are {} rules, and a run fails when it breaks one. The failure gives
 the rule's name, and the HTML report of the run also names the source file that checks it. An invariant that you add to a
-`Check` fails under the name that you gave it. Simulations of persistent faults and of multi-Raft have further rules, which
-are listed in [lasting.rs](../../raft-sim/inspect/src/story/lasting.rs) and [groups.rs](../../raft-sim/inspect/src/story/groups.rs).
+`Check` fails under the name that you gave it.
 
-The list begins with safety, goes on with what clients observe, and ends with liveness. \"Raft\" is Ongaro and Ousterhout,
+The list begins with safety, and goes on with what clients observe and with liveness. It ends with the rules of
+persistent faults and of multi-Raft. \"Raft\" is Ongaro and Ousterhout,
 *In Search of an Understandable Consensus Algorithm*, and \"thesis\" is Ongaro, *Consensus: Bridging Theory and Practice*.
 
 ",

@@ -22,7 +22,9 @@ impl Rule {
         let folder = match self.file.split(['/', '.']).next() {
             Some("check" | "user") => "",
             Some("oracle") => "oracles/",
-            Some("groups" | "outside") => return format!("raft-sim/{}", self.file.replacen('/', "/src/", 1)),
+            Some("groups" | "outside" | "explore" | "xtask") => {
+                return format!("raft-sim/{}", self.file.replacen('/', "/src/", 1));
+            }
             Some(_) | None => "world/",
         };
         format!("raft-sim/{folder}src/{}", self.file)
@@ -30,15 +32,15 @@ impl Rule {
 }
 
 /// The source of the rules that are not from a paper.
-pub(super) const OWN: &str = "a rule of this project";
+const OWN: &str = "a rule of this project";
 
 /// Looks up a rule by the name that a failure gives in its field `oracle`.
 #[must_use]
 pub fn rule_of(oracle: &str) -> Option<&'static Rule> {
-    RULES.iter().chain(super::lasting::RULES).chain(super::groups::RULES).find(|rule| rule.oracle == oracle)
+    RULES.iter().find(|rule| rule.oracle == oracle)
 }
 
-pub(super) const fn rule(
+const fn rule(
     oracle: &'static str,
     broken: &'static str,
     sentence: &'static str,
@@ -48,7 +50,7 @@ pub(super) const fn rule(
     Rule { oracle, broken, sentence, source, file }
 }
 
-/// All rules: safety first, then what clients see, then progress.
+/// All rules, each under one name: safety first, then what clients see, then progress, then those of persistent faults and multi-Raft.
 #[rustfmt::skip]
 pub const RULES: &[Rule] = &[
     rule("election-safety", "Leader elected without a majority, or two in one term",
@@ -105,7 +107,7 @@ pub const RULES: &[Rule] = &[
         "protocol-aware recovery, FAST '18", "oracle/abstaining.rs"),
     rule("set-back", "Disk rollback not detected",
         "A server whose disk was rolled back to an older copy detects the rollback, if its store or a running member has evidence of it.",
-        "Raft figure 2", "oracle/set_back.rs"),
+        "Raft figure 2", "walk/rules/losses.rs"),
     rule("seal", "Last write not marked durable",
         "An idle journal records that its last write was complete.", OWN, "oracle/sealed.rs"),
     rule("orphans", "Orphaned file",
@@ -160,16 +162,14 @@ pub const RULES: &[Rule] = &[
         "After its disk or its state machine fails, a server ends its pending requests, refuses new requests, and sends and writes nothing.",
         OWN, "walk/rules/losses.rs"),
     rule("store-calls", "Calls to a store violate its contract",
-        "Each batch of applied entries is committed to the store together with the id of its last entry. After a store error, the server stops and does not call the store again.",
-        OWN, "walk/rules.rs"),
+        "Each batch of applied entries is committed to the store together with the id of its last entry. A store is closed before it is opened again or removed.",
+        OWN, "walk/host/jobs.rs"),
     rule("recording", "Replay differs from the flight recording",
         "Replaying a server's flight recording reproduces the same actions and states, and damage to the recording is detected.",
         OWN, "walk/recordings.rs"),
     rule("stored-log", "Stored log does not reproduce the cluster's state",
         "Replaying a server's snapshot and log, even offline, reproduces the state that the cluster had.",
         OWN, "walk/read_back.rs"),
-    rule("repair-lasts", "Repaired damage detected again",
-        "A server that has recovered from disk damage or a rollback does not detect the same problem again.", OWN, "walk/rules.rs"),
     rule("damaged-state", "Damaged state was used",
         "A state that the host has declared damaged is never used to answer a client or to write a snapshot.", OWN, "walk/host.rs"),
     rule("snapshot-due", "Snapshot is due but does not start",
@@ -242,10 +242,8 @@ pub const RULES: &[Rule] = &[
     rule("liveness", "Cluster or member does not recover",
         "Once the faults are over, a majority elects a leader and answers its clients in time, and each member catches up.",
         "Raft §5.6", "walk/calm.rs"),
-    rule("standstill", "Healthy server stalls",
-        "A server that can reach the other servers makes progress.", "Raft §5.6", "walk/rules.rs"),
     rule("idle", "Idle cluster does not converge",
-        "When no work is left, all logs become equal.", OWN, "walk/rules.rs"),
+        "When no work is left, all logs become equal.", OWN, "explore/explore/scripted.rs"),
     rule("busy-loop", "Busy loop",
         "A replica does not produce actions or take inputs endlessly while no time passes, and no timer is still due after two consecutive ticks.", OWN, "walk/pair.rs"),
     rule("needless-election", "Needless election",
@@ -256,7 +254,7 @@ pub const RULES: &[Rule] = &[
         "A server that is not a member can't cause an election.", "thesis §4.2.3", "walk/scenarios.rs"),
     rule("partial-partition", "Partial partition disrupted the cluster",
         "A leader keeps its term while one voter can't hear it, and that voter follows it again later.",
-        "thesis §9.6", "walk/rules.rs"),
+        "thesis §9.6", "walk/scenarios.rs"),
     rule("early-tick", "Timer set too late",
         "A replica sets its timer no later than the moment at which it has something to do.",
         OWN, "walk/ticks.rs"),
@@ -295,7 +293,7 @@ pub const RULES: &[Rule] = &[
     rule("memory", "Memory limit exceeded",
         "A replica stays within the memory limits in its settings.", OWN, "walk/audits.rs"),
     rule("speed", "Speed differs from the recorded result",
-        "The results of each fixed plan of `cargo xtask speed` are within a quarter of the recorded results.", OWN, "walk/rules.rs"),
+        "The results of each fixed plan of `cargo xtask speed` are within a quarter of the recorded results.", OWN, "xtask/speed.rs"),
     rule("disk-use", "Disk space wasted",
         "A node uses no more disk space than its state and settings account for, and incomplete files never prevent it from starting.",
         OWN, "walk/audits.rs"),
@@ -311,6 +309,75 @@ pub const RULES: &[Rule] = &[
         "The responses that the clients received pass your `Clients::check`.", OWN, "user/kit.rs"),
     rule("facts", "System under test omits a required fact",
         "The implementation under test (the `Subject`) reports each `Fact` that its declared capabilities require.", OWN, "subject/closing.rs"),
+    rule("availability", "A healthy majority does not serve",
+        "A majority that has been healthy and connected for ten seconds serves clients and the operator. In multi-Raft, it completes a request within 20 election timeouts.",
+        OWN, "outside/availability.rs"),
+    rule("freshness", "Bounded read is too old",
+        "A bounded-staleness read sees the latest write that its bound requires.",
+        OWN, "outside/readers.rs"),
+    rule("feed", "Feed differs from the applied commands",
+        "A page of a feed contains exactly the commands that were applied in its index range.",
+        OWN, "outside/readers.rs"),
+    rule("learner", "Learner is missing, or votes",
+        "An added learner is a member, and does not vote until it is promoted.",
+        OWN, "outside/operator.rs"),
+    rule("succession", "Slow or needless change of leader",
+        "A leader that stops or is killed is replaced before an election timeout expires, and a forged report that its process has died deposes no leader. A multi-Raft group elects a leader even if it receives no requests.",
+        OWN, "outside/succession.rs"),
+    rule("only-the-hit", "Damage reported without cause",
+        "A replica abstains or reports damage only if its own data was damaged.",
+        OWN, "groups/judge.rs"),
+    rule("removed", "Removal is not final",
+        "A removed replica never returns, and leaves no file or store. Only force removes a voter.",
+        OWN, "groups/judge.rs"),
+    rule("exactly-once", "Command applied twice",
+        "A command in a session is applied at one index.",
+        OWN, "groups/judge.rs"),
+    rule("tickets", "Request did not end once",
+        "Each request completes exactly once, even if its replica stops.",
+        OWN, "groups/judge.rs"),
+    rule("copies", "Too many snapshots at once",
+        "A node stays within `copies_max` for the snapshots that it writes, sends and receives at a time, and for the copies of stores on its disk.",
+        OWN, "groups/judge/bounds.rs"),
+    rule("log-length", "Shared log too long",
+        "On an idle node, the shared log is at most twice the size of its live data, plus six segments. A stuck follower does not make it grow without bound.",
+        OWN, "groups/judge/bounds.rs"),
+    rule("full-disk", "Full disk stopped a node",
+        "A node with a full disk may refuse work, but it starts and keeps running.",
+        OWN, "groups/cluster/lifecycle.rs"),
+    rule("repair", "Replica not repaired",
+        "After the faults, each replica of a group with a majority runs and votes again.",
+        OWN, "groups/progress.rs"),
+    rule("catching-up", "Replica stays behind",
+        "Without load, each healthy replica applies all committed entries.",
+        OWN, "groups/progress.rs"),
+    rule("moves", "Move did not finish",
+        "A group with a healthy majority gets the members that the operator wants.",
+        OWN, "groups/progress.rs"),
+    rule("asked-for", "Voters changed without a call",
+        "The voters change only as a pending membership call requests, and each call of `enter` changes them at most once.",
+        OWN, "groups/judge/moves.rs"),
+    rule("calm", "Leaders keep moving",
+        "When a node is slow, leader balancing does not cause repeated elections.",
+        OWN, "groups/script/bad_days.rs"),
+    rule("fair-share", "Busy group delays another",
+        "A small write takes at most 4 election timeouts while another group saturates the link.",
+        OWN, "groups/script/sharing.rs"),
+    rule("settled", "Command applied after a read missed it",
+        "A command with an unknown outcome is not applied after a later linearizable read at its node has missed it.",
+        OWN, "groups/judge.rs"),
+    rule("recovery", "Lost group not recovered",
+        "A restore or a forced bootstrap succeeds despite crashes, and gives each replica the state from before the group was lost. A group that serves refuses a forced bootstrap.",
+        OWN, "groups/script/recovery.rs"),
+    rule("spread", "Leaders not balanced",
+        "In an idle cluster, no leadership transfer would spread the leaders more evenly.",
+        OWN, "groups/progress.rs"),
+    rule("drain", "Drained node still leads",
+        "A drained node transfers the leadership of each group that has another voter.",
+        OWN, "groups/progress.rs"),
+    rule("needless-waking", "Group woken without need",
+        "A node that comes back does not wake a quiescent group in which it has missed nothing.",
+        OWN, "groups/script.rs"),
 ];
 
 #[cfg(test)]
@@ -323,11 +390,17 @@ mod tests {
     #[test]
     fn the_files_of_the_rules_check_them() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-        for rule in RULES.iter().chain(crate::story::lasting::RULES).chain(crate::story::groups::RULES) {
+        for rule in RULES {
             let text = std::fs::read_to_string(root.join(rule.path()));
             let text = text.unwrap_or_else(|error| panic!("{}: {error}", rule.file));
             assert!(text.contains(rule.oracle), "{} says nothing of {}", rule.file, rule.oracle);
         }
+    }
+
+    #[test]
+    fn each_rule_is_declared_once() {
+        let names: BTreeSet<&str> = RULES.iter().map(|rule| rule.oracle).collect();
+        assert_eq!(names.len(), RULES.len());
     }
 
     #[test]

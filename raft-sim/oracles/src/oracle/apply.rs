@@ -29,7 +29,6 @@ impl Oracles {
             None => ghost.applied.push((index, digest)),
             Some((due, _)) if *due != index => {
                 let what = format!("{member} applies {index} after {last}; others applied {due} there");
-                ghost.skips_differ = true;
                 return fail(NAME, what);
             }
             Some((_, due)) if *due != digest => {

@@ -62,8 +62,6 @@ pub(crate) struct Ghost {
     pub(crate) repairs: Map<(Member, Boot), Index>,
     /// The commands that the state machines applied, in order.
     pub(crate) applied: Vec<(Index, u64)>,
-    /// Two members have skipped different commands of the same log.
-    pub(crate) skips_differ: bool,
     /// The digests of their states.
     pub(crate) states: Map<Index, u64>,
     /// The digests of state and sessions in snapshots, by the last index that they cover.

@@ -177,11 +177,6 @@ impl Image {
         self.votes.extend(state.vote.map(|vote| (state.term, vote)));
     }
 
-    /// Whether the node is marked as running on a copy of its files.
-    pub(crate) fn copied(&self) -> bool {
-        self.hard.is_some_and(|hard| hard.state.copied)
-    }
-
     /// Whether the node abstains.
     pub(crate) fn abstaining(&self) -> bool {
         self.hard.is_some_and(|hard| hard.state.abstaining)

@@ -24,7 +24,7 @@ mod tests;
 use std::sync::Arc;
 
 use raft_core::message::{Envelope, Message as CoreMessage};
-use raft_core::{Configuration, Index, LogId, Member, MemberSet, Payload, Raft, RoleName, Status, Term};
+use raft_core::{Configuration, Index, LogId, Member, MemberSet, Payload, Raft, RoleName, Status};
 use xxhash_rust::xxh3::xxh3_64;
 
 use self::comparison::Comparison;
@@ -65,16 +65,6 @@ impl Oracles {
         } else {
             paper.comparison = Some(Comparison::new(started(raft, &status, &state), state.is_damaged));
         }
-    }
-
-    /// The term of the server of the paper beside a node, the first and the last entry of its log, and its commit index.
-    #[inline]
-    #[doc(hidden)]
-    pub fn by_paper(&self, node: usize) -> Option<(Term, Index, LogId, Index)> {
-        let server = &self.papers[node].comparison.as_ref()?.server;
-        let Place { term, index } = server.log.last();
-        let last = LogId { term: Term(term), index: Index(index) };
-        Some((Term(server.current_term), Index(server.log.first()), last, Index(server.commit_index)))
     }
 
     /// Reports any deviation from the model of the Raft paper, at the end of an event. Call this last, because another

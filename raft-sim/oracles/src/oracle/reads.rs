@@ -129,13 +129,6 @@ impl Oracles {
         model.reads.open.insert(ticket, read);
     }
 
-    /// Whether a node would answer a client's read from a state that is older than the read.
-    #[must_use]
-    pub fn is_stale(&self, node: usize, ticket: Ticket) -> bool {
-        let model = &self.models[self.places[node]];
-        model.reads.open.get(&ticket).is_some_and(|read| missing(&self.ghost, model, read).is_some())
-    }
-
     /// A node answers a client's read.
     ///
     /// # Errors

@@ -61,14 +61,6 @@ impl Sessions {
         self.uses.insert(entry.id(), used);
     }
 
-    /// The committed log is cut after this index, and terms are used again.
-    pub(super) fn begin_epoch(&mut self, kept: Index, first: LogId) {
-        self.uses.retain(|id, _| id.term < first.term);
-        self.uses.insert(first, Use::Nothing);
-        self.responses.retain(|index, _| *index <= kept);
-        (self.through, self.table) = (Index(0), Vec::new());
-    }
-
     /// Takes the next entry. Returns whether its command is to be applied, if it is one of a session.
     fn take(&mut self, used: Use, sessions_max: u64) -> Option<bool> {
         let mut is_applied = None;
@@ -112,12 +104,6 @@ impl Oracles {
     #[doc(hidden)]
     pub fn limit_sessions(&mut self, sessions_max: u64) {
         self.sessions.sessions_max = Some(sessions_max);
-    }
-
-    /// All members run another release from now on, which stores its responses in other bytes.
-    #[doc(hidden)]
-    pub fn responses_changed(&mut self) {
-        self.ghost.frozen = Default::default();
     }
 
     /// The command at this index was applied.

@@ -50,8 +50,6 @@ impl Oracles {
         let model = &mut self.models[self.places[node]];
         (model.up, model.reads) = (false, Reads::default());
         self.papers[node] = Paper::default();
-        let member = model.member;
-        self.forgets(member);
     }
 
     /// Records that a node has a new data directory, which belongs to `member`. The promises of the old member stay
@@ -78,30 +76,6 @@ impl Oracles {
     #[doc(hidden)]
     pub fn has_read(&self, node: usize, file: &str) -> bool {
         self.models[self.places[node]].reader.has_read(file)
-    }
-
-    /// The end of a node's durable log.
-    #[doc(hidden)]
-    pub fn durable_end(&self, node: usize) -> raft_core::Index {
-        self.models[self.places[node]].image.log.end()
-    }
-
-    /// The length of a node's durable snapshot; 0 if it has none.
-    #[doc(hidden)]
-    pub fn snapshot_bytes(&self, node: usize) -> u64 {
-        self.models[self.places[node]].image.snapshot.as_ref().map_or(0, |snapshot| snapshot.length)
-    }
-
-    /// Whether a node is marked as a copy by its newest durable hard state.
-    #[must_use]
-    pub fn is_copy(&self, node: usize) -> bool {
-        self.models[self.places[node]].image.copied()
-    }
-
-    /// Whether a node abstains by its newest durable hard state.
-    #[must_use]
-    pub fn abstains(&self, node: usize) -> bool {
-        self.models[self.places[node]].image.abstaining()
     }
 
     /// A recovery is complete, and the node runs with `restored`.

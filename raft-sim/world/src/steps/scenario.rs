@@ -17,6 +17,7 @@ pub(crate) enum Scenario {
     TwoDamagedVoters,
     ReplacedDisk,
     RemovedWhileIsolated,
+    DeafVoter,
     Priority,
     Waking,
     FarVoter,
@@ -37,6 +38,7 @@ impl Scenario {
             TwoDamagedVoters,
             ReplacedDisk,
             RemovedWhileIsolated,
+            DeafVoter,
             Priority,
             Waking,
         ];
@@ -54,6 +56,7 @@ impl Scenario {
             Scenario::TwoDamagedVoters => "corrupt the logs of two followers, and isolate the leader",
             Scenario::ReplacedDisk => "replace the disk of a voter by an empty one",
             Scenario::RemovedWhileIsolated => "remove a voter while it is isolated",
+            Scenario::DeafVoter => "cut the link from the leader to one voter",
             Scenario::Priority => "restart all nodes, and wait for the preferred leader",
             Scenario::Waking => "wake a follower of a quiescent cluster",
             Scenario::FarVoter => "move one voter far away",

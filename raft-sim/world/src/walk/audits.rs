@@ -217,6 +217,9 @@ impl Cluster<'_> {
         if found.entries().iter().map(Entry::size).sum::<u64>() > self.settings.journal.recovered_bytes_max {
             return broken("memory", node, "would start with more entries than `recovered_bytes_max`");
         }
+        if audit == Audit::Sealed {
+            self.oracles.ask(node, |oracles| oracles.sealed(node, &disk))?;
+        }
         // Dice of its own, so that an audit does not change the walk.
         if audit != Audit::Whole
             && let Some(sectors) = zero_end(&mut disk, &mut Dice(!self.dice.0))

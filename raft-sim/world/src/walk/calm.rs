@@ -63,6 +63,7 @@ impl Cluster<'_> {
         if !self.is_audited() {
             return Ok(());
         }
+        self.survey_disks()?;
         self.read_back(entry)?;
         let command = self.dice.pick(&[Move::Commands, Move::Commands, Move::Call]);
         [Move::Query, command].into_iter().try_for_each(|what| self.serve(what, entry))

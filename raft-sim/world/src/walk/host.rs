@@ -194,8 +194,13 @@ impl<'l> Cluster<'l> {
             inputs.add(node, Input::Start, &mut dice);
         }
         let members: Vec<Member> = nodes.iter().map(|node| node.member).collect();
+        let mut oracles = Watch(settings.has_oracles.then(|| Box::new(Oracles::new(&founding, &members))));
+        // With mixed settings, the limit is that of the leader that has opened the last session.
+        if !settings.is_mixed {
+            oracles.tell(|oracles| oracles.limit_sessions(settings.replica.sessions_max as u64));
+        }
         Cluster {
-            oracles: Watch(settings.has_oracles.then(|| Box::new(Oracles::new(&founding, &members)))),
+            oracles,
             rules: Rules::new((LogId::default(), founding), &settings.ledger, &settings),
             settings,
             nodes,

@@ -3,7 +3,10 @@
 //! They make an input much more expensive, so only some walks have them. A walk loses them with its first rollback or restore, because
 //! the walk's own rules know which promises those excuse.
 
+use super::host::{Cluster, Machine};
 use super::ledger::{Balance, Receipt};
+use std::collections::BTreeSet;
+
 use raft_core::Raft;
 use raft_core::journal::DiskOp;
 use raft_core::replica::erased::Erased;
@@ -15,6 +18,24 @@ use crate::disk::VirtualDisk;
 
 /// The oracles, if the walk has them.
 pub(super) struct Watch(pub(super) Option<Box<Oracles>>);
+
+impl Cluster<'_> {
+    /// The cluster is at rest. A quorum has each committed entry on its disks, and no directory has a file that no record refers to.
+    pub(super) fn survey_disks(&mut self) -> Verdict {
+        if !self.rules.is_whole() {
+            return Ok(());
+        }
+        self.oracles.ask(0, |oracles| oracles.survey())?;
+        for (node, Machine { disk, .. }) in self.nodes.iter().enumerate() {
+            self.oracles.ask(node, |oracles| oracles.finish_node(node, disk))?;
+            if self.rules.members().names(self.nodes[node].member) && !self.inputs.has_job(node) {
+                self.oracles
+                    .ask(node, |oracles| oracles.files_removed(node, disk, None, &BTreeSet::new()))?;
+            }
+        }
+        Ok(())
+    }
+}
 
 impl Watch {
     /// Asks the oracles about an act of a node.

@@ -596,6 +596,11 @@ impl Rules {
         self.records[leader].process.asked_successor_in == self.leaders.iter().map(|(term, _)| *term).max()
     }
 
+    /// Whether the present process of a node has asked a successor to campaign in any term.
+    pub(super) fn has_handed_over(&self, node: usize) -> bool {
+        self.records[node].process.asked_successor_in.is_some()
+    }
+
     pub(super) fn latest_round(&self, leader: usize) -> (Term, Round) {
         self.records[leader].process.asked
     }

@@ -43,6 +43,7 @@ impl Cluster<'_> {
             Scenario::TwoDamagedVoters => self.damage_two_voters(&voters),
             Scenario::ReplacedDisk => self.replace_disk_of_voter(&voters),
             Scenario::RemovedWhileIsolated => self.remove_isolated_voter(&voters),
+            Scenario::DeafVoter => self.cut_link_to_voter(&voters),
             Scenario::Priority => self.await_preferred_leader(node),
             Scenario::Waking => self.wake_quiescent_follower(&voters),
             Scenario::FarVoter => self.move_voter_away(&voters),
@@ -58,7 +59,9 @@ impl Cluster<'_> {
         let is_exact = is_steady && !settings.has_wires && !self.is_timed();
         let suits = match scenario {
             Scenario::WrongState | Scenario::ReplacedDisk => machines >= 3,
-            Scenario::WrongStateAmongLearners | Scenario::RemovedWhileIsolated => machines >= 3 && is_steady,
+            Scenario::WrongStateAmongLearners | Scenario::RemovedWhileIsolated | Scenario::DeafVoter => {
+                machines >= 3 && is_steady
+            }
             Scenario::EmbeddedReplica => machines >= 3 && is_steady && !settings.has_wires,
             Scenario::ClonedDisk | Scenario::LateMember | Scenario::LateWitness => machines >= 3 && is_exact,
             Scenario::TwoDamagedVoters => machines >= 4,
@@ -199,6 +202,25 @@ impl Cluster<'_> {
         self.wait(4 * TIMEOUT_BEATS)?;
         if self.rules.campaigns(node) > campaigns {
             return broken("outsider", node, "keeps campaigning among members that have removed it");
+        }
+        Ok(())
+    }
+
+    /// The voter campaigns in vain, and follows again without a higher term (pre-vote: thesis §9.6; stickiness: thesis §4.2.3).
+    fn cut_link_to_voter(&mut self, Voters { leader, followers }: &Voters) -> Verdict {
+        let (node, elections) = (followers[0], self.rules.elections());
+        self.inputs.cuts[*leader] = 1 << node;
+        self.inputs.cuts[node] = self.dice.pick(&[0, 1 << leader, u8::MAX]);
+        self.wake(node)?;
+        self.wait(6 * TIMEOUT_BEATS)?;
+        self.come_to_rest(node)?;
+        // A node hands over to a voter that reaches more members, which a bare replica cannot know.
+        if self.rules.elections() > elections && !self.rules.has_handed_over(*leader) {
+            return broken(
+                "partial-partition",
+                *leader,
+                "loses its term, although only one voter has not heard it",
+            );
         }
         Ok(())
     }

@@ -4,7 +4,7 @@ use raft_core::Index;
 use raft_core::journal::Directory;
 use raft_core::message::{Envelope, Message};
 use raft_core::replica::erased::Erased;
-use raft_core::replica::{ActionOf, ReplicaAction, StopReason};
+use raft_core::replica::{ActionOf, Outcome, ReplicaAction, StopReason};
 use raft_node::{Action, Notice};
 
 use super::{Cluster, Machine, Process, place_of};
@@ -174,6 +174,11 @@ impl Cluster<'_> {
                 let (outcome, applied) = (opened(outcome), process.node.replica().applied());
                 self.log.note(node, &|| format!("ends request {}: {outcome:?}", ticket.0));
                 self.oracles.replied(node, ticket, &outcome)?;
+                if let (Outcome::Expired, Some(request)) =
+                    (&outcome, self.rules.requests.request_of(node, ticket))
+                {
+                    self.oracles.ask(node, |oracles| oracles.expired(node, applied, request).map(drop))?;
+                }
                 return self.rules.requests.ended(node, ticket, &outcome, applied, elapsed);
             }
             ReplicaAction::RoleChanged(change) => {

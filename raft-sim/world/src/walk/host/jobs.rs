@@ -124,6 +124,14 @@ impl Cluster<'_> {
         self.oracles.worked(&worked);
         let is_intact = Store::of(applier).is_none_or(|store| !store.is_failing());
         let index = is_intact.then(|| applier.applied());
+        let marked = Store::of(applier).map(|store| store.stored.index());
+        if index > Some(from) && marked.is_some_and(|marked| Some(marked) != index) {
+            return broken(
+                "store-calls",
+                node,
+                "has applied entries, and has not committed the last one to its store",
+            );
+        }
         self.log.applied(node, process.node.replica().raft(), from, index.filter(|_| !process.has_restored));
         if let Some(application) = &mut self.application {
             application.worked(node, applier.state_mut()).map_err(|failure| End::at(node, failure))?;

@@ -322,6 +322,12 @@ impl Requests {
         self.nodes[node].low_since.is_some()
     }
 
+    /// If a ticket is that of a command: its place in a session, if it has one.
+    pub(in crate::walk) fn request_of(&self, node: usize, ticket: Ticket) -> Option<Option<SessionRequest>> {
+        let (_, asked, _) = self.nodes[node].open.iter().find(|(open, ..)| *open == ticket)?;
+        if let Asked::Command { attempt, .. } = asked { Some(self.attempts[*attempt].request) } else { None }
+    }
+
     /// Whether a single request is open at a node. Calls do not count.
     pub(in crate::walk) fn has_open(&self, node: usize) -> bool {
         !self.nodes[node].open.is_empty()

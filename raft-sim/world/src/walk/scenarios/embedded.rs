@@ -35,6 +35,11 @@ impl Cluster<'_> {
         if self.settings.store.is_some() {
             return Ok(());
         }
+        // The members compare their states so often that a batch of entries spans several comparisons.
+        self.settings.replica.digest_every = self.dice.octaves(3);
+        (0..self.nodes.len()).filter(|other| other != leader).try_for_each(|other| self.crash(other))?;
+        self.come_to_rest(node)?;
+        let Some(leader) = &self.leader().filter(|leader| *leader != node) else { return Err(End::Finished) };
         self.widen_limits();
         self.start_embedded(node)?;
         for _ in 0..ROUNDS {
