@@ -244,7 +244,7 @@ mod tests {
     /// A run that was lost at event 4,900 of 5,000, with time for so many shares.
     fn lost_late(shares: u64) -> Why {
         let failure =
-            FailureReport::of(Failure::new(FailureKind::Liveness, "standstill", String::new()), 5_000, 0);
+            FailureReport::of(Failure::new(FailureKind::Liveness, "liveness", String::new()), 5_000, 0);
         let left = std::cell::Cell::new(shares);
         let failing = |event, futures: Range<u64>| {
             left.set(left.get().checked_sub(1)?);

@@ -1,31 +1,31 @@
-//! Random walks, or the *shuffled schedule*: short lives of a small cluster, in which the order of events is independent of the time.
-//!
-//! A timed run spends most of its events on steady replication, and its timers end a rare state before a second rare event meets it. A
-//! walk has no latencies and no steady load. Nearly each of its steps changes something, and the clocks move only in some of them.
+//! Runs a walk: the short life of a small cluster, in which each step makes a request, injects a fault or lets time pass.
 //!
 //! ```text
-//!   the steps, reflexes.rs -> moves.rs, calls.rs, damage.rs, calm.rs -> host.rs <-> inputs.rs
-//!       `-> pair.rs: links alone                                          `-> rules.rs
+//!   the steps, reflexes.rs -> moves.rs, calls.rs, damage.rs, calm.rs, scenarios.rs -> host.rs <-> inputs.rs, timing.rs
+//!       `-> pair.rs: links alone                                                        `-> rules.rs, oracles.rs
 //! ```
 //!
-//! Each machine runs the node that raft-net ships. Its state machine is the ledger (`ledger.rs`), or a user's [`Application`]. Requests
+//! The schedule is only a property of the queue of inputs. The shuffled one has no latencies, and the clocks move only in some steps.
+//! Under the timed one (`timing.rs`), each input takes its time.
+//!
+//! Each machine runs the node that raft-net ships. Its state machine is the ledger (`ledger.rs`), or an [`Application`]. Requests
 //! go through the node's client. The clients of the ledger also send single requests straight to the replica inside the node, because
 //! the client's retries could hide a mistake of the replica. For the same reason, one walk in six drops the nodes' own messages.
 //!
-//! A walk of the ledger has two to five machines, and three rounds of about 64 random steps. Some steps are triggered right after a rare event, such
-//! as a log truncation. After each round the faults end, and the cluster must converge and serve. Before the last round ends, a
-//! majority must serve while the other nodes keep their faults. Nodes run different versions, and in one walk of four each start draws
-//! its own settings. One walk in eight sends its messages through the real link layer, one in four has the safety rules of timed runs,
-//! and a third lose their cluster and restore it. One in twelve repeats a step up to thousands of times, to overflow the queues that no
-//! setting can shrink. One in ten runs two links without replicas.
+//! A walk of the ledger has two to five machines, and three rounds of about 64 random steps. Some steps are triggered right after a rare
+//! event, such as a log truncation. After each round the faults end, and the cluster must converge and serve. Before the last round
+//! ends, a majority must serve while the other nodes keep their faults. A scenario and a checkup follow. Nodes run different versions,
+//! and in one walk of four each start draws its own settings. One shuffled walk in eight and every second timed one use the real link
+//! layer. One walk in four has the oracles, and a third lose their cluster and restore it. One in twelve repeats a step up to thousands
+//! of times, to overflow the queues that no setting can shrink. One shuffled walk in ten runs two links without replicas.
 //!
-//! A walk of an application has the voters of its timed run, at most seven. It has only the moves that a state machine can notice
+//! A walk of an application has at most seven voters. It has only the moves that a state machine can notice
 //! ([`Move::suits_applications`]), and none of the checks that copy a disk. Its last step sends the final operations of the clients.
 //!
 //! # Not covered
 //!
-//! - A walk has no wrong states, drifting clocks or sectors of zeros in a node's own disk, and its syncs never fail halfway. Only a
-//!   server that is no member is wiped.
+//! - Only copies of a disk get sectors of zeros, and lose more data than the cluster is meant to survive.
+//! - A state becomes wrong, and a voter is far away, only in a scenario, where no other fault strikes.
 //! - Any two machines can talk, whatever keys their nodes know. The operator changes the members at the replica, and not through the
 //!   node's calls for single members.
 //! - The node's own timers need a monotonic clock. If a process waits for one of them after its clock was set back, it is restarted.

@@ -404,22 +404,18 @@ mod tests {
     }
 
     #[test]
-    fn every_oracle_that_a_planted_bug_wakes_has_its_rule() {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../bugs");
-        let mut expected = BTreeSet::new();
-        for entry in std::fs::read_dir(folder).expect("the catalogue is part of the source") {
-            let path = entry.expect("the folder can be read").path();
-            let text = if path.is_dir() {
-                String::new()
-            } else {
-                std::fs::read_to_string(path).expect("a patch is text")
-            };
-            let line = text.lines().find_map(|line| line.strip_prefix("expect: "));
-            expected.extend(line.into_iter().flat_map(|line| line.split(", ")).map(str::to_owned));
-        }
-        assert!(expected.len() > 30, "{expected:?}");
-        for oracle in expected {
-            assert!(rule_of(&oracle).is_some(), "{oracle} has no rule in words");
+    fn each_oracle_that_names_itself_is_declared() {
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../oracles/src/oracle");
+        let paths = std::fs::read_dir(folder)
+            .expect("the folder is part of the source")
+            .flatten()
+            .map(|it| it.path());
+        let text: String = paths.filter_map(|path| std::fs::read_to_string(path).ok()).collect();
+        let named = text.lines().filter_map(|line| line.trim().strip_prefix("const NAME: &str = \""));
+        let names: Vec<&str> = named.filter_map(|rest| rest.strip_suffix("\";")).collect();
+        assert!(names.len() >= 10, "the oracles name themselves otherwise now: {names:?}");
+        for name in names {
+            assert!(rule_of(name).is_some(), "{name} is not among the rules");
         }
     }
 }

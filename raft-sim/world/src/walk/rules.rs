@@ -1,5 +1,5 @@
-//! The rules of a walk: what nodes commit and promise, and why they may stop. They have the names of the rules of a run, and keep
-//! much less, since an input must cost little.
+//! The rules of a walk: what nodes commit and promise, and why they may stop. They are checked in every walk, so they keep much less
+//! than the oracles do.
 
 mod calls;
 mod changes;

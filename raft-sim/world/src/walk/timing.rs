@@ -171,10 +171,13 @@ impl Cluster<'_> {
         let any = self.dice.place(self.nodes.len());
         let node = self.leader().filter(|_| self.dice.one_in(2)).unwrap_or(any);
         self.flooded += u64::from(self.application.is_none());
-        match self.dice.pick(&[Move::Commands, Move::Commands, Move::Query, Move::Call, Move::Read]) {
-            _ if self.application.is_some() => self.operate_once(node),
-            what @ (Move::Call | Move::Read) => self.call(what, node),
-            what => self.ask(what, node),
+        let what = self.dice.pick(&[Move::Commands, Move::Commands, Move::Query, Move::Call, Move::Read]);
+        if self.application.is_some() {
+            self.operate_once(node)
+        } else if matches!(what, Move::Call | Move::Read) {
+            self.call(what, node)
+        } else {
+            self.ask(what, node)
         }
     }
 

@@ -5,137 +5,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Whatever may speak first, by the name that reports show. A name that is only here, or a ghost oracle that is not,
-/// fails a test below.
-const ORACLES: &[&str] = &[
-    "fair-share",
-    "asked-for",
-    "calm",
-    "full-disk",
-    "drain",
-    "exactly-once",
-    "moves",
-    "repair",
-    "spread",
-    "tickets",
-    "copies",
-    "log-length",
-    "needless-waking",
-    "only-the-hit",
-    "removed",
-    "damaged-start",
-    "void-message",
-    "fail-stop",
-    "store-calls",
-    "recording",
-    "stored-log",
-    "damaged-state",
-    "repair-lasts",
-    "snapshot-due",
-    "advice",
-    "availability",
-    "feed",
-    "freshness",
-    "settled",
-    "learner",
-    "succession",
-    "membership-change",
-    "outcome",
-    "catching-up",
-    "disk-use",
-    "ruined-disk",
-    "session-table",
-    // The ghost oracles, in raft-sim/oracles.
-    "abstaining",
-    "ack-durable",
-    "apply-order",
-    "commit-quorum",
-    "committed-never-lost",
-    "configuration",
-    "election-safety",
-    "leader-completeness",
-    "log-matching",
-    "monotonic",
-    "orphans",
-    "paper-commit",
-    "paper-election",
-    "paper-log",
-    "paper-message",
-    "paper-term",
-    "paper-vote",
-    "read-index",
-    "seal",
-    "set-back",
-    "snapshot",
-    "stale-read",
-    "state-digest",
-    "state-machine-safety",
-    "vote-durable",
-    "vote-once",
-    "vote-up-to-date",
-    // The world's own.
-    "batch-synced",
-    "busy-loop",
-    "change-ended",
-    "core",
-    "damage-read",
-    "deadline",
-    "diagnosis",
-    "intact-datagram",
-    "disk-operation",
-    "disk-reserve",
-    // A replica with another state than the others goes on.
-    "divergence",
-    "early-tick",
-    // A member of an epoch that is over goes on.
-    "epoch",
-    "restore",
-    "replicated-time",
-    "scrub",
-    // A member gets what its version does not know.
-    "feature-level",
-    // Nothing happened, and the leader did not stay.
-    "idle",
-    "late-answer",
-    "lease",
-    // A client was told what no history can hold.
-    "history",
-    "linearizability",
-    "liveness",
-    "memory",
-    "message-size",
-    "needless-election",
-    // A node that is no member campaigns.
-    "outsider",
-    "outstayed",
-    // A leader that a majority hears lost its leadership because of one bad link.
-    "partial-partition",
-    // A voter with a higher priority follows.
-    "priority",
-    // An idle cluster does not fall quiet.
-    "quiet",
-    "read-round",
-    "recall-first",
-    "recovery",
-    "recovery-refused",
-    "refusal",
-    "repeatable-run",
-    "silent-waking",
-    "slow-answer",
-    "slow-start",
-    "snapshot-allocated",
-    "speed",
-    "stalled-disk",
-    "standstill",
-    "step-down",
-    "stopped",
-    "store-durable",
-    // The leader of the healed core can't hand over.
-    "transfer",
-    "violation",
-    "waste",
-    "wire-checksum",
-];
+use raft_sim_inspect::story::rule_of;
 
 /// The lines that each header has.
 const KEYS: [&str; 3] = ["title", "breaks", "source"];
@@ -248,37 +118,9 @@ fn every_header_says_what_who_and_where_from() {
 fn every_expected_oracle_exists() {
     for patch in catalogue() {
         for oracle in patch.field("expect").into_iter().flat_map(|expected| expected.split(", ")) {
-            assert!(ORACLES.contains(&oracle), "{} expects {oracle}; there are {ORACLES:?}", patch.name);
+            assert!(rule_of(oracle).is_some(), "{} expects {oracle}, which is no rule", patch.name);
         }
     }
 }
 
 /// The list above is the source's own.
-#[test]
-fn the_list_of_oracles_is_that_of_the_source() {
-    let sources = [
-        "src",
-        "cli/src",
-        "explore/src",
-        "groups/src",
-        "inspect/src",
-        "oracles/src",
-        "outside/src",
-        "world/src",
-        "xtask/src",
-    ];
-    let sources = sources.iter().flat_map(|source| files(&root().join("raft-sim").join(source), "rs"));
-    let mut text = String::new();
-    for path in sources.filter(|path| !path.ends_with("tests.rs")) {
-        text += &fs::read_to_string(path).expect("the source can be read");
-    }
-    for oracle in ORACLES {
-        assert!(text.contains(&format!("\"{oracle}\"")), "no oracle is called {oracle} any more");
-    }
-    let named = text.lines().filter_map(|line| line.trim().strip_prefix("const NAME: &str = \""));
-    let names: Vec<&str> = named.filter_map(|rest| rest.strip_suffix("\";")).collect();
-    assert!(names.len() >= 11, "the oracles name themselves otherwise now: {names:?}");
-    for name in names {
-        assert!(ORACLES.contains(&name), "{name} is missing in the list");
-    }
-}

@@ -94,9 +94,9 @@ impl Rules {
             message
                 if message.class() == MessageClass::Replication && raft.leader() == Some(envelope.from) =>
             {
-                if message.term() == raft.term() && !raft.is_quiet() {
-                    own.follows_until = now + process.election_timeout;
-                }
+                let is_current = message.term() == raft.term() && !raft.is_quiet();
+                own.follows_until =
+                    if is_current { now + process.election_timeout } else { own.follows_until };
             }
             _ => {}
         }
