@@ -158,9 +158,9 @@ pub struct Check<S: Machine, C> {
 /// Which faults the runs of a [`Check`] have. The example of [`Check`] sets them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Faults {
-    /// Each kind of fault is off in half of the runs, and its intensity varies. This is the default, and finds the most bugs.
+    /// Most kinds of fault are off at any moment, and the intensity of the others varies. This is the default, and finds the most bugs.
     Varied,
-    /// Every run has every kind of fault.
+    /// Every kind of fault can occur at any moment.
     All,
     /// There are no faults. Nodes still take snapshots, and under the timed schedule messages and disk operations take time.
     None,

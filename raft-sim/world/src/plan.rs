@@ -48,7 +48,8 @@ const VERSION: u64 = 3;
 /// A step has an action (`what`), a node (`at`: `Leader`, `Any`, or `Focus`, which most faults strike), and the seed of all
 /// random decisions until the next step (`dice`). A `Call` may have a number of operations (`times`). If a step has
 /// `inputs`, only that many events follow it. As with any seed, a later version may generate something else from these
-/// numbers.
+/// numbers. A `Checkup` can only be the last step. The key-value store and a `Check` skip the steps that need the ledger, such
+/// as those that damage the log, and two links skip those that need a node.
 ///
 /// The plan of a `Hunt` has the keys of a [`Setup`] instead.
 ///
@@ -118,7 +119,7 @@ impl Plan {
                 &format!("a plan of version 1 to {VERSION}"),
             ));
         }
-        if keys.get("walks").is_some() {
+        if keys.get("walks").or(keys.get("clients")).is_some() {
             let walks: Walks = without_header(text).map_err(malformed)?;
             walks.validate().map(|()| walks.into()).map_err(invalid)
         } else if version == VERSION {

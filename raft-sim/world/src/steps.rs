@@ -74,7 +74,7 @@ pub(crate) enum Workload {
     Ledger,
     /// Two links without replicas.
     Links,
-    /// A user's state machine. With `has_all_faults`, each round has each kind of step. A step makes up to `calls_max` calls.
+    /// A user's state machine. With `has_all_faults`, each round draws from all kinds of step. A step makes up to `calls_max` calls.
     Application {
         voters: u8,
         has_all_faults: bool,
@@ -106,6 +106,15 @@ impl Walk {
             (
                 self.voters.is_some_and(|voters| !(1..=VOTERS_MAX).contains(&voters)),
                 "must have 1 to 7 voters",
+            ),
+            // No rule holds after the forged messages of some checkups.
+            (
+                self.steps.iter().rev().skip(1).any(|step| step.what == Checkup),
+                "must have no step after a `Checkup`",
+            ),
+            (
+                self.is_of_pair && (self.is_of_store || self.voters.is_some() || self.timing.is_some()),
+                "must not have `is_of_pair` beside `is_of_store`, `voters` or `timing`",
             ),
         ];
         let mistake = mistakes.into_iter().find(|(is_made, _)| *is_made).map(|(_, mistake)| mistake);
@@ -497,8 +506,9 @@ fn draw(workload: Workload, schedule: Schedule, d: &mut Dice) -> Vec<Step> {
         let outage = Step::new(Outage, d.pick(&[Leader, Leader, Any]), d);
         // The last two steps heal all faults.
         steps.insert(steps.len() - 2, outage);
-        let scenario = Step::new(Move::Scenario(Scenario::draw(schedule, d)), Any, d);
-        steps.insert(steps.len() - 1, scenario);
+        for scenario in Scenario::draw(schedule, d) {
+            steps.insert(steps.len() - 1, Step::new(Move::Scenario(scenario), Any, d));
+        }
     }
     steps
 }

@@ -20,12 +20,13 @@
 //! of times, to overflow the queues that no setting can shrink. One shuffled walk in ten runs two links without replicas.
 //!
 //! A walk of an application has at most seven voters. It has only the moves that a state machine can notice
-//! ([`Move::suits_applications`]), and none of the checks that copy a disk. Its last step sends the final operations of the clients.
+//! (`Move::suits_applications`), and none of the checks that copy a disk. Its last step sends the final operations of the clients.
 //!
 //! # Not covered
 //!
 //! - Only copies of a disk get sectors of zeros, and lose more data than the cluster is meant to survive.
-//! - A state becomes wrong, and a voter is far away, only in a scenario, where no other fault strikes.
+//! - A state becomes wrong, and a voter is far away, only in a scenario, where no other fault strikes. Such a scenario ends the walk,
+//!   without a checkup and without a replay of the recordings that are still open.
 //! - Any two machines can talk, whatever keys their nodes know. The operator changes the members at the replica, and not through the
 //!   node's calls for single members.
 //! - The node's own timers need a monotonic clock. If a process waits for one of them after its clock was set back, it is restarted.
@@ -61,6 +62,10 @@ mod refounding;
 mod rules;
 mod scenarios;
 mod settings;
+#[cfg(test)]
+mod tests {
+    pub(super) mod saboteurs;
+}
 mod ticks;
 mod timing;
 
@@ -75,7 +80,7 @@ use self::pair::Pair;
 use self::rules::{End, Verdict};
 use self::settings::Settings;
 use crate::counts;
-use crate::steps::{Move, Walk};
+use crate::steps::Walk;
 
 impl Walk {
     /// Runs the ledger, or an application whose commands and states are `scale` times as long as usual.
@@ -128,9 +133,7 @@ impl Walk {
             settings = settings.timed(timing, &mut dice);
         }
         let mut cluster = Cluster::new(settings, dice, application, log);
-        // No rule holds after the forged messages of some checkups.
-        let last = self.steps.iter().position(|step| step.what == Move::Checkup).unwrap_or(usize::MAX);
-        let mut end = self.steps.iter().take(last.saturating_add(1)).try_for_each(|step| cluster.take(step));
+        let mut end = self.steps.iter().try_for_each(|step| cluster.take(step));
         if let Some(recorded) = cluster.settings.recorded {
             end = end.and_then(|()| cluster.replay_recordings(recorded));
         }

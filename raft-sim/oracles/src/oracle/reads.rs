@@ -8,7 +8,7 @@
 //!   leader had not sent when the read arrived. A follower's read needs its leader's answer instead, to a question that the
 //!   follower had not sent when the read arrived.
 //!
-//! A read under a lease needs no round: see `rules/replica/leases.rs`.
+//! A read under a lease needs no round: the rule `lease` checks that lease.
 //!
 //! The second rule finds a leader that answers without a quorum in every run, even if no other leader exists at that time.
 //!

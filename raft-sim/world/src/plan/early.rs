@@ -15,11 +15,6 @@ use crate::swarm::Setup;
 
 /// The election timeout of a file that has none, in microseconds.
 const ELECTION_TIMEOUT: u64 = 300_000;
-/// The nodes of a walk have fixed timeouts, which allow no slower hardware than this.
-const LATENCY_US_MAX: u64 = 30_000;
-const SYNC_US_MAX: u64 = 10_000;
-const BYTES_PER_SECOND_MIN: u64 = 1 << 20;
-const DRIFT_PPM_MAX: u64 = 100_000;
 /// The clients send this many operations after each fault.
 const CALLS: u64 = 4;
 
@@ -81,9 +76,11 @@ impl Early {
                 "Its settings, its load, and its rates of random crashes and message loss were not kept."
                     .to_owned(),
             );
+            notes.push("Each fault became the nearest step, in its order but without its time and its nodes. Its spare nodes, its further `lives` and the faults of its final stages were not kept.".to_owned());
             notes.extend(keys["decisions"].is_object().then(|| "Its `decisions` were not kept.".to_owned()));
             Walk { is_of_store, ..Walk::timed(dice.split(), voters.min(VOTERS_MAX), timing, steps) }
         } else {
+            notes.push("This plan is from an earlier release. It keeps its steps, but their `dice` may now lead to another run.".to_owned());
             Walk::deserialize(&deployment["walk"])?
         };
         let scale = keys["scale"].as_u64().unwrap_or(1);
@@ -154,12 +151,12 @@ fn timing_of(keys: &Value, notes: &mut Vec<String>) -> Timing {
         ..Timing::FAST
     };
     let timing = Timing {
-        latency_us: saved.latency_us.min(LATENCY_US_MAX),
-        jitter_us: saved.jitter_us.min(LATENCY_US_MAX),
-        bytes_per_second: saved.bytes_per_second.max(BYTES_PER_SECOND_MIN),
-        sync_us: saved.sync_us.min(SYNC_US_MAX),
-        disk_bytes_per_second: saved.disk_bytes_per_second.max(BYTES_PER_SECOND_MIN),
-        drift_ppm: saved.drift_ppm.min(DRIFT_PPM_MAX),
+        latency_us: saved.latency_us.min(Timing::LATENCY_US_MAX),
+        jitter_us: saved.jitter_us.min(Timing::LATENCY_US_MAX),
+        bytes_per_second: saved.bytes_per_second.max(Timing::BYTES_PER_SECOND_MIN),
+        sync_us: saved.sync_us.min(Timing::JOB_US_MAX),
+        disk_bytes_per_second: saved.disk_bytes_per_second.max(Timing::BYTES_PER_SECOND_MIN),
+        drift_ppm: saved.drift_ppm.min(Timing::DRIFT_PPM_MAX),
         ..saved
     };
     if timing != saved {

@@ -25,24 +25,31 @@ pub(crate) enum Scenario {
 }
 
 impl Scenario {
-    pub(super) fn draw(schedule: Schedule, d: &mut Dice) -> Scenario {
+    /// The scenarios of one walk. The second one ends the walk, which then has no checkup, so only some walks have one.
+    pub(super) fn draw(schedule: Schedule, d: &mut Dice) -> Vec<Scenario> {
         use Scenario::*;
-        let of_schedule = match schedule {
-            Schedule::Shuffled => [ClonedDisk, LateMember, LateWitness, EmbeddedReplica],
-            Schedule::Timed => [FarVoter, FarVoter, FarVoter, FarMajority],
+        let of_both = [TwoDamagedVoters, ReplacedDisk, RemovedWhileIsolated, DeafVoter, Priority, Waking];
+        let (first, last) = match schedule {
+            Schedule::Shuffled => (
+                d.pick(&[of_both.as_slice(), &[ClonedDisk, LateMember, LateWitness]].concat()),
+                d.one_in(2).then(|| {
+                    d.pick(&[WrongState, WrongStateAmongLearners, EmbeddedReplica, EmbeddedReplica])
+                }),
+            ),
+            Schedule::Timed => (
+                d.pick(&of_both),
+                Some(d.pick(&[
+                    FarVoter,
+                    FarVoter,
+                    FarVoter,
+                    FarMajority,
+                    WrongState,
+                    WrongStateAmongLearners,
+                    EmbeddedReplica,
+                ])),
+            ),
         };
-        let of_both = [
-            WrongState,
-            WrongStateAmongLearners,
-            EmbeddedReplica,
-            TwoDamagedVoters,
-            ReplacedDisk,
-            RemovedWhileIsolated,
-            DeafVoter,
-            Priority,
-            Waking,
-        ];
-        d.pick(&[of_schedule.as_slice(), &of_both].concat())
+        [first].into_iter().chain(last).collect()
     }
 
     pub(super) fn words(self) -> &'static str {

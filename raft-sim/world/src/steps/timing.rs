@@ -23,6 +23,12 @@ pub(crate) struct Timing {
 }
 
 impl Timing {
+    /// The nodes of a walk have fixed timeouts, which allow no slower hardware than this.
+    pub(crate) const LATENCY_US_MAX: u64 = 30_000;
+    pub(crate) const JOB_US_MAX: u64 = 10_000;
+    pub(crate) const BYTES_PER_SECOND_MIN: u64 = 1 << 20;
+    pub(crate) const DRIFT_PPM_MAX: u64 = 100_000;
+
     /// One data centre, with exact clocks.
     pub(crate) const FAST: Timing = Timing {
         latency_us: 250,
@@ -50,13 +56,14 @@ impl Timing {
 
     /// Why a run cannot start from these numbers, if somebody has edited them.
     pub(super) fn mistake(self) -> Option<&'static str> {
-        let times = [self.latency_us, self.jitter_us, self.sync_us, self.apply_us];
         let rates = [self.bytes_per_second, self.disk_bytes_per_second];
-        if times.iter().any(|time| *time > 10_000_000) {
-            Some("must have no time above 10,000,000 microseconds in `timing`")
-        } else if rates.iter().any(|rate| !(1_000..=1 << 40).contains(rate)) {
-            Some("must have rates of 1,000 to 2^40 bytes per second in `timing`")
-        } else if self.drift_ppm > 100_000 {
+        if self.latency_us > Timing::LATENCY_US_MAX || self.jitter_us > 2 * Timing::LATENCY_US_MAX {
+            Some("must have a `latency_us` of at most 30,000 and a `jitter_us` of at most 60,000")
+        } else if self.sync_us.max(self.apply_us) > Timing::JOB_US_MAX {
+            Some("must have a `sync_us` and an `apply_us` of at most 10,000")
+        } else if rates.iter().any(|rate| !(Timing::BYTES_PER_SECOND_MIN..=1 << 40).contains(rate)) {
+            Some("must have rates of 2^20 to 2^40 bytes per second in `timing`")
+        } else if self.drift_ppm > Timing::DRIFT_PPM_MAX {
             Some("must have a `drift_ppm` of at most 100,000")
         } else {
             None

@@ -3,9 +3,7 @@
 use raft_core::journal::{self, DiskOp, OnDamage, Recovery};
 use raft_core::message::{Envelope, Message};
 use raft_core::replica::{Outcome, Plain, PlainMachine, Replica, ReplicaAction, ReplicaConfig, SessionId};
-use raft_core::{
-    Action, Config, Configuration, Identity, Instant, Nonce, Raft, RestoreError, Restored, Span,
-};
+use raft_core::{Action, Config, Configuration, Instant, Nonce, Raft, RestoreError, Restored, Span};
 
 use super::host::{Cluster, place_of};
 use super::ledger::Later;
@@ -15,7 +13,7 @@ use crate::dice::Dice;
 use crate::disk::{SECTOR, VirtualDisk};
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS, Unreadable, perform};
 
-/// One start in this many is followed by each check of a copy.
+/// Each start draws one of this many numbers, and some of them select a check of a copy.
 const ODDS: u64 = 32;
 /// A recovery of a walk makes fewer reads.
 const READS_MAX: u64 = 16;
@@ -99,9 +97,7 @@ impl Cluster<'_> {
         let (mut disk, identity) = (VirtualDisk::default(), restored.identity());
         let mut founding = Configuration::of_voters([identity.member]);
         founding.addresses = [(identity.member, "0".repeat(8 << 10))].into_iter().collect();
-        journal::initialise(Identity { ..identity }, &founding)
-            .iter()
-            .for_each(|op| _ = perform(&mut disk, op));
+        journal::initialise(identity, &founding).iter().for_each(|op| _ = perform(&mut disk, op));
         let recovery = Recovery::start(self.settings.journal.clone(), &disk, OnDamage::Refuse);
         if recovery.is_ok_and(|it| Raft::new(Config::default(), it.finish().1, Instant(0), 0).is_ok()) {
             return broken("snapshot", node, "would begin a cluster whose members fit into no snapshot");

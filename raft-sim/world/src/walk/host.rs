@@ -275,6 +275,8 @@ impl<'l> Cluster<'l> {
     }
 
     pub(super) fn handle(&mut self, node: usize, input: Input) -> Verdict {
+        #[cfg(test)]
+        let input = super::tests::saboteurs::spoil_input(self, node, input);
         if self.embedded.as_ref().is_some_and(|embedded| embedded.node == node) {
             return self.deliver_to_embedded(node, input);
         }

@@ -68,7 +68,7 @@ impl Cluster<'_> {
             Scenario::Priority => !is_steady,
             Scenario::Waking => is_steady && settings.replica.raft.quiescence,
             Scenario::FarVoter => machines >= 3 && is_steady && self.is_timed(),
-            Scenario::FarMajority => machines >= 4 && self.is_timed(),
+            Scenario::FarMajority => machines == 4 && self.is_timed(),
         };
         // The bounds of the scenarios are those of one election timeout.
         if !suits || settings.is_mixed {

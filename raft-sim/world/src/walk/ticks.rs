@@ -14,6 +14,10 @@ const EARLY_ODDS: u64 = 3;
 impl Cluster<'_> {
     /// This many heartbeat intervals pass.
     pub(super) fn wait(&mut self, beats: u64) -> Verdict {
+        if self.is_timed() {
+            self.run_until(self.log.now + beats * HEARTBEAT)?;
+            return self.flow_until(u64::MAX, self.log.now);
+        }
         for _ in 0..beats {
             // Candidates must get their ticks one by one.
             let parts = if self.leader().is_some() { 1 } else { 4 };

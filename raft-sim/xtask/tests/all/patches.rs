@@ -122,5 +122,3 @@ fn every_expected_oracle_exists() {
         }
     }
 }
-
-/// The list above is the source's own.

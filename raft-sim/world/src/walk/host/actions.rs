@@ -97,6 +97,8 @@ impl Cluster<'_> {
     }
 
     fn act(&mut self, node: usize, action: Action) -> Verdict {
+        #[cfg(test)]
+        let Some(action) = crate::walk::tests::saboteurs::spoil_action(action) else { return Ok(()) };
         let now = self.reading(node);
         match action {
             Action::Replica(action) => return self.act_for_replica(node, action),

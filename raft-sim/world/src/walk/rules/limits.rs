@@ -98,7 +98,7 @@ pub(in crate::walk) fn check_segment_room(node: usize, told: DiskUse, disk: &Vir
     )
 }
 
-/// A job reads each byte about once. `reads` has the file, the offset and the length of each read.
+/// A job does not repeat all its reads. It may read the batch again at which one read ends and the next begins. `reads` has the file, the offset and the length of each read.
 pub(in crate::walk) fn check_reads(node: usize, reads: &[(String, u64, u64)]) -> Verdict {
     let is_repeated = |read| reads.iter().filter(|other| *other == read).count() > 1;
     if reads.len() > 1 && reads.iter().all(is_repeated) {

@@ -1,7 +1,7 @@
 //! Voters at another site, whose round trips are about as long as an election timeout, or longer.
 
 use super::{TIMEOUT_BEATS, Voters};
-use crate::steps::Timing;
+use crate::steps::{Move, Timing};
 use crate::walk::host::Cluster;
 use crate::walk::rules::{End, Verdict, broken};
 use crate::walk::settings::{ELECTION_TIMEOUT, HEARTBEAT};
@@ -91,7 +91,7 @@ impl Cluster<'_> {
             return Ok(());
         }
         for _ in 0..3 * ELECTION_TIMEOUT / COMMAND_INTERVAL {
-            self.ask(crate::steps::Move::Open, leader)?;
+            self.ask(Move::Open, leader)?;
             self.pass(COMMAND_INTERVAL)?;
         }
         if self.leader() == Some(node)

@@ -3,21 +3,22 @@
 //! The difference is in the digest and in each snapshot, and not in the answers. A node that a majority contradicts must stop, and
 //! must record that on its disk, so that no supervisor starts it again. The walk ends there, because only an operator can go on.
 
-use raft_core::Target;
 use raft_core::journal::StopMarker;
 use raft_core::replica::StopReason;
+use raft_core::{Raft, Target};
 
 use super::{TIMEOUT_BEATS, Voters};
 use crate::walk::host::Cluster;
 use crate::walk::ledger::Ledger;
-use crate::walk::rules::{End, Verdict, broken};
+use crate::walk::rules::{End, Goal, Verdict, broken};
 
 /// Members compare their states four election timeouts after a write. This is the time for three such rounds.
 const COMPARISON_BEATS: u64 = 3 * 4 * TIMEOUT_BEATS;
 
 impl Cluster<'_> {
     pub(super) fn make_state_wrong(&mut self, Voters { leader, followers }: &Voters) -> Verdict {
-        let node = self.dice.pick(&[*leader, followers[0]]);
+        let leader = self.restart_all(*leader)?;
+        let node = self.dice.pick(&[leader, followers[0]]);
         self.diverge(node)?;
         self.wait_for(COMPARISON_BEATS, &|it| it.has_stopped_for_difference(node))?;
         self.check_stopped(node, "has another state than all others, and goes on")
@@ -31,7 +32,10 @@ impl Cluster<'_> {
         let (node, learners) = (followers[0], self.members_at(followers[1..].iter().copied()));
         let voters = Target::of_voters(self.members_at([*leader, node]));
         self.insist_on_members(&Target { learners: learners.into_iter().collect(), ..voters })?;
-        self.come_to_rest(*leader)?;
+        // Either voter may lead after the restart.
+        let voters = [*leader, node];
+        let leader = &self.restart_all(*leader)?;
+        let node = voters.into_iter().find(|voter| voter != leader).unwrap_or(node);
         self.diverge(node)?;
         self.wait(COMPARISON_BEATS)?;
         if self.has_stopped_for_difference(node) {
@@ -43,11 +47,10 @@ impl Cluster<'_> {
         let target = Target::of_voters(all);
         let Ok(id) = replica.change_membership(now, target.clone()) else { return Err(End::Finished) };
         let term = replica.raft().term();
-        self.rules.change_began(*leader, id, crate::walk::rules::Goal::Members(target), term, elapsed);
+        self.rules.change_began(*leader, id, Goal::Members(target), term, elapsed);
         self.poll_soon(*leader)?;
         let knows = |it: &Self| {
-            let voters =
-                |raft: &raft_core::Raft| (raft.configuration().is_joint(), raft.configuration().voters.len());
+            let voters = |raft: &Raft| (raft.configuration().is_joint(), raft.configuration().voters.len());
             it.replica(node).is_none_or(|replica| voters(replica.raft()) == (false, it.nodes.len()))
         };
         self.flow(u64::MAX)?;
@@ -58,12 +61,16 @@ impl Cluster<'_> {
         self.check_stopped(node, "goes on, although the new voters have told it that they have another state")
     }
 
+    /// A copy of a leader's state does not count before it was compared a few times, and a restart ends that. Returns the new leader.
+    fn restart_all(&mut self, entry: usize) -> Result<usize, End> {
+        (0..self.nodes.len()).try_for_each(|node| self.crash(node))?;
+        self.come_to_rest(entry)?;
+        self.wait(COMPARISON_BEATS / 2)?;
+        self.leader().ok_or(End::Finished)
+    }
+
     /// Changes the state of a node, and writes, so that the members have a reason to compare their states.
     fn diverge(&mut self, node: usize) -> Verdict {
-        // A copy of a leader's state does not count before it was compared a few times, and a restart ends that.
-        (0..self.nodes.len()).try_for_each(|node| self.crash(node))?;
-        self.come_to_rest(node)?;
-        self.wait(COMPARISON_BEATS / 2)?;
         self.widen_limits();
         let process = self.nodes[node].process.as_mut().ok_or(End::Finished)?;
         process.was_damaged = true;

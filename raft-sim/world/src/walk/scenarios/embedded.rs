@@ -5,11 +5,12 @@
 
 use raft_core::Index;
 use raft_core::journal::{Directory, OnDamage, Recovery};
-use raft_core::replica::{Outcome, Plain, Replica, ReplicaAction, RestoreJob, Ticket};
+use raft_core::replica::{ActionOf, Outcome, Plain, Replica, ReplicaAction, RestoreJob, Ticket};
 
 use super::{TIMEOUT_BEATS, Voters};
 use crate::disk_ops::{Unreadable, perform};
 use crate::steps::Move;
+use crate::walk::calm::BEATS_MAX;
 use crate::walk::host::{Cluster, place_of};
 use crate::walk::inputs::Input;
 use crate::walk::ledger::Ledger;
@@ -61,6 +62,7 @@ impl Cluster<'_> {
         }
         let reads = self.dice.pick(&[0, u64::MAX]);
         self.restore_embedded(reads)?;
+        self.await_embedded(node)?;
         self.wait(5 * TIMEOUT_BEATS)?;
         let committed = self.rules.committed();
         let at_rest = self.embedded.as_ref().map(|it| &it.replica).filter(|it| it.applied() == committed);
@@ -68,6 +70,23 @@ impl Cluster<'_> {
             return broken("memory", node, "keeps more responses for sessions than `session_bytes_max`");
         }
         Err(End::Finished)
+    }
+
+    /// The embedded replica must apply all that is committed, and end its queries.
+    fn await_embedded(&mut self, node: usize) -> Verdict {
+        let committed = self.rules.committed();
+        for _ in 0..BEATS_MAX {
+            self.restore_embedded(u64::MAX)?;
+            if self
+                .embedded
+                .as_ref()
+                .is_some_and(|it| it.replica.applied() >= committed && it.queries.is_empty())
+            {
+                return Ok(());
+            }
+            self.wait(1)?;
+        }
+        broken("liveness", node, "does not catch up, or ends no query, as an embedded replica")
     }
 
     /// Sends a command, mostly in a session. Clients of a calm cluster would use none.
@@ -179,7 +198,7 @@ impl Cluster<'_> {
     fn act_for_embedded(
         &mut self,
         Embedded { node, replica, restore, restored, queries }: &mut Embedded,
-        action: raft_core::replica::ActionOf<Plain<Ledger>>,
+        action: ActionOf<Plain<Ledger>>,
     ) -> Verdict {
         let (node, now) = (*node, self.reading(*node));
         match action {
