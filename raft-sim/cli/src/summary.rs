@@ -24,7 +24,7 @@ pub(crate) use report::Occasion;
 /// With fewer seeds than this, chance decides the median, and its gate stays open. The floors allow for chance themselves.
 const GATED_SEEDS_MIN: u64 = 500;
 /// The fewest answered operations in the median seed: two thirds of the measured number.
-const OPERATIONS_MEDIAN_MIN: u64 = 60;
+const OPERATIONS_MEDIAN_MIN: u64 = 600;
 
 /// The totals of all seeds. Totals of the shards of a hunt, added up, are the totals of the hunt.
 #[derive(Default, Serialize, Deserialize)]

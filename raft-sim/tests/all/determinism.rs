@@ -15,18 +15,18 @@ use crate::length::short_or_full;
 /// fingerprints change and why, since seeds in old reports then show other runs. A change that is not meant to (a
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
-    (0, 0x9e84_2b42_1a40_0806, 0x0c06_84dc_6bb2_af27),
-    (1, 0x8ffd_5961_66b5_f77a, 0x728b_0b27_a33c_93c1),
-    (2, 0x3869_3dc1_2483_831d, 0x4bd5_896e_121a_ee30),
-    (3, 0xbcce_d913_7bed_5d0d, 0xca6d_2c4d_4c19_849e),
-    (4, 0xcfaf_6703_f19f_1d64, 0xa40d_4134_0eee_e434),
-    (5, 0x58d6_351f_5b38_4ca4, 0x4db0_be7b_4c40_0978),
-    (6, 0xfccb_0167_7993_1d0f, 0x4623_981f_d94c_f7fc),
-    (7, 0x0c0e_d4a7_1030_cac8, 0x555f_363c_188f_5773),
-    (8, 0x256f_35a9_363d_ed89, 0xf13d_8693_c4cd_64e2),
-    (9, 0x37e9_5c79_5675_fe0b, 0x314b_da9b_d44b_9c7a),
-    (1_000_003, 0x987e_a60e_6212_9570, 0x22c8_13b0_8010_1584),
-    (u64::MAX, 0xb718_457a_1494_6798, 0x8602_3869_2625_1491),
+    (0, 0x2c51_1092_2db2_c23b, 0x05ef_7939_39ed_84d7),
+    (1, 0x7c5b_99ef_fc3b_88f8, 0x2680_8a30_a79f_8065),
+    (2, 0x65d5_c633_723a_2801, 0x64ee_c627_7356_1bdb),
+    (3, 0xa600_889c_ca48_d860, 0x6a8d_af5c_05f1_e83f),
+    (4, 0x8f4a_a82d_cad5_7c39, 0xb1b0_7801_5c3d_1236),
+    (5, 0x5b5a_38fc_f057_1afc, 0x1e01_da05_6cbd_0c04),
+    (6, 0xc3e4_9b90_0ae2_05aa, 0x6c00_18d8_6a92_3a3a),
+    (7, 0xc14e_8699_b32c_4ef6, 0x5614_f3f7_e090_3083),
+    (8, 0xe8c4_55ee_3baa_5d38, 0xcd89_b128_a4a5_560a),
+    (9, 0x307c_5c8d_a060_9cd8, 0x7d4a_259f_f4b2_6c67),
+    (1_000_003, 0xe9e8_d8f2_438d_242e, 0xea47_15a0_1e3a_9c0b),
+    (u64::MAX, 0x9c8c_bf88_8b66_096b, 0x1e4c_ee30_3132_2987),
 ];
 
 #[test]

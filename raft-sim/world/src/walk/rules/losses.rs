@@ -204,6 +204,8 @@ impl Rules {
         record.has_unread_rot |= loss == Loss::Rot;
         if loss == Loss::Rollback {
             (record.sent, record.was_rolled_back, record.is_recalling) = (record.heard, true, true);
+            // The old disk may lack the last grant. Only a process with the same settings still waits that long.
+            record.granted_until = 0;
         }
         record.was_rolled_back |= loss == Loss::Clone;
         record.was_copied |= loss == Loss::CopiedFiles;

@@ -18,6 +18,8 @@ use crate::walk::rules::{End, Verdict, broken};
 
 /// The embedded replica falls behind and catches up this many times.
 const ROUNDS: u64 = 4;
+/// A state above 256 KiB is hashed only when the leader asks for it. A ledger with less ballast than this stays below that.
+const HASHED_BALLAST_MAX: u64 = 128 << 10;
 
 /// The program. It performs each job at once, except that it restores a snapshot only when it is told to.
 pub(in crate::walk) struct Embedded {
@@ -184,8 +186,10 @@ impl Cluster<'_> {
         let due = Index(replica.applied().0 / every * every);
         let mut others =
             self.nodes.iter().flat_map(|it| &it.process).filter_map(|it| it.node.replica().digest_at(due));
-        if due > embedded.restored && others.any(|other| replica.digest_at(due) != Some(other)) {
-            return broken("divergence", node, &format!("has another digest at index {due} than the others"));
+        let is_periodic = self.settings.ballast < HASHED_BALLAST_MAX;
+        let differs = |other| replica.digest_at(due).map_or(is_periodic, |ours| ours != other);
+        if due > embedded.restored && others.any(differs) {
+            return broken("divergence", node, &format!("has another digest at {due} than the others"));
         }
         self.log.look(node, replica.raft());
         self.rules.moved(node, replica.raft())?;
