@@ -360,8 +360,7 @@ fn a_run_says_that_an_exemption_has_covered_a_failure() {
         [("/clock_rates", json!([1_000_000])), ("/faults", json!(["rollback"])), ("/pace", json!(4))];
     let has_caveat = |plan: &Plan| {
         let report = raft_sim_groups::report(plan, None, false, 0..0);
-        let is_named = report.to_json()["exemptions"].as_array().is_some_and(|all| !all.is_empty());
-        report.failure.is_none() && is_named && !report.trace.world.caveats.is_empty()
+        report.failure.is_none() && report.trace.world.is_exempt && !report.trace.world.caveats.is_empty()
     };
     assert!((0..8).any(|seed| has_caveat(&edited(&calm(seed), &only_voter).unwrap())));
     assert!(raft_sim_groups::report(&calm(0), None, false, 0..0).trace.world.caveats.is_empty());
