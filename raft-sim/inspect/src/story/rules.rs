@@ -183,7 +183,7 @@ pub const RULES: &[Rule] = &[
         "A node creates the file for its own snapshot at full length, so that a full disk is detected before writing begins. The file may grow gradually only if it fits in the space that the host has allowed for that.", OWN, "walk/rules/limits.rs"),
     rule("recall-first", "Vote or acknowledgement before the rollback check",
         "A node neither votes nor acknowledges entries until its startup check for a disk rollback has ended. If a member did not answer that check and has come up since, the node asks it again before it votes.",
-        OWN, "walk/rules.rs"),
+        OWN, "walk/rules/messages.rs"),
     rule("replicated-time", "Replicated time differs, goes back or runs ahead",
         "All members see the same replicated time at a given entry, and that time is never ahead of every node's clock. Within a term, it keeps pace with the leader's clock, unless that is set back.", OWN, "walk/rules/requests.rs"),
     rule("scrub", "Damage not repaired, or reported falsely",

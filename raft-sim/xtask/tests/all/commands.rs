@@ -18,7 +18,7 @@ fn wrong_usage_is_refused() {
         ("bugs G04 --explore", "none of these bugs names a model"),
         ("bugs B35", "B35 cannot be planted"),
         ("regressions nothing", "no row of regressions.tsv has the plan, bug or simulator nothing"),
-        ("regressions spare-that-is-cut-off-is-a-fault", "nothing would be checked"),
+        ("regressions rollback-forgets-a-lease-grant", "nothing would be checked"),
         ("regressions --for 1m", "--renew"),
         ("regressions B01 --renew --for 1m", "can't run cargo"),
         ("mutants --shard 25/25", "shards count from 0"),
