@@ -57,7 +57,7 @@ fn a_converted_plan_keeps_its_speeds_and_the_order_of_its_faults() {
 }
 
 #[test]
-fn a_saved_walk_of_a_check_is_read_exactly() {
+fn a_saved_walk_of_a_check_keeps_its_steps() {
     let mut saved = json(&released_text("shrunk-planted.json"));
     let walk = json!({ "settings": 7, "voters": 5, "steps": [{ "what": "Call", "at": "Any", "times": 3, "dice": 9 }] });
     (saved["deployment"], saved["scale"], saved["again"]) =
@@ -65,7 +65,8 @@ fn a_saved_walk_of_a_check_is_read_exactly() {
     let plan: Plan = serde_json::from_value(saved.clone()).expect("it is a plan");
     let expected =
         json!({ "seed": saved["seed"], "clients": saved["load"]["clients"], "scale": 4, "walks": [walk] });
-    assert_eq!((json!(plan.walks().unwrap()), plan.conversion_notes()), (expected, &[][..]));
+    assert_eq!(json!(plan.walks().unwrap()), expected);
+    assert!(matches!(plan.conversion_notes(), [note] if note.contains("It keeps its steps")));
 }
 
 #[test]

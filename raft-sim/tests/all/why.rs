@@ -11,7 +11,8 @@ fn ask(plan: &Plan, is_over: &(dyn Fn() -> bool + Sync)) -> Result<Why, NoAnswer
 }
 
 fn defect() -> Plan {
-    serde_json::from_str(include_str!("../../bugs/defects/quiet-cluster-ignores-damage.json")).unwrap()
+    serde_json::from_str(include_str!("../../bugs/defects/quiet-cluster-ignores-damage.json"))
+        .expect("it is a plan")
 }
 
 #[test]

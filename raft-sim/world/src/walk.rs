@@ -62,10 +62,6 @@ mod refounding;
 mod rules;
 mod scenarios;
 mod settings;
-#[cfg(test)]
-mod tests {
-    pub(super) mod saboteurs;
-}
 mod ticks;
 mod timing;
 
@@ -152,4 +148,9 @@ impl Walk {
 
 fn panicked(panic: &(dyn std::any::Any + Send)) -> Breach {
     Breach::new(FailureKind::Panic, "panic", panic_message(panic))
+}
+
+#[cfg(test)]
+mod tests {
+    pub(super) mod saboteurs;
 }
