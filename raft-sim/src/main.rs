@@ -5,25 +5,26 @@ use std::process::ExitCode;
 
 use raft_sim_cli::Preset;
 use raft_sim_groups as groups;
-use raft_sim_inspect::worlds::{self, World};
-use raft_sim_outside as outside;
+use raft_sim_inspect::simulation::Simulation;
+use raft_sim_world::plan::LastingDraft;
 use raft_sim_world::plan::Walks;
 use raft_sim_world::run::run_built_in;
 
 fn main() -> ExitCode {
-    raft_sim_cli::main(world_of)
+    raft_sim_cli::main(simulation_of)
 }
 
-fn world_of(preset: Preset, detailed: Range<u64>) -> Box<dyn World> {
+fn simulation_of(preset: Preset, detailed: Range<u64>) -> Simulation<'static> {
+    let kind = preset.into();
     match preset {
-        Preset::Replica => worlds::new(Walks::of_seed, |plan, options| run_built_in(plan, &options)),
-        Preset::Lasting => worlds::new(outside::Plan::of_seed, |plan, options| {
-            outside::report(plan, options.trace, &|plan, trace| {
-                outside::run_recorded(plan, &outside::whole_node::start, None, trace)
-            })
-        }),
-        Preset::Groups => worlds::new(groups::Plan::built_in, move |plan, options| {
-            groups::report(plan, None, options.trace, detailed.clone())
-        }),
+        Preset::Replica => Simulation::new(kind, Walks::of_seed, run_built_in),
+        Preset::Lasting => Simulation::new(kind, |seed| LastingDraft::of_seed(seed).into(), run_built_in),
+        Preset::Groups => {
+            let run = move |plan: &Walks, options: &_| groups::run_built_in(plan, options, &detailed);
+            Simulation {
+                validate: groups::validate,
+                ..Simulation::new(kind, |seed| groups::built_in(seed).into(), run)
+            }
+        }
     }
 }

@@ -8,7 +8,7 @@
 //! leaks.rs      does a run depend on its seed alone?  sizes.rs             how long commands and states are
 //!
 //! application.rs          short faults, in walks      pool.rs              the clients of one group in these three
-//! lasting.rs, hosted.rs   faults that persist
+//! lasting.rs              faults that persist
 //! in_groups.rs            multi-Raft                  runs.rs              plans and performs the runs of a check
 //! ```
 
@@ -18,8 +18,6 @@ mod clients;
 mod driver;
 mod failed;
 mod history;
-#[cfg(feature = "outside")]
-mod hosted;
 mod hunt;
 #[cfg(feature = "groups")]
 mod in_groups;
@@ -46,12 +44,12 @@ use std::time::Duration;
 use raft_core::replica::{Plain, PlainMachine, StateMachine};
 use raft_sim_inspect::story::rule_of;
 use raft_sim_world::Plan;
-use raft_sim_world::choices::Draw;
+use raft_sim_world::draw::Draw;
 use raft_sim_world::machine::Machine;
+use raft_sim_world::plan::Mode;
 use raft_sim_world::plan::Walks;
 use raft_sim_world::run::{RunOptions, RunReport};
 use raft_sim_world::store::{Disk, DiskMachine, Simulated, StoreError};
-use raft_sim_world::swarm::Mode;
 use raft_sim_world::workload::{AnswerOf, AskOf};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -480,12 +478,11 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
     /// [conversion notes](Plan::conversion_notes).
     ///
     /// # Panics
-    /// If it is the plan of a [`Hunt`].
+    /// If it is a plan of multi-Raft, which `InGroups::replay` runs.
     #[must_use]
     pub fn replay(&self, plan: &Plan) -> RunReport {
         plan.conversion_notes().iter().for_each(|note| println!("{note}"));
-        let plan = plan.walks().unwrap_or_else(|error| panic!("{error}"));
-        self.driver.excused(self.run_plan(plan, &RunOptions::traced()))
+        self.driver.excused(self.run_plan(plan.walks(), &RunOptions::traced()))
     }
 
     /// Runs all seeds, in parallel on all cores, and prints a one-line summary.
@@ -509,7 +506,7 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
     /// must answer a command, and must not be exempt from a rule or ended by a known issue. If no seed gives such a run, up
     /// to 20 further seeds are tried before the test fails with the rule `vacuity`.
     pub fn run(&self) -> Summary {
-        self.driver.run(&|wishes| self.world(wishes), &|small, is_over| self.why(small, is_over), "")
+        self.driver.run(&|wishes| self.world(wishes), "")
     }
 
     /// Returns the report of the first seed that fails, or `None` if all seeds pass.
@@ -521,6 +518,6 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
     /// If nothing was tested, as [`run`](Check::run) does.
     #[must_use]
     pub fn first_failure(&self) -> Option<RunReport> {
-        self.driver.first_failure(&*self.world(self.driver.wishes.clone()))
+        self.driver.first_failure(&self.world(self.driver.wishes.clone()))
     }
 }

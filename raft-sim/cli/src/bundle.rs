@@ -33,12 +33,12 @@ pub(super) fn write(presets: &Presets, folder: &Path, what: &str, report: &RunRe
         ("page.html", "the run: open it in a browser", page::of_run(report)),
         ("trace.jsonl", "all that happened, see docs/reference/traces.md", lines_of(report)),
     ];
-    files.push(("setup.json", &again, report.plan_text()));
+    files.push(("setup.json", &again, report.plan().to_text()));
     let history = report.history.clone().unwrap_or_default();
     files.push(("history.jsonl", "the clients' operations, for `raft-sim check`", history));
     if let Some(small) = small(presets, what, report)? {
         let sentence = "the shrunk run: a smaller run that fails in the same way";
-        files.push(("shrunk.json", sentence, small.report.plan_text()));
+        files.push(("shrunk.json", sentence, small.report.plan().to_text()));
     }
     // An earlier bundle in this folder may have a shrunk run that this one would not overwrite.
     if folder.join("shrunk.json").exists() && files.iter().all(|(name, ..)| *name != "shrunk.json") {

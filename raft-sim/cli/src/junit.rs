@@ -90,9 +90,9 @@ mod tests {
     /// CI servers read this, so it stays as release 0.1.0 wrote it.
     #[test]
     fn a_failed_seed_has_its_rule_and_its_line() {
-        let mut report = run_seed(1, &RunOptions { events_max: Some(1), ..RunOptions::default() });
+        let mut report = run_seed(1, &RunOptions::default());
         let (kind, oracle, what) = (FailureKind::Invariant, "paper-log".to_owned(), "what".to_owned());
-        report.failure = Some(FailureReport { kind, oracle, what, event: 602, time: 245_463, life: 0 });
+        report.failure = Some(FailureReport { kind, oracle, what, event: 602, time: 245_463 });
         let path = std::env::temp_dir().join(format!("raft-sim-junit-{}.xml", std::process::id()));
         let mut junit = Junit::begin(File::create(&path).unwrap()).unwrap();
         junit.add(&report).unwrap();

@@ -84,7 +84,7 @@ enum Command {
     Replay(replay::ReplayArguments),
     /// Reduces a failing run to fewer steps, nodes and clients.
     Shrink(shrink::ShrinkArguments),
-    /// Estimates which event made a failure almost certain. Supports only the preset `replica`.
+    /// Estimates which event made a failure almost certain.
     Why(why::WhyArguments),
     /// Prints the plan of a seed (its clusters and their faults) as JSON to edit and replay.
     Setup(setup::SetupArguments),

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use clap::ValueEnum;
 use raft_sim_inspect::shrink::Shrunk;
-use raft_sim_inspect::worlds::{IsOver, Source, World, kind_of};
+use raft_sim_inspect::simulation::{IsOver, Simulation, Source, kind_of};
 use raft_sim_world::run::{RunOptions, RunReport, WorldKind};
 use serde::{Deserialize, Serialize};
 
@@ -25,7 +25,7 @@ pub enum Preset {
 /// Creates the simulation of a preset. Its story has every detail of the given microseconds, unless its trace has them.
 ///
 /// The program supplies this function, so that this crate compiles in parallel with the simulations.
-pub type Worlds = fn(Preset, Range<u64>) -> Box<dyn World>;
+pub type Worlds = fn(Preset, Range<u64>) -> Simulation<'static>;
 
 /// Runs a seed in the chosen preset, and a plan file in the preset that it was written for.
 #[derive(Clone)]
@@ -37,7 +37,7 @@ pub(crate) struct Presets {
 }
 
 impl Presets {
-    pub(crate) fn preset_of(&self, source: Source<'_>) -> Preset {
+    fn preset_of(&self, source: Source<'_>) -> Preset {
         match source {
             Source::Seed(_) => self.chosen,
             Source::File(_, text) => kind_of(text).map_or(self.chosen, Preset::from),
@@ -46,18 +46,18 @@ impl Presets {
 
     /// The text of the plan that a seed generates.
     pub(crate) fn plan(&self, seed: u64) -> String {
-        self.world(self.chosen).plan(seed)
+        (self.world(self.chosen).draw)(seed).to_text()
     }
 
     pub(crate) fn run_seed(&self, seed: u64) -> RunReport {
-        self.world(self.chosen).run_seed(seed, RunOptions::default())
+        self.world(self.chosen).run_seed(seed, &RunOptions::default())
     }
 
     pub(crate) fn trace(&self, source: Source<'_>) -> Result<RunReport, String> {
-        self.world(self.preset_of(source)).run(source, RunOptions::traced())
+        self.world(self.preset_of(source)).run(source, &RunOptions::traced())
     }
 
-    /// See [`World::shrink`].
+    /// See [`Simulation::shrink`].
     pub(crate) fn shrink(
         &self,
         source: Source<'_>,
@@ -67,7 +67,7 @@ impl Presets {
         self.world(self.preset_of(source)).shrink(source, is_over, on_progress)
     }
 
-    fn world(&self, preset: Preset) -> Box<dyn World> {
+    pub(crate) fn world(&self, preset: Preset) -> Simulation<'static> {
         (self.worlds)(preset, self.detailed.clone())
     }
 }

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use clap::Args;
-use raft_sim_inspect::worlds::{Source, conversion_notes};
+use raft_sim_inspect::simulation::{Source, conversion_notes};
 use raft_sim_world::text_file;
 
 use super::{EXIT_OK, Presets, complain, hint, out};

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant as WallClock};
 use clap::Args;
 use indicatif::ProgressBar;
 use raft_sim_inspect::shrink::{Shrunk, place};
-use raft_sim_inspect::worlds::IsOver;
+use raft_sim_inspect::simulation::IsOver;
 use raft_sim_world::run::RunReport;
 
 use super::layout::with_spinner;
@@ -60,7 +60,7 @@ fn shrink_plan(
         bar.set_message(format!("nodes: {}, events: {}", report.trace.nodes, report.events));
         // If the reason lasts, the last write tells it.
         if !output.is_stream() {
-            let _ = output.write(&report.plan_text());
+            let _ = output.write(&report.plan().to_text());
         }
     };
     let shrunk = with_spinner("", |bar| {
@@ -70,7 +70,7 @@ fn shrink_plan(
         })
     });
     let Some(shrunk) = shrunk? else { return Ok(None) };
-    output.write(&shrunk.report.plan_text())?;
+    output.write(&shrunk.report.plan().to_text())?;
     Ok(Some(shrunk))
 }
 

@@ -10,12 +10,12 @@ use clap::Args;
 use raft_sim_inspect::page;
 use raft_sim_inspect::why::{Jump, NoAnswer, Why, why};
 use raft_sim_oracles::failure::FailureKind;
-use raft_sim_world::run::{RunReport, run_built_in};
+use raft_sim_world::run::RunReport;
 use raft_sim_world::trace::plain;
 
 use super::layout::with_spinner;
 use super::output::{Output, check_distinct, quoted};
-use super::{EXIT_OK, EXIT_USAGE, Preset, Presets, hint, out, parse_duration, replay, setup};
+use super::{EXIT_OK, EXIT_USAGE, Presets, hint, out, parse_duration, replay};
 
 /// The run, and how closely to look.
 #[derive(Args, Clone, Debug)]
@@ -48,19 +48,13 @@ pub fn lost_at(line: &str) -> Option<u64> {
 }
 
 pub(crate) fn main(presets: &Presets, arguments: &WhyArguments) -> Result<u8, String> {
-    let preset = setup::with(Path::new(&arguments.what), |source| Ok(presets.preset_of(source)))?;
-    if preset != Preset::Replica {
-        let shrink = format!("{} shrink {}", hint::program(), quoted(&arguments.what));
-        return Err(format!(
-            "`why` does not support the preset {preset}; `{shrink}` leaves only what the failure needs"
-        ));
-    }
     check_distinct([arguments.html.as_deref(), Some(Path::new(&arguments.what))])?;
     let html = arguments.html.as_deref().map(Output::at).transpose()?;
     let report = replay::run(presets, &arguments.what)?;
     let began = WallClock::now();
     let is_over = || began.elapsed() >= arguments.time;
-    let search = || why(&report, arguments.futures, &|plan, options| run_built_in(plan, &options), &is_over);
+    let simulation = presets.world(report.trace.world.kind.into());
+    let search = || why(&report, arguments.futures, &*simulation.run, &is_over);
     let found = match with_spinner("trying random continuations", |_| search()) {
         Ok(found) => found,
         Err(NoAnswer::Passes) => {

@@ -1,13 +1,13 @@
 //! The machines, and a host for the `Groups` of each. It tells the judge all that happens.
 
 mod disk;
+mod health;
+mod inputs;
 mod jobs;
 mod leases;
 mod lifecycle;
-mod links;
 mod records;
 mod services;
-mod trouble;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
@@ -16,31 +16,34 @@ use std::rc::Weak;
 use raft_core::journal::DiskOp;
 use raft_core::replica::{Outcome, OutcomeOf, Replica, Ticket};
 use raft_core::{Instant, Raft};
-use raft_groups::{Action, GroupError, GroupId, Groups, Job, JobKind, Recovery, Services};
+use raft_groups::{Action, GroupError, GroupId, Groups, Recovery, Services};
 use raft_node::Call;
 use raft_sim_world::disk_ops::recorded;
+use raft_sim_world::steps::{Fault, MultiRaft, Walk};
+use raft_sim_world::world::{Drift, Inputs, World};
 
 pub(crate) use self::disk::{Disk, Fuse, Mishap, UNREADABLE, Work};
+pub(crate) use self::inputs::Input;
 use self::records::Watch;
 use self::services::OpenCall;
 pub(crate) use self::services::Purpose;
-pub(crate) use self::trouble::Trouble;
 use crate::env::Env;
 use crate::hosted::{Hosted, State};
-use crate::judge::{Judge, Phase, SeatRecord, id_of};
+use crate::judge::{Judge, Phase, id_of};
 use crate::load::calls;
-use crate::plan::{Plan, Rate, TIMEOUT, TRUE_RATE};
+use crate::plan::TIMEOUT;
 use crate::service::{Ended, Service};
 
-/// One round of polls has no more actions. One run has no more events, apart from one for each 10 microseconds of its storm.
+/// One round of polls has no more actions. One walk has no more inputs.
 const ACTIONS_MAX: u32 = 100_000;
-const EVENTS_MAX: u64 = 5_000_000;
-/// The bounds are checked after one event in so many, and the invariants, which take longer, after fewer.
+const INPUTS_MAX: u64 = 5_000_000;
+/// The bounds are checked after one input in so many, and the invariants, which take longer, after fewer.
 const BOUNDS_EVERY: u64 = 8;
 const INVARIANTS_EVERY: u64 = 128;
 
 pub(crate) struct Cluster<'a> {
-    pub(crate) plan: &'a Plan,
+    pub(crate) setup: MultiRaft,
+    pub(crate) drift: Drift,
     pub(crate) env: Env,
     pub(crate) judge: Judge,
     pub(crate) machines: Vec<Machine>,
@@ -48,15 +51,10 @@ pub(crate) struct Cluster<'a> {
     /// The requests that have ended, for the load.
     pub(crate) replies: Vec<(u64, Ended)>,
     pub(crate) is_resting: bool,
-    /// Of all healthy links.
-    pub(crate) rate: Option<Rate>,
+    /// No stage has begun yet.
+    pub(crate) is_in_storm: bool,
     /// The option for the next start of any node.
     pub(crate) segment_bytes: u64,
-    /// By sender and receiver: when the queue of that link is empty.
-    busy_until: Vec<u64>,
-    /// By time and number: the node, and what happens there.
-    queue: BTreeMap<(u64, u64), (usize, Event)>,
-    events: u64,
     watch: Watch,
 }
 
@@ -65,15 +63,14 @@ pub(crate) struct Machine {
     pub(crate) disk: Disk,
     pub(crate) process: Option<Process>,
     recovery: Option<Recovery>,
-    /// Each with the time at which it ends.
-    pub(crate) troubles: Vec<(Trouble, u64)>,
+    /// Whether a fault makes its links narrow, and when their queues are empty after the last such fault.
+    is_narrow: bool,
+    backlog_until: u64,
     /// How many processes it has had.
     pub(crate) starts: u64,
     /// What is left of the batch or the recovery under way, and whether that writes the table.
     ops: VecDeque<DiskOp>,
     has_table: bool,
-    /// What waits for a trouble to end.
-    parked: Vec<Event>,
     /// By group.
     states: BTreeMap<usize, Weak<RefCell<dyn State>>>,
 }
@@ -81,176 +78,117 @@ pub(crate) struct Machine {
 pub(crate) struct Process {
     pub(crate) groups: Groups<Hosted>,
     clock: Clock,
-    /// When it ticks and polls next.
+    /// When it ticks and polls next, unless that is already among the inputs.
     due: u64,
     services: Services,
     pub(crate) calls: BTreeMap<(GroupId, Call), OpenCall>,
 }
 
-/// It starts with an offset, and runs at a rate in parts per million of true time.
+/// The clock of a process. It starts with an offset, and runs at the rate of its node.
 #[derive(Clone, Copy)]
 struct Clock {
     offset: u64,
-    rate: u64,
+    node: usize,
+    drift: Drift,
 }
 
 impl Clock {
-    fn at(self, now: u64) -> Instant {
-        Instant(self.offset + now * self.rate / TRUE_RATE)
+    fn at(&self, now: u64) -> Instant {
+        Instant(self.offset + self.drift.local(self.node, now))
     }
 
     /// The first true time at which it shows this reading.
-    fn when(self, reading: Instant) -> u64 {
-        reading.0.saturating_sub(self.offset).saturating_mul(TRUE_RATE).div_ceil(self.rate)
+    fn when(&self, reading: Instant) -> u64 {
+        self.drift.when(self.node, reading.0.saturating_sub(self.offset))
     }
 }
 
 type GroupCall<'a> = dyn Fn(&mut Groups<Hosted>, Instant, GroupId) -> Result<(), GroupError> + 'a;
 
-enum Event {
-    Start,
-    Datagram(usize, Vec<u8>),
-    /// The operations up to the next sync end.
-    Disk,
-    Run(Job<Hosted>, u64),
-    Ran(Job<Hosted>),
-}
-
 impl Machine {
     fn perform(&mut self, env: &mut Env, node: usize, work: Work, op: &DiskOp) -> Result<(), Mishap> {
-        let done = self.disk.perform(env, node, work, op, self.lacks_space_for(op));
+        let done = self.disk.perform(env, node, work, op);
         env.record(env.running.0, node, || recorded(op, done.is_err()));
         done
-    }
-
-    fn lacks_space_for(&self, op: &DiskOp) -> bool {
-        let exceeds = |capacity: u64| self.disk.growth(op) > capacity.saturating_sub(self.disk.used());
-        self.troubles.iter().any(|(it, _)| matches!(*it, Trouble::FullDisk(capacity) if exceeds(capacity)))
-    }
-
-    pub(crate) fn has(&self, trouble: Trouble) -> bool {
-        self.troubles.iter().any(|(it, _)| *it == trouble)
-    }
-
-    /// Whether it runs, and nothing but the troubles of other groups is wrong with it.
-    pub(crate) fn is_fit_for(&self, group: usize) -> bool {
-        let is_of_another = |trouble: Trouble| trouble.group().is_some_and(|of| of != group);
-        self.process.is_some() && self.troubles.iter().all(|(trouble, _)| is_of_another(*trouble))
-    }
-
-    pub(crate) fn takes_calls(&self) -> bool {
-        self.process.is_some() && !self.has(Trouble::Paused)
     }
 
     pub(crate) fn is_between_batches(&self) -> bool {
         self.process.is_some() && self.ops.is_empty() && !self.disk.has_failed
     }
-
-    fn cuts(&self, is_it: impl Fn(u8, u8) -> bool) -> bool {
-        self.troubles
-            .iter()
-            .any(|(trouble, _)| matches!(*trouble, Trouble::Cut { to, from } if is_it(to, from)))
-    }
 }
 
 impl<'a> Cluster<'a> {
-    pub(crate) fn new(plan: &'a Plan, env: Env, service: &'a mut dyn Service) -> Cluster<'a> {
+    pub(crate) fn new(walk: &Walk, is_traced: bool, service: &'a mut dyn Service) -> Cluster<'a> {
+        let (Some(setup), Some(timing), Some(nodes)) =
+            (walk.groups, walk.timing, walk.voters.map(usize::from))
+        else {
+            unreachable!("a valid walk of this preset has all three")
+        };
+        let mut world = World::new(walk, is_traced);
+        world.found(nodes, nodes);
+        world.inputs = Inputs::new(walk.timing);
+        world.inputs.focus = world.dice.place(nodes);
         let mut cluster = Cluster {
-            plan,
-            env,
-            judge: Judge::new(plan.nodes()),
-            machines: (0..plan.nodes()).map(|_| Machine::default()).collect(),
+            setup,
+            drift: Drift::draw(timing.drift_ppm, &mut world.dice),
+            env: Env { world, owners: BTreeMap::new(), failure: None, running: (None, None) },
+            judge: Judge::new(nodes),
+            machines: (0..nodes).map(|_| Machine::default()).collect(),
             service,
             replies: Vec::new(),
             is_resting: false,
-            rate: plan.rate,
-            segment_bytes: plan.settings.segment_bytes,
-            busy_until: vec![0; plan.nodes() * plan.nodes()],
-            queue: BTreeMap::new(),
-            events: 0,
+            is_in_storm: true,
+            segment_bytes: setup.options.segment_bytes,
             watch: Watch::default(),
         };
-        (0..plan.nodes()).for_each(|node| cluster.schedule(node, TIMEOUT / 3, Event::Start));
+        (0..nodes).for_each(|node| cluster.start_within(node, TIMEOUT / 3));
         cluster
     }
 
-    /// Something happens within so many microseconds.
-    fn schedule(&mut self, node: usize, within: u64, event: Event) {
-        self.schedule_after(self.env.now, node, within, event);
+    pub(crate) fn nodes(&self) -> usize {
+        self.machines.len()
     }
 
-    fn schedule_after(&mut self, time: u64, node: usize, within: u64, event: Event) {
-        self.events += 1;
-        let at = time + 1 + within / 4 + self.env.dice.below(within - within / 4);
-        self.queue.insert((at, self.events), (node, event));
+    /// The earliest time at which a process wants to be polled.
+    pub(crate) fn next_poll(&self) -> Option<u64> {
+        self.machines.iter().flat_map(|machine| &machine.process).map(|process| process.due).min()
     }
 
-    /// Handles the next event, unless there is none before this time.
-    pub(crate) fn step(&mut self, before: u64) -> bool {
-        self.env.report.events += 1;
-        let awake = self.machines.iter().enumerate().filter(|(_, machine)| machine.takes_calls());
-        let tick = awake.filter_map(|(node, machine)| Some((machine.process.as_ref()?.due, node))).min();
-        let tick = tick.filter(|(due, _)| *due < before);
-        if let Some(first) =
-            self.queue.first_entry().filter(|first| first.key().0 < tick.map_or(before, |(due, _)| due))
-        {
-            let ((at, _), (node, event)) = first.remove_entry();
-            self.env.now = at;
-            self.handle(node, event);
-        } else if let Some((due, node)) = tick {
-            self.env.now = self.env.now.max(due);
-            self.poll(node);
-        } else {
-            self.env.now = before;
-            return false;
+    /// Queues the polls that are due.
+    pub(crate) fn request_polls(&mut self) {
+        for (node, machine) in self.machines.iter_mut().enumerate() {
+            if let Some(process) = machine.process.as_mut().filter(|it| it.due <= self.env.now()) {
+                process.due = u64::MAX;
+                self.env.world.add(node, Input::Poll);
+            }
         }
-        true
     }
 
-    fn handle(&mut self, node: usize, event: Event) {
+    pub(crate) fn handle(&mut self, node: usize, input: Input) {
         self.env.running = (None, Some(node));
-        if let Some(fault) = self.hindrance(node, &event) {
-            self.env.count(fault);
-            return self.machines[node].parked.push(event);
-        }
-        match event {
-            Event::Start => self.start(node),
-            Event::Datagram(from, bytes) => {
+        match input {
+            Input::Start => self.start(node),
+            Input::Poll => self.poll(node),
+            Input::Datagram(from, bytes) => {
                 if let Some(Err(error)) =
                     self.call(node, |groups, now| groups.handle_datagram(now, id_of(from), &bytes))
                 {
                     self.env.breach("intact-datagram", None, node, &format!("refuses a datagram: {error}"));
                 }
             }
-            Event::Disk => self.work_on_disk(node),
-            Event::Run(job, since) => self.run_job(node, job, since),
-            Event::Ran(job) => _ = self.call(node, |groups, now| groups.handle_job(now, job)),
+            Input::Disk => self.work_on_disk(node),
+            Input::Run(job, since) => self.run_job(node, job, since),
+            Input::Ran(job) => _ = self.call(node, |groups, now| groups.handle_job(now, job)),
         }
     }
 
-    /// The counter of the fault that makes an event wait, if there is such a fault.
-    fn hindrance(&self, node: usize, event: &Event) -> Option<&'static str> {
-        let has = |trouble| self.machines[node].has(trouble);
-        let job = if let Event::Run(job, _) = event { Some(job) } else { None };
-        let (kind, group) = (job.map(Job::kind), job.and_then(Job::group).map(|id| self.judge.numbers[&id]));
-        let is_writer_hung = |group| {
-            has(Trouble::HungWriter(group)) && self.judge.seat(group, node).is_some_and(SeatRecord::has_image)
-        };
-        let needs_disk = matches!(event, Event::Disk) || kind.is_some_and(|kind| kind != JobKind::Apply);
-        if has(Trouble::Paused) {
-            Some("fault: an event waits for a paused process")
-        } else if matches!(event, Event::Start) && has(Trouble::Down) {
-            Some("fault: a node stays down")
-        } else if kind == Some(JobKind::Apply) && has(Trouble::Stuck(group.unwrap_or(0))) {
-            Some("fault: a state machine is stuck")
-        } else if needs_disk && has(Trouble::HungDisk) {
-            Some("fault: an operation waits for a hung disk")
-        } else if kind == Some(JobKind::Files) && group.is_some_and(is_writer_hung) {
-            Some("fault: the writing of a snapshot hangs")
-        } else if group.is_some() && kind.map(Trouble::Starved).is_some_and(has) {
-            Some("fault: a job waits for a thread")
-        } else {
-            None
+    fn send(&mut self, from: usize, to: usize, bytes: &[u8]) {
+        self.env.hash(bytes);
+        let world = &mut self.env.world;
+        if let Some(loss) =
+            world.inputs.send((from, to), Input::Datagram(from, bytes.to_vec()), &mut world.dice)
+        {
+            world.log.lost(from, None, loss);
         }
     }
 
@@ -270,11 +208,11 @@ impl<'a> Cluster<'a> {
     }
 
     fn call_process<T>(&mut self, node: usize, call: impl FnOnce(&mut Process, Instant) -> T) -> Option<T> {
-        let (machine, now) = (&mut self.machines[node], self.env.now);
-        let process = if machine.takes_calls() { machine.process.as_mut()? } else { return None };
+        let (takes_calls, now) = (self.takes_calls(node), self.env.now());
+        let process = self.machines[node].process.as_mut().filter(|_| takes_calls)?;
         self.env.running = (None, Some(node));
         let result = call(process, process.clock.at(now));
-        process.due = process.due.min(now + self.env.dice.pick(&[0, 100, 500]));
+        process.due = process.due.min(now + self.env.world.dice.pick(&[0, 100, 500]));
         for tapped in process.groups.tap() {
             if self.env.is_tracing() {
                 self.record_tapped(node, &tapped);
@@ -294,10 +232,7 @@ impl<'a> Cluster<'a> {
 
     /// The fit node that leads a group in the newest term.
     pub(crate) fn leader(&self, group: usize) -> Option<usize> {
-        self.leader_among(
-            group,
-            (0..self.machines.len()).filter(|node| self.machines[*node].is_fit_for(group)),
-        )
+        self.leader_among(group, (0..self.machines.len()).filter(|node| self.is_fit(*node, group)))
     }
 
     /// The node that leads a group in the newest term, even if it has a fault.
@@ -319,19 +254,19 @@ impl<'a> Cluster<'a> {
     }
 
     pub(crate) fn has_majority(&self, group: usize) -> bool {
-        self.judge.groups[group].has_majority(&|node| self.machines[node].is_fit_for(group))
+        self.judge.groups[group].has_majority(&|node| self.is_fit(node, group))
     }
 
     fn poll(&mut self, node: usize) {
-        self.events += 1;
-        let is_low = self.machines[node].has(Trouble::LowDisk);
+        let inputs = self.env.world.log.inputs;
+        let is_low = self.has(node, Fault::DiskLow);
         self.call(node, |groups, now| {
             groups.handle_disk_low(is_low);
             (groups.next_tick() <= now).then(|| groups.tick(now))
         });
         self.tick_services(node);
         for actions in 0.. {
-            if actions == ACTIONS_MAX || self.events > EVENTS_MAX + self.plan.storm / 10 {
+            if actions == ACTIONS_MAX || inputs > INPUTS_MAX {
                 return self.env.breach("busy-loop", None, node, "is stuck in a busy loop");
             }
             let Some(action) = self.poll_action(node) else { break };
@@ -341,22 +276,22 @@ impl<'a> Cluster<'a> {
         }
         self.judge.polled(&mut self.env, node);
         let Some(mut process) = self.machines[node].process.take() else { return };
-        while let Some((to, bytes)) = process.groups.poll_transmit(process.clock.at(self.env.now)) {
+        while let Some((to, bytes)) = process.groups.poll_transmit(process.clock.at(self.env.now())) {
             self.send(node, to.0 as usize - 1, bytes);
         }
         let tick = process.services.next_tick().into_iter().fold(process.groups.next_tick(), Instant::min);
-        process.due = process.clock.when(tick).max(self.env.now + 1);
-        if self.events.is_multiple_of(BOUNDS_EVERY) {
-            self.judge.check_node(&mut self.env, node, &process.groups, &self.plan.settings);
+        process.due = process.clock.when(tick).max(self.env.now() + 1);
+        if inputs.is_multiple_of(BOUNDS_EVERY) {
+            self.judge.check_node(&mut self.env, node, &process.groups, &self.setup.options);
         }
-        if self.events.is_multiple_of(INVARIANTS_EVERY)
+        if inputs.is_multiple_of(INVARIANTS_EVERY)
             && let Err(rule) = process.groups.check_invariants()
         {
             self.env.breach("core", None, node, &format!("breaks an invariant: {rule}"));
         }
         if self.machines[node].process.insert(process).groups.has_failed() {
             self.crash(node, Mishap::Error);
-        } else if self.events.is_multiple_of(BOUNDS_EVERY) && self.plan.settings.lease_drift_ppm.is_some() {
+        } else if inputs.is_multiple_of(BOUNDS_EVERY) && self.setup.options.lease_drift_ppm.is_some() {
             (0..self.judge.groups.len()).for_each(|group| self.check_lease(node, group));
         }
     }
@@ -364,7 +299,7 @@ impl<'a> Cluster<'a> {
     fn perform(&mut self, node: usize, action: Action<Hosted>) {
         match action {
             Action::Disk(batch) => self.begin_on_disk(node, batch.ops),
-            Action::Job(job) => self.schedule(node, self.time_of(node, &job), Event::Run(job, self.env.now)),
+            Action::Job(job) => self.env.world.add(node, Input::Run(job, self.env.now())),
             Action::Reply(id, ticket, outcome) => self.reply(node, self.judge.numbers[&id], ticket, outcome),
             Action::Event(id, event) => {
                 self.record_changes(node, self.judge.numbers[&id]);

@@ -1,23 +1,49 @@
-//! The time, the random numbers and the record of a run.
+//! The world of a run, and which group each record and each failure belongs to.
+
+use std::collections::BTreeMap;
 
 use raft_sim_oracles::failure::{Breach, FailureKind};
-use raft_sim_world::dice::Dice;
-use raft_sim_world::trace::{Record, What};
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use raft_sim_world::steps::{Rate, Timing};
+use raft_sim_world::trace::What;
+use raft_sim_world::world::{Faults, Hardware, Verdict, World};
+use xxhash_rust::xxh3::xxh3_64;
 
-use crate::report::Report;
+use crate::cluster::Input;
 
 pub(crate) struct Env {
-    pub(crate) now: u64,
-    pub(crate) dice: Dice,
-    pub(crate) report: Report,
+    pub(crate) world: World<Input>,
+    /// By the place of a record in the trace: its group, unless it concerns all groups.
+    pub(crate) owners: BTreeMap<usize, usize>,
+    /// The first rule that was violated, and its group unless the rule is about a node as a whole.
+    pub(crate) failure: Option<(Option<usize>, Breach)>,
     /// The group and the node whose code was called last. A panic is attributed to them.
     pub(crate) running: (Option<usize>, Option<usize>),
 }
 
 impl Env {
+    pub(crate) fn now(&self) -> u64 {
+        self.world.log.now
+    }
+
+    pub(crate) fn faults(&self) -> &Faults {
+        &self.world.inputs.faults
+    }
+
+    pub(crate) fn hardware(&mut self) -> &mut Hardware {
+        self.world.inputs.hardware.as_mut().expect("a walk of multi-Raft is timed")
+    }
+
+    pub(crate) fn timing(&mut self) -> &mut Timing {
+        &mut self.hardware().timing
+    }
+
+    /// The rate of all healthy links.
+    pub(crate) fn rate(&mut self) -> &mut Option<Rate> {
+        &mut self.timing().network.link
+    }
+
     pub(crate) fn count(&mut self, what: &'static str) {
-        self.report.counts.hit(what);
+        self.world.log.counts.hit(what);
     }
 
     /// Counts and records something that has no kind of record of its own.
@@ -26,9 +52,9 @@ impl Env {
         self.record(group, node, || What::Note { about, detail: String::new() });
     }
 
-    /// The trace ends with the first failure, although the event that found it is still handled to its end.
+    /// The trace ends with the first failure, although the input that found it is still handled to its end.
     pub(crate) fn is_tracing(&self) -> bool {
-        self.report.trace.is_on() && self.report.failure.is_none()
+        self.world.log.trace.is_on() && self.failure.is_none()
     }
 
     /// Records what has happened. Without a group, it concerns all groups.
@@ -39,25 +65,32 @@ impl Env {
         what: impl FnOnce() -> What,
     ) {
         if self.is_tracing() {
-            let (event, node) = (self.report.events, node.into().map(|node| node as u8 + 1));
-            self.report.trace.add(Record { event, time: self.now, node, what: what() });
-            self.report.owners.push(group.into());
+            let what = what();
+            self.world.log.record(node.into(), &|| what.clone());
+            self.assign_last_record(group.into());
         }
+    }
+
+    pub(crate) fn assign_last_record(&mut self, group: Option<usize>) {
+        self.owners.extend(self.world.log.trace.records.len().checked_sub(1).zip(group));
     }
 
     pub(crate) fn hash(&mut self, bytes: &[u8]) {
-        self.report.fingerprint = xxh3_64_with_seed(bytes, self.report.fingerprint ^ self.now);
+        self.world.log.fingerprint.add(xxh3_64(bytes));
     }
 
     pub(crate) fn fail(&mut self, group: Option<usize>, breach: Breach) {
-        if self.report.failure.is_none() {
-            (self.report.group, self.report.failure) = (group, Some(breach));
-        }
+        self.failure.get_or_insert((group, breach));
     }
 
     /// A node has broken a rule from which no group is ever exempt.
     pub(crate) fn breach(&mut self, rule: &str, group: impl Into<Option<usize>>, node: usize, what: &str) {
         self.fail(group.into(), breach_by(node, rule, what));
+    }
+
+    /// Ends the walk if a rule was violated.
+    pub(crate) fn verdict(&self) -> Verdict {
+        self.failure.as_ref().map_or(Ok(()), |(_, breach)| Err(breach.clone().into()))
     }
 }
 

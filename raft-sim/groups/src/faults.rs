@@ -1,26 +1,28 @@
-//! Draws the faults. Each run has some kinds of them, at a pace of its own.
+//! The faults that strike the disk of a multi-Raft node once, and the lasting faults that stages draw.
 
 mod damage;
 
-use raft_groups::{Groups, JobKind};
+use raft_groups::Groups;
 use raft_sim_world::disk::VirtualDisk;
+use raft_sim_world::plan::StormFault::{self, FullDisk, Machine, State, Threads};
+use raft_sim_world::steps::{Fault, Links, Move};
+use raft_sim_world::world::{Host, Verdict};
 
 pub(crate) use self::damage::{damage_end_of_log, uncover};
-use crate::cluster::{Cluster, Fuse, Mishap, Trouble, Work};
+use crate::cluster::{Cluster, Fuse, Mishap, Work};
 use crate::judge::DiskRecord;
-use crate::plan::{Kind, Rate, TIMEOUT};
+use crate::run::Run;
 
 /// No run reaches this time. A healing through it ends the lasting fault of a node, and not those of groups.
 pub(crate) const NODE_FAULT_ENDS: u64 = u64::MAX - 1;
 
 /// The kinds of fault that can last.
-const LASTING: [Kind; 5] = [Kind::Machine, Kind::FullDisk, Kind::Threads, Kind::Links, Kind::State];
+const LASTING: [StormFault; 5] = [Machine, FullDisk, Threads, StormFault::Links, State];
 
-pub(crate) struct Faults {
-    /// Most damage is at this node, so that most groups keep a majority.
-    frail: usize,
-    /// What waits for a moment without a batch at its node: the judge must have read all that it changes.
-    waiting: Option<(Kind, usize)>,
+#[derive(Default)]
+pub(crate) struct DiskFaults {
+    /// The move that waits for a moment without a batch at its node: the judge must have read all that it changes.
+    waiting: Option<(Move, usize)>,
     copy: Option<DiskCopy>,
 }
 
@@ -57,137 +59,86 @@ impl DiskCopy {
     }
 }
 
-impl Faults {
-    pub(crate) fn new(cluster: &mut Cluster<'_>) -> Faults {
-        Faults { frail: cluster.env.dice.place(cluster.plan.nodes()), waiting: None, copy: None }
-    }
-
-    pub(crate) fn round(&mut self, cluster: &mut Cluster<'_>) {
-        match self.waiting.take_if(|(_, node)| cluster.machines[*node].is_between_batches()) {
-            Some((Kind::Rollback, node)) => self.copy = Some(DiskCopy::take(cluster, node)),
-            Some((kind, node)) => damage::strike(cluster, node, kind == Kind::BadSector),
-            None => {}
-        }
-        let (dice, nodes) = (&mut cluster.env.dice, cluster.plan.nodes());
-        if cluster.plan.faults.is_empty() || !dice.one_in(cluster.plan.pace) {
-            return;
-        }
-        let (node, until) = (dice.place(nodes), cluster.env.now + dice.octaves(6) * TIMEOUT / 6);
-        let (frail, end) =
-            (if dice.one_in(8) { node } else { self.frail }, dice.pick(&[Mishap::Kill, Mishap::PowerLoss]));
-        match dice.pick(&cluster.plan.faults) {
-            Kind::Crash => cluster.crash(node, end),
-            Kind::Interruption => {
+impl DiskFaults {
+    #[allow(
+        clippy::wildcard_enum_match_arm,
+        reason = "the other moves have no effect on a disk of multi-Raft"
+    )]
+    pub(crate) fn make(&mut self, cluster: &mut Cluster<'_>, what: Move, node: usize) {
+        let dice = &mut cluster.env.world.dice;
+        match what {
+            Move::FailWrite => {
                 let work =
                     dice.pick(&[Work::Batch, Work::Batch, Work::Collection, Work::Job, Work::Recovery]);
+                let end = dice.pick(&[Mishap::Kill, Mishap::PowerLoss]);
                 let mishap = dice.pick(&[end, Mishap::PowerLoss, Mishap::Error]);
                 cluster.machines[node].disk.fuse = Some(Fuse { work, after: dice.below(16), mishap });
                 if work == Work::Recovery {
                     cluster.crash(node, end);
                 }
             }
-            Kind::Blackout => (0..nodes).for_each(|node| cluster.crash(node, Mishap::PowerLoss)),
-            kind @ (Kind::Machine | Kind::FullDisk | Kind::Threads | Kind::Links | Kind::State) => {
-                draw_trouble(cluster, kind, node, until)
+            Move::FailRead => cluster.machines[node].disk.refuses_read = true,
+            Move::Rot | Move::CopyDisk => self.waiting = Some((what, node)),
+            Move::BadSector if dice.one_in(2) => self.waiting = Some((what, node)),
+            Move::Decay | Move::BadSector => {
+                cluster.crash(node, Mishap::PowerLoss);
+                damage::strike(cluster, node, what == Move::BadSector);
             }
-            Kind::RefusedRead => cluster.machines[node].disk.refuses_read = true,
-            Kind::DamageAtRest => {
-                cluster.crash(frail, Mishap::PowerLoss);
-                damage::strike(cluster, frail, false);
+            Move::RollBack | Move::CopyFiles => {
+                self.copy.take().into_iter().for_each(|copy| copy.put_back(cluster, what == Move::CopyFiles));
             }
-            Kind::BadSector if dice.one_in(2) => self.waiting = Some((Kind::BadSector, frail)),
-            Kind::BadSector => {
-                cluster.crash(frail, Mishap::PowerLoss);
-                damage::strike(cluster, frail, true);
-            }
-            Kind::Damage => self.waiting = Some((Kind::Damage, frail)),
-            kind @ (Kind::Rollback | Kind::FileCopy) => self.roll_back(cluster, kind == Kind::FileCopy),
+            _ => {}
         }
     }
 
-    fn roll_back(&mut self, cluster: &mut Cluster<'_>, is_file_copy: bool) {
-        match self.copy.take() {
-            Some(copy) => copy.put_back(cluster, is_file_copy),
-            None => self.waiting = Some((Kind::Rollback, self.frail)),
+    /// Makes the move that waits, if its node has no batch now.
+    pub(crate) fn resume(&mut self, cluster: &mut Cluster<'_>) {
+        match self.waiting.take_if(|(_, node)| cluster.machines[*node].is_between_batches()) {
+            Some((Move::CopyDisk, node)) => self.copy = Some(DiskCopy::take(cluster, node)),
+            Some((what, node)) => damage::strike(cluster, node, what == Move::BadSector),
+            None => {}
         }
     }
 }
 
-/// Ends all faults.
-pub(crate) fn heal(cluster: &mut Cluster<'_>) {
-    cluster.heal(u64::MAX);
-    for machine in &mut cluster.machines {
-        (machine.disk.fuse, machine.disk.refuses_read) = (None, false);
-    }
-}
-
-/// Until the next healing, one node has a fault, and some groups are stuck on all nodes, in a command or in a snapshot.
-pub(crate) fn begin_lasting(cluster: &mut Cluster<'_>) {
-    let (dice, nodes) = (&mut cluster.env.dice, cluster.plan.nodes());
-    let kind = dice.pick(&LASTING);
-    let node = dice.place(nodes);
-    draw_trouble(cluster, kind, node, NODE_FAULT_ENDS);
-    let hung = cluster.env.dice.pick(&[12, 3]);
-    for group in 0..cluster.judge.groups.len() {
-        if cluster.env.dice.one_in(6) {
-            (0..nodes).for_each(|node| cluster.afflict(node, Trouble::Stuck(group), u64::MAX));
-        } else if cluster.env.dice.one_in(hung) {
-            for node in 0..nodes {
-                cluster.afflict(node, Trouble::HungWriter(group), u64::MAX);
-                cluster.command(node, group, &Groups::take_snapshot);
+impl Run<'_> {
+    /// Until the next healing, one node has a fault, and some groups are stuck on all nodes, in a command or in a snapshot.
+    pub(crate) fn begin_lasting_faults(&mut self) -> Verdict {
+        let nodes = self.cluster.nodes();
+        let (node, fault) = (self.world().dice.place(nodes), self.draw_fault());
+        self.begin_fault(node, fault, NODE_FAULT_ENDS)?;
+        let hung = self.world().dice.pick(&[12, 3]);
+        for group in 0..self.cluster.judge.groups.len() {
+            if self.world().dice.one_in(6) {
+                (0..nodes).try_for_each(|node| self.begin_fault(node, Fault::Stuck(group), u64::MAX))?;
+            } else if self.world().dice.one_in(hung) {
+                for node in 0..nodes {
+                    self.begin_fault(node, Fault::HungWriter(group), u64::MAX)?;
+                    self.cluster.command(node, group, &Groups::take_snapshot);
+                }
             }
         }
+        Ok(())
     }
-}
 
-/// Gives each of two nodes a fault until the next healing. Half of the time, the first one loses its links to half of the other nodes.
-/// The second fault is then often one that keeps a voter of `group` from appending.
-pub(crate) fn begin_pair(cluster: &mut Cluster<'_>, group: usize, [first, second]: [usize; 2]) {
-    let (dice, nodes) = (&mut cluster.env.dice, cluster.plan.nodes());
-    let (kinds, start) = ([(); 2].map(|()| dice.pick(&LASTING)), dice.place(nodes));
-    let far = (start..start + nodes).map(|node| node % nodes).filter(|node| ![first, second].contains(node));
-    let bits = far.take((nodes - 1) / 2).fold(0, |bits, node| bits | 1 << node);
-    let troubles = [
-        dice.one_in(2).then_some(Trouble::Cut { to: bits, from: bits }),
-        dice.pick(&[
-            Some(Trouble::LowDisk),
-            Some(Trouble::HungDisk),
-            Some(Trouble::Stuck(group)),
-            None,
-            None,
-        ]),
-    ];
-    for ((node, kind), trouble) in [first, second].into_iter().zip(kinds).zip(troubles) {
-        match trouble {
-            Some(trouble) => cluster.afflict(node, trouble, u64::MAX),
-            None => draw_trouble(cluster, kind, node, u64::MAX),
-        }
+    /// Gives each of two nodes a fault until the next healing. Half of the time, the first one loses its links to half of the other
+    /// nodes. The second fault is then often one that keeps a voter of `group` from appending.
+    pub(crate) fn begin_two_faults(&mut self, group: usize, [first, second]: [usize; 2]) -> Verdict {
+        let (nodes, [one, other]) = (self.cluster.nodes(), [(); 2].map(|()| self.draw_fault()));
+        let dice = &mut self.world().dice;
+        let start = dice.place(nodes);
+        let far =
+            (start..start + nodes).map(|node| node % nodes).filter(|node| ![first, second].contains(node));
+        let bits = far.take((nodes - 1) / 2).fold(0, |bits, node| bits | 1 << node);
+        let one = dice.pick(&[one, Fault::Cut(Links::Machines { to: bits, from: bits })]);
+        let other = dice.pick(&[other, other, Fault::DiskLow, Fault::DiskHung, Fault::Stuck(group)]);
+        self.begin_fault(first, one, u64::MAX)?;
+        self.begin_fault(second, other, u64::MAX)
     }
-}
 
-fn draw_trouble(cluster: &mut Cluster<'_>, kind: Kind, node: usize, until: u64) {
-    let dice = &mut cluster.env.dice;
-    let (some, group) =
-        (if dice.one_in(2) { u8::MAX } else { dice.roll() as u8 }, dice.place(cluster.judge.groups.len()));
-    let trouble = if kind == Kind::Machine {
-        dice.pick(&[Trouble::Down, Trouble::Paused, Trouble::HungDisk, Trouble::SlowDisk])
-    } else if kind == Kind::FullDisk {
-        Trouble::FullDisk(cluster.machines[node].disk.used() + dice.pick(&[0, 1 << 10, 4 << 10, 16 << 10]))
-    } else if kind == Kind::Threads {
-        Trouble::Starved(dice.pick(&[JobKind::Read, JobKind::Files, JobKind::Apply]))
-    } else if kind == Kind::Links {
-        let rate = Rate { bytes_per_second: 1_000 * dice.octaves(6), queue_bytes: 500 * dice.octaves(4) };
-        dice.pick(&[
-            Trouble::BadLinks,
-            Trouble::Narrow(rate),
-            Trouble::Cut { to: some, from: some },
-            Trouble::Cut { to: some, from: 0 },
-            Trouble::Cut { to: 0, from: some },
-        ])
-    } else {
-        let troubles: [fn(usize) -> Trouble; 4] =
-            [Trouble::Stuck, Trouble::Stuck, Trouble::Panics, Trouble::Diverges];
-        dice.pick(&troubles)(group)
-    };
-    cluster.afflict(node, trouble, until);
+    fn draw_fault(&mut self) -> Fault {
+        let (groups, timing) = (self.cluster.judge.groups.len(), *self.cluster.env.timing());
+        let dice = &mut self.world().dice;
+        dice.pick(&LASTING).draw(groups, &timing, dice).expect("these kinds last")
+    }
 }

@@ -177,7 +177,7 @@ impl Judge {
                 if let (Message::SnapshotChunk(chunk), Some(seat)) =
                     (&envelope.message, &mut group.seats[node])
                 {
-                    seat.note_chunk(0, env.now, chunk);
+                    seat.note_chunk(0, env.now(), chunk);
                 }
             }
         }
@@ -351,9 +351,9 @@ impl GroupRecord {
         let Some(seat) = self.seats[node].as_mut().filter(|seat| seat.member == envelope.from) else {
             return self.demand(env, false, "removed", node, || format!("sends as {}", envelope.from));
         };
-        seat.spoke = env.now;
+        seat.spoke = env.now();
         if let Message::SnapshotChunk(chunk) = message {
-            seat.note_chunk(1, env.now, chunk);
+            seat.note_chunk(1, env.now(), chunk);
             if !chunk.bytes.is_empty() {
                 env.count("seen: a piece of a snapshot is sent");
             }
@@ -373,7 +373,7 @@ impl GroupRecord {
     /// A state machine has applied a command with this hash, or its state was replaced.
     pub(crate) fn stepped(&mut self, env: &mut Env, node: usize, index: Index, command: Option<u64>) {
         if let Some(hash) = command {
-            self.commands.entry(index).or_insert(Given { hash, at: env.now });
+            self.commands.entry(index).or_insert(Given { hash, at: env.now() });
             let what = || What::Applied { index: index.0, command: format!("{hash:016x}") };
             env.record(self.number, node, what);
             if let Some(Err(what)) = self.requests.remove(&hash).map(|request| self.settled.applied(request))

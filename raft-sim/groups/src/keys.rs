@@ -12,12 +12,13 @@ use raft_core::replica::{Now, StateMachine, Time};
 use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
 use raft_core::{Index, Member};
 use raft_sim_oracles::failure::{Failure, FailureKind};
-use raft_sim_world::choices::Draw;
+use raft_sim_world::draw::Draw;
+use raft_sim_world::plan::{Walk, Walks};
+use raft_sim_world::steps::{Move, Stage};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::hosted::{Hosted, VISIT};
-use crate::plan::{Plan, Stage};
 use crate::service::{Ended, Request, Service, Wish};
 
 /// Snapshots have up to so many bytes, and so several sectors and chunks.
@@ -41,8 +42,8 @@ pub(crate) struct Keys {
 }
 
 impl Keys {
-    pub(crate) fn new(plan: &Plan) -> Keys {
-        let has_deadlines = plan.stages.contains(&Stage::FarDeadline);
+    pub(crate) fn new(plan: &Walks, walk: &Walk) -> Keys {
+        let has_deadlines = walk.steps.iter().any(|step| step.what == Move::Stage(Stage::FarDeadline));
         Keys { seed: plan.seed, has_deadlines, clients: plan.clients, ..Keys::default() }
     }
 }

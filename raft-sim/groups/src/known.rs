@@ -3,8 +3,10 @@
 //! Each is recognised by the state of the cluster when a request is overdue. The run continues, and any other failure takes precedence.
 
 use raft_core::LeaveReason;
+use raft_sim_world::disk_ops::bytes_of;
+use raft_sim_world::steps::Fault;
 
-use crate::cluster::{Cluster, Trouble};
+use crate::cluster::Cluster;
 use crate::load::Scope;
 use crate::service::Wish;
 
@@ -24,12 +26,8 @@ pub(crate) fn defect(cluster: &Cluster<'_>, group: usize, wish: Wish, scope: Sco
 /// are too short for that.
 fn leader_needs_low_disk(cluster: &Cluster<'_>, group: usize) -> bool {
     let record = &cluster.judge.groups[group];
-    let is_low = |node: usize| {
-        cluster.machines[node]
-            .troubles
-            .iter()
-            .any(|(it, _)| matches!(it, Trouble::LowDisk | Trouble::FullDisk(_)))
-    };
+    let is_low =
+        |node| cluster.env.faults().at(node).any(|it| matches!(it, Fault::DiskLow | Fault::DiskFull(_)));
     cluster.newest_leader(group).is_some_and(|leader| {
         cluster.is_resting
             && !is_low(leader)
@@ -44,7 +42,7 @@ fn was_balanced_out_of_reach(cluster: &Cluster<'_>, group: usize, node: usize) -
         let end = cluster.raft(hub, group).and_then(|raft| raft.last_leadership_end());
         end.is_some_and(|end| end.reason == LeaveReason::Requested)
     };
-    cluster.plan.settings.balances_leaders
+    cluster.setup.options.balances_leaders
         && cluster.newest_leader(group).is_some_and(|leader| !cluster.are_connected(leader, node))
         && cluster.fully_connected_members(group).into_iter().any(has_transferred)
 }
@@ -55,7 +53,7 @@ fn starts_took_reserve(cluster: &Cluster<'_>, group: usize) -> bool {
         let (machine, segment) = (&cluster.machines[node], cluster.segment_bytes);
         let Some(figures) = machine.process.as_ref().map(|it| it.groups.figures()) else { return false };
         // Entries may not use the space for two more tables, and for one refill.
-        machine.disk.bytes_of("reserve-") <= 2 * machine.disk.bytes_of("table-") + segment / 2
+        bytes_of(&machine.disk.files, "reserve-") <= 2 * bytes_of(&machine.disk.files, "table-") + segment / 2
             && (2 * segment..=2 * figures.live_bytes + 4 * segment).contains(&figures.log_bytes)
     };
     !cluster.judge.groups[group].has_majority(&|node| !is_exhausted(node))

@@ -1,10 +1,11 @@
-//! The deterministic simulation of multi-Raft. It runs `raft_groups::Groups` with its shared log, its links and the services for
+//! The simulator's host of multi-Raft, for the preset `groups`. It runs `raft_groups::Groups` with its shared log, its links and the services for
 //! its clients, and checks each group separately. It does not run raft-net.
 //!
 //! ```text
-//! plan.rs -> script.rs -> report.rs          what a seed means; the stages of a run; its result and its trace
+//! plan.rs -> run.rs -> report.rs             what a seed means; what its steps do; its result and its trace
+//!    |- script.rs                            the stages
 //!    |- load.rs, operator.rs, faults.rs     act on the cluster
-//!    `- cluster.rs                          a host for each `Groups` and its `Services`, with disks and links; tells the judge what happens
+//!    `- cluster.rs                          a host for each `Groups` and its `Services`, with its disk; tells the judge what happens
 //!          |- hosted.rs, service.rs         any state machine, and its clients
 //!          `- judge.rs <- medium.rs         the rules; the bytes that survive a power loss
 //! ```
@@ -15,7 +16,7 @@
 //! and most seeds have low limits for memory, snapshots and wake-ups.
 //!
 //! - In a quarter of the seeds, all links have a limited rate and a queue of 1 or 4 datagrams.
-//! - In a third, each node's clock runs up to 0.01, 1 or 10 % too fast or too slow. If leases are on, `lease_drift_ppm`
+//! - In a third, each node's clock is exact, or runs 0.01, 1 or 10 % too fast or too slow. If leases are on, `lease_drift_ppm`
 //!   covers that drift.
 //! - In a third, half of the commands are in sessions, and are retried at any node.
 //! - In half, the nodes poll with `poll_action_applying`. Its callback declines to apply commands one time in eight,
@@ -31,8 +32,10 @@
 //! reread files to detect damage. At one start in 16, a node has a new identity in the root group, but keeps its
 //! groups.
 //!
-//! A run begins with a phase of random faults, which plans call `storm`. Several stages follow. At the end each group is read, its
-//! clients send their closing operations, and its history is checked. `plan.rs` describes each kind of fault and each stage.
+//! A run begins with a phase of random faults, the *storm*. Several stages follow. At the end each group is read, its
+//! clients send their closing operations, and its history is checked. raft-sim-world describes each kind of fault
+//! (`StormFault`) and each `Stage`. The steps `Commands`, `Members` and `Beat` stand for the clients, the operator's new wishes and a
+//! round of its work. The steps that crash a process or damage a disk have an effect too, and the others have none.
 //!
 //! # Rules
 //!
@@ -153,7 +156,6 @@
 //!   that its snapshot already covers.
 
 mod cluster;
-mod driver;
 mod env;
 mod faults;
 mod hosted;
@@ -166,12 +168,11 @@ mod operator;
 mod plan;
 mod progress;
 mod report;
+mod run;
 mod script;
 mod service;
 
-pub use driver::report;
 pub use hosted::Hosted;
-pub use plan::Plan;
-pub use report::Report;
-pub use script::run_recorded;
+pub use plan::{built_in, draft, validate};
+pub use run::{run, run_built_in};
 pub use service::{Ended, Request, Service, Wish};

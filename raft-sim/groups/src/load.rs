@@ -6,7 +6,7 @@ mod sessions;
 use std::collections::BTreeMap;
 
 use raft_sim_oracles::failure::{Breach, FailureKind};
-use raft_sim_world::choices::{Choices, Draw};
+use raft_sim_world::draw::Draw;
 use raft_sim_world::trace::{OperationEnd, What};
 use send_wrapper::SendWrapper;
 use xxhash_rust::xxh3::xxh3_64;
@@ -30,8 +30,6 @@ pub(crate) struct Load {
     requests: u64,
     /// By group: how many operations its clients have begun.
     operations: BTreeMap<usize, u64>,
-    /// The clients send their closing operations, which are not among the listed requests of a plan.
-    pub(crate) is_closing: bool,
     sessions: Sessions,
     pub(crate) is_flood_due: bool,
     pub(crate) scope: Scope,
@@ -54,7 +52,7 @@ pub(crate) enum Scope {
 impl Scope {
     fn includes(self, cluster: &Cluster<'_>, group: usize, node: usize) -> bool {
         match self {
-            Scope::Healthy => cluster.machines[node].is_fit_for(group),
+            Scope::Healthy => cluster.is_fit(node, group),
             Scope::FullDisks => cluster.machines[node].process.is_some(),
             Scope::At(only) => node == only,
         }
@@ -93,9 +91,9 @@ struct Demand {
 impl Load {
     /// Of every eight groups one is busy, three are light, and the others are idle. Now and then all are flooded.
     pub(crate) fn offer(&mut self, cluster: &mut Cluster<'_>) {
-        let is_flood = std::mem::take(&mut self.is_flood_due) || cluster.env.dice.one_in(200);
+        let is_flood = std::mem::take(&mut self.is_flood_due) || cluster.env.world.dice.one_in(200);
         for group in 0..cluster.judge.groups.len() {
-            let dice = &mut cluster.env.dice;
+            let dice = &mut cluster.env.world.dice;
             let (rounds, most) = if is_flood {
                 (1, 16)
             } else {
@@ -105,14 +103,14 @@ impl Load {
                 continue;
             }
             let (any, is_at_leader, count) =
-                (dice.place(cluster.plan.nodes()), dice.one_in(2), 1 + dice.below(most));
+                (dice.place(cluster.machines.len()), dice.one_in(2), 1 + dice.below(most));
             let node = cluster.leader(group).filter(|_| is_at_leader).unwrap_or(any);
             self.demand(cluster, group, Wish::Write);
             if cluster.uses_services() {
                 calls::read(cluster, group, any);
             }
             for _ in 0..count {
-                let dice = &mut cluster.env.dice;
+                let dice = &mut cluster.env.world.dice;
                 let padding = if is_flood || dice.one_in(4) { dice.below(PADDING_BYTES_MAX) } else { 0 };
                 let wish = dice.pick(&[Wish::Write, Wish::Write, Wish::Read]);
                 self.ask(cluster, group, node, wish, padding);
@@ -121,7 +119,7 @@ impl Load {
     }
 
     pub(crate) fn demand(&mut self, cluster: &Cluster<'_>, group: usize, wish: Wish) {
-        let now = cluster.env.now;
+        let now = cluster.env.now();
         self.demands.resize(cluster.judge.groups.len(), None);
         self.demands[group].get_or_insert(Demand { wish, began: now, since: now, again: now + TIMEOUT / 3 });
     }
@@ -141,7 +139,7 @@ impl Load {
 
     /// Repeats what is demanded, and judges the wait.
     pub(crate) fn insist(&mut self, cluster: &mut Cluster<'_>) {
-        let now = cluster.env.now;
+        let now = cluster.env.now();
         for group in 0..self.demands.len() {
             let Some(mut demand) = self.demands[group] else { continue };
             if !self.scope.must_serve(cluster, group) {
@@ -153,7 +151,7 @@ impl Load {
                 let members = cluster.judge.groups[group].members().into_iter().map(node_of);
                 let fit: Vec<usize> =
                     members.filter(|node| self.scope.includes(cluster, group, *node)).collect();
-                let node = cluster.env.dice.pick(&fit);
+                let node = cluster.env.world.dice.pick(&fit);
                 demand.again = now + TIMEOUT / 2;
                 if !self.ask(cluster, group, node, demand.wish, 0) {
                     self.demands[group] = None;
@@ -191,21 +189,14 @@ impl Load {
         wish: Wish,
         padding: u64,
     ) -> bool {
-        let (now, operation) = (cluster.env.now, *self.operations.entry(group).or_default());
-        let route = match cluster.plan.requests.as_ref().filter(|_| !self.is_closing) {
-            Some(listed) => listed.get(operation as usize).copied().zip(cluster.leader(group)),
-            None => Some((cluster.env.dice.split().0, node)),
-        };
-        let Some((seed, node)) = route else { return false };
+        let (now, operation) = (cluster.env.now(), *self.operations.entry(group).or_default());
         self.requests += 1;
-        let (number, mut choices) = (self.requests, Choices::seeded(seed));
-        let stream = choices.stream("clients", 0, 0);
+        let number = self.requests;
         cluster.env.running = (Some(group), None);
-        let draw = &mut Draw::new(&mut choices, stream).at(now);
+        let draw = &mut Draw::new(cluster.env.world.dice.roll(), "operation", 0).at(now);
         let Some(mut request) = cluster.service.ask(draw, group, number, wish) else { return false };
         self.operations.insert(group, operation + 1);
         self.open.insert(number, Open { group, wish, asked: now, operation });
-        cluster.env.report.requests.extend((!self.is_closing).then_some((number, (group, seed))));
         if cluster.env.is_tracing() {
             let (client, asks) = cluster.service.words(group, number, None);
             let called = || What::Called { client, operation, key: None, asks: asks.clone() };
@@ -220,15 +211,15 @@ impl Load {
         } else {
             record.settled.read(number, node);
         }
-        if cluster.uses_services() && cluster.env.dice.one_in(2) {
+        if cluster.uses_services() && cluster.env.world.dice.one_in(2) {
             calls::request(cluster, group, node, number, request);
             return true;
         }
         let (id, is_query) = (cluster.judge.groups[group].id, matches!(request, Request::Query(_)));
         let mut in_session = None;
         if let Request::Command(bytes) = &request
-            && cluster.plan.has_sessions
-            && cluster.env.dice.one_in(2)
+            && cluster.setup.has_sessions
+            && cluster.env.world.dice.one_in(2)
         {
             in_session = self.sessions.begin(cluster, group, node, number, bytes);
         }
@@ -262,20 +253,17 @@ impl Load {
     fn end(&mut self, cluster: &mut Cluster<'_>, number: u64, how: Ended) {
         let Open { group, wish, asked, operation } =
             self.open.remove(&number).expect("each request ends once");
-        let (outcome, count) = match how {
-            Ended::Response(_) | Ended::Answer(_) => (OperationEnd::Ok, "requests: done"),
-            Ended::Refused => (OperationEnd::Failed, "requests: refused"),
-            Ended::Unknown => (OperationEnd::Unknown, "requests: unknown"),
+        let outcome = match how {
+            Ended::Response(_) | Ended::Answer(_) => OperationEnd::Ok,
+            Ended::Refused => OperationEnd::Failed,
+            Ended::Unknown => OperationEnd::Unknown,
         };
-        cluster.env.count(count);
+        cluster.env.world.log.count_operation(outcome);
         let settled = &mut cluster.judge.groups[group].settled;
         match how {
             Ended::Response(_) | Ended::Answer(_) => settled.answered(number),
             Ended::Refused => settled.refused(number),
             Ended::Unknown => settled.unknown(number),
-        }
-        if outcome == OperationEnd::Failed {
-            cluster.env.report.requests.remove(&number);
         }
         let meets =
             |demand: &mut Demand| demand.wish == wish && demand.began <= asked && outcome == OperationEnd::Ok;
@@ -287,6 +275,6 @@ impl Load {
             let (client, answer) = cluster.service.words(group, number, Some(&how));
             cluster.env.record(group, None, || What::Ended { client, operation, outcome, answer });
         }
-        cluster.service.end(cluster.env.now, group, number, how);
+        cluster.service.end(cluster.env.now(), group, number, how);
     }
 }

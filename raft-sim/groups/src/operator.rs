@@ -26,15 +26,19 @@ pub(crate) struct Operator {
 }
 
 impl Operator {
-    /// Founds the groups that are missing, and perhaps begins something new.
-    pub(crate) fn meddle(&mut self, cluster: &mut Cluster<'_>) {
-        for _ in self.wanted.iter().filter(|nodes| !nodes.is_empty()).count()..cluster.plan.groups {
-            let dice = &mut cluster.env.dice;
-            let (node, size) = (dice.place(cluster.plan.nodes()), dice.pick(&[1, 2, 3, 3, 3, 3, 3, 3, 3, 5]));
+    pub(crate) fn found_missing_groups(&mut self, cluster: &mut Cluster<'_>) {
+        for _ in self.wanted.iter().filter(|nodes| !nodes.is_empty()).count()..cluster.setup.count {
+            let dice = &mut cluster.env.world.dice;
+            let (node, size) =
+                (dice.place(cluster.machines.len()), dice.pick(&[1, 2, 3, 3, 3, 3, 3, 3, 3, 5]));
             self.found(cluster, node, size);
         }
-        let (dice, nodes) = (&mut cluster.env.dice, cluster.plan.nodes());
-        if !cluster.plan.has_operator || self.wanted.is_empty() || !dice.one_in(5) {
+    }
+
+    /// Begins something new.
+    pub(crate) fn meddle(&mut self, cluster: &mut Cluster<'_>) {
+        let (nodes, dice) = (cluster.nodes(), &mut cluster.env.world.dice);
+        if self.wanted.is_empty() {
             return;
         }
         let (group, node, other, choice) =
@@ -78,7 +82,7 @@ impl Operator {
 
     /// Founds a group that is to have so many replicas.
     pub(crate) fn found(&mut self, cluster: &mut Cluster<'_>, node: usize, size: usize) {
-        let (nodes, group) = (cluster.plan.nodes(), self.wanted.len());
+        let (nodes, group) = (cluster.nodes(), self.wanted.len());
         if let Some(Ok(id)) = cluster.call(node, |groups, now| groups.found(now, group as u64)) {
             self.wanted.push((node..node + size).map(|node| node % nodes).collect());
             created(cluster, node, id);
@@ -108,12 +112,10 @@ impl Operator {
     /// Removes a replica by force, if its group has all its members on fit nodes, and can spare one. Later rounds replace it.
     pub(crate) fn replace_healthy(&self, cluster: &mut Cluster<'_>, group: usize) -> bool {
         let nodes = Vec::from_iter(self.wanted[group].iter().copied());
-        if !self.is_placed(cluster, group)
-            || !nodes.iter().all(|node| cluster.machines[*node].is_fit_for(group))
-        {
+        if !self.is_placed(cluster, group) || !nodes.iter().all(|node| cluster.is_fit(*node, group)) {
             return false;
         }
-        let node = cluster.env.dice.pick(&nodes);
+        let node = cluster.env.world.dice.pick(&nodes);
         let is_done =
             cluster.judge.groups[group].has_majority(&|other| other != node) && remove(cluster, group, node);
         if is_done {
@@ -131,7 +133,7 @@ impl Operator {
             if record.is_void || record.seats.iter().all(Option::is_none) {
                 self.wanted[group].clear();
             }
-            (0..cluster.plan.nodes()).for_each(|node| self.mend(cluster, group, node));
+            (0..cluster.nodes()).for_each(|node| self.mend(cluster, group, node));
             if !self.is_placed(cluster, group) {
                 self.place(cluster, group);
             }
@@ -154,7 +156,7 @@ impl Operator {
             return;
         };
         let restarts = self.restarts.entry(seat.member).or_default();
-        if *restarts < RESTARTS_MAX && cluster.machines[node].is_fit_for(group) {
+        if *restarts < RESTARTS_MAX && cluster.is_fit(node, group) {
             *restarts += 1;
             restart(cluster, group, node);
         } else if *restarts == RESTARTS_MAX && cluster.has_majority(group) {
@@ -177,7 +179,7 @@ impl Operator {
         let (id, members, has_majority) = (record.id, record.members(), record.has_majority(&|_| true));
         let instead_of = members.iter().map(|member| node_of(*member)).find(|node| !wanted.contains(node));
         let mut target = Target::default();
-        for node in 0..cluster.plan.nodes() {
+        for node in 0..cluster.nodes() {
             let record = &cluster.judge.groups[group];
             let seat = record.seats[node].as_ref();
             let start = (cluster.machines[node].starts, seat.map_or(0, |seat| seat.enters_ended));
@@ -229,12 +231,12 @@ impl Operator {
 /// Asks any member for a change, in one round of four. Earlier calls may still be open. Some newcomers are removed right after the call.
 fn amend(cluster: &mut Cluster<'_>, group: usize, leaving: Option<usize>, newcomer: Option<Member>) {
     let members = Vec::from_iter(cluster.judge.groups[group].members());
-    let is_in_storm = cluster.env.now < cluster.plan.storm;
-    let lost = newcomer.filter(|it| is_in_storm && !members.contains(it) && cluster.env.dice.one_in(4));
-    let node = node_of(cluster.env.dice.pick(&members));
+    let lost = newcomer
+        .filter(|it| cluster.is_in_storm && !members.contains(it) && cluster.env.world.dice.one_in(4));
+    let node = node_of(cluster.env.world.dice.pick(&members));
     let newcomer = newcomer.map(|member| (member, String::new()));
     let amendment = Amendment { leaving: leaving.map(id_of), newcomer, is_learner: false };
-    if cluster.env.dice.one_in(4) && cluster.machines[node].takes_calls() {
+    if cluster.env.world.dice.one_in(4) && cluster.takes_calls(node) {
         cluster.env.note(group, node, "operator: asks a member for a change");
         cluster.judge.groups[group].calls.amendments.push(amendment.clone());
         cluster.begin_call(node, group, Ask::Amend(amendment.clone()), Purpose::Amend(amendment));

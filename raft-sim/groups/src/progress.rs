@@ -35,7 +35,7 @@ pub(crate) fn viable(cluster: &Cluster<'_>) -> Vec<usize> {
 pub(crate) fn running(cluster: &Cluster<'_>) -> Result<(), Lack> {
     let mut machines = cluster.machines.iter().enumerate();
     machines.try_for_each(|(node, it)| {
-        need(it.process.is_some() || !it.troubles.is_empty(), "repair", None, Some(node), "does not run")
+        need(it.process.is_some() || !cluster.is_sound(node), "repair", None, Some(node), "does not run")
     })
 }
 
@@ -62,13 +62,11 @@ pub(crate) fn caught_up(cluster: &Cluster<'_>, group: usize, node: usize) -> Res
 
 /// Each healthy replica of those groups is repaired, has applied all, and is quiet; and no healthy node writes or has an open call.
 pub(crate) fn at_rest(cluster: &Cluster<'_>) -> Result<(), Lack> {
-    let is_long_ago = |time: u64| time + SILENT_TIMEOUTS * TIMEOUT <= cluster.env.now;
+    let is_long_ago = |time: u64| time + SILENT_TIMEOUTS * TIMEOUT <= cluster.env.now();
     running(cluster).and_then(|()| led(cluster))?;
     for (group, record) in cluster.judge.groups.iter().enumerate() {
         let is_viable = cluster.has_majority(group);
-        for (node, seat) in
-            record.seats.iter().enumerate().filter(|(node, _)| cluster.machines[*node].troubles.is_empty())
-        {
+        for (node, seat) in record.seats.iter().enumerate().filter(|(node, _)| cluster.is_sound(*node)) {
             let Some(seat) = seat else { continue };
             let need = |holds, rule, what| need(holds, rule, Some(group), Some(node), what);
             need(seat.tickets.is_empty(), "tickets", "does not end a request")?;
@@ -82,7 +80,7 @@ pub(crate) fn at_rest(cluster: &Cluster<'_>) -> Result<(), Lack> {
             }
         }
     }
-    let mut sound = (0..cluster.plan.nodes()).filter(|node| cluster.machines[*node].troubles.is_empty());
+    let mut sound = (0..cluster.nodes()).filter(|node| cluster.is_sound(*node));
     sound.try_for_each(|node| {
         let call = cluster.machines[node].process.as_ref().and_then(|process| process.calls.keys().next());
         let group = call.map(|(id, _)| cluster.judge.numbers[id]);
@@ -106,7 +104,7 @@ pub(crate) fn spread(cluster: &Cluster<'_>, drained: Option<usize>) -> Result<()
         let Some(leader) = leaders[group] else { continue };
         let nodes = cluster.judge.groups[group].members().into_iter().map(node_of);
         for other in nodes.filter(|node| Some(*node) != drained) {
-            let is_even = !cluster.plan.settings.balances_leaders || count(leader) <= count(other) + 1;
+            let is_even = !cluster.setup.options.balances_leaders || count(leader) <= count(other) + 1;
             need(Some(leader) != drained, "drain", Some(group), Some(leader), "still leads")?;
             need(is_even, "spread", Some(group), Some(leader), "leads two groups more than another voter")?;
         }

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use raft_core::Member;
 use raft_sim_oracles::failure::{Breach, Failure};
-use raft_sim_world::choices::Draw;
+use raft_sim_world::draw::Draw;
 
 use crate::hosted::Hosted;
 

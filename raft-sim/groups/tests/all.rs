@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use raft_sim_groups::{Plan, Report, run_recorded};
+use raft_sim_groups::{built_in, run_built_in};
+use raft_sim_world::run::{RunOptions, RunReport};
 use raft_sim_world::seeds::{cores, sweep};
 
-fn run_seed(seed: u64) -> Report {
-    run_recorded(&Plan::built_in(seed), None, false).1
+fn run_seed(seed: u64) -> RunReport {
+    run_built_in(&built_in(seed).into(), &RunOptions::default(), &(0..0))
 }
 
 #[test]
@@ -24,19 +25,22 @@ fn long_the_first_seeds_pass_and_meet_what_the_rules_are_about() {
             .sum::<u64>();
         serving += report.counts.get("judged: a group that serves at the end");
         met.extend(report.counts.to_map().into_keys());
-        failed
-            .extend(report.failure.filter(|_| report.known_defect.is_none()).map(|failure| (seed, failure)));
+        failed.extend(
+            report
+                .failure
+                .filter(|_| report.trace.world.known_defect.is_none())
+                .map(|failure| (seed, failure)),
+        );
     });
     assert_eq!(failed, []);
     assert!(4 * exempt < serving, "{exempt} groups are exempt, and {serving} serve");
     for what in [
         "fault: a sync fails",
         "fault: a job finds the disk full",
-        "fault: a process has a clock that drifts",
         "fault: a recovery is interrupted",
         "fault: a state machine is stuck",
         "fault: damage at rest",
-        "fault: a datagram meets a full queue",
+        raft_sim_world::counts::LOST_AT_FULL_QUEUE,
         "fault: the writing of a snapshot hangs",
         "fault: a job waits for a thread",
         "judged: a backup",

@@ -2,35 +2,46 @@
 
 use std::any::Any;
 use std::assert_matches;
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use raft_core::replica::StateMachine;
 use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
 use raft_core::{Index, Member};
-use raft_sim_groups::{Ended, Hosted, Plan, Report, Request, Service, Wish, run_recorded};
+use raft_sim_groups::{Ended, Hosted, Request, Service, Wish, built_in, draft, run_built_in, validate};
+use raft_sim_inspect::shrink::shrink_walks;
 use raft_sim_oracles::failure::{Failure, FailureKind};
-use raft_sim_world::choices::Draw;
-use raft_sim_world::run::RunReport;
-use raft_sim_world::swarm::{Mode, Wishes};
+use raft_sim_world::Plan;
+use raft_sim_world::draw::Draw;
+use raft_sim_world::plan::{GroupsDraft, Mode, StormFault, Walks, Wishes};
+use raft_sim_world::run::{RunOptions, RunReport, run_walks};
+use raft_sim_world::steps::Stage;
 use raft_sim_world::trace::What;
 use serde_json::{Value, json};
 
-/// The plan with other values for some keys. A key is a JSON pointer.
-fn edited(plan: &Plan, changes: &[(&str, Value)]) -> Result<Plan, String> {
-    let mut file: Value = serde_json::from_str(&plan.to_json()).expect("a plan is JSON");
-    changes
-        .iter()
-        .for_each(|(key, value)| *file.pointer_mut(key).expect("a plan has this key") = value.clone());
-    Plan::from_json(&file.to_string())
+/// The plan with another value for a key of its walk, which is a JSON pointer.
+fn edited(plan: &Walks, key: &str, value: Value) -> Result<Walks, String> {
+    let mut file: Value = serde_json::from_str(&plan.to_text()).expect("a plan is JSON");
+    *file["walks"][0].pointer_mut(key).expect("a walk has this key") = value;
+    let plan = Plan::parse("a plan".as_ref(), &file.to_string())?.walks().clone();
+    validate(&plan).map(|()| plan)
 }
 
-fn run(plan: &Plan) -> Report {
-    run_recorded(plan, None, false).1
+fn run(plan: impl Into<Walks>) -> RunReport {
+    run_built_in(&plan.into(), &RunOptions::default(), &(0..0))
+}
+
+/// Runs a plan of one walk. With a trace, the story has every record.
+fn run_with(plan: &Walks, digits: &mut Digits, is_traced: bool) -> RunReport {
+    let digits = RefCell::new(digits);
+    run_walks(plan, is_traced, &|walk, is_traced| {
+        raft_sim_groups::run(walk, plan.clients, *digits.borrow_mut(), is_traced, &(0..u64::MAX))
+    })
 }
 
 /// A plan without faults, with a storm of a quarter of the usual length.
-fn calm(seed: u64) -> Plan {
-    Plan::new(seed, &Wishes { mode: Some(Mode::Control), events: Some(7_000), ..Wishes::default() }, 0, 0)
+fn calm(seed: u64) -> GroupsDraft {
+    draft(seed, &Wishes { mode: Some(Mode::Control), events: Some(7_000), ..Wishes::default() }, 0, 0)
 }
 
 #[test]
@@ -40,14 +51,13 @@ fn the_plans_of_fixed_defects_pass() {
     let paths = Vec::from_iter(files.map(|file| file.unwrap().path()));
     assert!(paths.len() >= 3);
     for path in paths {
-        let plan = Plan::from_json(&std::fs::read_to_string(&path).unwrap()).unwrap();
-        assert_eq!(run(&plan).failure, None, "{}", path.display());
+        assert_eq!(run(Plan::read(&path).unwrap().walks().clone()).failure, None, "{}", path.display());
     }
 }
 
-fn defect(name: &str) -> Plan {
+fn defect(name: &str) -> Walks {
     let path = format!("{}/../bugs/defects/groups/{name}.json", env!("CARGO_MANIFEST_DIR"));
-    Plan::from_json(&std::fs::read_to_string(path).expect("the defect has a plan")).expect("it is valid")
+    Plan::read(path.as_ref()).expect("the defect has a plan").walks().clone()
 }
 
 #[test]
@@ -57,8 +67,12 @@ fn long_the_plans_of_known_defects_fail() {
         ("light-group-loses-its-leader", "fair-share"),
         ("overload-outlasts-its-cause", "succession"),
     ] {
-        let Report { failure, known_defect, .. } = run(&defect(name));
-        assert_eq!((failure.map(|it| it.oracle).as_deref(), known_defect), (Some(rule), None), "{name}");
+        let RunReport { failure, trace, .. } = run(defect(name));
+        assert_eq!(
+            (failure.map(|it| it.oracle).as_deref(), trace.world.known_defect),
+            (Some(rule), None),
+            "{name}"
+        );
     }
 }
 
@@ -67,7 +81,7 @@ fn a_known_defect_that_seeds_meet_is_named_and_documented() {
     let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/known-issues.md");
     let page = std::fs::read_to_string(page).unwrap();
     for name in ["balancing-ignores-reach", "cut-leader-needs-a-low-disk", "restarts-use-up-the-reserve"] {
-        let report = raft_sim_groups::report(&defect(name), None, false, 0..0);
+        let report = run(defect(name));
         assert_eq!(report.trace.world.known_defect, Some(name));
         assert_eq!(report.failure.unwrap().oracle, "availability");
         assert!(page.contains(&format!("(`{name}`)")), "{name}");
@@ -76,108 +90,110 @@ fn a_known_defect_that_seeds_meet_is_named_and_documented() {
 
 #[test]
 fn both_ends_of_a_cut_serve_without_balancing() {
-    let plan = edited(&defect("balancing-ignores-reach"), &[("/settings/balances_leaders", json!(false))]);
-    let report = run(&plan.unwrap());
+    let plan = edited(&defect("balancing-ignores-reach"), "/groups/options/balances_leaders", json!(false));
+    let report = run(plan.unwrap());
     assert_eq!((report.failure, report.counts.get("judged: requests at one end of a cut")), (None, 2));
 }
 
 #[test]
 fn a_known_defect_does_not_hide_a_later_failure() {
     let plan = defect("balancing-ignores-reach");
-    let run = |digits: &mut Digits| run_recorded(&plan, Some(digits), false).1;
+    let run = |digits: &mut Digits| run_with(&plan, digits, false);
     let mut sound = Digits::default();
-    assert!(run(&mut sound).known_defect.is_some());
+    assert!(run(&mut sound).trace.world.known_defect.is_some());
     let report = run(&mut Digits { wrong_verdict: Some(sound.verdicts), ..Digits::default() });
-    assert_eq!((&*report.failure.unwrap().oracle, report.known_defect), ("clients", None));
+    assert_eq!((&*report.failure.unwrap().oracle, report.trace.world.known_defect), ("clients", None));
 }
 
 /// Otherwise the shrinker would take the lack of a node for a smaller form of the failure.
 #[test]
 fn a_stage_does_not_fail_for_lack_of_nodes() {
+    use Stage::*;
     for stage in [
-        "growth",
-        "busy-follower",
-        "other-state",
-        "empty-disk",
-        "recovery",
-        "needless-bootstrap",
-        "old-copy",
-        "restarts-on-full-disks",
-        "partial-partition",
-        "two-faults",
+        Growth,
+        BusyFollower,
+        OtherState,
+        EmptyDisk,
+        Recovery,
+        NeedlessBootstrap,
+        OldCopy,
+        RestartsOnFullDisks,
+        PartialPartition,
+        TwoFaults,
     ] {
         for nodes in 1..=2 {
-            let changes = [
-                ("/stages", json!([stage])),
-                ("/clock_rates", json!(vec![1_000_000; nodes])),
-                ("/settings/command_bytes_max", json!(21_024)),
-                ("/settings/segment_bytes", json!(32_768)),
-                ("/storm", json!(600_000)),
-            ];
-            let Report { failure, known_defect, .. } = run(&edited(&calm(1), &changes).unwrap());
-            assert_eq!(failure.filter(|_| known_defect.is_none()), None, "{stage} on {nodes}");
+            let mut plan = GroupsDraft {
+                stages: vec![stage],
+                clock_rates: vec![1_000_000; nodes],
+                storm: 600_000,
+                ..calm(1)
+            };
+            (plan.settings.command_bytes_max, plan.settings.segment_bytes) = (21_024, 32_768);
+            let report = run(plan);
+            assert_eq!(
+                report.failure.filter(|_| report.trace.world.known_defect.is_none()),
+                None,
+                "{stage:?} on {nodes}"
+            );
         }
     }
 }
 
 #[test]
 fn a_plan_comes_back_from_its_file_however_that_was_saved() {
-    for plan in (0..200).map(Plan::built_in) {
-        let saved_on_windows = plan.to_json().replace('\n', "\r\n");
-        assert_eq!(Plan::from_json(&saved_on_windows), Ok(plan));
+    for plan in (0..200).map(|seed| Walks::from(built_in(seed))) {
+        let saved_on_windows = plan.to_text().replace('\n', "\r\n");
+        assert_eq!(Plan::parse("a plan".as_ref(), &saved_on_windows), Ok(plan.into()));
     }
 }
 
 #[test]
 fn a_wrong_file_is_refused_with_its_key() {
     for (key, value, words) in [
-        ("/version", json!(2), "`version`"),
-        ("/groups", json!(0), "`groups`"),
-        ("/pace", json!(0), "`pace`"),
-        ("/clock_rates", json!([]), "number of nodes"),
-        ("/clock_rates/0", json!(0), "each of `clock_rates`"),
-        ("/rate", json!({"bytes_per_second": 0, "queue_bytes": 1}), "`rate.bytes_per_second`"),
-        ("/faults", json!(["flood"]), "unknown variant `flood`"),
-        ("/settings/segment_bytes", json!(100), "segment_bytes"),
+        ("/groups/count", json!(0), "`count`"),
+        ("/voters", json!(0), "1 to 7 voters"),
+        (
+            "/timing/network",
+            json!({"link": {"bytes_per_second": 0, "queue_bytes": 1}}),
+            "`bytes_per_second` of a link",
+        ),
+        ("/steps/0/what", json!({"Stage": "Flood"}), "unknown variant `Flood`"),
+        ("/groups/options/segment_bytes", json!(100), "segment_bytes"),
     ] {
-        let error = edited(&Plan::built_in(0), &[(key, value)]).unwrap_err();
+        let error = edited(&built_in(0).into(), key, value).unwrap_err();
         assert!(error.contains(words), "{error}");
     }
-    assert!(Plan::from_json("{\n\"sede\": 1}").unwrap_err().contains("line 2"));
 }
 
 #[test]
 fn the_settings_of_a_user_apply() {
-    let report = run(&calm(1));
+    let report = run(calm(1));
     assert_eq!(
         (&report.failure, report.counts.to_map().into_keys().find(|name| name.starts_with("fault"))),
         (&None, None)
     );
-    assert!(report.counts.get("requests: done") > 10);
+    assert!(report.operations().0 > 10);
 
-    let file = |wishes| serde_json::from_str::<Value>(&Plan::new(1, &wishes, 0, 0).to_json()).unwrap();
     let (mode, events) = (Some(Mode::Everything), Some(54_000));
-    let wished = file(Wishes { voters: Some(7), clients: Some(2), mode, events, ..Wishes::default() });
-    let length = |key: &str| wished[key].as_array().unwrap().len();
-    assert_eq!((length("clock_rates"), length("faults"), &wished["clients"]), (7, 15, &json!(2)));
-    let usual = file(Wishes { voters: Some(7), mode, ..Wishes::default() });
-    assert_eq!(wished["storm"], 2 * usual["storm"].as_u64().unwrap());
+    let wished =
+        draft(1, &Wishes { voters: Some(7), clients: Some(2), mode, events, ..Wishes::default() }, 0, 0);
+    assert_eq!((wished.clock_rates.len(), wished.faults.len(), wished.clients), (7, 15, 2));
+    assert_eq!(
+        wished.storm,
+        2 * draft(1, &Wishes { voters: Some(7), mode, ..Wishes::default() }, 0, 0).storm
+    );
 }
 
 #[test]
 fn a_lease_is_wrong_if_the_clocks_drift_more_than_the_nodes_are_told() {
     let rule = |seed, drift_ppm: u32| {
-        let changes = [
-            ("/clock_rates", json!([700_000, 1_300_000, 1_300_000])),
-            ("/faults", json!(["links"])),
-            ("/pace", json!(4)),
-            ("/storm", json!(6_000_000)),
-            ("/settings/lease_drift_ppm", json!(drift_ppm)),
-        ];
-        run(&edited(&calm(seed), &changes).unwrap()).failure.map(|failure| failure.oracle)
+        let (clock_rates, faults) = (vec![1_100_000; 3], vec![StormFault::Links]);
+        let mut plan = GroupsDraft { clock_rates, faults, pace: 4, storm: 6_000_000, ..calm(seed) };
+        plan.settings.lease_drift_ppm = Some(drift_ppm);
+        run(plan).failure.map(|failure| failure.oracle)
     };
-    let seed = (0..40).find(|seed| rule(*seed, 0).is_some_and(|rule| rule == "lease"));
-    assert_eq!(rule(seed.expect("the rule notices the drift"), 860_000), None);
+    let seed = (0..200).find(|seed| rule(*seed, 0).is_some_and(|rule| rule == "lease"));
+    assert_eq!(rule(seed.expect("the rule notices the drift"), 222_223), None);
 }
 
 /// It keeps the last digit that it was given. With a flaw, it panics if a 7 follows a 3.
@@ -280,10 +296,6 @@ impl Service for Digits {
     }
 }
 
-fn with_flaw(plan: &Plan, trace: bool) -> (RunReport, Report) {
-    run_recorded(plan, Some(&mut Digits { has_flaw: true, ..Digits::default() }), trace)
-}
-
 fn called(report: &RunReport) -> Vec<&str> {
     let records = report.trace.records.iter();
     records
@@ -293,30 +305,28 @@ fn called(report: &RunReport) -> Vec<&str> {
 
 #[test]
 fn a_panic_of_a_state_machine_names_its_group_and_node_and_shrinks_to_its_operations() {
-    let mut plan = Plan::new(0, &Wishes::default(), 0, 0);
-    let (mut report, Report { group, .. }) = with_flaw(&plan, false);
-    let place = format!("g{} on n{}", group.unwrap(), report.culprit().unwrap().node);
+    let run = |plan: &Walks, options: &RunOptions| {
+        run_with(plan, &mut Digits { has_flaw: true, ..Digits::default() }, options.trace)
+    };
+    let plan = draft(0, &Wishes::default(), 0, 0).into();
+    let report = run(&plan, &RunOptions::default());
+    let place = format!("g{} on n{}", report.trace.world.group.unwrap(), report.culprit().unwrap().node);
     assert_eq!(report.failure.as_ref().unwrap().what, format!("{place}: 7 follows 3"));
 
-    let failing =
-        |plan| Some((with_flaw(&plan, false).0, plan)).filter(|(report, _)| report.failure.is_some());
-    while let Some(smaller) = plan.smaller(&report).into_iter().find_map(failing) {
-        (report, plan) = smaller;
-    }
-    let (small, _) = with_flaw(&Plan::from_json(&plan.to_json()).unwrap(), true);
+    let small = shrink_walks(&plan, &run, &|| false, &mut |_| {}).unwrap().report;
     assert_eq!((called(&small), small.trace.voters), (vec!["3", "7"], 1));
-    assert_eq!(small.fingerprint, report.fingerprint);
 }
 
 #[test]
 fn the_trace_of_a_failure_has_only_its_group_and_does_not_change_the_run() {
-    let plan = Plan::new(2, &Wishes::default(), 0, 0);
-    let run =
-        |trace| run_recorded(&plan, Some(&mut Digits { wrong_group: Some(2), ..Digits::default() }), trace);
-    let ((traced, report), (plain, _)) = (run(true), run(false));
+    let plan = draft(2, &Wishes::default(), 0, 0).into();
+    let [traced, plain] = [true, false]
+        .map(|trace| run_with(&plan, &mut Digits { wrong_group: Some(2), ..Digits::default() }, trace));
     assert_eq!((traced.fingerprint, &traced.failure), (plain.fingerprint, &plain.failure));
     assert_eq!(traced.failure.as_ref().unwrap().what, "g2: a token is given twice");
-    let story = report.story(0..0);
+    let mut digits = Digits { wrong_group: Some(2), ..Digits::default() };
+    let story =
+        raft_sim_groups::run(&plan.walks[0], plan.clients, &mut digits, true, &(0..0)).log.trace.world.story;
     let groups =
         story.iter().filter_map(|line| line.split_whitespace().nth(2).filter(|word| word.starts_with('g')));
     assert_eq!(BTreeSet::from_iter(groups), BTreeSet::from(["g2"]));
@@ -339,29 +349,28 @@ fn the_trace_of_a_failure_has_only_its_group_and_does_not_change_the_run() {
             && has(|it| matches!(it, What::PowerLost { .. }))
     );
     assert_matches!(trace.records.last().unwrap().what, What::Failed { .. });
-    let all_groups = report.story(0..u64::MAX).iter().filter(|line| line.contains(" asks: ")).count();
+    let all_groups = traced.trace.world.story.iter().filter(|line| line.contains(" asks: ")).count();
     assert!(called(&traced).len() < all_groups);
 }
 
 #[test]
 fn closing_operations_are_sent_until_they_are_answered() {
     let mut digits = Digits { closing_operations: 100, ..Digits::default() };
-    assert_eq!(run_recorded(&calm(1), Some(&mut digits), false).1.failure, None);
+    assert_eq!(run_with(&calm(1).into(), &mut digits, false).failure, None);
     assert!(digits.closing.len() >= 3 && digits.closing.values().all(|left| *left == 0));
 
     let mut digits = Digits { closing_operations: 100, is_closing_refused: true, ..Digits::default() };
-    let failure = run_recorded(&calm(1), Some(&mut digits), false).1.failure.unwrap();
+    let failure = run_with(&calm(1).into(), &mut digits, false).failure.unwrap();
     assert_eq!((&*failure.oracle, &failure.what[..4]), ("availability", "g0: "));
 }
 
 #[test]
 fn a_run_says_that_an_exemption_has_covered_a_failure() {
-    let only_voter =
-        [("/clock_rates", json!([1_000_000])), ("/faults", json!(["rollback"])), ("/pace", json!(4))];
-    let has_caveat = |plan: &Plan| {
-        let report = raft_sim_groups::report(plan, None, false, 0..0);
+    let has_caveat = |seed| {
+        let (clock_rates, faults) = (vec![1_000_000], vec![StormFault::Rollback]);
+        let report = run(GroupsDraft { clock_rates, faults, pace: 4, ..calm(seed) });
         report.failure.is_none() && report.trace.world.is_exempt && !report.trace.world.caveats.is_empty()
     };
-    assert!((0..8).any(|seed| has_caveat(&edited(&calm(seed), &only_voter).unwrap())));
-    assert!(raft_sim_groups::report(&calm(0), None, false, 0..0).trace.world.caveats.is_empty());
+    assert!((0..8).any(has_caveat));
+    assert!(run(calm(0)).trace.world.caveats.is_empty());
 }

@@ -4,7 +4,7 @@
 
 pub mod page;
 pub mod shrink;
+#[doc(hidden)]
+pub mod simulation;
 pub mod story;
 pub mod why;
-#[doc(hidden)]
-pub mod worlds;

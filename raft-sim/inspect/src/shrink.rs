@@ -1,43 +1,16 @@
-//! Shrinks a failing run: removes steps, faults, nodes and clients for as long as the *same* rule is still violated.
-//!
-//! ```text
-//! walks.rs       a walk loses steps
-//! candidates.rs  the plans of the presets `lasting` and `groups` list their own smaller plans
-//! setups.rs      a simpler setup for a subject; where the failure needs other decisions then, with other seeds too
-//! decisions.rs   its decisions become a list, and all that the failure does not need get their default answer
-//! search.rs      runs those candidates on all cores, and says which run is smaller
-//! size.rs        what is left, in numbers and words
-//! ```
-//!
-//! For a `Hunt`, simplifying the setup alternates with simplifying the decisions, and each round tries more seeds for a
-//! candidate. The size of such a run is its number of events multiplied by the weight of its setup. A node or a fault may
-//! therefore stay if the run would be much longer without it. If more than 48 decisions are left, the file keeps a seed
-//! instead of the list. The result does not depend on the number of cores, unless the time limit ends the search.
+//! Shrinks a failing run: removes steps, nodes and clients for as long as the *same* rule is still violated.
 
-pub(crate) mod candidates;
-mod decisions;
-mod search;
-mod setups;
 mod size;
-pub(crate) mod walks;
+mod walks;
 
-use raft_sim_oracles::failure::{Wanted, wanted};
 use raft_sim_world::Plan;
-use raft_sim_world::run::{FailureReport, RunOptions, RunReport, WorldKind, run_built_in};
-use raft_sim_world::swarm::Setup;
+use raft_sim_world::run::{FailureReport, RunReport, run_plan};
 use raft_sim_world::trace::{counted, plain};
-use search::{Run, Search};
 pub use size::Size;
+#[doc(hidden)]
+pub use walks::shrink_walks;
 
 use crate::story::rule_of;
-use crate::worlds::Runner;
-
-/// For each turn: how many other seeds a candidate gets.
-const SEEDS: [u64; 4] = [1, 7, 31, 127];
-/// The first run that is so short gets a list of decisions at once.
-const EVENTS_SHORT: u64 = 500;
-/// A longer list of decisions tells a person less than a seed does.
-const DECISIONS_MAX: usize = 48;
 
 /// The result of shrinking a failing run.
 #[derive(Clone, Debug)]
@@ -54,56 +27,14 @@ pub struct Shrunk {
 /// not fail.
 ///
 /// # Panics
-/// If it is the plan of a `Hunt`, which has its own method for this.
+/// If it is a plan of multi-Raft.
 #[must_use]
 pub fn shrink(
     plan: &Plan,
     is_over: &(dyn Fn() -> bool + Sync),
     on_progress: &mut dyn FnMut(&RunReport),
 ) -> Option<Shrunk> {
-    let plan = plan.walks().unwrap_or_else(|error| panic!("{error}"));
-    walks::shrink(plan, &|plan, options| run_built_in(plan, &options), is_over, on_progress)
-}
-
-/// The same for the run of a subject.
-#[doc(hidden)]
-pub fn shrink_setup(
-    run: &Runner<'_, Setup>,
-    setup: &Setup,
-    is_over: &dyn Fn() -> bool,
-    on_progress: &mut dyn FnMut(&RunReport),
-) -> Option<Shrunk> {
-    let first = run(setup, RunOptions::traced());
-    let mut smallest = Run { setup: setup.clone(), report: first.clone() };
-    let start = smallest.clone();
-    let mut keep = |found: &Run| {
-        let is_readable = decisions::count(&found.setup).is_none_or(|count| count <= DECISIONS_MAX);
-        if is_readable && found.cost() < smallest.cost() {
-            smallest = found.clone();
-            on_progress(&found.report);
-        }
-    };
-    let mut search = Search::new(run, start, is_over, &mut keep)?;
-    let mut branched = None;
-    for seeds in SEEDS {
-        search.seeds = seeds;
-        loop {
-            let is_smaller = setups::simplify(&mut search);
-            let is_due = !is_smaller || (branched.is_none() && search.events() <= EVENTS_SHORT);
-            if is_due && branched.as_ref() != Some(search.setup()) {
-                // Other seeds help a setup that still leaves much to chance: the search goes on from there.
-                branched = Some(search.setup().clone());
-                search.branch(decisions::simplify);
-            }
-            if !is_smaller {
-                break;
-            }
-        }
-    }
-    // Code that is not deterministic may end otherwise this time.
-    let last = Some(run(&smallest.setup, RunOptions::traced()))
-        .filter(|report| search::wanted_of(report) == search::wanted_of(&first));
-    Some(Shrunk { before: Size::of(&first), report: last.unwrap_or(first) })
+    shrink_walks(plan.walks(), &|plan, options| run_plan(&plan.clone().into(), options), is_over, on_progress)
 }
 
 /// Whether a failure may show only when the run is over, however early it happened.
@@ -127,22 +58,8 @@ impl Shrunk {
 
     /// What is left of the plan, as far as the size does not tell it.
     fn lines_of_plan(&self) -> String {
-        let trace = &self.report.trace;
-        if let Some(walk) = &trace.walk {
-            return format!(
-                "the {} walk has {} left\n",
-                walk.schedule_name(),
-                counted(walk.length() as u64, "step")
-            );
-        }
-        let setup = (trace.world.kind == WorldKind::Replica).then(|| self.report.plan().setup());
-        let Some(Ok(setup)) = setup else { return String::new() };
-        let decisions = match decisions::count(&setup) {
-            None => format!("those of seed {}", setup.seed),
-            Some(0) => "none".to_owned(),
-            Some(count) => count.to_string(),
-        };
-        format!("decisions that are not the default: {decisions}\n")
+        let Some(walk) = &self.report.trace.walk else { return String::new() };
+        format!("the {} walk has {} left\n", walk.schedule_name(), counted(walk.length() as u64, "step"))
     }
 }
 

@@ -61,7 +61,7 @@ impl<'a> Story<'a> {
     /// A rule, with the file that checks it in this run.
     fn as_checked(&self, rule: &Rule) -> Rule {
         let file = match rule.file.split('/').next() {
-            Some("walk" | "outside") if self.trace.group.is_some() => "groups/judge.rs",
+            Some("walk" | "lasting") if self.trace.group.is_some() => "groups/judge.rs",
             Some("oracle") if self.trace.is_of_subject => "rules/raft.rs",
             Some("walk") if self.trace.is_of_subject => "subject.rs",
             Some(_) | None => rule.file,

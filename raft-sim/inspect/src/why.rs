@@ -11,11 +11,11 @@
 
 use std::ops::Range;
 
-use raft_sim_world::plan::{Walk, Walks};
+use raft_sim_world::plan::Walk;
 use raft_sim_world::run::{FailureReport, RunOptions, RunReport};
 use raft_sim_world::seeds::{cores, sweep};
 
-use crate::worlds::{IsOver, Runner};
+use crate::simulation::{IsOver, Runner};
 
 /// For the plot and the earlier rise, the run is divided into so many parts.
 const PARTS: u64 = 12;
@@ -139,19 +139,14 @@ fn jump_of(shares: &[Share]) -> usize {
 ///
 /// # Errors
 /// If no walk of the run fails, or the time runs out before the first event is tried.
-pub fn why(
-    report: &RunReport,
-    futures: u64,
-    run: &Runner<'_, Walks>,
-    is_over: IsOver<'_>,
-) -> Result<Why, NoAnswer> {
+pub fn why(report: &RunReport, futures: u64, run: &Runner<'_>, is_over: IsOver<'_>) -> Result<Why, NoAnswer> {
     let (Some(failure), Some(walk)) = (&report.failure, &report.trace.walk) else {
         return Err(NoAnswer::Passes);
     };
     let plan = report.plan();
-    let plan = plan.walks().map_err(|_| NoAnswer::Passes)?;
+    let plan = plan.walks();
     let fails = |walk: Walk| {
-        let again = run(&plan.with_only(walk), RunOptions::default()).failure;
+        let again = run(&plan.with_only(walk), &RunOptions::default()).failure;
         again.is_some_and(|again| again.oracle == failure.oracle)
     };
     let failing = |event: u64, futures: Range<u64>| {
@@ -266,7 +261,7 @@ mod tests {
         let shares =
             (0..).zip(failed).map(|(event, failed)| Share { event, tried: 10, failed: *failed }).collect();
         let (kind, oracle, what) = (FailureKind::Invariant, String::new(), String::new());
-        let failure = FailureReport { kind, oracle, what, event: failed.len() as u64 - 1, time: 0, life: 0 };
+        let failure = FailureReport { kind, oracle, what, event: failed.len() as u64 - 1, time: 0 };
         let why = Why { failure, futures: 10, shares, is_complete: true, is_surveyed: true };
         [why.earlier_rise(), why.jump()].map(|jump| Some(jump?.to))
     }

@@ -5,17 +5,17 @@ use std::any::Any;
 use raft_core::replica::erased::{AnyCommand, AnyMachine, AnyQuery};
 use raft_node::ClientId;
 use raft_sim_oracles::failure::{Breach, Failure};
-use raft_sim_world::choices::Draw;
+use raft_sim_world::draw::Draw;
 use raft_sim_world::machine::Machine;
 use raft_sim_world::workload::{Answer, Ask};
-use raft_sim_world::{Application, Failed};
+use raft_sim_world::world::{Answered, Application, Failed, Wish};
 
-use super::Clients;
 use super::pool::Pool;
 use super::watched::Watched;
+use super::{Clients, sizes};
 
 impl<S: Machine, C: Clients<S>> Application for Pool<S, C> {
-    fn state_machine(&self) -> AnyMachine {
+    fn state_machine(&self, _: usize) -> AnyMachine {
         AnyMachine::new(Watched::new(self.kit.prototype.clone()))
     }
 
@@ -23,7 +23,7 @@ impl<S: Machine, C: Clients<S>> Application for Pool<S, C> {
         self.kit.has_store
     }
 
-    fn begin(&mut self, draw: &mut Draw<'_>, now: u64, id: u64) -> Option<raft_node::Ask> {
+    fn begin(&mut self, draw: &mut Draw<'_>, now: u64, id: u64, _: Wish) -> Option<raft_node::Ask> {
         Some(match self.ask(draw, now, id)?.clone() {
             Ask::Command(command) => raft_node::Ask::Command(
                 ClientId(self.client_of(id).into()),
@@ -33,17 +33,15 @@ impl<S: Machine, C: Clients<S>> Application for Pool<S, C> {
         })
     }
 
+    fn length(&self, id: u64) -> Option<u64> {
+        if let Ask::Command(command) = self.asked(id) { Some(sizes::length(command)) } else { None }
+    }
+
     fn describe(&self, id: u64) -> (u32, String) {
         self.words(id, None)
     }
 
-    fn end(
-        &mut self,
-        now: u64,
-        id: u64,
-        result: Result<raft_node::Answer, Failed>,
-        is_traced: bool,
-    ) -> String {
+    fn end(&mut self, now: u64, id: u64, result: Result<Answered, Failed>, is_traced: bool) -> String {
         let is_refused = matches!(result, Err(Failed::Refused));
         let answer = result.ok().map(Answer::opened);
         let words = if is_traced { self.words(id, answer.as_ref()).1 } else { String::new() };

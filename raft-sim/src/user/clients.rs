@@ -2,7 +2,7 @@
 
 use raft_check::Record;
 use raft_core::replica::StateMachine;
-use raft_sim_world::choices::Draw;
+use raft_sim_world::draw::Draw;
 use raft_sim_world::workload::{AnswerOf, Ask, AskOf};
 
 /// One operation of a client: the request, its outcome, and the true simulated times of its call and its return.

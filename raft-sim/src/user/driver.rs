@@ -8,12 +8,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use raft_sim_inspect::shrink::{failure_line, place};
-use raft_sim_inspect::why::Why;
-use raft_sim_inspect::worlds::{IsOver, Source, World, conversion_notes, kind_of};
+use raft_sim_inspect::simulation::{Simulation, Source, conversion_notes, kind_of};
 use raft_sim_oracles::failure::FailureKind;
+use raft_sim_world::plan::Wishes;
 use raft_sim_world::run::{RunOptions, RunReport};
 use raft_sim_world::seeds::{cores, sweep};
-use raft_sim_world::swarm::Wishes;
 
 use super::failed::{self, Small};
 use super::{Summary, leaks, process, settings};
@@ -24,9 +23,7 @@ const REPEATED_EVENTS: u64 = 3_000;
 const EXTRA_SEEDS_MAX: u64 = 20;
 
 /// Makes the world of a test, in which seeds follow these wishes.
-pub(super) type Worlds<'a> = &'a dyn Fn(Wishes) -> Box<dyn World + 'a>;
-/// Finds the event that decided a failure, until the time is over.
-pub(super) type AskWhy<'a> = &'a dyn Fn(&RunReport, IsOver<'_>) -> Option<Why>;
+pub(super) type Worlds<'a> = &'a dyn Fn(Wishes) -> Simulation<'a>;
 
 /// The settings of a test that are the same in each world.
 #[derive(Clone, Debug)]
@@ -67,17 +64,17 @@ impl Driver {
     }
 
     /// Runs the test, and panics if it fails. `mode` follows "passed" in the line of success.
-    pub(super) fn run(&self, worlds: Worlds<'_>, why: AskWhy<'_>, mode: &str) -> Summary {
+    pub(super) fn run(&self, worlds: Worlds<'_>, mode: &str) -> Summary {
         let replay = settings::replay();
         let Some(check) = process::begin_check(replay.is_some()) else { return Summary::default() };
-        let world = &*worlds(self.wishes.clone());
+        let world = &worlds(self.wishes.clone());
         if let Some((file, text)) = replay {
             return self.replay_file(world, (&file, &text), check, mode);
         }
         let (seeds, shrinking) = (settings::seeds(&self.seeds), settings::shrinking(self.shrinking));
         let mut swept = self.sweep(world, seeds.clone());
         if self.machine.is_none() {
-            let run = |seed| self.excused(world.run_seed(seed, RunOptions::default()));
+            let run = |seed| self.excused(world.run_seed(seed, &RunOptions::default()));
             let mut report = swept.failed.take().unwrap_or_else(|| run(seeds.start));
             report.compare(&run(report.seed));
             swept.failed = Some(report).filter(|report| report.failure.is_some());
@@ -87,14 +84,16 @@ impl Driver {
         let off = self.off.join(", ");
         if let Some(report) = &swept.failed {
             let is_undetermined = report.failure.iter().any(|it| it.kind == FailureKind::Nondeterminism);
-            let advice = is_undetermined.then(|| depends(&report.plan_text())).flatten();
-            let text = Small::of(world, report, shrinking).describe(why, advice, check);
+            let advice = is_undetermined.then(|| depends(&report.plan().to_text())).flatten();
+            let text = Small::of(world, report, shrinking).describe(world, advice, check);
             panic!("{text}{}", if off.is_empty() { off } else { format!("\noff:    {off}") });
         }
         self.assert_conclusive(&swept);
         // A short run will do. It comes last, when much has run before, and has a seed that has not run yet.
         let short = worlds(Wishes { events: Some(REPEATED_EVENTS), ..self.wishes.clone() });
-        if let Some(advice) = depends(&short.plan(seeds.end)).filter(|_| !self.is_off("repeatable-run")) {
+        if let Some(advice) =
+            depends(&(short.draw)(seeds.end).to_text()).filter(|_| !self.is_off("repeatable-run"))
+        {
             panic!("[nondeterminism] repeatable-run: {advice}");
         }
         println!("{}", self.line_of_success(&swept, mode));
@@ -102,7 +101,7 @@ impl Driver {
     }
 
     /// The run of the lowest seed that fails. Panics if there is none because nothing was tested.
-    pub(super) fn first_failure(&self, world: &dyn World) -> Option<RunReport> {
+    pub(super) fn first_failure(&self, world: &Simulation<'_>) -> Option<RunReport> {
         let swept = self.sweep(world, settings::seeds(&self.seeds));
         self.assert_conclusive(&swept);
         swept.failed
@@ -110,7 +109,7 @@ impl Driver {
 
     /// The same, shrunk. The seed is that of the run that was found.
     #[cfg(any(feature = "outside", feature = "groups"))]
-    pub(super) fn first_small_failure(&self, world: &dyn World) -> Option<RunReport> {
+    pub(super) fn first_small_failure(&self, world: &Simulation<'_>) -> Option<RunReport> {
         let found = self.first_failure(world)?;
         let small = Small::of(world, &found, settings::shrinking(self.shrinking)).recorded;
         Some(if small.failure.is_some() { RunReport { seed: found.seed, ..small } } else { found })
@@ -118,9 +117,10 @@ impl Driver {
 
     /// Runs the text of a plan, and records the run.
     #[cfg(any(feature = "outside", feature = "groups"))]
-    pub(super) fn replay(&self, world: &dyn World, text: &str) -> Result<RunReport, String> {
+    pub(super) fn replay(&self, world: &Simulation<'_>, text: &str) -> Result<RunReport, String> {
         let source = Source::File(Path::new("the plan"), text);
-        world.run(source, RunOptions::traced()).map(|report| self.excused(report))
+        conversion_notes(Path::new("the plan"), text).iter().for_each(|note| println!("{note}"));
+        world.run(source, &RunOptions::traced()).map(|report| self.excused(report))
     }
 
     /// Removes a failure that fails no test.
@@ -141,9 +141,9 @@ impl Driver {
     }
 
     /// Runs the seeds up to the first failure. If chance has made all their runs exempt, it continues with the next seeds.
-    fn sweep(&self, world: &dyn World, seeds: Range<u64>) -> Swept {
+    fn sweep(&self, world: &Simulation<'_>, seeds: Range<u64>) -> Swept {
         let mut swept = Swept::default();
-        let run = |seed| world.run_seed(seed, RunOptions::default());
+        let run = |seed| world.run_seed(seed, &RunOptions::default());
         let extra = seeds.end..seeds.end.saturating_add(EXTRA_SEEDS_MAX);
         sweep(cores(), seeds, &run, &|report| self.fails(report), &mut |report| self.add(&mut swept, report));
         if self.is_vacuous(&swept) {
@@ -177,17 +177,21 @@ impl Driver {
     }
 
     /// Runs the file of `RAFT_SIM_REPLAY` in place of the seeds, and writes its page.
-    fn replay_file(&self, world: &dyn World, (file, text): (&Path, &str), check: u32, mode: &str) -> Summary {
+    fn replay_file(
+        &self,
+        world: &Simulation<'_>,
+        (file, text): (&Path, &str),
+        check: u32,
+        mode: &str,
+    ) -> Summary {
         let mut swept = Swept::default();
         // The first check of this test has accepted the file, so it was meant for that one.
-        if check > 1 && !process::is_check_named() && kind_of(text).is_some_and(|kind| kind != world.kind()) {
+        if check > 1 && !process::is_check_named() && kind_of(text).is_some_and(|kind| kind != world.kind) {
             println!("check {check} of this test is skipped: the replayed file is from another mode");
             return swept.summary;
         }
-        if self.machine.is_some() {
-            conversion_notes(file, text).iter().for_each(|note| println!("{note}"));
-        }
-        let report = world.run(Source::File(file, text), RunOptions::traced());
+        conversion_notes(file, text).iter().for_each(|note| println!("{note}"));
+        let report = world.run(Source::File(file, text), &RunOptions::traced());
         let report = report.unwrap_or_else(|error| panic!("{}={error}", settings::REPLAY));
         process::answer_if_asked(self.machine, &report);
         let page = failed::write_page(file, &report, None);

@@ -9,16 +9,18 @@ use std::{env, fs};
 
 use raft_sim_inspect::page;
 use raft_sim_inspect::shrink::{failure_line, place};
-use raft_sim_inspect::why::Why;
-use raft_sim_inspect::worlds::{Source, World, with_command};
+use raft_sim_inspect::simulation::{Simulation, Source, with_command};
+use raft_sim_inspect::why::{Why, why};
+use raft_sim_oracles::failure::FailureKind;
 use raft_sim_world::run::{RunOptions, RunReport, WorldKind};
 
-use super::driver::AskWhy;
 use super::process::CHECK;
 use super::settings::REPLAY;
 
 /// The event that decided a failure is looked for, for so long.
 const LOOKING: Duration = Duration::from_secs(5);
+/// The most random continuations that are tried from one event.
+const FUTURES: u64 = 32;
 /// The reason for a failure that does not come again.
 const UNREPEATED: &str =
     "unknown. The same run does not fail again, so something in your code is not deterministic";
@@ -36,7 +38,7 @@ pub(super) struct Small {
 
 impl Small {
     /// Shrinks the failed run of a seed, for so long at most.
-    pub(super) fn of(world: &dyn World, found: &RunReport, time: Duration) -> Small {
+    pub(super) fn of(world: &Simulation<'_>, found: &RunReport, time: Duration) -> Small {
         let (seed, began) = (found.seed, WallClock::now());
         let shrunk =
             world.shrink(Source::Seed(seed), &|| began.elapsed() >= time, &mut |_| {}).ok().flatten();
@@ -45,12 +47,12 @@ impl Small {
             None => format!("{}\nwhere:  {}", failure_line(found), place(found)),
         };
         let fails_again = shrunk.is_some();
-        let recorded = shrunk.map_or_else(|| world.run_seed(seed, RunOptions::traced()), |it| it.report);
+        let recorded = shrunk.map_or_else(|| world.run_seed(seed, &RunOptions::traced()), |it| it.report);
         Small { seed, lines, recorded, fails_again }
     }
 
     /// Writes the plan and the page, and returns the message of the failure. `check` is the number of the check in its test.
-    pub(super) fn describe(&self, why: AskWhy<'_>, advice: Option<&str>, check: u32) -> String {
+    pub(super) fn describe(&self, world: &Simulation<'_>, advice: Option<&str>, check: u32) -> String {
         let Small { seed, lines, recorded, fails_again } = self;
         let test = test_name().unwrap_or_else(|| "the check".to_owned());
         let mut text = vec![format!("{test} fails with seed {seed}\n{lines}")];
@@ -58,7 +60,12 @@ impl Small {
             advice.or((!fails_again).then_some(UNREPEATED)).map(|reason| format!("reason: {reason}")),
         );
         let began = WallClock::now();
-        let why = why(recorded, &|| began.elapsed() >= LOOKING);
+        // Code that is not deterministic has no decisive event.
+        let is_repeatable =
+            recorded.failure.iter().any(|failure| failure.kind != FailureKind::Nondeterminism);
+        let why = is_repeatable
+            .then(|| why(recorded, FUTURES, &*world.run, &|| began.elapsed() >= LOOKING).ok())
+            .flatten();
         text.extend(why.as_ref().and_then(Why::jump).map(|jump| {
             let (event, before, after) = (jump.to, jump.percent_before, jump.percent_after);
             format!("lost:   at event {event}; before it {before} % of random continuations fail, and {after} % after it")
@@ -68,7 +75,7 @@ impl Small {
             WorldKind::Lasting => format!("lasting-{seed}"),
             WorldKind::Groups => format!("groups-{seed}"),
         });
-        let page = write_plan(&file, &recorded.plan_text(), check)
+        let page = write_plan(&file, &recorded.plan().to_text(), check)
             .and_then(|()| write_page(&file, recorded, why.as_ref()));
         text.push(match page {
             Ok(page) => format!("page:   {}\nagain:  {}", page.display(), command(&file, check)),

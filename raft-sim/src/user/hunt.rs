@@ -4,12 +4,12 @@ use std::error::Error;
 use std::fmt;
 use std::ops::Range;
 
-use raft_sim_inspect::shrink::{Shrunk, shrink_setup};
-use raft_sim_inspect::worlds::{self, World};
+use raft_sim_inspect::shrink::{Shrunk, shrink_walks};
+use raft_sim_inspect::simulation::Simulation;
 use raft_sim_world::Plan;
-use raft_sim_world::run::{RunOptions, RunReport, run_subject};
+use raft_sim_world::plan::{Walks, Wishes};
+use raft_sim_world::run::{RunOptions, RunReport, WorldKind, run_subject};
 use raft_sim_world::subject::{Capabilities, Io, Start, Subject};
-use raft_sim_world::swarm::{self, Setup, Wishes};
 
 use super::driver::Driver;
 use super::panics::quietly;
@@ -100,8 +100,7 @@ impl<'s> Hunt<'s> {
         self
     }
 
-    /// Sets how many events (messages, disk operations and timers) occur before the faults end. By default, most runs have
-    /// 18,000 to 36,000.
+    /// Sets the length of a run. See [`Check::events`](super::Check::events).
     ///
     /// # Panics
     /// If `events` is below 1,000.
@@ -124,14 +123,14 @@ impl<'s> Hunt<'s> {
     /// If a run fails, with the same message as [`Check::run`](super::Check::run). Also if the first seed gives a different run
     /// when it is repeated, because the implementation is then not deterministic, and if no run answers a request.
     pub fn run(&self) -> Summary {
-        self.driver.run(&|wishes| self.world(wishes), &|_, _| None, "")
+        self.driver.run(&|wishes| self.world(wishes), "")
     }
 
     /// Returns the report of the first seed that fails, or `None` if all seeds pass. Use it in a test that expects a
     /// failure.
     #[must_use]
     pub fn first_failure(&self) -> Option<RunReport> {
-        self.driver.first_failure(&*self.world(self.driver.wishes.clone()))
+        self.driver.first_failure(&self.world(self.driver.wishes.clone()))
     }
 
     /// Moves this test into a simulation with faults that persist. It needs the feature `outside`.
@@ -141,10 +140,10 @@ impl<'s> Hunt<'s> {
         super::Lasting::of_subject(self.start, self.capabilities, self.driver)
     }
 
-    /// Returns the plan (the cluster, load and faults) that a seed generates for this test.
+    /// Returns the plan (its clusters and their faults) that a seed generates for this test.
     #[must_use]
     pub fn plan(&self, seed: u64) -> Plan {
-        swarm::draw(seed, &self.capabilities, &self.driver.wishes).into()
+        Walks::of_hunt(seed, &self.driver.wishes).into()
     }
 
     /// Runs a plan and returns its report with a full trace.
@@ -153,40 +152,32 @@ impl<'s> Hunt<'s> {
     /// as HTML.
     ///
     /// # Panics
-    /// If the plan is not that of a `Hunt`.
+    /// If it is a plan of multi-Raft.
     #[must_use]
     pub fn replay(&self, plan: &Plan) -> RunReport {
-        self.run_plan(&setup_of(plan), RunOptions::traced())
+        plan.conversion_notes().iter().for_each(|note| println!("{note}"));
+        self.run_plan(plan.walks(), &RunOptions::traced())
     }
 
     /// Shrinks a failing plan until nothing more can be removed, or until `is_over` returns true. Returns `None` if the
     /// plan does not fail.
     ///
     /// # Panics
-    /// If the plan is not that of a `Hunt`.
+    /// If it is a plan of multi-Raft.
     #[must_use]
     pub fn shrink(&self, plan: &Plan, is_over: &dyn Fn() -> bool) -> Option<Shrunk> {
-        shrink_setup(&|plan, options| self.run_plan(plan, options), &setup_of(plan), is_over, &mut |_| {})
+        shrink_walks(plan.walks(), &|plan, options| self.run_plan(plan, options), is_over, &mut |_| {})
     }
 
-    fn world(&self, wishes: Wishes) -> Box<dyn World + '_> {
-        worlds::new(
-            move |seed| swarm::draw(seed, &self.capabilities, &wishes),
-            |plan, options| self.run_plan(plan, options),
-        )
+    fn world(&self, wishes: Wishes) -> Simulation<'_> {
+        let draw = move |seed| Walks::of_hunt(seed, &wishes);
+        Simulation::new(WorldKind::Replica, draw, |plan, options| self.run_plan(plan, options))
     }
 
-    fn run_plan(&self, setup: &Setup, mut options: RunOptions) -> RunReport {
-        // A subject need not work with more nodes than it has asked for, so such a candidate of the shrinker is cut off at once.
-        if self.driver.wishes.voters.is_some_and(|most| setup.voters > most) {
-            options.events_max = options.events_max.and(Some(0));
-        }
-        quietly(|| run_subject(&*self.start, &self.capabilities, setup, &options))
+    fn run_plan(&self, plan: &Walks, options: &RunOptions) -> RunReport {
+        assert!(plan.preset() != WorldKind::Groups, "a `Hunt` cannot run a plan of multi-Raft");
+        quietly(|| run_subject(&*self.start, &self.capabilities, plan, options))
     }
-}
-
-fn setup_of(plan: &Plan) -> Setup {
-    plan.setup().unwrap_or_else(|error| panic!("{error}"))
 }
 
 impl fmt::Debug for Hunt<'_> {

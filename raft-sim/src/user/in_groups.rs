@@ -6,15 +6,15 @@ use std::fmt;
 use std::rc::Rc;
 
 use raft_core::Member;
-use raft_sim_groups::{Ended, Hosted, Plan, Request, Service, Wish, report};
-use raft_sim_inspect::worlds::{self, Runner, World};
+use raft_sim_groups::{Ended, Hosted, Request, Service, Wish, draft, validate};
+use raft_sim_inspect::simulation::{Runner, Simulation};
 use raft_sim_oracles::failure::{Breach, Failure};
-use raft_sim_world::choices::Draw;
 use raft_sim_world::dice::Dice;
+use raft_sim_world::draw::Draw;
 use raft_sim_world::machine::Machine;
-use raft_sim_world::run::{RunOptions, RunReport, WorldReport};
+use raft_sim_world::plan::{Walks, Wishes};
+use raft_sim_world::run::{RunOptions, RunReport, WorldKind, WorldReport, run_walks};
 use raft_sim_world::store::Disk;
-use raft_sim_world::swarm::Wishes;
 use raft_sim_world::workload::{Answer, AnswerOf, Ask};
 
 use super::driver::Driver;
@@ -66,15 +66,12 @@ const UNCLOSED: &str = "the simulator deleted a group or destroyed its majority 
 /// Faults that are called *injected* are not bugs in your state machine. The simulator stalls state machines, makes them
 /// fail and falsifies their digests, to check that the other groups continue.
 ///
-/// A bug in a state machine usually shrinks to a few operations. A bug that needs a rare coincidence of faults shrinks
-/// little, because almost any change to the plan gives a different schedule.
-///
 /// The front page of the crate raft-sim-groups describes the faults and the additional rules.
 pub struct InGroups<'c> {
     driver: Driver,
     /// Measures the lengths of the longest command and of the final state.
     sizes: Box<dyn Fn() -> (u64, u64) + Sync + 'c>,
-    run: Box<Runner<'c, Plan>>,
+    run: Box<Runner<'c>>,
 }
 
 /// A failed run of [`InGroups`]. `Display` prints all its fields.
@@ -114,19 +111,21 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
             driver,
             sizes: Box::new(move || sample().sizes(clients)),
             run: Box::new(move |plan, options| {
-                copy().requiring_commands(|check| check.run_in_groups(plan, &options))
+                copy().requiring_commands(|check| check.run_in_groups(plan, options))
             }),
         }
     }
 
-    fn run_in_groups(self, plan: &Plan, options: &RunOptions) -> RunReport {
-        let (clients, dice) = (plan.clients(), Dice(plan.seed()));
-        let mut run = Run { check: self, clients, dice, groups: BTreeMap::new(), disks: BTreeMap::new() };
-        let mut report = quietly(|| report(plan, Some(&mut run), options.trace, 0..0));
-        let is_unclosed = report.failure.is_none() && !run.groups.values().all(Pool::is_closed);
-        let caveats = [(is_unclosed, UNCLOSED), (run.check.driver.wishes.has_store, STORE_NEVER_FAILS)];
-        report.trace.world.caveats.extend(caveats.iter().filter(|it| it.0).map(|it| it.1));
-        report
+    fn run_in_groups(&self, plan: &Walks, options: &RunOptions) -> RunReport {
+        run_walks(plan, options.trace, &|walk, is_traced| {
+            let (clients, dice) = (plan.clients, Dice(plan.seed));
+            let mut run = Run { check: self, clients, dice, groups: BTreeMap::new(), disks: BTreeMap::new() };
+            let mut walked = quietly(|| raft_sim_groups::run(walk, clients, &mut run, is_traced, &(0..0)));
+            let is_unclosed = walked.breach.is_none() && !run.groups.values().all(Pool::is_closed);
+            let caveats = [(is_unclosed, UNCLOSED), (self.driver.wishes.has_store, STORE_NEVER_FAILS)];
+            walked.log.trace.world.caveats.extend(caveats.iter().filter(|it| it.0).map(|it| it.1));
+            walked
+        })
     }
 }
 
@@ -136,13 +135,13 @@ impl InGroups<'_> {
     /// # Panics
     /// If a run fails, with the same message as [`Check::run`].
     pub fn run(&self) {
-        self.driver.run(&|wishes| self.world(wishes), &|_, _| None, " in multi-Raft");
+        self.driver.run(&|wishes| self.world(wishes), " in multi-Raft");
     }
 
     /// Returns the shrunk failure of the first seed that fails, or `None` if all seeds pass. Use it in a test that expects a failure.
     #[must_use]
     pub fn first_failure(&self) -> Option<GroupsFailure> {
-        self.driver.first_small_failure(&*self.world(self.driver.wishes.clone())).and_then(failure_of)
+        self.driver.first_small_failure(&self.world(self.driver.wishes.clone())).and_then(failure_of)
     }
 
     /// Runs a plan, given as the JSON text from a failure. Returns `None` if the run passes.
@@ -150,21 +149,21 @@ impl InGroups<'_> {
     /// # Errors
     /// If the text is not a valid plan. The message says what is wrong, and where.
     pub fn replay(&self, plan: &str) -> Result<Option<GroupsFailure>, String> {
-        self.driver.replay(&*self.world(self.driver.wishes.clone()), plan).map(failure_of)
+        self.driver.replay(&self.world(self.driver.wishes.clone()), plan).map(failure_of)
     }
 
-    fn world(&self, wishes: Wishes) -> Box<dyn World + '_> {
+    fn world(&self, wishes: Wishes) -> Simulation<'_> {
         let draw = move |seed| {
             let (command_bytes, state_bytes) = (self.sizes)();
-            Plan::new(seed, &wishes, command_bytes, state_bytes)
+            draft(seed, &wishes, command_bytes, state_bytes).into()
         };
-        worlds::new(draw, &*self.run)
+        Simulation { validate, ..Simulation::new(WorldKind::Groups, draw, &*self.run) }
     }
 }
 
 fn failure_of(report: RunReport) -> Option<GroupsFailure> {
-    let (seed, node) = (report.seed, report.culprit().map(|it| it.node));
-    let (failure, WorldReport { group, plan, story, .. }) = (report.failure?, report.trace.world);
+    let (seed, node, plan) = (report.seed, report.culprit().map(|it| it.node), report.plan().to_text());
+    let (failure, WorldReport { group, story, .. }) = (report.failure?, report.trace.world);
     Some(GroupsFailure { seed, rule: failure.oracle, what: failure.what, node, group, plan, story })
 }
 
@@ -180,8 +179,8 @@ impl fmt::Display for GroupsFailure {
     }
 }
 
-struct Run<S: Machine, C> {
-    check: Check<S, C>,
+struct Run<'c, S: Machine, C> {
+    check: &'c Check<S, C>,
     /// Of each group.
     clients: u32,
     /// Decides which unsynced writes of a store survive a crash.
@@ -190,9 +189,9 @@ struct Run<S: Machine, C> {
     disks: BTreeMap<Member, Disk>,
 }
 
-impl<S: Machine, C: Clients<S>> Run<S, C> {
+impl<S: Machine, C: Clients<S>> Run<'_, S, C> {
     fn pool(&mut self, group: usize) -> &mut Pool<S, C> {
-        self.groups.entry(group).or_insert_with(|| Pool::new(&self.check, self.clients..self.clients, 1))
+        self.groups.entry(group).or_insert_with(|| Pool::new(self.check, self.clients..self.clients, 1))
     }
 }
 
@@ -206,7 +205,7 @@ fn answer_in<S: Machine>(how: &Ended) -> Option<AnswerOf<S>> {
     }
 }
 
-impl<S: Machine, C: Clients<S>> Service for Run<S, C> {
+impl<S: Machine, C: Clients<S>> Service for Run<'_, S, C> {
     fn open(&mut self, _: usize, member: Member) -> Hosted {
         let kept = self.disks.entry(member).or_default();
         *kept = kept.for_next_process(Some(&mut || self.dice.one_in(2)));

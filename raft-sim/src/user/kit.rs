@@ -8,7 +8,7 @@ use raft_check::{Outcome, ProcessId, Stamp};
 use raft_core::replica::erased::{check_response, check_types, encode_command};
 use raft_sim_oracles::failure::panic_message;
 use raft_sim_oracles::failure::{Failure, FailureKind};
-use raft_sim_world::choices::Draw;
+use raft_sim_world::draw::Draw;
 use raft_sim_world::machine::Machine;
 use raft_sim_world::workload::{Answer, AnswerOf, Ask, AskOf, OperationHandle};
 

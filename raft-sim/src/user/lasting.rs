@@ -2,19 +2,22 @@
 
 use std::fmt;
 
-use raft_sim_inspect::worlds::{self, Runner, World};
-pub use raft_sim_outside::Hardship;
-use raft_sim_outside::{Plan, report, run_recorded};
-use raft_sim_world::run::{RunReport, WorldReport};
+use raft_sim_inspect::simulation::{Runner, Simulation};
+use raft_sim_world::machine::Machine;
+pub use raft_sim_world::plan::Hardship;
+use raft_sim_world::plan::LastingDraft;
+use raft_sim_world::plan::{Walks, Wishes};
+use raft_sim_world::run::{RunOptions, RunReport, WorldKind, run_subject};
 use raft_sim_world::subject::{Capabilities, Start};
-use raft_sim_world::swarm::Wishes;
 
 use super::driver::Driver;
 use super::failed::tell;
 use super::panics::quietly;
+use super::pool::STORE_NEVER_FAILS;
+use super::{Check, Clients};
 
 /// The plan of a seed, without some hardships.
-type Planner<'s> = dyn Fn(u64, &Wishes, &[Hardship]) -> Plan + Sync + 's;
+type Planner<'s> = dyn Fn(u64, &Wishes, &[Hardship]) -> Walks + Sync + 's;
 
 /// A test that runs a cluster under continuous load and faults that persist, and requires a healthy majority to keep serving.
 ///
@@ -29,8 +32,7 @@ type Planner<'s> = dyn Fn(u64, &Wishes, &[Hardship]) -> Plan + Sync + 's;
 /// plan gives it, however long your code runs. At the end all faults stop, the operations of `Clients::closing` must be
 /// answered within 60 seconds, and `Clients::check` is called.
 ///
-/// A store's disk loses power with its machine, but never fails or fills up. An invariant also receives the last state of
-/// a crashed node.
+/// A store's disk loses power with its machine, but never fails or fills up.
 ///
 /// The known issues `slow-leader` and `out-of-reach` end a run and are counted, but do not fail the test. Another
 /// known issue of the node can fail a correct state machine with the rule `availability`.
@@ -47,10 +49,10 @@ type Planner<'s> = dyn Fn(u64, &Wishes, &[Hardship]) -> Plan + Sync + 's;
 /// sends `Request::Members` to the leader until a majority of the new voters has the change, and then shuts down the
 /// machine that was removed.
 pub struct Lasting<'s> {
-    pub(super) driver: Driver,
-    pub(super) plan: Box<Planner<'s>>,
-    pub(super) run: Box<Runner<'s, Plan>>,
-    pub(super) without: Vec<Hardship>,
+    driver: Driver,
+    plan: Box<Planner<'s>>,
+    run: Box<Runner<'s>>,
+    without: Vec<Hardship>,
 }
 
 /// A failed run of [`Lasting`]. `Display` prints all its fields.
@@ -71,14 +73,46 @@ pub struct LastingFailure {
     pub story: Vec<String>,
 }
 
+impl<S: Machine, C: Clients<S>> Check<S, C> {
+    /// Moves this check to continuous load and faults that persist: `check.lasting().run()`. It needs the feature `outside`.
+    ///
+    /// All settings and rules apply. The faults end only after the last second of a run, for [`Clients::closing`] and
+    /// [`Clients::check`]. [`Lasting`] describes these runs and their limits.
+    #[must_use]
+    pub fn lasting<'c>(self) -> Lasting<'c>
+    where
+        C: 'c,
+    {
+        let (driver, has_store) = (self.driver.clone(), self.driver.wishes.has_store);
+        let (sample, copy) = (self.clone().copier(), self.copier());
+        let plan = move |seed, wishes: &Wishes, without: &[Hardship]| {
+            let plan = Walks::from(LastingDraft::for_machine(
+                seed,
+                (sample().sizes(1).1, has_store),
+                wishes,
+                without,
+            ));
+            Walks { clients: wishes.clients.unwrap_or(plan.clients), ..plan }
+        };
+        let run = move |plan: &Walks, options: &RunOptions| {
+            let mut report = copy().requiring_commands(|check| check.run_plan(plan, options));
+            report.trace.world.caveats.extend(has_store.then_some(STORE_NEVER_FAILS));
+            report
+        };
+        Lasting { driver, plan: Box::new(plan), run: Box::new(run), without: Vec::new() }
+    }
+}
+
 impl<'s> Lasting<'s> {
     pub(super) fn of_subject(start: Box<Start<'s>>, can: Capabilities, driver: Driver) -> Lasting<'s> {
-        let run = move |plan: &Plan, trace| quietly(|| run_recorded(plan, &*start, None, trace));
+        let capabilities = can.clone();
         Lasting {
             driver,
-            plan: Box::new(move |seed, wishes, without| Plan::for_subject(seed, &can, wishes, without)),
+            plan: Box::new(move |seed, wishes, without| {
+                LastingDraft::for_subject(seed, &can, wishes, without).into()
+            }),
             run: Box::new(move |plan, options| {
-                report(&Plan { is_bare: true, ..plan.clone() }, options.trace, &run)
+                quietly(|| run_subject(&*start, &capabilities, plan, options))
             }),
             without: Vec::new(),
         }
@@ -98,17 +132,13 @@ impl<'s> Lasting<'s> {
     pub fn run(&self) {
         let without =
             if self.without.is_empty() { String::new() } else { format!(" without {:?}", self.without) };
-        self.driver.run(
-            &|wishes| self.world(wishes),
-            &|_, _| None,
-            &format!(" under persistent faults{without}"),
-        );
+        self.driver.run(&|wishes| self.world(wishes), &format!(" under persistent faults{without}"));
     }
 
     /// Returns the shrunk failure of the first seed that fails, or `None` if all seeds pass. Use it in a test that expects a failure.
     #[must_use]
     pub fn first_failure(&self) -> Option<LastingFailure> {
-        self.driver.first_small_failure(&*self.world(self.driver.wishes.clone())).and_then(failure_of)
+        self.driver.first_small_failure(&self.world(self.driver.wishes.clone())).and_then(failure_of)
     }
 
     /// Runs a plan, given as the JSON text from a failure. Returns `None` if the run passes.
@@ -116,17 +146,17 @@ impl<'s> Lasting<'s> {
     /// # Errors
     /// If the text is not a valid plan. The message says what is wrong, and where.
     pub fn replay(&self, plan: &str) -> Result<Option<LastingFailure>, String> {
-        self.driver.replay(&*self.world(self.driver.wishes.clone()), plan).map(failure_of)
+        self.driver.replay(&self.world(self.driver.wishes.clone()), plan).map(failure_of)
     }
 
-    fn world(&self, wishes: Wishes) -> Box<dyn World + '_> {
-        worlds::new(move |seed| (self.plan)(seed, &wishes, &self.without), &*self.run)
+    fn world(&self, wishes: Wishes) -> Simulation<'_> {
+        Simulation::new(WorldKind::Lasting, move |seed| (self.plan)(seed, &wishes, &self.without), &*self.run)
     }
 }
 
 fn failure_of(report: RunReport) -> Option<LastingFailure> {
     let (seed, node) = (report.seed, report.culprit().map(|it| it.node));
-    let (failure, WorldReport { plan, story, .. }) = (report.failure?, report.trace.world);
+    let (plan, failure, story) = (report.plan().to_text(), report.failure?, report.trace.world.story);
     Some(LastingFailure { seed, rule: failure.oracle, what: failure.what, node, plan, story })
 }
 

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use raft_check::{Outcome, Stamp};
 use raft_sim_oracles::failure::{Breach, Failure};
-use raft_sim_world::choices::Draw;
+use raft_sim_world::draw::Draw;
 use raft_sim_world::machine::Machine;
 use raft_sim_world::workload::{AnswerOf, AskOf, OperationHandle};
 
@@ -84,9 +84,8 @@ impl<S: Machine, C: Clients<S>> Pool<S, C> {
     }
 
     /// The operation of an open request.
-    #[cfg(feature = "outside")]
-    pub(super) fn asked(&self, id: u64) -> AskOf<Watched<S>> {
-        self.open[&id].2.clone()
+    pub(super) fn asked(&self, id: u64) -> &AskOf<Watched<S>> {
+        &self.open[&id].2
     }
 
     /// The client of an open request, and its operation in words.

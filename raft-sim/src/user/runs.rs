@@ -4,13 +4,11 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use raft_sim_inspect::why::{Why, why};
-use raft_sim_inspect::worlds::{self, IsOver, World};
-use raft_sim_oracles::failure::FailureKind;
+use raft_sim_inspect::simulation::Simulation;
 use raft_sim_world::machine::Machine;
+use raft_sim_world::plan::Wishes;
 use raft_sim_world::plan::{Walks, scale_of};
-use raft_sim_world::run::{RunOptions, RunReport, run_walks};
-use raft_sim_world::swarm::Wishes;
+use raft_sim_world::run::{RunOptions, RunReport, WorldKind, run_application};
 
 use super::kit::Kit;
 use super::panics::quietly;
@@ -34,9 +32,9 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
     }
 
     pub(super) fn run_plan(&self, plan: &Walks, options: &RunOptions) -> RunReport {
+        assert!(plan.preset() != WorldKind::Groups, "only `InGroups::replay` runs a plan of multi-Raft");
         let clients = plan.clients..self.driver.wishes.clients.unwrap_or(CLIENTS_IN_WALKS);
-        let application = |_: &_| Some(Box::new(Pool::new(self, clients.clone(), plan.scale)) as _);
-        quietly(|| run_walks(plan, options.trace, &application))
+        quietly(|| run_application(plan, options, || Pool::new(self, clients.clone(), plan.scale)))
     }
 
     /// Performs one run. It is exempt unless a command was answered, because queries alone never change the state.
@@ -55,20 +53,13 @@ impl<S: Machine, C: Clients<S>> Check<S, C> {
         Kit::new(self.prototype.clone(), self.clients.clone(), self.rules.clone(), scale)
     }
 
-    /// Finds the event that made a failure likely. Code that is not deterministic has no such event.
-    pub(super) fn why(&self, report: &RunReport, is_over: IsOver<'_>) -> Option<Why> {
-        const FUTURES: u64 = 32;
-        report.failure.as_ref().filter(|failure| failure.kind != FailureKind::Nondeterminism)?;
-        let copy = self.clone().copier();
-        why(report, FUTURES, &|plan, options| copy().run_plan(plan, &options), is_over).ok()
-    }
-
     /// Only drawing a plan measures the sizes. A new process that repeats a run must not have called the state machine before.
-    pub(super) fn world(&self, wishes: Wishes) -> Box<dyn World + '_> {
+    pub(super) fn world(&self, wishes: Wishes) -> Simulation<'_> {
         let (sample, copy) = (self.clone().copier(), self.clone().copier());
-        worlds::new(
+        Simulation::new(
+            WorldKind::Replica,
             move |seed| Walks::of_check(seed, &wishes, sample().scale()),
-            move |plan, options| copy().requiring_commands(|check| check.run_plan(plan, &options)),
+            move |plan, options| copy().requiring_commands(|check| check.run_plan(plan, options)),
         )
     }
 

@@ -3,7 +3,7 @@
 use raft_check::{Outcome, ProcessId, Stamp};
 use raft_core::Index;
 use raft_core::replica::Now;
-use raft_sim_world::choices::{Choices, Draw};
+use raft_sim_world::draw::Draw;
 use raft_sim_world::machine::Machine;
 use raft_sim_world::workload::{Answer, Ask};
 use serde::Serialize;
@@ -18,9 +18,7 @@ const LONGER: u64 = 8;
 
 /// The length of the longest command or response, and that of the state at the end of a run. So many clients take turns.
 pub(super) fn rehearse<S: Machine, C: Clients<S>>(mut machine: S, mut clients: C, count: u32) -> (u64, u64) {
-    let mut choices = Choices::seeded(0);
-    let stream = choices.stream("rehearsal", 0, 0);
-    let mut draw = Draw::new(&mut choices, stream);
+    let mut draw = Draw::new(0, "rehearsal", 0);
     let before = snapshot_of(&machine).len() as u64;
     let mut longest = 0;
     for number in 1..=OPERATIONS {

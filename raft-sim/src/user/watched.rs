@@ -67,15 +67,6 @@ impl<S: Machine> Watched<S> {
         &self.machine
     }
 
-    /// The index and the operation of each command that [`take_seen`](Watched::take_seen) would return.
-    #[cfg(feature = "outside")]
-    pub(crate) fn commands(&self) -> impl Iterator<Item = (Index, u64)> {
-        let command = |seen: &Seen<S>| {
-            if let Seen::Command(step) = seen { Some((step.index, step.operation)) } else { None }
-        };
-        self.seen.iter().filter_map(command)
-    }
-
     /// All since the last call. From now on, the steps have states or not.
     pub(crate) fn take_seen(&mut self, keeps_states: bool) -> Vec<Seen<S>> {
         self.keeps_states = keeps_states;

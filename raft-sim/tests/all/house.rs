@@ -77,7 +77,7 @@ fn no_folder_imports_itself_by_way_of_others() {
 
 #[test]
 fn the_environment_and_what_is_for_any_raft_name_no_type_of_the_core() {
-    for module in ["env", "choices", "disk", "faults", "world", "rules/raft"] {
+    for module in ["draw", "disk", "world/inputs", "world/hardware", "rules/raft"] {
         let code = code(&root().join("raft-sim/world/src").join(module));
         assert!(!code.is_empty() && !code.contains("raft_core"), "{module}");
     }
@@ -87,7 +87,7 @@ fn the_environment_and_what_is_for_any_raft_name_no_type_of_the_core() {
 fn no_rule_can_change_the_world() {
     let code =
         ["rules", "walk/rules"].map(|module| code(&root().join("raft-sim/world/src").join(module))).concat();
-    for mutable in ["mut Env", "mut Cluster", "mut Clients", "Cell<"] {
+    for mutable in ["mut World", "mut Cluster", "Cell<"] {
         assert!(!code.contains(mutable), "{mutable}");
     }
 }

@@ -331,8 +331,12 @@ fn a_run_without_a_healthy_majority_passes_and_says_so() {
         .unwrap()
         .plan;
     let mut plan: serde_json::Value = serde_json::from_str(&plan).unwrap();
-    plan["faults"] =
-        serde_json::json!([{ "at_ms": 500, "for_ms": null, "target": "leader", "what": "kill" }]);
+    let steps = plan["walks"][0]["steps"].as_array_mut().unwrap();
+    steps.retain(|step| step["time_ms"] == 0 || step["what"] == "Checkup");
+    steps.insert(
+        1,
+        serde_json::json!({ "what": { "Fault": "Kill" }, "at": "Leader", "time_ms": 500, "dice": 1 }),
+    );
     let file = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("modes-no-majority.json");
     fs::write(&file, format!("\u{feff}{plan:#}").replace('\n', "\r\n")).unwrap();
     let (has_passed, said) = users_test(&format!("RAFT_SIM_REPLAY='{}' RAFT_SIM_CHECK=2", file.display()));

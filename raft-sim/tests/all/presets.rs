@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use raft_sim_inspect::worlds::kind_of;
+use raft_sim_inspect::simulation::kind_of;
 use raft_sim_world::run::WorldKind;
 
 use crate::program::{Ended, Folder, json, raft_sim, released};
@@ -47,15 +47,16 @@ fn a_file_runs_in_its_own_preset_whichever_is_chosen() {
     raft_sim(&["diff", &file, "0"]).exits(0);
     raft_sim(&["diff", &file, &released("shrunk-planted.json")]).exits(1);
 
-    let (_, in_process) = raft_sim_groups::run_recorded(&raft_sim_groups::Plan::built_in(0), None, false);
+    let in_process =
+        raft_sim_groups::run_built_in(&raft_sim_groups::built_in(0).into(), &Default::default(), &(0..0));
     assert_eq!(of_seed.last_line(), format!("fingerprint {:016x}", in_process.fingerprint));
 }
 
 #[test]
-fn why_names_the_preset_that_it_does_not_support() {
-    raft_sim(&["why", SLOW_LEADER])
-        .assert_refused(&["does not support the preset lasting", "cargo sim shrink"]);
-    groups(&["why", "0"]).assert_refused(&["does not support the preset groups"]);
+fn why_works_in_each_preset() {
+    let ended = raft_sim(&["why", "bugs/defects/groups/restarts-use-up-the-reserve.json", "--futures", "4"]);
+    ended.exits(0).assert_says(&["[liveness] availability", "random continuations were tried"]);
+    raft_sim(&["why", HUNG_STORE]).assert_says(&["the run does not fail"]);
     groups(&["why", &released("shrunk-planted.json")]).assert_says(&["the run does not fail"]);
 }
 
@@ -77,7 +78,7 @@ fn a_passing_plan_of_lasting_faults_shows_its_messages_and_is_not_shrunk() {
     raft_sim(&["replay", HUNG_STORE, "--messages", "0..900"]).exits(0).assert_says(&["a heartbeat (term 1"]);
     raft_sim(&["replay", HUNG_STORE, "--messages", "9..9"]).assert_refused(&["give a range"]);
     raft_sim(&["shrink", HUNG_STORE]).exits(2).assert_says(&["nothing to shrink"]);
-    raft_sim(&["--preset", "lasting", "setup", "7"]).exits(0).assert_says(&["\"seed\": 7", "\"tasks\""]);
+    raft_sim(&["--preset", "lasting", "setup", "7"]).exits(0).assert_says(&["\"seed\": 7", "\"lasting\""]);
 }
 
 #[test]
@@ -100,7 +101,7 @@ fn shards_are_merged_in_their_own_preset_and_only_with_each_other() {
 
     let lines: Vec<_> = folder.read("all").lines().map(json).collect();
     assert_eq!((lines.len(), &lines[1]["seed"], &lines[1]["world"]), (2, &2.into(), &"groups".into()));
-    assert!(lines[0]["counts"]["requests: done"].as_u64() > Some(0), "{}", lines[0]);
+    assert!(lines[0]["counts"][raft_sim::counts::OPERATIONS_ANSWERED].as_u64() > Some(0), "{}", lines[0]);
 }
 
 #[test]

@@ -10,7 +10,7 @@ use crate::sum::{self, Flaw};
 /// The walk to which a saved plan is converted, and the sentences about that.
 fn converted(commit: &str, file: &str) -> (serde_json::Value, String) {
     let plan: Plan = serde_json::from_str(&text_released_by(commit, file)).expect("it is a plan");
-    (json!(plan.walks().expect("it is no plan of a subject")), plan.conversion_notes().join("\n"))
+    (json!(plan.walks()), plan.conversion_notes().join("\n"))
 }
 
 #[test]
@@ -65,7 +65,7 @@ fn a_saved_walk_of_a_check_keeps_its_steps() {
     let plan: Plan = serde_json::from_value(saved.clone()).expect("it is a plan");
     let expected =
         json!({ "seed": saved["seed"], "clients": saved["load"]["clients"], "scale": 4, "walks": [walk] });
-    assert_eq!(json!(plan.walks().unwrap()), expected);
+    assert_eq!(json!(plan.walks()), expected);
     assert!(matches!(plan.conversion_notes(), [note] if note.contains("It keeps its steps")));
 }
 

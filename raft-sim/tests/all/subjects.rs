@@ -9,7 +9,7 @@ use raft_sim::subject::{Capabilities, Fact, Io, Reply, Request, Store, Subject, 
 use raft_sim::{Hardship, Hunt, Plan};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Mistake {
+enum Mistake {
     None,
     SkipsSync,
     IgnoresFailure,
@@ -23,7 +23,7 @@ pub(crate) enum Mistake {
 }
 
 /// A cluster of one node.
-pub(crate) struct Alone {
+struct Alone {
     mistake: Mistake,
     wal: Wal,
     store: Store,
@@ -65,7 +65,7 @@ impl Subject for Alone {
     }
 }
 
-pub(crate) fn start(io: &mut Io<'_>, mistake: Mistake) -> Result<Alone, Box<dyn std::error::Error>> {
+fn start(io: &mut Io<'_>, mistake: Mistake) -> Result<Alone, Box<dyn std::error::Error>> {
     let (wal, commands) = Wal::open(io)?;
     if mistake == Mistake::RefusesToStart && !commands.is_empty() {
         return Err("the file is not empty".into());
@@ -76,7 +76,7 @@ pub(crate) fn start(io: &mut Io<'_>, mistake: Mistake) -> Result<Alone, Box<dyn 
     Ok(Alone { mistake, wal, store, last: commands.len() as u64 })
 }
 
-pub(crate) fn hunt(mistake: Mistake) -> Hunt<'static> {
+fn hunt(mistake: Mistake) -> Hunt<'static> {
     Hunt::new(Capabilities::default(), move |io| start(io, mistake)).nodes(1).events(2_000).seeds(0..60)
 }
 
@@ -88,14 +88,12 @@ fn a_careful_subject_passes_and_each_fault_of_a_machine_strikes_it() {
     for effect in [
         counts::KILLS,
         counts::POWER_LOSSES,
-        counts::CRASHES_AT_ACTION,
-        counts::CRASHES_AT_DISK_OPERATION,
-        "processes killed inside a write",
-        "unsynced sectors lost",
-        "failed syncs that stopped a node",
-        counts::WRITE_ERRORS,
-        counts::FULL_DISKS,
-        "clock jumps",
+        "crashes between two actions",
+        "crashes in a disk operation",
+        "syncs that failed",
+        "writes that failed",
+        "operations that found the disk full",
+        "clock set ahead",
     ] {
         assert!(reports.iter().any(|report| report.counts.get(effect) > 0), "{effect:?}");
     }

@@ -8,7 +8,7 @@ use raft_sim::counts::Counts;
 use raft_sim::run::{FailureReport, RunOptions, RunReport, run_plan, run_seed};
 use raft_sim::trace::What;
 use raft_sim::{Ask, Check, Clients, Draw, Faults, Operation, Plan};
-use raft_sim_inspect::worlds::WorldPlan;
+use raft_sim_inspect::shrink::shrink_walks;
 use raft_sim_oracles::failure::Failure;
 use raft_sim_world::plan::Walks;
 use serde_json::{Value, json};
@@ -89,7 +89,7 @@ fn a_walk_goes_on_in_the_cluster_that_replaces_a_lost_one() {
 #[test]
 fn a_failing_walk_keeps_only_the_steps_that_it_needs() {
     // The core has no such defect, so this run has a rule of its own.
-    let run = |plan: &Walks, _| {
+    let run = |plan: &Walks, _: &RunOptions| {
         let mut report = traced(&plan.clone().into());
         let failure = Failure::new(raft_sim::FailureKind::Invariant, "core", "both".to_owned());
         let fails = has_step(&report, "seal the log") && has_step(&report, "crash the process");
@@ -97,7 +97,7 @@ fn a_failing_walk_keeps_only_the_steps_that_it_needs() {
         report
     };
     let plan = one_walk(false, &["Calm", "Seal", "Commands", "Beat", "Crash", "Query", "Calm"]).unwrap();
-    let shrunk = plan.walks().unwrap().shrink(&run, &|| false, &mut |_| {}).unwrap();
+    let shrunk = shrink_walks(plan.walks(), &run, &|| false, &mut |_| {}).unwrap();
     let left = json!(shrunk.report.plan());
     let moves: Vec<&Value> =
         left["walks"][0]["steps"].as_array().unwrap().iter().map(|step| &step["what"]).collect();
@@ -258,7 +258,7 @@ fn why_finds_the_event_after_which_a_walk_fails() {
         record.map(|it| (it.node, it.what == What::Killed, it.event)).expect("the step crashes a node")
     };
     let (node, is_kill, event) = crash(&traced(&plan));
-    let run = |plan: &Walks, _| {
+    let run = |plan: &Walks, _: &RunOptions| {
         let mut report = traced(&plan.clone().into());
         let failure = Failure::new(raft_sim::FailureKind::Invariant, "core", "that crash".to_owned());
         let (crashed, was_killed, _) = crash(&report);
@@ -267,8 +267,7 @@ fn why_finds_the_event_after_which_a_walk_fails() {
         report
     };
     let why =
-        raft_sim_inspect::why::why(&run(plan.walks().unwrap(), RunOptions::default()), 32, &run, &|| false)
-            .unwrap();
+        raft_sim_inspect::why::why(&run(plan.walks(), &RunOptions::default()), 32, &run, &|| false).unwrap();
     assert_eq!(
         why.jump().map(|jump| (jump.from, jump.to, jump.percent_after)),
         Some((event, event + 1, 100))

@@ -7,7 +7,7 @@ use raft_sim::run::{RunOptions, run_built_in, run_plan};
 use raft_sim_inspect::why::{NoAnswer, Why, why};
 
 fn ask(plan: &Plan, is_over: &(dyn Fn() -> bool + Sync)) -> Result<Why, NoAnswer> {
-    why(&run_plan(plan, &RunOptions::default()), 4, &|plan, options| run_built_in(plan, &options), is_over)
+    why(&run_plan(plan, &RunOptions::default()), 4, &run_built_in, is_over)
 }
 
 fn defect() -> Plan {

@@ -83,12 +83,6 @@ impl Counts {
         map
     }
 
-    /// Counts a datagram that is lost at once, and returns the reason.
-    pub(crate) fn lost(&mut self, why: Counter) -> Option<Counter> {
-        self.hit(why);
-        Some(why)
-    }
-
     fn increase(&mut self, name: Counter, amount: u64) {
         // Few names are shorter than eight bytes, so the lowest bits of an address would not tell more of them apart.
         let mut slot = name.as_ptr().addr() / 8 % SLOTS;
@@ -138,12 +132,12 @@ mod tests {
     #[test]
     fn counts_add_up_over_walks() {
         let (mut walk, mut run) = (Counts::default(), Counts::default());
-        walk.hit(SYNCS);
-        walk.add(SYNCS, 2);
+        walk.hit(KILLS);
+        walk.add(KILLS, 2);
         walk.sometimes(KILLS, false);
         run.add_all(&walk);
         run.add_all(&walk);
-        assert_eq!(run.get(SYNCS), 6);
+        assert_eq!(run.get(KILLS), 6);
         assert!(!run.to_map().contains_key(KILLS));
     }
 

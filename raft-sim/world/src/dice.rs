@@ -1,4 +1,4 @@
-//! The random numbers of a walk, and of the world of many groups.
+//! The random numbers of a walk.
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
@@ -39,5 +39,11 @@ impl Dice {
     pub fn octaves(&mut self, octaves: u64) -> u64 {
         let least = 1 << self.below(octaves);
         least + self.below(least)
+    }
+
+    /// Roughly exponential with this mean: a uniform number below a span that doubles with probability 1/2, six times at most.
+    pub(crate) fn exponential(&mut self, mean: u64) -> u64 {
+        let doublings = self.roll().trailing_ones().min(6);
+        self.below((mean << doublings) / 2 + 1)
     }
 }

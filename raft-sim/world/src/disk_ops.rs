@@ -3,13 +3,14 @@
 use std::borrow::Cow;
 use std::cell::Cell;
 
-use raft_core::journal::{Directory, DiskOp, ReadFailed};
+use raft_core::journal::{Directory, DiskOp, ReadBytes, ReadFailed};
 use raft_sim_oracles::oracle::Medium;
 
-use crate::counts::{self, Counter};
-use crate::disk::{DiskError, VirtualDisk};
-use crate::env::Env;
+use crate::dice::Dice;
+use crate::disk::{DiskError, SECTOR, VirtualDisk};
+use crate::steps::Timing;
 use crate::trace::{DiskAction, What};
+use crate::world::Cost;
 
 /// The names of the log's files begin with this.
 pub(crate) const SEGMENTS: &str = "segment-";
@@ -145,51 +146,38 @@ pub fn perform(disk: &mut VirtualDisk, op: &DiskOp) -> Result<(), DiskError> {
     }
 }
 
-/// By how many bytes a full disk is too small for an operation; 0 if it has room.
-pub(crate) fn shortfall(env: &Env, node: usize, op: &DiskOp) -> u64 {
-    let added = match op {
-        DiskOp::Create { bytes, .. } => *bytes,
-        DiskOp::Write { file, offset, bytes } if env.machines[node].disk.is_end(file, *offset) => {
-            bytes.len() as u64
-        }
-        DiskOp::Write { .. } | DiskOp::Sync { .. } | DiskOp::Remove { .. } | DiskOp::SyncDirectory => 0,
-    };
-    env.shortfall(node, added)
-}
-
-/// The fault that makes an operation fail, if there is one. The operation may then have had a part of its effect.
-pub(crate) fn fault_of(env: &mut Env, node: usize, op: &DiskOp) -> Option<Counter> {
+/// What a process leaves if it ends during an operation, or if that operation fails: some sectors of a write have reached the cache, in
+/// order, and a creation or a removal has happened or not. If the power fails, chance decides later which sectors a sync had written.
+pub fn interrupt(disk: &mut VirtualDisk, op: &DiskOp, d: &mut Dice) {
     match op {
-        _ if shortfall(env, node, op) > 0 => Some(counts::FULL_DISKS),
         DiskOp::Write { file, offset, bytes } => {
-            env.fails_write(node, file, *offset, bytes).then_some(counts::WRITE_ERRORS)
+            _ = disk.write_prefix(file, *offset, bytes, d.below((bytes.len() / SECTOR) as u64 + 1));
         }
-        DiskOp::Sync { file } => env.fails_sync(node, file).then_some("failed syncs that stopped a node"),
-        DiskOp::Create { .. } | DiskOp::Remove { .. } | DiskOp::SyncDirectory => None,
+        DiskOp::Create { .. } | DiskOp::Remove { .. } if d.one_in(2) => _ = perform(disk, op),
+        DiskOp::Create { .. } | DiskOp::Remove { .. } | DiskOp::Sync { .. } | DiskOp::SyncDirectory => {}
     }
 }
 
-/// The state that a process leaves if it ends during an operation: some sectors of a write have reached the cache, in order, or a creation
-/// or removal has happened or not.
-pub(crate) fn interrupt(env: &mut Env, node: usize, op: &DiskOp) {
-    match op {
-        DiskOp::Write { file, offset, bytes } => {
-            let is_torn = env.write_part(node, file, *offset, bytes);
-            env.counts.sometimes("processes killed inside a write", is_torn);
-        }
-        DiskOp::Create { .. } | DiskOp::Remove { .. } => {
-            if env.choices.below(env.machines[node].disk_stream, 2) == 1 {
-                let _ = perform(&mut env.machines[node].disk, op);
-            }
-        }
-        // If the power fails, it is drawn for each sector whether the sync had written it.
-        DiskOp::Sync { .. } | DiskOp::SyncDirectory => {}
-    }
+/// What a disk needs for these operations.
+pub(crate) fn cost_of(ops: &[DiskOp], timing: &Timing) -> Cost {
+    let written = |op: &DiskOp| if let DiskOp::Write { bytes, .. } = op { bytes.len() as u64 } else { 0 };
+    let syncs = ops.iter().filter(|op| is_sync(op)).count() as u64;
+    Cost { usual_us: syncs * timing.sync_us, bytes: ops.iter().map(written).sum() }
 }
 
-/// Records that an operation ended.
-pub(crate) fn record(env: &mut Env, node: usize, op: &DiskOp, failed: bool) {
-    env.record(Some(node), || recorded(op, failed));
+/// Runs a job that reads. Returns its result, and how many bytes it has read.
+pub(crate) fn reading<T>(disk: &VirtualDisk, job: impl FnOnce(&mut ReadBytes<'_>) -> T) -> (T, u64) {
+    let mut sum = 0;
+    let result = job(&mut |file, offset, bytes| {
+        Directory::read(disk, file, offset, bytes).inspect(|read| sum += read.len() as u64)
+    });
+    (result, sum)
+}
+
+/// The bytes of the files whose names begin with `prefix`.
+pub fn bytes_of(disk: &VirtualDisk, prefix: &str) -> u64 {
+    let names = disk.names().filter(|file| file.starts_with(prefix));
+    names.filter_map(|file| disk.read(file)).map(|bytes| bytes.len() as u64).sum()
 }
 
 /// The record of an operation that ended.
@@ -210,11 +198,6 @@ pub fn is_sync(op: &DiskOp) -> bool {
         DiskOp::Sync { .. } | DiskOp::SyncDirectory => true,
         DiskOp::Create { .. } | DiskOp::Write { .. } | DiskOp::Remove { .. } => false,
     }
-}
-
-/// The end of an operation that begins now.
-pub(crate) fn end_of(env: &mut Env, node: usize, op: Option<&DiskOp>) -> u64 {
-    env.disk_time(node, op.is_some_and(is_sync))
 }
 
 /// An operation in words.

@@ -4,7 +4,8 @@
 //! the clients' history can therefore distinguish two writes of the same value, and derive the state behind each answer.
 
 pub(crate) mod application;
-pub(crate) mod clients;
+#[doc(hidden)]
+pub mod clients;
 
 use std::collections::BTreeMap;
 

@@ -2,9 +2,11 @@
 
 mod early;
 mod example;
-mod setups;
+mod groups;
+mod lasting;
 mod simpler;
 mod walks;
+mod wishes;
 
 use std::io;
 use std::path::Path;
@@ -13,9 +15,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use self::early::Early;
+pub use self::groups::{GroupsDraft, StormFault};
+pub use self::lasting::{Hardship, LastingDraft};
 pub use self::walks::{Walks, scale_of};
+pub use self::wishes::{Mode, Wishes};
 pub use crate::steps::{Schedule, Walk};
-use crate::swarm::Setup;
 use crate::text_file;
 
 /// The version of the files that this release writes. A file without the key `version` has version 1.
@@ -42,20 +46,30 @@ const VERSION: u64 = 3;
 /// | `voters` | the initial number of voters, 1 to 7; without this key, `settings` draws it |
 /// | `timing` | the speeds of the timed schedule; without this key, the schedule is shuffled |
 /// | `is_of_store` | the nodes run the key-value store instead of the ledger; a `Check` always runs your state machine |
+/// | `lasting` | the deployment of a walk of the preset `lasting` |
+/// | `groups` | the groups and the options of a walk of the preset `groups`; `voters` is then the number of nodes |
 /// | `is_of_pair` | the walk tests two links, without nodes |
 /// | `steps` | up to 1,000 faults, requests and operator actions; you can delete any of them |
 ///
 /// A step has an action (`what`), a node (`at`: `Leader`, `Any`, or `Focus`, which most faults strike), and the seed of all
 /// random decisions until the next step (`dice`). A `Call` may have a number of operations (`times`). If a step has
 /// `inputs`, only that many events follow it. As with any seed, a later version may generate something else from these
-/// numbers. A `Checkup` can only be the last step. The key-value store and a `Check` skip the steps that need the ledger, such
+/// numbers. A `Checkup` can only be the last step. The key-value store, a `Check` and a `Hunt` skip the steps that need the ledger, such
 /// as those that damage the log, and two links skip those that need a node.
 ///
-/// The plan of a `Hunt` has the keys of a [`Setup`] instead.
+/// A step with `time_ms` waits until that time. A `Fault` lasts for `for_ms`, or else until a step heals all faults. Under the
+/// preset `lasting`, all steps have a time, and `at` may also be `{"Follower": 0}`, `Newest` or `Caller`:
+///
+/// ```json
+/// {"what":{"Requests":{"interval_us":100000,"reads_percent":50,"bytes":20}},"at":"Any","time_ms":0,"dice":1},
+/// {"what":{"Fault":{"DiskSlow":100}},"at":"Leader","time_ms":4000,"for_ms":20000,"dice":2},
+/// {"what":{"Task":{"Remove":{"Follower":0}}},"at":"Any","time_ms":15000,"dice":3},
+/// {"what":"Checkup","at":"Any","time_ms":60000,"dice":4}
+/// ```
 ///
 /// # Files of earlier releases
-/// A `Hunt` replays its files of versions 1 and 2 unchanged. Any other such file is converted to one walk, and
-/// [`conversion_notes`](Plan::conversion_notes) says what the conversion could not keep.
+/// Such a file is converted to one walk, and [`conversion_notes`](Plan::conversion_notes) says what the conversion could
+/// not keep.
 ///
 /// # Example
 /// ```
@@ -73,8 +87,6 @@ pub struct Plan(Content);
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Content {
     Walks(Walks),
-    Setup(Box<Setup>),
-    /// Such a file does not say whether a `Hunt` wrote it.
     Early(Box<Early>),
 }
 
@@ -119,12 +131,9 @@ impl Plan {
                 &format!("a plan of version 1 to {VERSION}"),
             ));
         }
-        if keys.get("walks").or(keys.get("clients")).is_some() {
+        if version == VERSION || keys.get("walks").is_some() {
             let walks: Walks = without_header(text).map_err(malformed)?;
             walks.validate().map(|()| walks.into()).map_err(invalid)
-        } else if version == VERSION {
-            let setup: Setup = without_header(text).map_err(malformed)?;
-            setup.validate().map(|()| setup.into()).map_err(invalid)
         } else {
             let early = Early::convert(keys).map_err(malformed)?;
             early.walks.validate().map(|()| Plan(Content::Early(Box::new(early)))).map_err(invalid)
@@ -136,7 +145,6 @@ impl Plan {
     pub fn to_text(&self) -> String {
         match &self.0 {
             Content::Walks(walks) => walks.to_text(),
-            Content::Setup(setup) => setup.to_text(),
             Content::Early(early) => format!("{:#}\n", early.keys),
         }
     }
@@ -147,28 +155,12 @@ impl Plan {
         if let Content::Early(early) = &self.0 { &early.notes } else { &[] }
     }
 
-    /// The plan for this library's node.
-    ///
-    /// # Errors
-    /// If it is the plan of a `Hunt`.
     #[doc(hidden)]
-    pub fn walks(&self) -> Result<&Walks, String> {
+    #[must_use]
+    pub fn walks(&self) -> &Walks {
         match &self.0 {
-            Content::Walks(walks) => Ok(walks),
-            Content::Early(early) => Ok(&early.walks),
-            Content::Setup(_) => Err("this is the plan of a `Hunt`, and only a `Hunt` can run it".to_owned()),
-        }
-    }
-
-    /// Returns the cluster, load and faults of the plan of a `Hunt`.
-    ///
-    /// # Errors
-    /// If the plan is one that a `Hunt` cannot run.
-    pub fn setup(&self) -> Result<Setup, String> {
-        match &self.0 {
-            Content::Setup(setup) => Ok(Setup::clone(setup)),
-            Content::Early(early) => early.setup(),
-            Content::Walks(_) => Err("this plan consists of walks, which a `Hunt` cannot run".to_owned()),
+            Content::Walks(walks) => walks,
+            Content::Early(early) => &early.walks,
         }
     }
 }
@@ -176,12 +168,6 @@ impl Plan {
 impl From<Walks> for Plan {
     fn from(walks: Walks) -> Plan {
         Plan(Content::Walks(walks))
-    }
-}
-
-impl From<Setup> for Plan {
-    fn from(setup: Setup) -> Plan {
-        Plan(Content::Setup(Box::new(setup)))
     }
 }
 

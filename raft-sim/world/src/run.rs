@@ -1,46 +1,38 @@
 //! Runs one simulation from a seed or a plan, and reports the result.
 
-mod subjects;
 mod walks;
 
 use std::fmt;
 
 use raft_sim_oracles::failure::{Culprit, Failure, FailureKind};
-use serde::Serialize;
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::choices::Decisions;
 use crate::counts::{self, Counts};
 use crate::kv::application::KvApplication;
-use crate::plan::{Plan, Walk, Walks};
+use crate::lasting::Registers;
+use crate::plan::{LastingDraft, Plan, Walk, Walks};
+use crate::subject::{Capabilities, Start};
 use crate::trace::{Fingerprint, Trace, counted, plain, to_json};
+use crate::world::Application;
 
-#[doc(hidden)]
-pub use self::subjects::run_subject;
 #[doc(hidden)]
 pub use self::walks::run_walks;
 #[doc(hidden)]
-pub use crate::trace::worlds::{WorldKind, WorldReport};
+pub use crate::{steps::WorldKind, trace::worlds::WorldReport};
 
 /// Options of a run.
 #[derive(Clone, Debug, Default)]
 pub struct RunOptions {
     /// Whether to record what happens.
     pub trace: bool,
-    /// Whether the report of a subject's run lists its decisions.
-    #[doc(hidden)]
-    pub lists_decisions: bool,
-    /// Stops a subject's run once it has more events than this. Such a run reports no failure, but has proved nothing.
-    #[doc(hidden)]
-    pub events_max: Option<u64>,
 }
 
 impl RunOptions {
     /// The run is recorded.
     #[doc(hidden)]
     pub fn traced() -> RunOptions {
-        RunOptions { trace: true, ..RunOptions::default() }
+        RunOptions { trace: true }
     }
 }
 
@@ -52,7 +44,7 @@ impl RunOptions {
 pub struct RunReport {
     /// The seed.
     pub seed: u64,
-    /// None for a run that has a plan of another type: see [`WorldReport::plan`].
+    /// None for a path of the model checker.
     #[doc(hidden)]
     pub plan: Option<Plan>,
     /// Whether `cargo sim` would generate another plan from the seed.
@@ -78,9 +70,6 @@ pub struct RunReport {
     /// If the run was recorded: the operations of the clients, in the format that `raft-sim check` reads. None if the clients keep no
     /// history.
     pub history: Option<String>,
-    /// The run's decisions, if [`RunOptions::lists_decisions`] was set.
-    #[doc(hidden)]
-    pub decisions: Option<Decisions>,
 }
 
 /// A failure, and when it was found.
@@ -92,12 +81,10 @@ pub struct FailureReport {
     pub oracle: String,
     /// What happened, and to which node.
     pub what: String,
-    /// The number of events up to the failure, within the walk or the life that failed.
+    /// The number of events up to the failure, within the walk that failed.
     pub event: u64,
-    /// The virtual time of the failure in microseconds, within the same walk or life.
+    /// The virtual time of the failure in microseconds, within the same walk.
     pub time: u64,
-    /// In the run of a `Hunt`: the [life](crate::swarm::Setup::lives) that failed, counted from 0.
-    pub life: u32,
 }
 
 impl FailureReport {
@@ -107,10 +94,9 @@ impl FailureReport {
         self.kind == FailureKind::Linearizability || self.oracle == "history"
     }
 
-    /// A failure of the first life.
     #[doc(hidden)]
     pub fn of(Failure { kind, oracle, what }: Failure, event: u64, time: u64) -> FailureReport {
-        FailureReport { kind, oracle, what, event, time, life: 0 }
+        FailureReport { kind, oracle, what, event, time }
     }
 }
 
@@ -123,20 +109,60 @@ pub fn run_seed(seed: u64, options: &RunOptions) -> RunReport {
 /// Runs a plan with the built-in state machines, as `cargo sim replay` does.
 ///
 /// # Panics
-/// If it is the plan of a `Hunt`.
+/// If it is a plan of multi-Raft.
 #[must_use]
 pub fn run_plan(plan: &Plan, options: &RunOptions) -> RunReport {
-    run_built_in(plan.walks().unwrap_or_else(|error| panic!("{error}")), options)
+    let plan = plan.walks();
+    assert!(
+        plan.preset() != WorldKind::Groups,
+        "only `cargo sim replay` and `InGroups` run a plan of multi-Raft"
+    );
+    run_built_in(plan, options)
 }
 
-/// Runs walks with the key-value store and the ledger.
+/// Runs walks of the complete node with the built-in state machines.
 #[doc(hidden)]
 #[must_use]
 pub fn run_built_in(plan: &Walks, options: &RunOptions) -> RunReport {
-    let store =
-        |walk: &Walk| walk.is_of_store.then(|| Box::new(KvApplication::new(plan.seed, plan.clients)) as _);
-    let is_edited = *plan != Walks::of_seed(plan.seed);
-    RunReport { is_edited, ..run_walks(plan, options.trace, &store) }
+    let run = |walk: &Walk, is_traced| {
+        let mut application: Option<Box<dyn Application>> = match walk.lasting {
+            Some(deployment) => Some(Box::new(Registers::new(Some(deployment)))),
+            None => walk.is_of_store.then(|| Box::new(KvApplication::new(plan.seed, plan.clients)) as _),
+        };
+        crate::walk::run(walk, application.as_deref_mut().map(|it| it as _), plan.scale, is_traced)
+    };
+    let of_seed = match plan.preset() {
+        WorldKind::Lasting => LastingDraft::of_seed(plan.seed).into(),
+        WorldKind::Replica | WorldKind::Groups => Walks::of_seed(plan.seed),
+    };
+    RunReport { is_edited: *plan != of_seed, ..run_walks(plan, options.trace, &run) }
+}
+
+/// Runs walks of a subject with the built-in clients.
+#[doc(hidden)]
+#[must_use]
+pub fn run_subject(
+    start: &Start<'_>,
+    capabilities: &Capabilities,
+    plan: &Walks,
+    options: &RunOptions,
+) -> RunReport {
+    run_walks(plan, options.trace, &|walk, is_traced| {
+        let mut application: Box<dyn Application> = match walk.lasting {
+            Some(_) => Box::new(Registers::new(None)),
+            None => Box::new(KvApplication::new(walk.settings.0, plan.clients)),
+        };
+        crate::subject::run(walk, (start, capabilities), &mut *application, is_traced)
+    })
+}
+
+/// Runs walks of the complete node, each with a new application.
+#[doc(hidden)]
+#[must_use]
+pub fn run_application<A: Application>(plan: &Walks, options: &RunOptions, new: impl Fn() -> A) -> RunReport {
+    run_walks(plan, options.trace, &|walk, is_traced| {
+        crate::walk::run(walk, Some(&mut new()), plan.scale, is_traced)
+    })
 }
 
 impl RunReport {
@@ -157,12 +183,11 @@ impl RunReport {
             failure: None,
             trace,
             history: None,
-            decisions: None,
         }
     }
 
     /// The same for the run of a plan.
-    fn of_plan(seed: u64, plan: &(impl Clone + Into<Plan> + Serialize)) -> RunReport {
+    fn of_plan(seed: u64, plan: &Walks) -> RunReport {
         RunReport {
             plan: Some(plan.clone().into()),
             is_edited: true,
@@ -190,23 +215,7 @@ impl RunReport {
     #[must_use]
     #[allow(clippy::missing_panics_doc, reason = "no public function returns a report without a plan")]
     pub fn plan(&self) -> Plan {
-        self.plan.clone().expect("the reports of walks and of subjects have plans")
-    }
-
-    /// Makes this the report of the preset `lasting` or `groups`.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn in_world(mut self, world: WorldReport) -> RunReport {
-        self.configuration_hash = xxh3_64(world.plan.as_bytes());
-        self.trace.world = world;
-        self
-    }
-
-    /// The text of a file that repeats this run.
-    #[doc(hidden)]
-    #[inline]
-    pub fn plan_text(&self) -> String {
-        self.plan.as_ref().map_or_else(|| self.trace.world.plan.clone(), Plan::to_text)
+        self.plan.clone().expect("each run of walks has a plan")
     }
 
     /// The node at which the run failed, and what that node did. Returns `None` if the run passed, or if the violated

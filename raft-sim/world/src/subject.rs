@@ -44,28 +44,28 @@
 //! - Depending on the capabilities, there are membership changes, leadership transfers, snapshots, flipped bits and datagrams
 //!   at the wrong receiver.
 //!
-//! After the faults, all machines are healed and the nodes that are not members are shut down. Each client must then get its
-//! answers, and each member must catch up. Finally the network loses nothing, and each request must get a reply.
+//! A seed runs several *walks*, each with three rounds of faults. In half of them, latency and disk speed order the events. In the
+//! others any event can overtake any other, while the clocks stand still. After each round all machines are healed, and the nodes
+//! that are not members are shut down. A command must then get its answer, and each member must catch up. Finally the network
+//! loses nothing, and each request must get a reply.
 //!
 //! # Limits
 //!
 //! - There are fewer faults than in a `Check`. Synced sectors are not corrupted, disks are not wiped or
-//!   rolled back, clocks do not go back, and bandwidth is unlimited. A round trip is shorter than an election timeout.
+//!   rolled back, and clocks do not go back. A round trip is shorter than an election timeout.
 //! - Progress is required of the entire healed cluster, and not of a bare quorum.
 //! - The rules trust the reported facts. They cannot read your disk format, so they notice a lost write only at the next start.
 //! - [`Io::perform`] delays later calls, but not what the current call sends.
 //! - A state that reverts to an older snapshot violates no rule until a client sees it.
-//! - The analysis `why` is not available.
 //! - A library with its own threads or clock cannot be simulated.
 
-mod closing;
-#[doc(hidden)]
-pub mod driven;
+mod capabilities;
+mod inputs;
 mod io;
 mod machine;
-mod old_datagrams;
-mod operator;
+mod moves;
 mod process;
+mod progress;
 mod records;
 mod store;
 mod wal;
@@ -75,10 +75,11 @@ use std::error::Error;
 pub use raft_core::journal::DiskOp;
 
 pub use crate::rules::raft::Fact;
-pub use crate::swarm::Capabilities;
 use crate::trace::Role;
+pub use capabilities::Capabilities;
 pub use io::{DiskFailed, Io};
-pub(crate) use process::Subjects;
+#[doc(hidden)]
+pub use process::run;
 pub use store::Store;
 pub use wal::Wal;
 
@@ -144,36 +145,6 @@ pub enum Request {
     Snapshot,
     /// Ask the leader for a snapshot. The local state is intact, and the process may continue to use it.
     FetchSnapshot,
-    /// As `Command`, but without a second try.
-    #[doc(hidden)]
-    Once { id: u64, bytes: Vec<u8> },
-    /// To any member: one machine leaves the voters, one joins them, or both. It gets a reply without bytes.
-    #[doc(hidden)]
-    Amend { id: u64, leaving: Option<u64>, newcomer: Option<u64> },
-    /// The caller of this `Amend` has left.
-    #[doc(hidden)]
-    GiveUp { id: u64 },
-    /// To a leader: hand the leadership over to a member of its own choice.
-    #[doc(hidden)]
-    HandOver,
-    /// As `Query`, from a state with all that was acknowledged so many microseconds ago.
-    #[doc(hidden)]
-    ReadWithin { id: u64, bytes: Vec<u8>, age: u64 },
-    /// As `Query`, from a state with the entries through this index.
-    #[doc(hidden)]
-    ReadAfter { id: u64, bytes: Vec<u8>, index: u64 },
-    /// Reply at once with applied commands from this index on.
-    #[doc(hidden)]
-    Feed { id: u64, from: u64 },
-    /// Add this machine as a learner.
-    #[doc(hidden)]
-    AddLearner { id: u64, newcomer: u64 },
-    /// End the process in order.
-    #[doc(hidden)]
-    Stop,
-    /// The network says that no process listens at this machine.
-    #[doc(hidden)]
-    Sign { machine: u64 },
 }
 
 /// The outcome of a command or a query, for [`Io::reply`]. A client that gets no reply gives up after a while.

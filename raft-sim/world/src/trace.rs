@@ -44,8 +44,7 @@ pub struct Record {
     pub what: What,
 }
 
-/// The records of one cluster. If a run has several walks, that is the walk that failed, or else the first one. If the run of a
-/// `Hunt` has several lives, it is the last life.
+/// The records of one cluster. If a run has several walks, that is the walk that failed, or else the first one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Trace {
     is_on: bool,
@@ -63,10 +62,7 @@ pub struct Trace {
     /// The run has many groups, and the records are those of this group and of the nodes.
     #[doc(hidden)]
     pub group: Option<usize>,
-    /// If that group has failed: the seeds of its requests, from which shrinking starts.
-    #[doc(hidden)]
-    pub requests: Option<Vec<u64>>,
-    /// The run is that of a subject, and not of a walk.
+    /// The processes are those of a subject.
     #[doc(hidden)]
     pub is_of_subject: bool,
     /// The operations of a user's clients that show why their history is wrong.

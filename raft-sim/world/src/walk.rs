@@ -1,12 +1,9 @@
-//! Runs a walk: the short life of a small cluster, in which each step makes a request, injects a fault or lets time pass.
+//! The host of the node that raft-net ships, with its moves and its invariants.
 //!
 //! ```text
-//!   the steps, reflexes.rs -> moves.rs, calls.rs, damage.rs, calm.rs, scenarios.rs -> host.rs <-> inputs.rs, timing.rs
-//!       `-> pair.rs: links alone                                                        `-> rules.rs, oracles.rs
+//!   the engine -> moves.rs, calls.rs, damage.rs, calm.rs, scenarios.rs -> host.rs -> rules.rs, oracles.rs
+//!                 deployment.rs: nodes for the preset `lasting`           pair.rs: links alone
 //! ```
-//!
-//! The schedule is only a property of the queue of inputs. The shuffled one has no latencies, and the clocks move only in some steps.
-//! Under the timed one (`timing.rs`), each input takes its time.
 //!
 //! Each machine runs the node that raft-net ships. Its state machine is the ledger (`ledger.rs`), or an [`Application`]. Requests
 //! go through the node's client. The clients of the ledger also send single requests straight to the replica inside the node, because
@@ -33,14 +30,13 @@
 //! - A walk ends without a failure if a node that has lost data refuses to start and has been the only voter at any time, or if a node
 //!   stops while another one checks for a rollback. A test bounds how often that happens.
 
-mod application;
 mod audits;
 mod calls;
 mod calm;
 mod checkups;
 mod commands;
 mod damage;
-mod drift;
+mod deployment;
 mod drills;
 mod false_starts;
 mod floods;
@@ -50,107 +46,74 @@ mod host;
 mod inputs;
 mod ledger;
 mod links;
-mod log;
 mod moves;
 mod oracles;
 mod outages;
 mod pair;
 mod read_back;
 mod recordings;
-mod reflexes;
 mod refounding;
 mod rules;
 mod scenarios;
 mod settings;
 mod ticks;
-mod timing;
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
-
-use raft_sim_oracles::failure::{Breach, FailureKind, panic_message};
-
-pub use self::application::{Application, Failed};
 use self::host::Cluster;
-pub(crate) use self::log::Log;
+use self::inputs::Input;
 use self::pair::Pair;
-use self::rules::{End, Verdict};
 use self::settings::Settings;
-use crate::counts;
 use crate::steps::Walk;
+use crate::world::Walked;
+use crate::world::{Application, Host, Verdict, World};
+use crate::{counts, lasting};
 
-impl Walk {
-    /// Runs the ledger, or an application whose commands and states are `scale` times as long as usual.
-    pub(crate) fn run(
-        &self,
-        mut application: Option<&mut dyn Application>,
-        scale: u64,
-        is_traced: bool,
-    ) -> (Log, Option<Breach>) {
-        let mut log = Log::new(is_traced, self.fork);
-        let end = catch_unwind(AssertUnwindSafe(|| {
-            if self.is_of_pair {
-                let mut pair = Pair::new(self.settings, &mut log);
-                return self.steps.iter().try_for_each(|step| pair.take(step));
-            }
-            self.run_cluster(application.as_deref_mut().map(|it| it as _), scale, &mut log)
-        }));
-        log.counts.hit(counts::WALKS);
-        log.counts.add(counts::WALK_INPUTS, log.inputs);
-        log.counts.add(counts::OPERATIONS_ANSWERED, log.served);
-        log.counts.sometimes(
-            "walks that ended since an only voter lost data",
-            matches!(end, Ok(Err(End::QuorumLost))),
-        );
-        let breach = match end {
-            Ok(Ok(()) | Err(End::QuorumLost | End::Finished)) => None,
-            Ok(Err(End::Broken(breach))) => Some(*breach),
-            Err(panic) => Some(Breach { node: log.applying, ..panicked(&*panic) }),
-        };
-        let Some(application) = application else { return (log, breach) };
-        let verdict = || match catch_unwind(AssertUnwindSafe(|| application.verdict())) {
-            Ok(verdict) => verdict.err().map(Breach::from),
-            Err(panic) => Some(panicked(&*panic)),
-        };
-        (log, breach.or_else(verdict).map(|breach| application.explain(&breach)))
-    }
-
-    fn run_cluster<'l>(
-        &self,
-        application: Option<&'l mut dyn Application>,
-        scale: u64,
-        log: &'l mut Log,
-    ) -> Verdict {
-        let mut dice = self.settings;
-        let mut settings = Settings::draw(self.voters, &mut dice);
-        if application.is_some() {
-            settings = settings.for_application(scale, &mut dice);
+/// Runs a walk of complete nodes: with the ledger, or with an application whose commands and states are `scale` times as long as usual.
+pub(crate) fn run(
+    walk: &Walk,
+    mut application: Option<&mut dyn Application>,
+    scale: u64,
+    is_traced: bool,
+) -> Walked {
+    let ran = World::run(walk, is_traced, |world| {
+        if walk.is_of_pair {
+            world.found(2, 2);
+            let mut pair = Pair::new(walk.settings, &mut world.log);
+            return walk.steps.iter().try_for_each(|step| pair.take(step));
         }
-        if let Some(timing) = self.timing {
-            settings = settings.timed(timing, &mut dice);
-        }
-        let mut cluster = Cluster::new(settings, dice, application, log);
-        let mut end = self.steps.iter().try_for_each(|step| cluster.take(step));
-        if let Some(recorded) = cluster.settings.recorded {
-            end = end.and_then(|()| cluster.replay_recordings(recorded));
-        }
-        cluster.log.counts.add(counts::ELECTIONS, cluster.rules.elections());
-        cluster.log.served += cluster.rules.requests.served();
-        end
-    }
-
-    /// The number of its machines, and of the voters among them at the beginning.
-    #[must_use]
-    pub fn nodes(&self) -> (u8, u8) {
-        let settings = Settings::draw(self.voters, &mut self.settings.clone());
-        if self.is_of_pair { (2, 2) } else { (settings.machines as u8, settings.voters as u8) }
-    }
+        run_cluster(walk, world, application.as_deref_mut().map(|it| it as _), scale)
+    });
+    Walked::of(ran, application.as_deref())
 }
 
-fn panicked(panic: &(dyn std::any::Any + Send)) -> Breach {
-    Breach::new(FailureKind::Panic, "panic", panic_message(panic))
+fn run_cluster<'l>(
+    walk: &Walk,
+    world: &'l mut World<Input>,
+    application: Option<&'l mut dyn Application>,
+    scale: u64,
+) -> Verdict {
+    let (walk, d) = (&*walk.in_real_bytes(), &mut world.dice);
+    let mut settings = Settings::draw(walk.voters, d);
+    if application.is_some() {
+        settings = settings.for_application(scale, d);
+    }
+    if let Some(timing) = walk.timing {
+        settings = settings.timed(timing, d);
+    }
+    let mut cluster = Cluster::new(world, settings.deployed(walk), application);
+    let mut end = match walk.lasting {
+        Some(_) => lasting::run(walk, &mut cluster),
+        None => walk.steps.iter().try_for_each(|step| cluster.take(step)),
+    };
+    if let Some(recorded) = cluster.settings.recorded {
+        end = end.and_then(|()| cluster.replay_recordings(recorded));
+    }
+    cluster.world.log.counts.add(counts::ELECTIONS, cluster.rules.elections());
+    cluster.world.log.served += cluster.rules.requests.served();
+    end
 }
 
 #[cfg(test)]
 mod tests {
+    mod lasting;
     pub(super) mod saboteurs;
 }

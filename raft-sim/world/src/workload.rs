@@ -2,6 +2,8 @@
 
 use raft_core::replica::StateMachine;
 
+use crate::world::Answered;
+
 /// An operation that a client sends: a command or a query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ask<C, Q> {
@@ -39,14 +41,15 @@ pub struct At {
 }
 
 impl<R: Clone + 'static, A: Clone + 'static> Answer<R, A> {
-    /// What the node has answered to a command or a query.
+    /// What a process has answered to a command or a query.
     #[doc(hidden)]
     #[allow(clippy::wildcard_enum_match_arm, reason = "the other answers are to other calls")]
     #[must_use]
-    pub fn opened(answer: raft_node::Answer) -> Answer<R, A> {
+    pub fn opened(answer: Answered) -> Answer<R, A> {
         match answer {
-            raft_node::Answer::Response(response) => Answer::Response(response.open()),
-            raft_node::Answer::Answer(answer) => Answer::Answer(answer.open()),
+            Answered::Node(raft_node::Answer::Response(response)) => Answer::Response(response.open()),
+            Answered::Node(raft_node::Answer::Answer(answer)) => Answer::Answer(answer.open()),
+            Answered::Subject(answer) => *answer.downcast().expect("the clients of a subject use its store"),
             _ => unreachable!("a command ends with a response, and a query with an answer"),
         }
     }

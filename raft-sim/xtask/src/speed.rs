@@ -16,7 +16,9 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use raft_sim_cli::shared::{EXIT_OK, Output, out, read};
 use raft_sim_oracles::failure::FailureKind;
-use raft_sim_outside::{Plan, Report, run_recorded, whole_node};
+use raft_sim_world::dice::Dice;
+use raft_sim_world::run::{RunOptions, RunReport, run_built_in};
+use raft_sim_world::{Plan, counts};
 
 use crate::checkout::source_root;
 
@@ -26,19 +28,19 @@ const RESULTS: &str = "raft-sim/bugs/speed/results.json";
 const SEEDS: u64 = 7;
 
 /// The name of a figure, how to read it, and a difference that is too small to count.
-type Figure = (&'static str, fn(&Report) -> u64, u64);
+type Figure = (&'static str, fn(&RunReport) -> u64, u64);
 
 const FIGURES: [Figure; 10] = [
-    ("requests done", |run| run.metrics.latencies.len() as u64, 20),
-    ("median latency, ms", |run| run.metrics.latency(50) / 1_000, 2),
-    ("p99 latency, ms", |run| run.metrics.latency(99) / 1_000, 200),
-    ("longest pause, ms", |run| run.metrics.longest_pause / 1_000, 200),
-    ("time to catch up, ms", |run| run.metrics.lagging / 1_000, 200),
-    ("kilobytes sent", |run| run.metrics.bytes_sent / 1_000, 20),
-    ("datagrams dropped by full queues", |run| run.metrics.queue_drops, 200),
+    ("requests done", |run| run.trace.world.metrics.latencies.len() as u64, 20),
+    ("median latency, ms", |run| run.trace.world.metrics.latency(50) / 1_000, 2),
+    ("p99 latency, ms", |run| run.trace.world.metrics.latency(99) / 1_000, 200),
+    ("longest pause, ms", |run| run.trace.world.metrics.longest_pause / 1_000, 200),
+    ("time to catch up, ms", |run| run.trace.world.metrics.lagging / 1_000, 200),
+    ("kilobytes sent", |run| run.counts.get(counts::BYTES_SENT) / 1_000, 20),
+    ("datagrams dropped by full queues", |run| run.counts.get(counts::LOST_AT_FULL_QUEUE), 200),
     ("snapshots installed", |run| run.counts.get("states installed"), 0),
     ("leaders", |run| run.counts.get("leaders"), 0),
-    ("terms", |run| run.metrics.last_term, 1),
+    ("terms", |run| run.trace.world.metrics.last_term, 1),
 ];
 
 /// The figures of each plan, by the name of its file.
@@ -114,9 +116,16 @@ fn read_results(path: &Path) -> Result<Results, String> {
     Ok(results)
 }
 
-fn run_all(file: &Path) -> Result<Vec<Report>, String> {
-    let plan = Plan::from_json(&read(file)?).map_err(|error| format!("{}: {error}", file.display()))?;
-    let run = |seed| run_recorded(&Plan { seed, ..plan.clone() }, &whole_node::start, None, false).1;
+fn run_all(file: &Path) -> Result<Vec<RunReport>, String> {
+    let plan = Plan::parse(file, &read(file)?)?;
+    let run = |seed| {
+        let (mut plan, mut dice) = (plan.walks().clone(), Dice(seed).split());
+        for walk in &mut plan.walks {
+            walk.settings = Dice(seed);
+            walk.steps.iter_mut().for_each(|step| step.dice = dice.split());
+        }
+        run_built_in(&plan, &RunOptions::default())
+    };
     Ok((0..SEEDS).map(run).collect())
 }
 

@@ -73,38 +73,17 @@ impl Directory for Disk {
 }
 
 impl Disk {
-    /// The bytes of all files.
-    pub(crate) fn used(&self) -> u64 {
-        self.bytes_of("")
-    }
-
-    /// The bytes of the files whose names begin with `prefix`.
-    pub(crate) fn bytes_of(&self, prefix: &str) -> u64 {
-        let names = self.files.names().filter(|file| file.starts_with(prefix));
-        names.filter_map(|file| self.files.read(file)).map(|bytes| bytes.len() as u64).sum()
-    }
-
-    /// The bytes that an operation adds.
-    pub(super) fn growth(&self, op: &DiskOp) -> u64 {
-        match op {
-            DiskOp::Create { bytes, .. } => *bytes,
-            DiskOp::Write { file, offset, bytes } if self.files.is_end(file, *offset) => bytes.len() as u64,
-            DiskOp::Write { .. } | DiskOp::Sync { .. } | DiskOp::Remove { .. } | DiskOp::SyncDirectory => 0,
-        }
-    }
-
     pub(super) fn perform(
         &mut self,
         env: &mut Env,
         node: usize,
         work: Work,
         op: &DiskOp,
-        lacks_space: bool,
     ) -> Result<(), Mishap> {
         if self.has_failed {
             return Err(Mishap::Error);
         }
-        if lacks_space {
+        if env.faults().lacks_space(node, &self.files, op) {
             env.count("fault: an operation finds the disk full");
             self.lacked_space = Some(work);
             return Err(Mishap::Error);
@@ -141,12 +120,12 @@ impl Disk {
         };
         env.note(None, node, fault);
         if let DiskOp::Write { file, offset, bytes } = op {
-            let sectors = env.dice.below((bytes.len() / SECTOR) as u64 + 1);
+            let sectors = env.world.dice.below((bytes.len() / SECTOR) as u64 + 1);
             _ = self.files.write_prefix(file, *offset, bytes, sectors);
         } else if let (DiskOp::Sync { file }, Mishap::Error) = (op, fuse.mishap) {
             env.note(None, node, "fault: a sync fails");
-            _ = self.files.fail_sync(file, &mut || env.dice.one_in(2));
-        } else if env.dice.one_in(3) {
+            _ = self.files.fail_sync(file, &mut || env.world.dice.one_in(2));
+        } else if env.world.dice.one_in(3) {
             _ = perform(&mut self.files, op);
         }
     }

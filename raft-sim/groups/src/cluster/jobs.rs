@@ -9,8 +9,9 @@ use raft_core::journal::{Directory, DiskOp, ReadFailed};
 use raft_core::replica::store::StoreError;
 use raft_groups::{Action, GroupId, Host, Job, JobKind, Seat};
 use raft_sim_oracles::failure::Breach;
+use raft_sim_world::steps::Fault;
 
-use super::{Cluster, Event, Mishap, Trouble, Work};
+use super::{Cluster, Input, Mishap, Work};
 use crate::hosted::{Hosted, Planned, VISIT, Visit};
 use crate::judge::Phase;
 use crate::plan::TIMEOUT;
@@ -26,13 +27,9 @@ struct Hand<'a, 'c> {
 }
 
 impl Cluster<'_> {
-    pub(super) fn time_of(&self, node: usize, job: &Job<Hosted>) -> u64 {
-        if job.kind() == JobKind::Apply { 200 } else { self.sync_time(node) }
-    }
-
     /// The next action of a node. In some plans, its state machines may apply commands within this call.
     pub(super) fn poll_action(&mut self, node: usize) -> Option<Action<Hosted>> {
-        if !self.plan.applies_in_place {
+        if !self.setup.applies_in_place {
             return self.call(node, |groups, _| groups.poll_action())?;
         }
         let mut process = self.machines[node].process.take()?;
@@ -44,7 +41,7 @@ impl Cluster<'_> {
     /// It declines now and then, so that jobs and the event loop take turns at one state machine.
     fn guard(&mut self, node: usize, id: GroupId, apply: &mut dyn FnMut()) -> Result<(), String> {
         let group = self.judge.numbers[&id];
-        if self.machines[node].has(Trouble::Stuck(group)) || self.env.dice.one_in(8) {
+        if self.has(node, Fault::Stuck(group)) || self.env.world.dice.one_in(8) {
             return Ok(());
         }
         self.env.count("seen: commands are applied in place");
@@ -58,11 +55,11 @@ impl Cluster<'_> {
 
     fn begin_visit(&mut self, node: usize, group: Option<usize>) {
         let machine = &self.machines[node];
-        let has = |trouble: fn(usize) -> Trouble| group.is_some_and(|group| machine.has(trouble(group)));
+        let has = |fault: fn(usize) -> Fault| group.is_some_and(|group| self.has(node, fault(group)));
         VISIT.set(Visit {
             state: group.and_then(|group| machine.states.get(&group)).and_then(Weak::upgrade),
-            panics: has(Trouble::Panics),
-            difference: u64::from(has(Trouble::Diverges)) << node,
+            panics: has(Fault::Panics),
+            difference: u64::from(has(Fault::Diverges)) << node,
             ballast: group.map_or(0, |group| self.judge.groups[group].ballast),
             rests_after: group.filter(|_| self.is_resting).map(|group| self.judge.groups[group].time),
             ..Visit::default()
@@ -83,7 +80,7 @@ impl Cluster<'_> {
     pub(super) fn run_job(&mut self, node: usize, mut job: Job<Hosted>, since: u64) {
         let group = job.group().map(|id| self.judge.numbers[&id]);
         self.begin_visit(node, group);
-        let is_hurried = self.env.dice.one_in(8);
+        let is_hurried = self.env.world.dice.one_in(8);
         let mut hand = Hand { cluster: self, node, is_hurried, has_refused: Cell::new(false), mishap: None };
         let panic = catch_unwind(AssertUnwindSafe(|| job.run(&mut hand))).err();
         let (mishap, has_refused, mut visit) = (hand.mishap, hand.has_refused.get(), VISIT.take());
@@ -96,14 +93,14 @@ impl Cluster<'_> {
             self.machines[node].disk.refuses_read = false;
         }
         // A group whose state machine is stuck has lost its turn, so that others get one.
-        visit.image.take_if(|_| self.env.now > since + TIMEOUT);
+        visit.image.take_if(|_| self.env.now() > since + TIMEOUT);
         match group {
             Some(group) => self.visited(node, group, visit, may_stop),
             None if job.kind() == JobKind::Read => self.env.count("seen: a segment is collected"),
             None => {}
         }
         match mishap {
-            Some(Mishap::Error) | None => self.schedule(node, self.time_of(node, &job), Event::Ran(job)),
+            Some(Mishap::Error) | None => self.env.world.add(node, Input::Ran(job)),
             Some(mishap) => self.crash(node, mishap),
         }
     }
@@ -121,7 +118,7 @@ impl Cluster<'_> {
             seat.may_stop |= may_stop;
             seat.is_wrong |= visit.difference != 0;
             if visit.image.is_some() {
-                seat.frozen_at = env.now;
+                seat.frozen_at = env.now();
             }
             seat.image = visit.image.filter(|_| seat.phase == Phase::Running).or(seat.image.take());
         }
@@ -172,7 +169,8 @@ impl Host<Hosted> for Hand<'_, '_> {
     }
 
     fn perform_if_space(&mut self, op: &DiskOp) -> Result<bool, String> {
-        if self.cluster.machines[self.node].lacks_space_for(op) {
+        if self.cluster.env.faults().lacks_space(self.node, &self.cluster.machines[self.node].disk.files, op)
+        {
             self.cluster.env.note(None, self.node, "fault: a job finds the disk full");
             return Ok(false);
         }

@@ -11,7 +11,7 @@ impl Cluster<'_> {
     /// While a leader has a lease, a majority must refuse to vote, even if its node suddenly counts as absent.
     pub(super) fn check_lease(&mut self, leader: usize, group: usize) {
         let view = |node: usize| {
-            let now = self.machines[node].process.as_ref()?.clock.at(self.env.now);
+            let now = self.machines[node].process.as_ref()?.clock.at(self.env.now());
             Some((self.raft(node, group)?, now))
         };
         let Some((raft, _)) = view(leader).filter(|(raft, now)| raft.has_lease(*now)) else { return };

@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use raft_core::journal::DiskOp;
 use raft_core::{Incarnation, Member};
 use raft_groups::{Groups, OpenError, Recovery, Services, free_reserve};
+use raft_sim_world::counts;
 use raft_sim_world::disk::{SECTOR, VirtualDisk};
 use raft_sim_world::disk_ops::is_sync;
 use raft_sim_world::trace::What;
 
-use super::{Clock, Cluster, Event, Mishap, Process, Purpose, Trouble, Work};
+use super::{Clock, Cluster, Input, Mishap, Process, Purpose, Work};
 use crate::judge::id_of;
-use crate::plan::{TIMEOUT, TRUE_RATE};
+use crate::plan::{TIMEOUT, options_of};
 use crate::service::Ended;
 
 impl Cluster<'_> {
@@ -19,13 +20,13 @@ impl Cluster<'_> {
         let machine = &mut self.machines[node];
         (machine.disk.has_failed, machine.disk.has_lost_file) = (false, false);
         // The node's member of the root cluster may be replaced while its groups are kept.
-        let is_replaced = self.env.dice.one_in(16);
+        let is_replaced = self.env.world.dice.one_in(16);
         let incarnation = Incarnation(2 * machine.disk.number + u64::from(is_replaced));
         let owner = Member { id: id_of(node), incarnation };
-        let mut options = self.plan.settings.options();
+        let mut options = options_of(&self.setup.options);
         options.segment_bytes = self.segment_bytes;
         // As while a rolling restart turns leases on or off.
-        options.replica.raft.lease_drift_ppm.take_if(|_| self.env.dice.one_in(2));
+        options.replica.raft.lease_drift_ppm.take_if(|_| self.env.world.dice.one_in(2));
         match Recovery::start(options, owner, &machine.disk) {
             Ok(recovery) => {
                 let ops = machine.recovery.insert(recovery).ops().to_vec();
@@ -34,7 +35,7 @@ impl Cluster<'_> {
             Err(OpenError::TableLost { .. }) if self.judge.disks[node].hit_tables == [true; 2] => {
                 self.env.note(None, node, "fault: both tables are lost, and the disk is replaced");
                 self.replace_disk(node);
-                self.schedule(node, TIMEOUT, Event::Start);
+                self.start_within(node, TIMEOUT);
             }
             Err(error) => {
                 self.env.breach("recovery-refused", None, node, &format!("does not start: {error}"))
@@ -49,20 +50,19 @@ impl Cluster<'_> {
         self.judge.replaced(&mut self.env, node, None, false);
     }
 
-    pub(super) fn sync_time(&self, node: usize) -> u64 {
-        if self.machines[node].has(Trouble::SlowDisk) { TIMEOUT / 2 } else { self.plan.sync }
+    /// The next process of a node starts within so many microseconds.
+    pub(super) fn start_within(&mut self, node: usize, span: u64) {
+        let world = &mut self.env.world;
+        world.inputs.add_after(node, Input::Start, span / 4 + world.dice.below(span - span / 4));
     }
 
     pub(super) fn begin_on_disk(&mut self, node: usize, ops: Vec<DiskOp>) {
         let machine = &mut self.machines[node];
         assert!(machine.ops.is_empty(), "one batch is under way at a time");
-        if machine.has(Trouble::SlowDisk) {
-            self.env.count("fault: a batch is slow");
-        }
         machine.has_table =
             ops.iter().any(|op| matches!(op, DiskOp::Write { file, .. } if file.starts_with("table-")));
         machine.ops = ops.into();
-        self.schedule(node, self.sync_time(node), Event::Disk);
+        self.env.world.add(node, Input::Disk);
     }
 
     pub(super) fn work_on_disk(&mut self, node: usize) {
@@ -70,18 +70,15 @@ impl Cluster<'_> {
         let work = if machine.recovery.is_some() { Work::Recovery } else { Work::Batch };
         while let Some(mut op) = machine.ops.pop_front() {
             if work == Work::Batch
-                && machine.lacks_space_for(&op)
+                && self.env.faults().lacks_space(node, &machine.disk.files, &op)
                 && let Some(removal) = free_reserve(&machine.disk.files)
             {
                 self.env.count("seen: a batch frees more of the reserve");
                 machine.ops.push_front(std::mem::replace(&mut op, removal));
             }
             match machine.perform(&mut self.env, node, work, &op) {
-                Ok(()) if is_sync(&op) && !machine.ops.is_empty() => {
-                    return self.schedule(node, self.sync_time(node), Event::Disk);
-                }
-                Ok(()) if frees_reserve(&op) && !machine.ops.is_empty() => {
-                    return self.schedule(node, self.plan.sync / 2, Event::Disk);
+                Ok(()) if (is_sync(&op) || frees_reserve(&op)) && !machine.ops.is_empty() => {
+                    return self.env.world.add(node, Input::Disk);
                 }
                 Ok(()) => {}
                 Err(Mishap::Error) if work == Work::Batch => {
@@ -101,15 +98,12 @@ impl Cluster<'_> {
         self.env.record(None, node, what);
         self.judge.recovered(&mut self.env, node, &machine.disk.files);
         let (due, clock) =
-            (self.env.now, Clock { offset: self.env.dice.octaves(40), rate: self.plan.clock_rates[node] });
-        if clock.rate != TRUE_RATE {
-            self.env.count("fault: a process has a clock that drifts");
-        }
-        let groups = recovery.finish(clock.at(due), self.env.dice.roll());
+            (self.env.now(), Clock { offset: self.env.world.dice.octaves(40), node, drift: self.drift });
+        let groups = recovery.finish(clock.at(due), self.env.world.dice.roll());
         machine.process =
             Some(Process { groups, clock, due, services: Services::default(), calls: BTreeMap::new() });
         machine.starts += 1;
-        let nodes: Vec<_> = (0..self.plan.nodes()).map(id_of).collect();
+        let nodes: Vec<_> = (0..self.nodes()).map(id_of).collect();
         self.call(node, |groups, now| groups.set_peers(now, &nodes));
     }
 
@@ -117,8 +111,8 @@ impl Cluster<'_> {
     pub(crate) fn crash(&mut self, node: usize, mishap: Mishap) {
         self.check_full_disk(node, mishap);
         match mishap {
-            Mishap::Kill => self.env.count("fault: a process is killed"),
-            Mishap::PowerLoss => self.env.count("fault: the power fails"),
+            Mishap::Kill => self.env.count(counts::KILLS),
+            Mishap::PowerLoss => self.env.count(counts::POWER_LOSSES),
             Mishap::Error => self.env.note(None, node, "fault: a process ends with a failed disk"),
         }
         let machine = &mut self.machines[node];
@@ -127,8 +121,8 @@ impl Cluster<'_> {
                 self.replies.push((number, Ended::Unknown));
             }
         }
-        (machine.recovery, machine.ops, machine.parked) = Default::default();
-        self.queue.retain(|_, (at, event)| *at != node || matches!(event, Event::Datagram(..)));
+        (machine.recovery, machine.ops) = Default::default();
+        self.env.world.inputs.take(&mut |at, input| at == node && !matches!(input, Input::Datagram(..)));
         self.judge.groups.iter_mut().for_each(|group| group.ended(node));
         for seat in self.judge.seats_at(node) {
             self.replies
@@ -139,8 +133,8 @@ impl Cluster<'_> {
         } else {
             self.env.record(None, node, || What::Killed);
         }
-        let within = self.env.dice.pick(&[TIMEOUT / 30, TIMEOUT, 3 * TIMEOUT]);
-        self.schedule(node, within, Event::Start);
+        let within = self.env.world.dice.pick(&[TIMEOUT / 30, TIMEOUT, 3 * TIMEOUT]);
+        self.start_within(node, within);
     }
 
     /// Once the other faults are over, a node must survive a full disk: it may refuse work, but it must start and keep running.
@@ -161,10 +155,11 @@ impl Cluster<'_> {
         let (files, env) = (&mut self.machines[node].disk.files, &mut self.env);
         let dirty = files.names().filter(|file| files.unsynced_bytes(file) > 0).last();
         let dirty = dirty.map(|file| (file.to_owned(), files.read(file).unwrap_or_default().to_vec()));
-        let torn =
-            dirty.filter(|(file, _)| env.dice.one_in(3) && files.tear(file, env.dice.place(SECTOR / 4)));
-        let odds = env.dice.pick(&[1, 2, 8]);
-        let loss = files.power_loss(&mut || !env.dice.one_in(odds));
+        let torn = dirty.filter(|(file, _)| {
+            env.world.dice.one_in(3) && files.tear(file, env.world.dice.place(SECTOR / 4))
+        });
+        let odds = env.world.dice.pick(&[1, 2, 8]);
+        let loss = files.power_loss(&mut || !env.world.dice.one_in(odds));
         env.record(None, node, || What::PowerLost { sectors: loss.sectors, names: loss.names });
         if loss.sectors + loss.names > 0 {
             env.count("fault: unsynced sectors or names are lost");
@@ -173,13 +168,9 @@ impl Cluster<'_> {
             env.note(None, node, "fault: a sector is torn");
             self.judge.damaged(env, node, &file, &written, files.read(&file), false);
         }
-        // A removed file may return although a new file has taken its space. No real disk holds more than its capacity, so the rule
-        // `full-disk` must not demand a start from that state.
-        let machine = &mut self.machines[node];
-        for (trouble, _) in machine.troubles.iter_mut().filter(|_| self.is_resting) {
-            if let Trouble::FullDisk(capacity) = trouble {
-                *capacity = machine.disk.used().max(*capacity);
-            }
+        // The rule `full-disk` must not demand a start from a disk that holds more than its capacity.
+        if self.is_resting {
+            env.world.inputs.faults.fit_capacity(node, files);
         }
     }
 }

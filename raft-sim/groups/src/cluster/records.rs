@@ -35,7 +35,8 @@ impl Cluster<'_> {
             Tapped::Sent(envelope) => {
                 let group = self.judge.numbers[&envelope.cluster];
                 self.record_changes(node, group);
-                let (message, facts) = (self.env.report.trace.next_message(), Facts::of(&envelope.message));
+                let (message, facts) =
+                    (self.env.world.log.trace.next_message(), Facts::of(&envelope.message));
                 self.watch.numbers.insert(to_bytes(envelope), message);
                 self.env.record(group, node, || What::Sent { message, to: envelope.to.id.0 as u8, facts });
             }

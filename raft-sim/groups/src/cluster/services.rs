@@ -33,15 +33,16 @@ pub(crate) struct OpenCall {
 impl Cluster<'_> {
     /// Whether clients and the operator use the services now. The later stages measure the time of single tries.
     pub(crate) fn uses_services(&self) -> bool {
-        self.plan.has_services && !self.is_resting
+        self.setup.has_services && !self.is_resting
     }
 
     /// A node that is down or paused refuses the call.
     pub(crate) fn begin_call(&mut self, node: usize, group: usize, ask: Ask, purpose: Purpose) {
-        if let (Purpose::Request(number), false) = (&purpose, self.machines[node].takes_calls()) {
+        if let (Purpose::Request(number), false) = (&purpose, self.takes_calls(node)) {
             return self.replies.push((*number, Ended::Refused));
         }
-        let (id, limit) = (self.judge.groups[group].id, Span(self.env.dice.pick(&[1, 4, 16]) * TIMEOUT));
+        let (id, limit) =
+            (self.judge.groups[group].id, Span(self.env.world.dice.pick(&[1, 4, 16]) * TIMEOUT));
         self.call_process(node, |process, now| {
             let call = process.services.begin(&mut process.groups, now, id, ask, limit);
             process.calls.insert((id, call), OpenCall { purpose, inspected: None });
@@ -58,7 +59,7 @@ impl Cluster<'_> {
             }
             purpose => purpose.is_some(),
         };
-        process.services.tick(&mut process.groups, process.clock.at(self.env.now), &is_awaited);
+        process.services.tick(&mut process.groups, process.clock.at(self.env.now()), &is_awaited);
         let inspected =
             process.calls.iter().filter_map(|(key, open)| match open.inspected.as_ref()?.try_recv() {
                 Err(TryRecvError::Empty) => None,
@@ -71,7 +72,8 @@ impl Cluster<'_> {
     /// Returns the action, unless it was only for a service.
     pub(super) fn intercept(&mut self, node: usize, action: Action<Hosted>) -> Option<Action<Hosted>> {
         let process = self.machines[node].process.as_mut()?;
-        let action = process.services.intercept(&mut process.groups, process.clock.at(self.env.now), action);
+        let action =
+            process.services.intercept(&mut process.groups, process.clock.at(self.env.now()), action);
         self.perform_duties(node);
         action
     }
@@ -89,7 +91,7 @@ impl Cluster<'_> {
                 Duty::Inspect(inspection) => {
                     let (sender, receiver) = channel();
                     open.inspected = Some(receiver);
-                    _ = process.groups.inspect(process.clock.at(self.env.now), id, move |applier| {
+                    _ = process.groups.inspect(process.clock.at(self.env.now()), id, move |applier| {
                         _ = inspection.run(applier).map(|answer| sender.send(answer));
                         // The image of a backup belongs to its caller, so `copies_max` does not count it.
                         VISIT.with_borrow_mut(|visit| visit.image = None);

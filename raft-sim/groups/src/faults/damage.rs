@@ -19,7 +19,7 @@ enum Damage {
 
 pub(super) fn strike(cluster: &mut Cluster<'_>, node: usize, is_unreadable: bool) {
     use Damage::{Bit, Lost, Misplaced, Short, Zeros};
-    let (machine, dice) = (&cluster.machines[node], &mut cluster.env.dice);
+    let (machine, dice) = (&cluster.machines[node], &mut cluster.env.world.dice);
     let kind = dice.pick(&["log-", "log-", "log-", "log-", "group-", "table-"]);
     let files: Vec<&str> = machine.disk.files.names().filter(|file| file.starts_with(kind)).collect();
     // The end of the log has the most ways to go wrong.
@@ -54,7 +54,7 @@ pub(crate) fn uncover(cluster: &mut Cluster<'_>) {
     let places: Vec<_> = disks
         .flat_map(|(node, disk)| disk.medium.replacements().into_iter().map(move |place| (node, place)))
         .collect();
-    if let Some((node, (file, sector))) = places.get(cluster.env.dice.place(places.len())) {
+    if let Some((node, (file, sector))) = places.get(cluster.env.world.dice.place(places.len())) {
         cluster.env.count("fault: damage to an entry that has replaced another");
         change(cluster, *node, file, Damage::Bit, *sector..sector + 1);
     }
@@ -69,7 +69,7 @@ pub(crate) fn damage_end_of_log(cluster: &mut Cluster<'_>, node: usize) {
     let mut sectors = files.read(&file).unwrap_or_default().chunks(SECTOR);
     let count = sectors.len();
     let end = sectors.rposition(|sector| sector != [0; SECTOR]).map_or(0, |last| last + 1);
-    let damage = cluster.env.dice.pick(&[Damage::Bit, Damage::Unreadable]);
+    let damage = cluster.env.world.dice.pick(&[Damage::Bit, Damage::Unreadable]);
     change(cluster, node, &file, damage, end.saturating_sub(2)..count.min(end + 2));
 }
 
@@ -82,7 +82,7 @@ fn change(cluster: &mut Cluster<'_>, node: usize, file: &str, damage: Damage, se
     };
     let what = match damage {
         Damage::Bit => {
-            rot(&mut |bytes| bytes[env.dice.place(SECTOR)] ^= 1 << env.dice.below(8));
+            rot(&mut |bytes| bytes[env.world.dice.place(SECTOR)] ^= 1 << env.world.dice.below(8));
             "fault: a bit flips"
         }
         Damage::Zeros => {

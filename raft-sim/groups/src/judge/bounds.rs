@@ -2,12 +2,13 @@
 
 use raft_groups::Groups;
 use raft_sim_world::disk::VirtualDisk;
+use raft_sim_world::steps::GroupOptions;
 
 use super::Judge;
 use crate::env::Env;
 use crate::hosted::Hosted;
 use crate::medium::number_in;
-use crate::plan::{Settings, TIMEOUT};
+use crate::plan::TIMEOUT;
 
 /// The log has at most twice its live bytes, and so many segments more.
 const SPARE_SEGMENTS: u64 = 6;
@@ -21,7 +22,7 @@ impl Judge {
         env: &mut Env,
         node: usize,
         groups: &Groups<Hosted>,
-        options: &Settings,
+        options: &GroupOptions,
     ) {
         let (mut bytes, mut copies, mut stuck) = (0, [0; 5], 0);
         for group in &mut self.groups {
@@ -34,10 +35,10 @@ impl Judge {
                 seat.chunks[1] = None;
             }
             let (raft, [takes, sends]) =
-                (replica.raft(), seat.chunks.map(|at| at.is_some_and(|at| env.now < at + TIMEOUT / 10)));
+                (replica.raft(), seat.chunks.map(|at| at.is_some_and(|at| env.now() < at + TIMEOUT / 10)));
             bytes += replica.held_bytes();
             copies[0] += usize::from(seat.has_image());
-            stuck += usize::from(seat.has_image() && env.now > seat.frozen_at + 2 * TIMEOUT);
+            stuck += usize::from(seat.has_image() && env.now() > seat.frozen_at + 2 * TIMEOUT);
             // Voters and newcomers have separate turns.
             let is_voter = |member| usize::from(raft.configuration().is_voter(member));
             // A voter that has lost its snapshot abstains, and knows no members.
@@ -72,7 +73,7 @@ impl Judge {
     }
 
     /// What holds once a node has come to rest.
-    pub(crate) fn check_files(&self, env: &mut Env, node: usize, disk: &VirtualDisk, options: &Settings) {
+    pub(crate) fn check_files(&self, env: &mut Env, node: usize, disk: &VirtualDisk, options: &GroupOptions) {
         let medium = &self.disks[node].medium;
         // A damaged segment stays while it may have what a sole voter has lost.
         let is_kept = |file: &str| {

@@ -39,7 +39,7 @@ pub(crate) struct DiskRecord {
 impl Judge {
     /// A batch has ended. Its table counts before its segment.
     pub(crate) fn batch_done(&mut self, env: &mut Env, node: usize, disk: &VirtualDisk, has_table: bool) {
-        self.disks[node].wrote = env.now;
+        self.disks[node].wrote = env.now();
         if has_table {
             for slot in self.disks[node].medium.follow_table(disk) {
                 self.check_snapshot(env, node, slot, disk);
@@ -115,7 +115,7 @@ impl Judge {
         self.find_silent_losses(node, &medium);
         let record = &mut self.disks[node];
         (record.has_blank_table, record.all_hit, record.originals) = Default::default();
-        (record.medium, record.recovered, record.hit_tables) = (medium, env.now, [false; 2]);
+        (record.medium, record.recovered, record.hit_tables) = (medium, env.now(), [false; 2]);
         record.trusted = record.medium.rows.values().map(|row| row.identity.member).collect();
         let has_returned = |row: &&Row| !row.is_removed && record.gone.contains(&row.identity.member);
         if let Some(row) = record.medium.rows.values().find(has_returned) {
@@ -200,13 +200,13 @@ impl Judge {
         }
         disk.damaged.insert(file.into());
         let harm = disk.medium.harm(file, &whole, after);
-        disk.all_hit = harm.hits_all.then_some(env.now).or(disk.all_hit);
+        disk.all_hit = harm.hits_all.then_some(env.now()).or(disk.all_hit);
         for group in &mut self.groups {
             let Some(seat) = &mut group.seats[node] else { continue };
             let slot = disk.medium.find(seat.member).map_or(0, |(slot, _)| slot);
             if harm.hits_all || harm.hit.contains(&slot) || harm.traceless.contains(&slot) {
                 env.note(group.number, node, "judged: a replica that damage has hit");
-                seat.hit = Some(env.now);
+                seat.hit = Some(env.now());
             } else {
                 env.count("judged: a replica that damage has missed");
             }
@@ -230,7 +230,7 @@ impl Judge {
             let Some(row) = rows.find(|row| row.group == group.number && !row.is_removed) else { continue };
             let promises = |row: &Row| (row.state, row.last, row.is_removed);
             let seat = group.seat(node, row.identity.member);
-            (seat.hit, seat.is_suspect) = (Some(env.now), true);
+            (seat.hit, seat.is_suspect) = (Some(env.now()), true);
             let newest = later.medium.find(seat.member).map(|(_, newest)| newest);
             let lacks_promise = was_unaware || newest.is_none_or(|newest| promises(newest) != promises(row));
             if lacks_promise && (!is_copy || group.is_only_voter(row)) {

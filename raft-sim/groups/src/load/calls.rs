@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::cluster::{Cluster, Purpose};
 use crate::hosted::{Hosted, LastIndex};
-use crate::plan::{TIMEOUT, TRUE_RATE};
+use crate::plan::TIMEOUT;
 use crate::service::Request;
 
 /// The service repeats the request with this number until it has an outcome, or its time is over.
@@ -18,7 +18,7 @@ pub(super) fn request(cluster: &mut Cluster<'_>, group: usize, node: usize, numb
     let ask = match request {
         Request::Command(bytes) => {
             cluster.judge.groups[group].once.insert(xxh3_64(&bytes), None);
-            Ask::Command(ClientId(cluster.env.dice.below(2)), AnyCommand::new::<Hosted>(bytes.into()))
+            Ask::Command(ClientId(cluster.env.world.dice.below(2)), AnyCommand::new::<Hosted>(bytes.into()))
         }
         Request::Query(query) => Ask::Query(AnyQuery::new::<Hosted>(SendWrapper::new(query))),
     };
@@ -28,13 +28,13 @@ pub(super) fn request(cluster: &mut Cluster<'_>, group: usize, node: usize, numb
 /// Begins a bounded read, a backup or a page of a feed. These are in no history.
 pub(crate) fn read(cluster: &mut Cluster<'_>, group: usize, node: usize) {
     let status = cluster.replica(node, group).map(|replica| replica.raft().status());
-    let (record, dice, now) = (&cluster.judge.groups[group], &mut cluster.env.dice, cluster.env.now);
+    let (now, record, dice) = (cluster.env.now(), &cluster.judge.groups[group], &mut cluster.env.world.dice);
     let age = dice.pick(&[TIMEOUT / 10, 3 * TIMEOUT, 8 * TIMEOUT]);
     let (latest, older) = (record.applied_before(now), record.applied_before(now.saturating_sub(age)));
     let query = AnyQuery::new::<Hosted>(SendWrapper::new(Rc::new(LastIndex)));
     let (ask, purpose) = match dice.below(8) {
         0..3 => {
-            let on_its_clock = Span(age * cluster.plan.clock_rates[node] / TRUE_RATE);
+            let on_its_clock = Span(cluster.drift.local(node, age));
             (Ask::Read(query, Bound::Age(on_its_clock)), Purpose::Fresh(older))
         }
         3 if age < TIMEOUT => (Ask::Read(query, Bound::Index(latest)), Purpose::Fresh(latest)),

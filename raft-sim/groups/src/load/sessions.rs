@@ -59,10 +59,10 @@ impl Sessions {
     ) -> Option<Ended> {
         let Some((request, command, repeats)) = self.open.remove(&(group, number)) else { return Some(how) };
         let how = if repeats > 0 && matches!(how, Ended::Refused) { Ended::Unknown } else { how };
-        let (id, dice) = (cluster.judge.groups[group].id, &mut cluster.env.dice);
+        let (id, dice) = (cluster.judge.groups[group].id, &mut cluster.env.world.dice);
         let is_unanswered =
             matches!(how, Ended::Unknown) || (matches!(how, Ended::Response(_)) && dice.one_in(4));
-        let node = dice.place(cluster.plan.nodes());
+        let node = dice.place(cluster.machines.len());
         if is_unanswered
             && repeats < REPEATS_MAX
             && let Some(Ok(ticket)) =

@@ -1,11 +1,13 @@
 //! Stages in which one node or one group is in trouble for long, while the others must go on. Each begins with a cluster at rest.
 
 use raft_core::Index;
+use raft_sim_world::steps::{Fault, Stage};
+use raft_sim_world::world::{End, Host, Verdict};
 
 use super::{REST_TIMEOUTS, Run};
-use crate::cluster::{Mishap, Trouble};
+use crate::cluster::Mishap;
 use crate::judge::Phase;
-use crate::plan::{PADDING_BYTES_MAX, Stage, TIMEOUT};
+use crate::plan::{PADDING_BYTES_MAX, TIMEOUT};
 use crate::progress;
 use crate::service::Wish;
 
@@ -17,12 +19,12 @@ const WRITES_MAX: u64 = 400;
 impl Run<'_> {
     /// The disk of a leader's node has no free byte. The rule `full-disk` fails if that ends the node's process, or if the node can't remove
     /// a replica.
-    pub(super) fn fill_disk(&mut self, stage: Stage) -> Option<()> {
+    pub(super) fn fill_disk(&mut self, stage: Stage) -> Verdict {
         self.stage("the disk of a node is full");
         let groups = progress::viable(&self.cluster);
-        let Some(node) = groups.iter().find_map(|group| self.cluster.leader(*group)) else { return Some(()) };
+        let Some(node) = groups.iter().find_map(|group| self.cluster.leader(*group)) else { return Ok(()) };
         self.cluster.env.count("judged: a full disk");
-        self.cluster.afflict(node, Trouble::FullDisk(self.cluster.machines[node].disk.used()), u64::MAX);
+        self.begin_fault(node, Fault::DiskFull(0), u64::MAX)?;
         for round in 0..FULL_DISK_ROUNDS {
             if stage == Stage::StartOnFullDisk && round % 8 == 0 {
                 self.cluster.crash(node, Mishap::Kill);
@@ -37,35 +39,35 @@ impl Run<'_> {
             }
             self.round()?;
         }
-        self.wait(REST_TIMEOUTS, &|run| progress::runs(&run.cluster, node))?;
+        self.wait_for(REST_TIMEOUTS, &|run| progress::runs(&run.cluster, node))?;
         let seats = self.cluster.judge.groups.iter().map(|group| &group.seats[node]);
         if let Some((group, Some(seat))) = seats.enumerate().find(|(_, seat)| seat.is_some()) {
             let member = seat.member;
             self.operator.delete(group);
-            self.wait(REST_TIMEOUTS, &|run| progress::removed(&run.cluster, group, member))?;
+            self.wait_for(REST_TIMEOUTS, &|run| progress::removed(&run.cluster, group, member))?;
         }
         self.heal(u64::MAX)?;
         self.serve(Wish::Write, Run::round)
     }
 
     /// A node misses writes, and returns with an empty disk. The groups must fall quiet before the operator has replaced its replicas.
-    pub(super) fn return_empty(&mut self) -> Option<()> {
+    pub(super) fn return_empty(&mut self) -> Verdict {
         self.stage("a node loses its disk");
-        let node = self.cluster.env.dice.place(self.cluster.plan.nodes());
+        let node = self.any_node();
         self.operator.is_away = true;
-        self.cluster.afflict(node, Trouble::Down, u64::MAX);
+        self.begin_fault(node, Fault::Kill, u64::MAX)?;
         self.serve(Wish::Write, Run::round)?;
         self.cluster.replace_disk(node);
         self.heal(u64::MAX)?;
         self.pass(3 * TIMEOUT)?;
         self.cluster.env.count("judged: a node that has returned empty");
-        self.wait(REST_TIMEOUTS, &|run| progress::at_rest(&run.cluster))?;
+        self.wait_for(REST_TIMEOUTS, &|run| progress::at_rest(&run.cluster))?;
         self.operator.is_away = false;
         self.drain(None)
     }
 
     /// The states have a deadline a day away, and nobody writes. The groups must append no entries.
-    pub(super) fn await_far_deadline(&mut self) -> Option<()> {
+    pub(super) fn await_far_deadline(&mut self) -> Verdict {
         self.stage("all groups are idle, with a deadline that is a day away");
         let groups = progress::viable(&self.cluster);
         let before = Vec::from_iter(groups.iter().map(|group| self.standing(*group)));
@@ -76,14 +78,14 @@ impl Run<'_> {
                 self.cluster.env.breach("quiet", group, 0, "writes entries while it is idle");
             }
         }
-        Some(())
+        Ok(())
     }
 
     /// A newcomer starts from another state than the founder of its group. It must be refused, and not even become a learner.
-    pub(super) fn enter_with_other_state(&mut self) -> Option<()> {
+    pub(super) fn enter_with_other_state(&mut self) -> Verdict {
         self.stage("a newcomer has another initial state");
         let group = self.found_groups(1, 1)?[0];
-        self.cluster.afflict(1, Trouble::Diverges(group), u64::MAX);
+        self.begin_fault(1, Fault::Diverges(group), u64::MAX)?;
         self.operator.grow(group, 1);
         // The first round creates the replica, and the second one lets it enter.
         (0..2).try_for_each(|_| self.round())?;
@@ -100,23 +102,23 @@ impl Run<'_> {
     }
 
     /// Founds groups with replicas on the first `size` nodes, and waits for rest.
-    pub(super) fn found_groups(&mut self, count: usize, size: usize) -> Option<Vec<usize>> {
+    pub(super) fn found_groups(&mut self, count: usize, size: usize) -> Result<Vec<usize>, End> {
         let first = self.cluster.judge.groups.len();
         (0..count).for_each(|_| self.operator.found(&mut self.cluster, 0, size));
         self.drain(None)?;
-        Some((first..self.cluster.judge.groups.len()).collect())
+        Ok((first..self.cluster.judge.groups.len()).collect())
     }
 
     /// The state machine of one follower is stuck, while its group takes writes. The log of that node must stay bounded.
-    pub(super) fn outrun_follower(&mut self) -> Option<()> {
+    pub(super) fn outrun_follower(&mut self) -> Verdict {
         self.stage("a follower's state machine is stuck under load");
-        let limit = self.cluster.plan.settings.log_bytes_max;
+        let limit = self.cluster.setup.options.log_bytes_max;
         let writes = 4 * limit / PADDING_BYTES_MAX;
         let Some((group, node)) = self.spare_follower().filter(|_| (1..=WRITES_MAX).contains(&writes)) else {
-            return Some(());
+            return Ok(());
         };
         let before = self.cluster.judge.disks[node].medium.live_bytes();
-        self.cluster.afflict(node, Trouble::Stuck(group), u64::MAX);
+        self.begin_fault(node, Fault::Stuck(group), u64::MAX)?;
         for _ in 0..writes {
             let leader = self.cluster.leader(group).unwrap_or(node);
             self.load.ask(&mut self.cluster, group, leader, Wish::Write, PADDING_BYTES_MAX);
@@ -141,16 +143,16 @@ impl Run<'_> {
                     && self.cluster.leader(group) != Some(*node)
                     && record.has_majority(&|other| other != *node)
             };
-            Some((group, (0..self.cluster.plan.nodes()).find(is_spare)?))
+            Some((group, (0..self.cluster.nodes()).find(is_spare)?))
         })
     }
 
     /// One node has a slow disk, and all groups have a steady load. Balancing must not keep moving the leaders.
-    pub(super) fn slow_down_node(&mut self) -> Option<()> {
+    pub(super) fn slow_down_node(&mut self) -> Verdict {
         self.stage("a node has a slow disk under load");
-        let (groups, node) =
-            (progress::viable(&self.cluster), self.cluster.env.dice.place(self.cluster.plan.nodes()));
-        self.cluster.afflict(node, Trouble::SlowDisk, u64::MAX);
+        let (groups, node) = (progress::viable(&self.cluster), self.any_node());
+        let slow_disk = self.cluster.env.timing().slow_disk();
+        self.begin_fault(node, slow_disk, u64::MAX)?;
         let mut terms = [0; 2];
         for sum in &mut terms {
             for round in 0..50 * 6 {

@@ -2,13 +2,14 @@
 
 use raft_core::{Incarnation, Member, Target};
 use raft_groups::{Groups, Recovery};
+use raft_sim_world::steps::{Fault, Links};
+use raft_sim_world::world::{Host, Verdict};
 
 use super::Run;
-use crate::cluster::Trouble;
 use crate::faults::{self, DiskCopy, NODE_FAULT_ENDS};
 use crate::judge::id_of;
 use crate::operator::created;
-use crate::plan::TIMEOUT;
+use crate::plan::{TIMEOUT, options_of};
 use crate::progress;
 use crate::service::Wish;
 
@@ -18,21 +19,25 @@ const INSIST_TIMEOUTS: u64 = 24;
 impl Run<'_> {
     /// The operator forces a bootstrap at a follower of a group that serves. That follower cannot reach its leader, or it has missed
     /// the replacement of all other voters.
-    pub(super) fn bootstrap_needlessly(&mut self) -> Option<()> {
+    pub(super) fn bootstrap_needlessly(&mut self) -> Verdict {
         self.stage("the operator forces a bootstrap of a healthy group");
         let group = self.found_groups(1, 3)?[0];
-        let Some(leader) = self.cluster.leader(group) else { return Some(()) };
-        let followers = (0..self.cluster.plan.nodes()).filter(|node| *node != leader);
+        let Some(leader) = self.cluster.leader(group) else { return Ok(()) };
+        let followers = (0..self.cluster.nodes()).filter(|node| *node != leader);
         let [victim, other] =
             Vec::from_iter(followers.filter(|node| self.cluster.raft(*node, group).is_some()))[..]
         else {
-            return Some(());
+            return Ok(());
         };
         (self.operator.is_away, self.cluster.judge.groups[group].is_void) = (true, true);
-        if self.cluster.env.dice.one_in(2) {
-            self.cluster.afflict(victim, Trouble::Cut { to: 1 << leader, from: 1 << leader }, u64::MAX);
+        if self.cluster.env.world.dice.one_in(2) {
+            self.begin_fault(
+                victim,
+                Fault::Cut(Links::Machines { to: 1 << leader, from: 1 << leader }),
+                u64::MAX,
+            )?;
         } else {
-            self.cluster.afflict(victim, Trouble::Down, u64::MAX);
+            self.begin_fault(victim, Fault::Kill, u64::MAX)?;
             self.move_to_new_replica(group, leader, other)?;
             self.heal(u64::MAX)?;
         }
@@ -49,7 +54,7 @@ impl Run<'_> {
     }
 
     /// Makes a new replica at `node` the only voter, and removes the old replicas there and at the leader.
-    fn move_to_new_replica(&mut self, group: usize, leader: usize, node: usize) -> Option<()> {
+    fn move_to_new_replica(&mut self, group: usize, leader: usize, node: usize) -> Verdict {
         let id = self.cluster.judge.groups[group].id;
         let is_alone = |run: &Self, at| {
             run.cluster.raft(at, group).is_some_and(|raft| {
@@ -73,23 +78,23 @@ impl Run<'_> {
         self.cluster.command(node, group, &|groups, now, id| groups.enter(now, id, Some(id_of(leader))));
         self.until("does not move", node, &mut |run| is_alone(run, node))?;
         self.cluster.command(leader, group, &Groups::force_remove);
-        Some(())
+        Ok(())
     }
 
     /// The copy and the follower that has missed the write are a majority. The safety rules fail if they elect a leader.
-    pub(super) fn start_from_old_copy(&mut self) -> Option<()> {
+    pub(super) fn start_from_old_copy(&mut self) -> Verdict {
         self.stage("a follower starts from an old copy of its files");
         let group = self.found_groups(1, 3)?[0];
-        let Some(leader) = self.cluster.leader(group) else { return Some(()) };
+        let Some(leader) = self.cluster.leader(group) else { return Ok(()) };
         let [copied, lagging] = [1, 2].map(|step| (leader + step) % 3);
         self.until("does not end its batch", copied, &mut |run| {
             run.cluster.machines[copied].is_between_batches()
         })?;
         let copy = DiskCopy::take(&self.cluster, copied);
-        self.cluster.afflict(lagging, Trouble::Down, NODE_FAULT_ENDS);
+        self.begin_fault(lagging, Fault::Kill, NODE_FAULT_ENDS)?;
         self.load.ask(&mut self.cluster, group, leader, Wish::Write, 0);
         self.pass(2 * TIMEOUT)?;
-        self.cluster.afflict(leader, Trouble::Down, u64::MAX);
+        self.begin_fault(leader, Fault::Kill, u64::MAX)?;
         copy.put_back(&mut self.cluster, true);
         self.heal(NODE_FAULT_ENDS)?;
         self.cluster.env.count("judged: an old copy without a witness");
@@ -99,19 +104,19 @@ impl Run<'_> {
     }
 
     /// The sectors around the end of an idle node's log go bad. Scrubbing must repair all that the next start would find.
-    pub(super) fn damage_idle_log(&mut self) -> Option<()> {
+    pub(super) fn damage_idle_log(&mut self) -> Verdict {
         self.stage("the end of an idle log is damaged");
-        let node = self.cluster.env.dice.place(self.cluster.plan.nodes());
+        let node = self.any_node();
         let is_idle = self.cluster.machines[node].is_between_batches();
-        if self.cluster.plan.settings.scrub_pause.is_none() || !is_idle || self.start_finds_damage(node) {
-            return Some(());
+        if self.cluster.setup.options.scrub_pause.is_none() || !is_idle || self.start_finds_damage(node) {
+            return Ok(());
         }
         faults::damage_end_of_log(&mut self.cluster, node);
         self.cluster.env.count("judged: damage to an idle log");
         for _ in 0..INSIST_TIMEOUTS {
             self.pass(2 * TIMEOUT)?;
             if !self.start_finds_damage(node) {
-                return Some(());
+                return Ok(());
             }
         }
         self.cluster.env.breach(
@@ -120,14 +125,14 @@ impl Run<'_> {
             node,
             "would find damage at its next start, although it has scrubbed its files",
         );
-        None
+        self.cluster.env.verdict()
     }
 
     /// Whether a start of this node would now find a damaged replica of a group that has a majority.
     fn start_finds_damage(&self, node: usize) -> bool {
         let (disk, owner) =
             (&self.cluster.machines[node].disk, Member { id: id_of(node), incarnation: Incarnation(0) });
-        let Ok(recovery) = Recovery::start(self.cluster.plan.settings.options(), owner, disk) else {
+        let Ok(recovery) = Recovery::start(options_of(&self.cluster.setup.options), owner, disk) else {
             return true;
         };
         let viable = progress::viable(&self.cluster);

@@ -11,6 +11,7 @@ use raft_core::replica::Applier;
 use raft_core::snapshot::{Source, SourceError};
 use raft_groups::Groups;
 use raft_sim_world::machine::Written;
+use raft_sim_world::world::{End, Host, Verdict};
 
 use super::{REST_TIMEOUTS, Run};
 use crate::cluster::{Fuse, Mishap, Work};
@@ -35,20 +36,20 @@ impl Source for Pipe {
 }
 
 impl Run<'_> {
-    pub(super) fn recover_group(&mut self) -> Option<()> {
+    pub(super) fn recover_group(&mut self) -> Verdict {
         self.stage("a group loses all replicas but one");
-        let nodes = self.cluster.plan.nodes();
+        let nodes = self.cluster.nodes();
         let is_shared = |group: &usize| self.cluster.judge.groups[*group].members().len() > 1;
         let groups = Vec::from_iter(progress::viable(&self.cluster).into_iter().filter(is_shared));
-        let Some(&old) = groups.get(self.cluster.env.dice.place(groups.len())) else { return Some(()) };
+        let Some(&old) = groups.get(self.cluster.env.world.dice.place(groups.len())) else { return Ok(()) };
         let holders = Vec::from_iter((0..nodes).filter(|node| self.cluster.replica(*node, old).is_some()));
-        let survivor = self.cluster.env.dice.pick(&holders);
+        let survivor = self.cluster.env.world.dice.pick(&holders);
         let (digest, backup) = self.look_at_state(survivor, old)?;
         (self.operator.is_away, self.cluster.judge.groups[old].is_void) = (true, true);
         for node in (0..nodes).filter(|node| *node != survivor) {
             self.cluster.command(node, old, &Groups::force_remove);
         }
-        let backup = self.cluster.env.dice.one_in(2).then_some(backup);
+        let backup = self.cluster.env.world.dice.one_in(2).then_some(backup);
         let group = self.bring_back(survivor, old, backup)?;
         let id = self.cluster.judge.groups[group].id;
         self.stage("the other nodes enter it");
@@ -75,8 +76,8 @@ impl Run<'_> {
     }
 
     /// Repeats a restore or a forced bootstrap until it has succeeded. Returns the group that has the data then.
-    fn bring_back(&mut self, node: usize, old: usize, backup: Option<Pipe>) -> Option<usize> {
-        let (mut group, mut crashes) = (old, self.cluster.env.dice.below(4));
+    fn bring_back(&mut self, node: usize, old: usize, backup: Option<Pipe>) -> Result<usize, End> {
+        let (mut group, mut crashes) = (old, self.cluster.env.world.dice.below(4));
         self.until("does not come back", node, &mut |run| {
             let cluster = &mut run.cluster;
             let has_leapt = |index: Index| u128::from(index.0) >= TIME_OF_DAY.as_micros();
@@ -101,7 +102,7 @@ impl Run<'_> {
                 }
             };
             if is_begun && crashes > 0 {
-                let dice = &mut cluster.env.dice;
+                let dice = &mut cluster.env.world.dice;
                 let (work, mishap) =
                     (dice.pick(&[Work::Job, Work::Batch]), dice.pick(&[Mishap::Kill, Mishap::PowerLoss]));
                 cluster.machines[node].disk.fuse = Some(Fuse { work, after: dice.below(8), mishap });
@@ -110,11 +111,11 @@ impl Run<'_> {
             false
         })?;
         self.cluster.machines[node].disk.fuse = None;
-        Some(group)
+        Ok(group)
     }
 
     /// The digest and a backup of a replica's state.
-    fn look_at_state(&mut self, node: usize, group: usize) -> Option<(Option<u64>, Pipe)> {
+    fn look_at_state(&mut self, node: usize, group: usize) -> Result<(Option<u64>, Pipe), End> {
         let (id, (sender, receiver)) = (self.cluster.judge.groups[group].id, channel());
         let mut found = None;
         self.until("does not show its state", node, &mut |run| {
@@ -131,7 +132,7 @@ impl Run<'_> {
             }
             found.is_some()
         })?;
-        found
+        Ok(found.expect("the wait has ended with it"))
     }
 
     /// Calls `step` every three election timeouts until it returns true.
@@ -140,14 +141,14 @@ impl Run<'_> {
         otherwise: &str,
         node: usize,
         step: &mut dyn FnMut(&mut Self) -> bool,
-    ) -> Option<()> {
+    ) -> Verdict {
         for _ in 0..REST_TIMEOUTS / 3 {
             if step(self) {
-                return Some(());
+                return Ok(());
             }
             self.pass(3 * TIMEOUT)?;
         }
         self.cluster.env.breach("recovery", None, node, &format!("has a group that {otherwise}"));
-        None
+        self.cluster.env.verdict()
     }
 }

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use raft_groups::Groups;
+use raft_sim_world::steps::{Fault, Links};
+use raft_sim_world::world::{End, Host, Verdict};
 
 use super::recovery::TIME_OF_DAY;
 use super::{REST_TIMEOUTS, Run};
-use crate::cluster::{Mishap, Trouble};
-use crate::faults;
+use crate::cluster::Mishap;
 use crate::judge::{id_of, node_of};
 use crate::load::{AVAILABILITY_TIMEOUTS, Scope};
 use crate::plan::TIMEOUT;
@@ -25,18 +26,18 @@ const MISTAKEN_ROUNDS: usize = 48;
 
 impl Run<'_> {
     /// All disks are full, and the nodes restart again and again, together or in turn. Reads must be answered after each round.
-    pub(super) fn restart_on_full_disks(&mut self) -> Option<()> {
+    pub(super) fn restart_on_full_disks(&mut self) -> Verdict {
         self.stage("all disks are full, and the nodes restart repeatedly");
-        let nodes = Vec::from_iter(0..self.cluster.plan.nodes());
-        if self.cluster.env.dice.one_in(2) {
+        let nodes = Vec::from_iter(0..self.cluster.nodes());
+        if self.cluster.env.world.dice.one_in(2) {
             self.cluster.segment_bytes = LONG_SEGMENT_BYTES;
             self.restart(&nodes)?;
             self.serve(Wish::Write, Run::round)?;
         }
         for &node in &nodes {
-            self.cluster.afflict(node, Trouble::FullDisk(self.cluster.machines[node].disk.used()), u64::MAX);
+            self.begin_fault(node, Fault::DiskFull(0), u64::MAX)?;
         }
-        let together = self.cluster.env.dice.pick(&[1, nodes.len(), nodes.len()]);
+        let together = self.cluster.env.world.dice.pick(&[1, nodes.len(), nodes.len()]);
         self.load.scope = Scope::FullDisks;
         for _ in 0..RESTARTS {
             nodes.chunks(together).try_for_each(|some| self.restart(some))?;
@@ -49,24 +50,26 @@ impl Run<'_> {
         self.heal_and_serve()
     }
 
-    fn restart(&mut self, nodes: &[usize]) -> Option<()> {
-        let mishap = self.cluster.env.dice.pick(&[Mishap::Kill, Mishap::PowerLoss]);
+    fn restart(&mut self, nodes: &[usize]) -> Verdict {
+        let mishap = self.cluster.env.world.dice.pick(&[Mishap::Kill, Mishap::PowerLoss]);
         nodes.iter().for_each(|node| self.cluster.crash(*node, mishap));
-        self.wait(REST_TIMEOUTS, &|run| nodes.iter().try_for_each(|node| progress::runs(&run.cluster, *node)))
+        self.wait_for(REST_TIMEOUTS, &|run| {
+            nodes.iter().try_for_each(|node| progress::runs(&run.cluster, *node))
+        })
     }
 
     /// One node loses its links to some of the others. The healthy majorities must serve, and mistaken calls at that node must be
     /// refused. Then the operator moves each leader to a voter that reaches all members, and the members at both ends of a cut must serve.
-    pub(super) fn partition_partially(&mut self) -> Option<()> {
+    pub(super) fn partition_partially(&mut self) -> Verdict {
         self.stage("a node loses its links to some of the others");
         let (_, victim) = self.leader_of_new_group()?;
-        let (nodes, dice) = (self.cluster.plan.nodes(), &mut self.cluster.env.dice);
+        let (nodes, dice) = (self.cluster.nodes(), &mut self.cluster.env.world.dice);
         let mut others = Vec::from_iter((0..nodes).filter(|node| *node != victim));
         others.rotate_left(dice.place(nodes - 1));
         others.truncate(dice.pick(&[1, nodes - 2]));
         let bits = others.iter().fold(0, |bits, node| bits | 1 << node);
         let (to, from) = dice.pick(&[(bits, bits), (bits, bits), (bits, 0), (0, bits)]);
-        self.cluster.afflict(victim, Trouble::Cut { to, from }, u64::MAX);
+        self.begin_fault(victim, Fault::Cut(Links::Machines { to, from }), u64::MAX)?;
         self.call_mistakenly(victim)?;
         self.serve(Wish::Write, Run::round)?;
         self.lead_from_connected_voters()?;
@@ -75,7 +78,7 @@ impl Run<'_> {
             self.cluster.env.count("judged: requests at one end of a cut");
             self.load.forget_demands();
             self.load.scope = Scope::At(node);
-            let wish = self.cluster.env.dice.pick(&[Wish::Write, Wish::Read]);
+            let wish = self.cluster.env.world.dice.pick(&[Wish::Write, Wish::Read]);
             self.serve(wish, Run::round)?;
         }
         self.heal_and_serve()
@@ -83,7 +86,7 @@ impl Run<'_> {
 
     /// The operator tries to bootstrap and to remove replicas of this node, as if their groups had failed. Each of those groups has a
     /// healthy majority, of which the node reaches a member. Half of the groups are left alone, because the calls wake them.
-    fn call_mistakenly(&mut self, node: usize) -> Option<()> {
+    fn call_mistakenly(&mut self, node: usize) -> Verdict {
         let mut groups = Vec::from_iter(progress::viable(&self.cluster).into_iter().rev().step_by(2));
         groups.retain(|group| {
             let mut members = self.cluster.judge.groups[*group].members().into_iter().map(node_of);
@@ -99,7 +102,7 @@ impl Run<'_> {
             }
             self.round()?;
         }
-        Some(())
+        Ok(())
     }
 
     /// Forces a bootstrap of a group that has a healthy majority.
@@ -113,7 +116,7 @@ impl Run<'_> {
     }
 
     /// Transfers the leadership of each group to a voter that reaches all members, unless its leader does.
-    fn lead_from_connected_voters(&mut self) -> Option<()> {
+    fn lead_from_connected_voters(&mut self) -> Verdict {
         self.stage("the operator moves the leaders to voters that reach all members");
         let mut groups = progress::viable(&self.cluster);
         for _ in 0..6 * AVAILABILITY_TIMEOUTS {
@@ -131,43 +134,43 @@ impl Run<'_> {
                 true
             });
             if groups.is_empty() {
-                return Some(());
+                return Ok(());
             }
             self.round()?;
         }
         let node = self.cluster.fully_connected_members(groups[0])[0];
         self.cluster.env.breach("availability", groups[0], node, "does not get the leadership by a transfer");
-        None
+        self.cluster.env.verdict()
     }
 
     /// A leader's node and one more node have a fault each. The healthy majorities must serve. With fewer than five nodes, two faulty
     /// nodes would leave no majority, so both faults strike the leader's node.
-    pub(super) fn combine_faults(&mut self) -> Option<()> {
+    pub(super) fn combine_faults(&mut self) -> Verdict {
         let (group, _) = self.leader_of_new_group()?;
         for _ in 0..PAIRS {
             self.stage("two faults begin, and last");
-            let (nodes, first) = (self.cluster.plan.nodes(), self.cluster.leader(group).unwrap_or(0));
-            let step = if nodes < 5 { 0 } else { 1 + self.cluster.env.dice.place(nodes - 1) };
-            faults::begin_pair(&mut self.cluster, group, [first, (first + step) % nodes]);
+            let (nodes, first) = (self.cluster.nodes(), self.cluster.leader(group).unwrap_or(0));
+            let step = if nodes < 5 { 0 } else { 1 + self.cluster.env.world.dice.place(nodes - 1) };
+            self.begin_two_faults(group, [first, (first + step) % nodes])?;
             self.cluster.env.count("judged: two faults at once");
             // The first requests come before the nodes have noticed the faults.
             for wish in [Wish::Write, Wish::Read, Wish::Write] {
                 self.serve(wish, Run::round)?;
-                (0..self.cluster.env.dice.octaves(5)).try_for_each(|_| self.round())?;
+                (0..self.cluster.env.world.dice.octaves(5)).try_for_each(|_| self.round())?;
             }
             self.heal_and_serve()?;
         }
-        Some(())
+        Ok(())
     }
 
     /// Creates a group with a voter on every node, and returns it with its leader.
-    fn leader_of_new_group(&mut self) -> Option<(usize, usize)> {
-        let group = self.found_groups(1, self.cluster.plan.nodes())?[0];
-        Some((group, self.cluster.leader(group).unwrap_or(0)))
+    fn leader_of_new_group(&mut self) -> Result<(usize, usize), End> {
+        let group = self.found_groups(1, self.cluster.nodes())?[0];
+        Ok((group, self.cluster.leader(group).unwrap_or(0)))
     }
 
     /// No known defect outlasts the faults that it needs.
-    fn heal_and_serve(&mut self) -> Option<()> {
+    fn heal_and_serve(&mut self) -> Verdict {
         self.stage("the faults are healed");
         self.load.forget_demands();
         self.load.scope = Scope::Healthy;

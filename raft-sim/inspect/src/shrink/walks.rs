@@ -2,11 +2,13 @@
 //! steps are repeated less often, the cluster gets fewer voters and clients, and its hardware gets the usual speeds. Finally,
 //! each step of a short walk tries other random numbers, and keeps those with which the run is smaller.
 
+use std::cell::Cell;
+
 use raft_sim_world::plan::{Walk, Walks};
-use raft_sim_world::run::{RunOptions, RunReport};
+use raft_sim_world::run::{RunOptions, RunReport, WorldKind};
 
 use super::{Shrunk, Size, is_judged_at_end};
-use crate::worlds::{IsOver, Runner};
+use crate::simulation::Runner;
 
 /// The lengths of the runs of steps that are deleted.
 const LENGTHS: [usize; 8] = [64, 32, 16, 8, 4, 3, 2, 1];
@@ -15,18 +17,19 @@ const REROLLS: u64 = 16;
 const FEW_STEPS: usize = 12;
 
 /// The walk that fails, without all that its failure does not need. None if no walk of the plan fails.
-pub(crate) fn shrink(
+pub fn shrink_walks(
     plan: &Walks,
-    run: &Runner<'_, Walks>,
-    is_over: IsOver<'_>,
+    run: &Runner<'_>,
+    is_over: &dyn Fn() -> bool,
     on_progress: &mut dyn FnMut(&RunReport),
 ) -> Option<Shrunk> {
-    let first = run(plan, RunOptions::traced());
+    let first = run(plan, &RunOptions::traced());
     let wanted = cause(&first)?;
     let mut best = plan.with_only(first.trace.walk.clone()?);
     let mut least = effort(&first);
+    let failed_at = Cell::new(first.failure.as_ref()?.time);
     let mut try_plan = |best: &mut Walks, smaller: Walks, must_do_less: bool| {
-        let report = (!is_over()).then(|| run(&smaller, RunOptions::default()));
+        let report = (!is_over()).then(|| run(&smaller, &RunOptions::default()));
         let Some(report) = report.filter(|report| cause(report).as_ref() == Some(&wanted)) else {
             return false;
         };
@@ -34,6 +37,7 @@ pub(crate) fn shrink(
             return false;
         }
         least = effort(&report);
+        report.failure.iter().for_each(|failure| failed_at.set(failure.time));
         on_progress(&report);
         *best = smaller;
         true
@@ -41,6 +45,8 @@ pub(crate) fn shrink(
     let mut before = None;
     while before.replace(best.clone()).as_ref() != Some(&best) {
         let mut try_walk = |best: &mut Walks, walk: Walk| try_plan(best, best.with_only(walk), false);
+        let ended = best.walks[0].ending_by(failed_at.get().div_ceil(1_000));
+        ended.map(|walk| try_walk(&mut best, walk));
         for length in LENGTHS {
             for start in (0..best.walks[0].length()).step_by(length.div_ceil(4)).rev() {
                 best.walks[0].without(start..start + length).map(|walk| try_walk(&mut best, walk));
@@ -63,7 +69,7 @@ pub(crate) fn shrink(
         }
     }
     // Code that is not deterministic may end otherwise this time.
-    let last = Some(run(&best, RunOptions::traced())).filter(|report| cause(report) == Some(wanted));
+    let last = Some(run(&best, &RunOptions::traced())).filter(|report| cause(report) == Some(wanted));
     Some(Shrunk { before: Size::of(&first), report: last.unwrap_or(first) })
 }
 
@@ -74,11 +80,14 @@ fn effort(report: &RunReport) -> (u64, u64) {
 }
 
 /// Most rules of a walk have several causes, which only their words tell apart. The words about an application contain its commands
-/// and states, which change as the walk shrinks.
+/// and states, and those about a subject or under the other presets name times and sets of nodes, which all change as the walk shrinks.
+/// A known defect is a cause of its own.
 fn cause(report: &RunReport) -> Option<(String, String)> {
     let failure = report.failure.as_ref()?;
     let is_of_application = report.trace.clients > 0
         && (is_judged_at_end(failure) || ["clients", "panic"].contains(&&*failure.oracle));
-    let words = if is_of_application { "" } else { &failure.what };
+    let (trace, world) = (&report.trace, &report.trace.world);
+    let has_stable_words = !is_of_application && !trace.is_of_subject && world.kind == WorldKind::Replica;
+    let words = if has_stable_words { &failure.what } else { world.known_defect.unwrap_or_default() };
     Some((failure.oracle.clone(), words.replace(|it: char| it.is_ascii_hexdigit(), "")))
 }

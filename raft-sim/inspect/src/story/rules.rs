@@ -22,7 +22,7 @@ impl Rule {
         let folder = match self.file.split(['/', '.']).next() {
             Some("check" | "user") => "",
             Some("oracle") => "oracles/",
-            Some("groups" | "outside" | "explore" | "xtask") => {
+            Some("groups" | "explore" | "xtask") => {
                 return format!("raft-sim/{}", self.file.replacen('/', "/src/", 1));
             }
             Some(_) | None => "world/",
@@ -311,19 +311,19 @@ pub const RULES: &[Rule] = &[
         "The implementation under test (the `Subject`) reports each `Fact` that its declared capabilities require.", OWN, "subject/closing.rs"),
     rule("availability", "A healthy majority does not serve",
         "A majority that has been healthy and connected for ten seconds serves clients and the operator. In multi-Raft, it completes a request within 20 election timeouts.",
-        OWN, "outside/availability.rs"),
+        OWN, "lasting/availability.rs"),
     rule("freshness", "Bounded read is too old",
         "A bounded-staleness read sees the latest write that its bound requires.",
-        OWN, "outside/readers.rs"),
+        OWN, "lasting/readers.rs"),
     rule("feed", "Feed differs from the applied commands",
         "A page of a feed contains exactly the commands that were applied in its index range.",
-        OWN, "outside/readers.rs"),
+        OWN, "lasting/readers.rs"),
     rule("learner", "Learner is missing, or votes",
         "An added learner is a member, and does not vote until it is promoted.",
-        OWN, "outside/operator.rs"),
+        OWN, "lasting/operator.rs"),
     rule("succession", "Slow or needless change of leader",
         "A leader that stops or is killed is replaced before an election timeout expires, and a forged report that its process has died deposes no leader. A multi-Raft group elects a leader even if it receives no requests.",
-        OWN, "outside/succession.rs"),
+        OWN, "lasting/succession.rs"),
     rule("only-the-hit", "Damage reported without cause",
         "A replica abstains or reports damage only if its own data was damaged.",
         OWN, "groups/judge.rs"),

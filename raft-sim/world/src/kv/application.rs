@@ -4,15 +4,14 @@ use std::any::Any;
 
 use raft_core::replica::erased::{AnyCommand, AnyMachine, AnyQuery};
 use raft_node::ClientId;
-use raft_sim_oracles::failure::{Breach, Failure};
+use raft_sim_oracles::failure::Failure;
 use raft_sim_oracles::sorted::Map;
 
 use super::Kv;
 use super::clients::{KvWorkload, words};
-use crate::choices::{Choices, Draw};
-use crate::swarm::draw_weights;
-use crate::walk::{Application, Failed};
+use crate::draw::Draw;
 use crate::workload::{Answer, Ask, AskOf, At};
+use crate::world::{Answered, Application, Failed, Wish};
 
 /// The clients contend for at most this many keys at a time.
 const HOT_KEYS_MAX: u64 = 6;
@@ -31,8 +30,7 @@ pub(crate) struct KvApplication {
 
 impl KvApplication {
     pub(crate) fn new(seed: u64, clients: u32) -> KvApplication {
-        let mut choices = Choices::seeded(seed);
-        let d = &mut choices.open("load", 0);
+        let d = &mut Draw::new(seed, "load", 0);
         KvApplication {
             workload: KvWorkload::new(d.between(1, HOT_KEYS_MAX) as u32, draw_weights(d)),
             idle: (0..clients).map(|client| (client, client.into())).collect(),
@@ -47,13 +45,18 @@ impl KvApplication {
     }
 }
 
+/// The weights of the kinds of operation. The clients always write and read, because otherwise the history proves nothing.
+fn draw_weights(d: &mut Draw<'_>) -> [u32; 5] {
+    [5, 0, 0, 0, 10].map(|least| least + if d.below(4) == 0 { 0 } else { d.between(1, 100) as u32 })
+}
+
 /// No two calls or returns of a walk share a moment, so the time orders them.
 fn at(time: u64) -> At {
     At { time, sequence: time }
 }
 
 impl Application for KvApplication {
-    fn state_machine(&self) -> AnyMachine {
+    fn state_machine(&self, _: usize) -> AnyMachine {
         AnyMachine::new(Kv::default())
     }
 
@@ -61,13 +64,13 @@ impl Application for KvApplication {
         false
     }
 
-    fn begin(&mut self, draw: &mut Draw<'_>, now: u64, id: u64) -> Option<raft_node::Ask> {
+    fn begin(&mut self, draw: &mut Draw<'_>, now: u64, id: u64, wish: Wish) -> Option<raft_node::Ask> {
         if self.idle.is_empty() {
             return None;
         }
         let ask = match &mut self.closing {
             Some(left) => left.pop()?,
-            None => self.workload.ask(draw),
+            None => self.workload.ask(draw, wish),
         };
         let (client, process) = self.idle.swap_remove(draw.below(self.idle.len() as u64) as usize);
         self.workload.invoked(process, &ask, at(now));
@@ -89,13 +92,7 @@ impl Application for KvApplication {
         words(&self.operation(id).2, None).0
     }
 
-    fn end(
-        &mut self,
-        now: u64,
-        id: u64,
-        result: Result<raft_node::Answer, Failed>,
-        is_traced: bool,
-    ) -> String {
+    fn end(&mut self, now: u64, id: u64, result: Result<Answered, Failed>, is_traced: bool) -> String {
         let (client, mut process, ask) = self.open.remove(&id).expect("each operation ends once");
         let answer = result.map(Answer::opened);
         match (&answer, &ask) {
@@ -119,8 +116,6 @@ impl Application for KvApplication {
         Ok(())
     }
 
-    fn crashed(&mut self, _: usize) {}
-
     fn begin_closing(&mut self) {
         let mut all: Vec<_> = (0..).map_while(|step| self.workload.closing(0, 1, step)).collect();
         all.reverse();
@@ -137,9 +132,5 @@ impl Application for KvApplication {
 
     fn verdict(&self) -> Result<(), Failure> {
         self.workload.verdict()
-    }
-
-    fn explain(&self, breach: &Breach) -> Breach {
-        breach.clone()
     }
 }

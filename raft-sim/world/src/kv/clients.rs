@@ -7,9 +7,10 @@ use raft_check::kv::{Action, Answer as Told, KvHistory, KvModel, Operation};
 use raft_check::{Budget, Call, HistoryError, Model, OperationId, ProcessId, Stamp, Verdict, check, export};
 use raft_sim_oracles::failure::{Failure, FailureKind};
 
-use crate::choices::Draw;
+use crate::draw::Draw;
 use crate::kv::{Command, Key, Kv, Query, Response, Versioned};
 use crate::workload::{Answer, AnswerOf, Ask, AskOf, At, OperationHandle};
+use crate::world::Wish;
 
 /// The checker's budget for one history. A key of a run has a few hundred operations.
 const BUDGET: Budget = Budget { configurations: 2_000_000 };
@@ -155,7 +156,7 @@ pub(crate) fn words(ask: &AskOf<Kv>, answer: Option<&AnswerOf<Kv>>) -> (Option<S
 
 impl KvWorkload {
     /// A client's next operation.
-    pub(crate) fn ask(&mut self, draw: &mut Draw<'_>) -> AskOf<Kv> {
+    pub(crate) fn ask(&mut self, draw: &mut Draw<'_>, wish: Wish) -> AskOf<Kv> {
         let Hot { key, seen, .. } = self.hot[draw.below(self.hot.len() as u64) as usize];
         let total: u64 = self.weights.iter().map(|weight| u64::from(*weight)).sum();
         let mut left = draw.below(total.max(1));
@@ -167,6 +168,8 @@ impl KvWorkload {
         // A guess that is often right, and sometimes outdated or wrong.
         let guess = draw.below(8);
         match kind {
+            _ if wish == Wish::Read => Ask::Query(Query::Get { key }),
+            _ if wish != Wish::Any => Ask::Command(Command::Put { key, value: self.fresh() }),
             Some(0) => Ask::Command(Command::Put { key, value: self.fresh() }),
             Some(1) => Ask::Command(Command::Delete { key }),
             Some(2) => {
@@ -247,16 +250,21 @@ impl KvWorkload {
         if let Some(error) = &self.error {
             return Err(Failure::new(FailureKind::Gate, "history", error.to_string()));
         }
-        match check(KvModel::new(), &self.history, BUDGET).verdict {
-            Verdict::Linearizable { .. } => Ok(()),
-            Verdict::Violation(found) => {
-                let what = format!("key {}: {}", found.part, found.sentence);
-                Err(Failure::new(FailureKind::Linearizability, "linearizability", what))
-            }
-            Verdict::Unknown { spent, partition } => {
-                let what = format!("key {partition}: undecided after {spent} configurations");
-                Err(Failure::new(FailureKind::Undecided, "undecided", what))
-            }
+        verdict_of(&self.history)
+    }
+}
+
+/// Checks that a history of the key-value store is linearizable.
+pub fn verdict_of(history: &KvHistory) -> Result<(), Failure> {
+    match check(KvModel::new(), history, BUDGET).verdict {
+        Verdict::Linearizable { .. } => Ok(()),
+        Verdict::Violation(found) => {
+            let what = format!("key {}: {}", found.part, found.sentence);
+            Err(Failure::new(FailureKind::Linearizability, "linearizability", what))
+        }
+        Verdict::Unknown { spent, partition } => {
+            let what = format!("key {partition}: undecided after {spent} configurations");
+            Err(Failure::new(FailureKind::Undecided, "undecided", what))
         }
     }
 }

@@ -1,20 +1,18 @@
-//! Converts the plans of versions 1 and 2, which the releases 0.1 wrote.
+//! Converts the plans that the releases 0.1 wrote. Those of the presets `lasting` and `groups` are read as drafts.
 //!
-//! Such a file has the settings, the load and a list of timed faults for one cluster. If it has `deployment.walk`, the run was only
+//! Any other file has the version 1 or 2. It has the settings, the load and a list of timed faults for one cluster. If it has `deployment.walk`, the run was only
 //! that walk. A `Hunt` wrote the same keys, but left most of them at their defaults.
 
 use std::collections::BTreeSet;
 
 use serde::Deserialize;
-use serde_json::{Map, Value};
+use serde_json::Value;
 
-use super::Walks;
+use super::{GroupsDraft, LastingDraft, Walks};
 use crate::dice::Dice;
 use crate::steps::{Move, Place, STEPS_MAX, Step, Timing, VOTERS_MAX, Walk};
-use crate::swarm::Setup;
 
-/// The election timeout of a file that has none, in microseconds.
-const ELECTION_TIMEOUT: u64 = 300_000;
+const CONVERTED: &str = "This plan is from an earlier release. It was converted to a timed walk, so its run is not the saved one.";
 /// The clients send this many operations after each fault.
 const CALLS: u64 = 4;
 
@@ -54,13 +52,23 @@ struct Fault {
 
 impl Early {
     pub(super) fn convert(keys: Value) -> serde_json::Result<Early> {
+        let convert = match (keys.get("tasks"), keys.get("groups")) {
+            (Some(_), _) => LastingDraft::convert,
+            (None, Some(_)) => GroupsDraft::convert,
+            (None, None) => return Early::of_short_faults(keys),
+        };
+        let mut notes = vec![CONVERTED.to_owned()];
+        let mut respelled = keys.clone();
+        respelled.as_object_mut().map(|keys| keys.remove("again"));
+        respell(&mut respelled, false);
+        Ok(Early { walks: convert(respelled, &mut notes)?, keys, notes })
+    }
+
+    fn of_short_faults(keys: Value) -> serde_json::Result<Early> {
         let Required { seed, voters, load, mut faults } = Required::deserialize(&keys)?;
         let (deployment, mut notes) = (&keys["deployment"], Vec::new());
         let walk = if deployment["walk"].is_null() {
-            notes.push(
-                "This plan is from an earlier release. It was converted to a timed walk, so its run is not the saved one."
-                    .to_owned(),
-            );
+            notes.push(CONVERTED.to_owned());
             faults.extend(Option::<Vec<Fault>>::deserialize(&deployment["faults"])?.into_iter().flatten());
             let mut dice = Dice(seed).split();
             let steps = steps_of(&faults, &mut dice, &mut notes);
@@ -86,49 +94,29 @@ impl Early {
         let scale = keys["scale"].as_u64().unwrap_or(1);
         Ok(Early { walks: Walks { seed, clients: load.clients, scale, walks: vec![walk] }, keys, notes })
     }
+}
 
-    /// The file as the plan of a `Hunt`. The keys that are dropped never had an effect on a subject.
-    pub(super) fn setup(&self) -> Result<Setup, String> {
-        const RETIRED: [(&str, &[&str]); 5] = [
-            (
-                "",
-                &[
-                    "version",
-                    "again",
-                    "deployment",
-                    "mode",
-                    "scale",
-                    "settings",
-                    "laggard",
-                    "leftovers",
-                    "bad_link",
-                    "loses_leader",
-                    "loses_quorum",
-                    "old_version",
-                    "excuses_stale_reads",
-                ],
-            ),
-            ("/network", &["bytes_per_second", "queue_bytes", "foreign_ppm"]),
-            ("/disk", &["sync_steady", "read_latency", "bytes_per_second"]),
-            ("/crash", &["recovery_ppm", "transfer_ppm"]),
-            ("/load", &["sessionless_ppm"]),
-        ];
-        let mut keys = self.keys.clone();
-        keys["election_timeout"] =
-            self.keys["settings"]["election_timeout"].as_u64().unwrap_or(ELECTION_TIMEOUT).into();
-        if let Some(network) = keys["network"].as_object_mut() {
-            let moved = |key: &str| Some((key.to_owned(), self.keys["deployment"].get(key)?.clone()));
-            network.extend(["distance", "far", "far_distance"].into_iter().filter_map(moved));
+/// Turns the names of variants from `disk-full` into `DiskFull`. Each string is such a name, and so is each key inside `what` and
+/// `target`.
+fn respell(value: &mut Value, has_names_as_keys: bool) {
+    let respelled = |name: &str| -> String {
+        let capital = |word: &str| {
+            word.char_indices()
+                .map(|(at, it)| if at == 0 { it.to_ascii_uppercase() } else { it })
+                .collect::<String>()
+        };
+        name.split('-').map(capital).collect()
+    };
+    match value {
+        Value::String(name) => *name = respelled(name),
+        Value::Array(items) => items.iter_mut().for_each(|item| respell(item, has_names_as_keys)),
+        Value::Object(fields) => {
+            for (key, mut field) in std::mem::take(fields) {
+                respell(&mut field, has_names_as_keys || key == "what" || key == "target");
+                fields.insert(if has_names_as_keys { respelled(&key) } else { key }, field);
+            }
         }
-        for (pointer, retired) in RETIRED {
-            let section = keys.pointer_mut(pointer).and_then(Value::as_object_mut);
-            section
-                .into_iter()
-                .for_each(|it: &mut Map<_, _>| it.retain(|key, _| !retired.contains(&key.as_str())));
-        }
-        let setup =
-            Setup::deserialize(keys).map_err(|error| format!("this is not the plan of a `Hunt`: {error}"))?;
-        setup.validate().map(|()| setup)
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
     }
 }
 
@@ -144,11 +132,11 @@ fn timing_of(keys: &Value, notes: &mut Vec<String>) -> Timing {
     let saved = Timing {
         latency_us: number("/network/latency").saturating_add(number("/deployment/distance")),
         jitter_us: number("/network/jitter"),
-        bytes_per_second: rate("/network/bytes_per_second", Timing::FAST.bytes_per_second),
+        bytes_per_second: rate("/network/bytes_per_second", Timing::fast().bytes_per_second),
         sync_us: number("/disk/sync_latency").saturating_add(number("/disk/sync_steady")),
-        disk_bytes_per_second: rate("/disk/bytes_per_second", Timing::FAST.disk_bytes_per_second),
+        disk_bytes_per_second: rate("/disk/bytes_per_second", Timing::fast().disk_bytes_per_second),
         drift_ppm: drifts.map(i64::unsigned_abs).max().unwrap_or(0),
-        ..Timing::FAST
+        ..Timing::fast()
     };
     let timing = Timing {
         latency_us: saved.latency_us.min(Timing::LATENCY_US_MAX),
@@ -225,7 +213,8 @@ fn moves_of(name: &str) -> Option<(Move, Option<Move>)> {
         "disk_full" | "disk_low" => return Some((Move::DiskLow, Some(Move::DiskLow))),
         "set_back" => return Some((Move::CopyDisk, Some(Move::RollBack))),
         "kill" => Move::Kill,
-        "power_loss" | "kill_then_power_loss" | "cluster_power_loss" => Move::PowerLoss,
+        "power_loss" | "kill_then_power_loss" => Move::PowerLoss,
+        "cluster_power_loss" => Move::Blackout,
         "pause" | "slow" | "disk_stall" => Move::Pause,
         "clock_jump" => Move::ClockAhead,
         "clock_back" => Move::ClockBack,

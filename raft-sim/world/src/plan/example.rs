@@ -41,5 +41,5 @@ pub(super) fn walk() -> Walk {
         let times = if what == Call { CLIENTS.into() } else { 1 };
         Step { times, ..Step::new(what, at, &mut Dice(number)) }
     };
-    Walk::timed(SETTINGS, 3, Timing::FAST, (0..).zip(STEPS).map(step).collect())
+    Walk::timed(SETTINGS, 3, Timing::fast(), (0..).zip(STEPS).map(step).collect())
 }

@@ -1,11 +1,11 @@
-//! The plan of a seed of `cargo sim` or of a `Check`: a list of walks.
+//! The plan of a seed: a list of walks.
 
 use serde::{Deserialize, Serialize};
 
-use super::{example, file_text, indented};
+use super::{Mode, Wishes, example, file_text, indented};
 use crate::dice::Dice;
+use crate::steps::WorldKind;
 use crate::steps::{Move, Schedule, Step, Timing, Walk, Workload};
-use crate::swarm::{Mode, Wishes};
 use crate::trace::to_json;
 
 /// The walks of the ledger in a seed of `cargo sim`, under each schedule. They follow one timed walk of the key-value store.
@@ -24,6 +24,9 @@ const CHECK_CALLS_MAX: u64 = 24;
 const VOTERS: [u8; 12] = [3, 3, 3, 3, 5, 5, 5, 1, 2, 4, 6, 7];
 /// One seed in this many has every kind of fault in each round.
 const ALL_FAULTS_ODDS: u64 = 8;
+
+/// The most datagrams that the network of a `Hunt` loses without a fault.
+const LOSS_PERCENT_MAX: u64 = 5;
 
 /// Beyond this scale, a run takes too much memory.
 const SCALE_MAX: u64 = 1 << 10;
@@ -70,7 +73,8 @@ impl Walks {
     #[must_use]
     pub fn of_seed(seed: u64) -> Walks {
         let (voters, clients, has_all_faults) = draw_cluster(seed, &Wishes::default());
-        let workload = Workload::Application { voters, has_all_faults, calls_max: STORE_CALLS_MAX };
+        let workload =
+            Workload::Application { voters, has_all_faults, calls_max: STORE_CALLS_MAX, is_subject: false };
         let (first, clients) = match seed {
             0 => (example::walk(), example::CLIENTS),
             _ => (Walk { is_of_store: true, ..Walk::of(seed, 0, workload, Schedule::Timed) }, clients),
@@ -85,10 +89,32 @@ impl Walks {
     /// The plan of a seed of a `Check`, whose commands and states have this scale.
     #[must_use]
     pub fn of_check(seed: u64, wishes: &Wishes, scale: u64) -> Walks {
+        Walks::of_test(seed, wishes, scale, false)
+    }
+
+    /// The plan of a seed of a `Hunt`. A quarter of its timed walks lose datagrams even between their rounds of faults.
+    #[must_use]
+    pub fn of_hunt(seed: u64, wishes: &Wishes) -> Walks {
+        let mut plan = Walks::of_test(seed, wishes, 1, true);
+        for walk in plan.walks.iter_mut().filter(|_| wishes.mode != Some(Mode::Control)) {
+            let d = &mut Dice(!walk.settings.0);
+            let loss_ppm = d.pick(&[0, 0, 0, 1]) * 1_000 * d.octaves(6).min(LOSS_PERCENT_MAX * 10);
+            walk.timing.iter_mut().for_each(|timing| timing.network.loss_ppm = loss_ppm);
+        }
+        plan
+    }
+
+    /// The preset of its walks.
+    #[must_use]
+    pub fn preset(&self) -> WorldKind {
+        self.walks.first().map(Walk::preset).unwrap_or_default()
+    }
+
+    fn of_test(seed: u64, wishes: &Wishes, scale: u64, is_subject: bool) -> Walks {
         let (voters, clients, has_all_faults) = draw_cluster(seed, wishes);
         let events = wishes.events.unwrap_or(USUAL_EVENTS);
         let calls_max = (CHECK_CALLS_MAX * events.min(EVENTS_PER_PAIR) / EVENTS_PER_PAIR / scale).max(1);
-        let workload = Workload::Application { voters, has_all_faults, calls_max };
+        let workload = Workload::Application { voters, has_all_faults, calls_max, is_subject };
         let walk = |number: u64| {
             let schedule = if number.is_multiple_of(2) { Schedule::Timed } else { Schedule::Shuffled };
             let walk = Walk::of(seed, number, workload, schedule);
@@ -107,6 +133,10 @@ impl Walks {
     pub(super) fn validate(&self) -> Result<(), String> {
         let mistakes = [
             (self.walks.is_empty(), "`walks` must not be empty"),
+            (
+                self.walks.iter().any(|walk| walk.preset() != self.preset()),
+                "all `walks` must be of one preset",
+            ),
             (!(1..=10_000).contains(&self.clients), "`clients` must be from 1 to 10,000"),
             (!(1..=SCALE_MAX).contains(&self.scale), "`scale` must be from 1 to 1,024"),
         ];
@@ -133,7 +163,7 @@ impl Walk {
     /// The timed walk of the key-value store that has these steps.
     pub(super) fn timed(settings: Dice, voters: u8, timing: Timing, steps: Vec<Step>) -> Walk {
         let (voters, timing) = (Some(voters), Some(timing));
-        Walk { is_of_pair: false, is_of_store: true, settings, voters, timing, steps, fork: None }
+        Walk { is_of_store: true, voters, timing, ..Walk::new(settings, steps) }
     }
 
     /// The name of its schedule in reports.

@@ -1,35 +1,14 @@
-//! Performs the [walks](crate::walk) of a plan in order, until one fails.
-
-use raft_sim_oracles::failure::{Breach, FailureKind};
+//! Performs the walks of a plan in order, until one fails.
 
 use super::{FailureReport, RunReport};
+use crate::lasting::known_defect;
 use crate::plan::{Walk, Walks};
 use crate::trace::{Fingerprint, What};
-use crate::walk::{Application, Log};
+use crate::world::Walked;
 
-/// Creates the state machine and the clients of a walk. None stands for the ledger.
-type Applications<'a> = &'a dyn Fn(&Walk) -> Option<Box<dyn Application + 'a>>;
-
-/// What one walk has shown.
-struct Walked {
-    log: Log,
-    breach: Option<Breach>,
-    history: Option<String>,
-}
-
-/// Runs a plan. The report has the totals of all walks, and shows the walk that failed, or else the first one.
-pub fn run_walks(plan: &Walks, is_traced: bool, applications: Applications<'_>) -> RunReport {
-    let run = |walk: &Walk, is_traced: bool| {
-        let mut application = applications(walk);
-        let (mut log, breach) = walk.run(application.as_deref_mut().map(|it| it as _), plan.scale, is_traced);
-        log.trace.walk = Some(walk.clone());
-        log.trace.clients = application.as_ref().map_or(0, |_| plan.clients);
-        let application = application.filter(|_| is_traced);
-        if breach.as_ref().is_some_and(|breach| breach.kind == FailureKind::Linearizability) {
-            log.trace.operations = application.as_ref().map(|it| it.wrong_operations()).unwrap_or_default();
-        }
-        Walked { log, breach, history: application.and_then(|it| it.history()) }
-    };
+/// Runs a plan, with `run` for each of its walks. The report has the totals of all walks, and shows the walk that failed, or else
+/// the first one.
+pub fn run_walks(plan: &Walks, is_traced: bool, run: &dyn Fn(&Walk, bool) -> Walked) -> RunReport {
     let mut report = RunReport::of_plan(plan.seed, plan);
     let mut fingerprint = Fingerprint::default();
     for (number, walk) in plan.walks.iter().enumerate() {
@@ -45,7 +24,11 @@ pub fn run_walks(plan: &Walks, is_traced: bool, applications: Applications<'_>) 
             let recorded = run(walk, true);
             walked = Walked { breach: recorded.breach.or(walked.breach), ..recorded };
         }
+        if walk.lasting.is_some() && !walked.log.trace.is_of_subject {
+            walked.log.trace.world.known_defect = known_defect(walk, &walked, &|walk| run(walk, false));
+        }
         if number == 0 || walked.breach.is_some() {
+            walked.log.trace.clients = if walked.log.has_clients { plan.clients } else { 0 };
             show(walk, walked, &mut report);
         }
         if report.failure.is_some() {
@@ -68,6 +51,6 @@ fn show(walk: &Walk, Walked { mut log, breach, history }: Walked, report: &mut R
         });
         report.failure = Some(FailureReport::of(failure, log.inputs, log.now));
     }
-    (log.trace.nodes, log.trace.voters) = walk.nodes();
+    log.trace.walk = Some(walk.clone());
     (report.trace, report.history) = (log.trace, history);
 }

@@ -9,7 +9,8 @@
 
 use super::Move::*;
 use super::Place::{Any, Focus, Leader};
-use super::{PHRASES, Phrase, STEPS_MAX, Step, Walk};
+use super::phrases::{PHRASES, Phrase};
+use super::{STEPS_MAX, Step, Walk};
 use crate::dice::Dice;
 
 /// The steps that seeds place by themselves. A flood is left out, because a fuzzer needs quick runs.
@@ -40,14 +41,6 @@ impl Walk {
             .take(STEPS_MAX - 1)
             .chain([Step::new(Checkup, Any, &mut Dice(bytes.len() as u64 / 4))])
             .collect();
-        Walk {
-            is_of_pair: false,
-            is_of_store: false,
-            settings,
-            voters: None,
-            timing: None,
-            steps,
-            fork: None,
-        }
+        Walk::new(settings, steps)
     }
 }

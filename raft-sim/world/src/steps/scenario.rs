@@ -7,7 +7,7 @@ use crate::dice::Dice;
 
 /// Each begins in a cluster that has recovered from all earlier faults, and is left out if that cluster does not suit it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Scenario {
+pub enum Scenario {
     WrongState,
     WrongStateAmongLearners,
     EmbeddedReplica,

@@ -3,17 +3,15 @@
 use std::fmt;
 
 use rand_chacha::rand_core::Rng;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::driven::{self, Deed, Rig};
-use super::machine::{End, Port, end};
-use super::{Capabilities, DiskOp, Fact, Reply, records};
-use crate::counts;
+use super::inputs::{Datagram, Input};
+use super::machine::{Machine, Port, Settings, Unwind, unwind};
+use super::{DiskOp, Fact, Reply, records};
 use crate::disk::VirtualDisk;
-use crate::env::network::{NO_MESSAGE, Outgoing};
-use crate::env::{Crash, Env, number};
+use crate::lasting::{priority_of, setting_of};
 use crate::rules::raft::{Rules, View};
 use crate::trace::{Facts, What};
+use crate::world::{ELECTION_TIMEOUT, World};
 
 /// A process's access to its simulated machine: the clock, the network, the disk, the clients and the rule checker.
 /// Times are in microseconds.
@@ -21,15 +19,13 @@ use crate::trace::{Facts, What};
 /// The simulator may kill the process in any call that has an effect. That call then does not return, but unwinds like
 /// a panic.
 pub struct Io<'a> {
-    pub(super) env: &'a mut Env,
+    pub(super) world: &'a mut World<Input>,
+    pub(super) settings: &'a Settings<'a>,
     pub(super) node: usize,
+    pub(super) machine: &'a mut Machine,
     pub(super) port: &'a mut Port,
     pub(super) rules: &'a mut Rules,
     pub(super) view: &'a mut View,
-    pub(super) capabilities: &'a Capabilities,
-    pub(super) rig: &'a mut Option<Box<dyn Rig>>,
-    /// The event is not counted yet. A timer counts only if the process does something: most ticks are idle.
-    pub(super) is_uncounted: bool,
     pub(super) acts: u32,
 }
 
@@ -47,14 +43,6 @@ impl fmt::Debug for Io<'_> {
     }
 }
 
-impl Io<'_> {
-    /// The environment and the rig of a [driven](super::driven) world.
-    #[doc(hidden)]
-    pub fn parts<R: Rig>(&mut self) -> (&mut Env, &mut R) {
-        (self.env, driven::downcast(self.rig))
-    }
-}
-
 /// Methods that read the environment.
 impl Io<'_> {
     /// The id of this node, counted from 1.
@@ -66,26 +54,26 @@ impl Io<'_> {
     /// The voters with which the cluster begins. Any other node waits until it is added.
     #[must_use]
     pub fn founders(&self) -> Vec<u64> {
-        (1..=self.env.setup.voters.into()).collect()
+        (1..=self.settings.founders as u64).collect()
     }
 
     /// The minimum time without a leader after which a node should start an election. The simulator scales its faults
     /// and time limits to this value.
     #[must_use]
     pub fn election_timeout(&self) -> u64 {
-        self.env.setup.election_timeout
+        ELECTION_TIMEOUT
     }
 
-    /// The election priority of this node. In most runs, all nodes have priority 0.
+    /// The election priority of this node. In half of the walks, all nodes have priority 0.
     #[must_use]
     pub fn priority(&self) -> u8 {
-        self.env.setup.priorities.get(self.node).copied().unwrap_or(0)
+        priority_of(self.settings.variety, self.settings.seed, self.node)
     }
 
     /// The time on this machine's clock. The clock never goes back, but has its own offset and rate.
     #[must_use]
     pub fn now(&self) -> u64 {
-        self.env.machines[self.node].clock.at(self.env.now)
+        self.settings.reading(self.node, self.machine, self.world.log.now)
     }
 
     /// The next random number of this process.
@@ -93,20 +81,21 @@ impl Io<'_> {
         self.port.random.next_u64()
     }
 
-    /// Picks one of `values`, depending on the seed and on `name`. The result is the same on each node and at each
+    /// Picks one of `values`, depending on the walk and on `name`. The result is the same on each node and at each
     /// start, and the run's HTML page shows it.
     ///
     /// # Panics
     /// If `values` is empty.
     pub fn setting<T: Copy + fmt::Debug>(&mut self, name: &str, values: &[T]) -> T {
         assert!(!values.is_empty(), "the setting {name} needs a value");
-        let is_drawn = self.rig.as_ref().is_none_or(|rig| rig.draws_settings());
-        let drawn = if is_drawn { xxh3_64_with_seed(name.as_bytes(), self.env.setup.seed) } else { 0 };
-        let value = values[(drawn % values.len() as u64) as usize];
-        if (self.node, self.env.machines[self.node].generation) == (0, 0) {
-            let words = format!("{name} = {value:?}");
-            self.tell(Deed::Setting(&words));
-            self.env.trace(None, "setting", || words);
+        let value = setting_of(self.settings.variety, self.settings.seed, name, values);
+        if (self.node, self.machine.starts) == (0, 1) {
+            let (log, words) = (&mut self.world.log, format!("{name} = {value:?}"));
+            log.record(None, &|| What::Note { about: "setting", detail: words.clone() });
+            log.trace
+                .world
+                .story
+                .extend(self.world.notices.as_ref().map(|_| format!("{:>10}  setting {words}", "")));
         }
         value
     }
@@ -114,7 +103,7 @@ impl Io<'_> {
     /// The files of this machine. Reading takes no time, and never fails.
     #[must_use]
     pub fn disk(&self) -> &VirtualDisk {
-        &self.env.machines[self.node].disk
+        &self.machine.disk
     }
 }
 
@@ -132,21 +121,15 @@ impl Io<'_> {
     /// [`Capabilities::messages`](super::Capabilities::messages).
     pub fn send(&mut self, to: u64, bytes: &[u8], about: Facts) {
         self.act_or_crash();
-        let (from, kind) = (self.node, self.capabilities.kind_of(about.name));
-        let Some(to) = (0..self.env.machines.len()).find(|node| *node as u64 + 1 == to) else { return };
-        let mut message = NO_MESSAGE;
-        if about.name != driven::UNTRACED {
-            message = self.env.trace.next_message();
-            self.env.record(Some(from), || What::Sent { message, to: number(to), facts: about });
-        }
-        let out = Outgoing { from, to, kind, message, bytes };
-        let lost = match self.rig.as_mut().map(|rig| rig.departure(self.env, from, to, bytes.len())) {
-            None => self.env.send(&out),
-            Some(Some(leaves)) => self.env.send_at(leaves, &out),
-            Some(None) => self.env.counts.lost(counts::LOST_AT_FULL_QUEUE),
-        };
-        if let Some(effect) = lost {
-            self.env.record_lost(from, message, effect);
+        let (from, kind, world) =
+            (self.node, self.settings.capabilities.kind_of(about.name), &mut *self.world);
+        let Some(receiver) = (0..world.machines).find(|node| *node as u64 + 1 == to) else { return };
+        let message = world.log.trace.next_message();
+        world.log.record(Some(from), &|| What::Sent { message, to: to as u8, facts: about });
+        let datagram =
+            Input::Datagram(Datagram { from, kind, message, is_copy: false, bytes: bytes.to_vec() });
+        if let Some(loss) = world.inputs.send((from, receiver), datagram, &mut world.dice) {
+            world.log.lost(from, Some(message), loss);
         }
     }
 
@@ -154,10 +137,7 @@ impl Io<'_> {
     /// replied to it.
     pub fn reply(&mut self, id: u64, reply: Reply) {
         self.act_or_crash();
-        match self.rig {
-            Some(rig) => rig.hear(self.env, self.node, Deed::Reply(id, reply)),
-            None => self.port.replies.push((id, reply)),
-        }
+        self.port.replies.push((id, reply));
     }
 
     /// Reports a fact to the rule checker. If the fact violates a rule, the run ends.
@@ -166,12 +146,11 @@ impl Io<'_> {
             return;
         }
         self.act();
-        records::record(self.env, self.node, &fact, self.view);
+        records::record(self.world, (self.node, self.machine.starts), &fact, self.view);
         if let Err(breach) = self.rules.check(self.node, &fact, self.view) {
-            end(End::Breach(breach));
+            unwind(Unwind::Breach(breach));
         }
         self.view.note(self.node, &fact);
-        self.tell(Deed::Fact(fact));
     }
 
     /// Performs disk operations in order, and waits for them. The simulator does not call the process again until their
@@ -185,10 +164,7 @@ impl Io<'_> {
     pub fn perform(&mut self, ops: &[DiskOp]) -> Result<(), DiskFailed> {
         ops.iter().try_for_each(|op| {
             self.act();
-            let takes = self.end_of(Some(op)) - self.env.now;
-            let condition = &mut self.env.machines[self.node].condition;
-            condition.paused_until =
-                condition.paused_until.max(condition.stalled_until).max(self.env.now) + takes;
+            self.block_for(op);
             self.complete(op)
         })
     }
@@ -200,13 +176,13 @@ impl Io<'_> {
     pub fn submit(&mut self, ops: Vec<DiskOp>) -> u64 {
         self.act_or_crash();
         self.port.last_job += 1;
-        self.plan_job(self.port.last_job, ops.into());
+        self.continue_job(self.port.last_job, ops.into());
         self.port.last_job.into()
     }
 
     /// Terminates the process, for example after a disk failure. The simulator restarts it after a while.
     pub fn exit(&mut self) -> ! {
         self.act();
-        end(End::Crash(Crash::Kill { down: None }))
+        unwind(Unwind::Crash(Some(false)))
     }
 }

@@ -2,33 +2,37 @@
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::inputs::Input;
 use super::{Fact, Role};
 use crate::counts;
-use crate::env::Env;
-use crate::rules::raft::View;
+use crate::rules::raft::{Members, View};
 use crate::trace::What;
+use crate::world::{Notice, World};
+use raft_core::Index;
 
-/// Counts and records a fact. The view does not show it yet.
-pub(super) fn record(env: &mut Env, node: usize, fact: &Fact<'_>, view: &View) {
-    let (own, boot) = (&view.nodes[node], u64::from(env.machines[node].generation) + 1);
+/// Counts and records a fact of the process with this boot number. The view does not show it yet.
+pub(super) fn record(world: &mut World<Input>, (node, boot): (usize, u64), fact: &Fact<'_>, view: &View) {
+    let own = &view.nodes[node];
     let ids = |ids: &[u64]| ids.iter().map(|id| *id as u8).collect();
     let what = match *fact {
         Fact::Recovered { term, last, .. } => What::Recovered { boot, term, last },
         Fact::Role { role, term } => {
-            env.counts.sometimes(counts::ELECTIONS, role == Role::Leader);
+            world.log.counts.sometimes(counts::ELECTIONS, role == Role::Leader);
+            world.notify(|| Notice::Role(node, role, term));
             What::Role { role, term, leader: None }
         }
         Fact::Restored { index, term } => {
-            env.counts.hit(if own.applied == 0 {
-                counts::RESTORES_AT_START
+            world.log.counts.hit(if own.applied == 0 {
+                "states restored at a start"
             } else {
-                counts::RESTORES_WHILE_RUNNING
+                "states restored while running"
             });
+            world.notify(|| Notice::Restored(node, Index(index)));
             What::Snapshot { through: index, term, log_start: index + 1 }
         }
         Fact::Appended { index, term, .. } => {
             if own.log.contains_key(&index) {
-                env.record(Some(node), || What::Truncated { from: index });
+                world.log.record(Some(node), &|| What::Truncated { from: index });
             }
             What::Appended { from: index, through: index, term }
         }
@@ -36,15 +40,21 @@ pub(super) fn record(env: &mut Env, node: usize, fact: &Fact<'_>, view: &View) {
         Fact::Acknowledged { through, .. } => What::Durable { through },
         Fact::Committed { through } => What::Committed { through },
         Fact::Applied { index, content } => {
-            env.counts.hit(counts::COMMANDS_APPLIED);
-            env.fingerprint.add(xxh3_64(content) ^ index);
-            return env.record(Some(node), || What::Applied {
+            world.log.counts.hit("commands applied");
+            world.notify(|| Notice::Applied(node, Index(index)));
+            world.log.fingerprint.add(xxh3_64(content) ^ index);
+            return world.log.record(Some(node), &|| What::Applied {
                 index,
                 command: format!("{:016x}", xxh3_64(content)),
             });
         }
         Fact::Members { voters, outgoing, learners } => {
-            env.counts.sometimes(counts::MEMBERSHIP_CHANGES, own.role == Role::Leader && outgoing.is_empty());
+            world
+                .log
+                .counts
+                .sometimes("membership changes done", own.role == Role::Leader && outgoing.is_empty());
+            let members = Members::of(voters, outgoing, learners);
+            world.notify(|| Notice::Members(node, [members.voters, members.learners]));
             What::Members {
                 index: own.applied,
                 voters: ids(voters),
@@ -52,7 +62,11 @@ pub(super) fn record(env: &mut Env, node: usize, fact: &Fact<'_>, view: &View) {
                 learners: ids(learners),
             }
         }
-        Fact::Read { index, .. } => return env.trace(Some(node), "read", || format!("at index {index}")),
+        Fact::Read { index, .. } => {
+            return world
+                .log
+                .record(Some(node), &|| What::Note { about: "read", detail: format!("at index {index}") });
+        }
     };
-    env.record(Some(node), || what);
+    world.log.record(Some(node), &|| what.clone());
 }

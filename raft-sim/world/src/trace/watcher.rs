@@ -1,6 +1,7 @@
 //! Sees what has changed in a node: its role, its vote, its log, its configuration, and how far it is durable and committed.
 
-use raft_core::{Index, MemberSet, Raft, Status, Term};
+use crate::places::place_of;
+use raft_core::{Index, Member, MemberSet, Raft, Status, Term};
 
 use super::{Role, What};
 
@@ -25,12 +26,12 @@ impl Watcher {
     pub(super) fn look(&mut self, raft: &Raft) -> Vec<What> {
         let status = raft.status();
         let mut changes = Vec::new();
-        let leader = status.leader.map(|leader| leader.id.0 as u8);
+        let leader = status.leader.map(|leader| number_of(leader));
         let role = (Role::of(status.role), status.term.0, leader);
         if self.role.replace(role) != Some(role) {
             changes.push(What::Role { role: role.0, term: role.1, leader });
         }
-        let vote = status.vote.map(|candidate| (status.term.0, candidate.id.0 as u8));
+        let vote = status.vote.map(|candidate| (status.term.0, number_of(candidate)));
         if let Some((term, candidate)) = vote.filter(|_| vote != self.vote) {
             changes.push(What::Voted { term, candidate });
         }
@@ -106,7 +107,12 @@ impl Watcher {
 
 fn newest_configuration(raft: &Raft) -> Option<What> {
     let (index, members) = raft.configurations().last()?;
-    let nodes = |set: &MemberSet| set.iter().map(|member| member.id.0 as u8).collect();
+    let nodes = |set: &MemberSet| set.iter().map(|member| number_of(member)).collect();
     let [voters, outgoing, learners] = [&members.voters, &members.outgoing, &members.learners].map(nodes);
     Some(What::Members { index: index.0, voters, outgoing, learners })
+}
+
+/// Records count the machines from 1.
+fn number_of(member: Member) -> u8 {
+    place_of(member) as u8 + 1
 }

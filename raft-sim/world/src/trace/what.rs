@@ -7,7 +7,6 @@ use raft_sim_oracles::failure::FailureKind;
 use serde::Serialize;
 
 use super::Facts;
-use crate::counts::{self, Counter};
 
 /// What happened in one record of a trace. Nodes are counted from 1.
 ///
@@ -358,18 +357,6 @@ pub enum Loss {
     Partition,
     /// No process ran at the receiver.
     Down,
-}
-
-impl Loss {
-    /// The reason behind the effect that counts a lost datagram. All drops that are not listed are by a cut link.
-    pub(crate) fn of(effect: Counter) -> Loss {
-        match effect {
-            counts::LOST_AT_RANDOM | counts::LOST_AFTER_HEALING => Loss::Link,
-            counts::LOST_AT_FULL_QUEUE => Loss::Queue,
-            counts::LOST_AT_DOWN_NODE => Loss::Down,
-            _ => Loss::Partition,
-        }
-    }
 }
 
 /// A disk operation.

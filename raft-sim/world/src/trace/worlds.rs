@@ -1,48 +1,15 @@
-//! What the worlds of the whole node and of multi-Raft add to a report.
+//! What the presets `lasting` and `groups` add to a report.
 
-use serde::{Deserialize, Serialize};
-
-/// The kind of simulation, or *world*, that a run belongs to.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum WorldKind {
-    /// Walks of the complete node, or the processes of a `Hunt`, under many short faults.
-    #[default]
-    Replica,
-    /// The complete node, under faults that persist.
-    Lasting,
-    /// Multi-Raft, with several groups on each node.
-    Groups,
-}
-
-impl WorldKind {
-    /// The cargo command that runs this simulation in a checkout of the repository.
-    pub fn command(self) -> &'static str {
-        match self {
-            WorldKind::Replica => "cargo sim",
-            WorldKind::Lasting => "cargo outside",
-            WorldKind::Groups => "cargo groups",
-        }
-    }
-
-    /// Its name in messages, with the call that runs it in a test.
-    pub fn name(self) -> &'static str {
-        match self {
-            WorldKind::Replica => "short faults (`run()`)",
-            WorldKind::Lasting => "persistent faults (`lasting().run()`)",
-            WorldKind::Groups => "multi-Raft (`in_groups().run()`)",
-        }
-    }
-}
+use crate::steps::WorldKind;
 
 /// Further results of a multi-Raft run or a run with persistent faults, for which `RunReport` has no fields. Any other
 /// run leaves it at its default.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WorldReport {
-    /// The world of the run.
+    /// The preset of the run.
     pub kind: WorldKind,
-    /// The text of the plan's file.
-    pub plan: String,
+    /// How fast the cluster was, under the preset `lasting`.
+    pub metrics: Metrics,
     /// Faults, tasks and leaders, each with its time.
     pub story: Vec<String>,
     /// The group in which the run failed.
@@ -60,5 +27,29 @@ impl WorldReport {
     #[must_use]
     pub fn is_conclusive(&self) -> bool {
         !self.is_exempt && self.known_defect.is_none()
+    }
+}
+
+/// The performance of a run. Times are in microseconds.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Metrics {
+    /// The latency of each completed request, in ascending order.
+    pub latencies: Vec<u64>,
+    /// The longest time without a completed request. The time starts again when a fault ends, so that it shows how long the cluster
+    /// takes to recover rather than how long the fault lasts.
+    pub longest_pause: u64,
+    /// The total time in which some process was more than a second behind in applying commands. After a follower's restart, this is
+    /// the time that it takes to catch up.
+    pub lagging: u64,
+    /// The last term that had a leader.
+    pub last_term: u64,
+}
+
+impl Metrics {
+    /// The latency that this percentage of the completed requests did not exceed, or 0 if no request was completed.
+    #[must_use]
+    pub fn latency(&self, percent: usize) -> u64 {
+        let rank = (self.latencies.len() * percent.min(100)).div_ceil(100);
+        self.latencies.get(rank.saturating_sub(1)).copied().unwrap_or(0)
     }
 }

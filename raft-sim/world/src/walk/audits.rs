@@ -57,7 +57,7 @@ impl Audit {
 
 impl Cluster<'_> {
     pub(super) fn after_power_loss(&mut self, mut disk: VirtualDisk) -> Result<Restored, RestoreError> {
-        self.log.counts.hit("disks audited in walks");
+        self.world.log.counts.hit("disks audited in walks");
         disk.power_loss(&mut || false);
         Recovery::start(self.settings.journal.clone(), &disk, OnDamage::Refuse).map(|it| it.finish().1)
     }
@@ -65,7 +65,7 @@ impl Cluster<'_> {
     /// On a copy, the process is killed within this batch, and the power fails within the next start. That start has read what was
     /// never synced.
     pub(super) fn audit_double_crash(&mut self, node: usize, batch: &[DiskOp]) -> Verdict {
-        let d = &mut Dice(!self.dice.0);
+        let d = &mut Dice(!self.world.dice.0);
         if !changes_names(batch) || !d.one_in(DOUBLE_CRASH_ODDS) || !self.can_afford_check() {
             return Ok(());
         }
@@ -80,7 +80,8 @@ impl Cluster<'_> {
             Err(error) => return self.rules.check_disk(node, &Err(error), false),
         }
         disk.power_loss(&mut || d.one_in(2));
-        self.log
+        self.world
+            .log
             .note(node, &|| "has a copy of its disk crash in this batch, and again in its start".to_owned());
         let found = self.after_power_loss(disk);
         self.rules.check_disk(node, &found, false)
@@ -97,21 +98,21 @@ impl Cluster<'_> {
             return Ok(());
         }
         self.audited_batches.extend(new_kind);
-        let (mut disk, d) = (self.nodes[node].disk.clone(), &mut Dice(!self.dice.0));
+        let (mut disk, d) = (self.nodes[node].disk.clone(), &mut Dice(!self.world.dice.0));
         for (number, op) in (1..).zip(batch) {
             let is_sync = matches!(op, DiskOp::Sync { .. } | DiskOp::SyncDirectory);
             let mut torn = (is_sync && new_kind.is_some()).then(|| disk.clone());
             torn.iter_mut().for_each(|torn| _ = torn.power_loss(&mut || d.one_in(2)));
             let is_tried = perform(&mut disk, op).is_ok() && (new_kind.is_some() || is_removal(&op));
             if is_tried {
-                self.log.counts.hit("crash points tried on copies of disks in walks");
+                self.world.log.counts.hit("crash points tried on copies of disks in walks");
                 let found = Recovery::start(
                     self.settings.journal.clone(),
                     torn.as_ref().unwrap_or(&disk),
                     OnDamage::Refuse,
                 );
                 self.rules.check_disk(node, &found.map(|it| it.finish().1), false).inspect_err(|_| {
-                    self.log.note(node, &|| {
+                    self.world.log.note(node, &|| {
                         format!("has a copy of its disk crash at operation {number} of this batch")
                     });
                 })?;
@@ -122,7 +123,7 @@ impl Cluster<'_> {
 
     /// A start has repaired its disk. If the process ended now, the next start would have to find the same promises.
     pub(super) fn audit_recovery(&self, node: usize, first: &Restored) -> Verdict {
-        if !self.is_audited() || !Dice(!self.dice.0).one_in(SECOND_START_ODDS) {
+        if !self.is_audited() || !Dice(!self.world.dice.0).one_in(SECOND_START_ODDS) {
             return Ok(());
         }
         let promises = |it: &Restored| (it.hard_state(), it.last(), it.lease_grant());
@@ -165,7 +166,7 @@ impl Cluster<'_> {
         };
         let mut disk = self.nodes[node].disk.clone();
         disk.power_loss(&mut || false);
-        self.log.counts.hit("half-received snapshots audited in walks");
+        self.world.log.counts.hit("half-received snapshots audited in walks");
         let directory = Unreadable::after(&disk, u64::MAX).with_room(u64::MAX);
         match Recovery::start(self.settings.journal.clone(), &directory, OnDamage::Refuse) {
             Ok(recovery) => {
@@ -184,7 +185,7 @@ impl Cluster<'_> {
         else {
             return Ok(());
         };
-        let (mut disk, mut d) = (self.nodes[node].disk.clone(), Dice(!self.dice.0));
+        let (mut disk, mut d) = (self.nodes[node].disk.clone(), Dice(!self.world.dice.0));
         writes.iter().for_each(|op| _ = perform(&mut disk, op));
         _ = disk.fail_sync(file, &mut || d.one_in(2));
         let directory = Unreadable::after(&disk, u64::MAX).with_room(u64::MAX);
@@ -222,7 +223,7 @@ impl Cluster<'_> {
         }
         // Dice of its own, so that an audit does not change the walk.
         if audit != Audit::Whole
-            && let Some(sectors) = zero_end(&mut disk, &mut Dice(!self.dice.0))
+            && let Some(sectors) = zero_end(&mut disk, &mut Dice(!self.world.dice.0))
             && self.after_power_loss(disk).is_ok_and(|left| left.last() != found.last())
         {
             let what = format!("does not notice that its sealed log lacks its last {sectors} sectors");

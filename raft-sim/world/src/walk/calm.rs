@@ -4,11 +4,14 @@
 use raft_core::{Entry, Index, Raft};
 
 use super::host::{Cluster, FreeSpace, Machine};
+use super::inputs::Aimed;
 use super::ledger::{Ledger, Store};
 use super::rules::{Verdict, broken};
 
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
 use crate::steps::Move;
+use crate::world::Host;
+use crate::world::Server;
 
 /// The heartbeat intervals that a cluster gets to settle, and as many to serve. The longest timeout of a request is 102.
 pub(super) const BEATS_MAX: u64 = 300;
@@ -17,7 +20,8 @@ const IDLE_BEATS: u64 = 4;
 
 impl Cluster<'_> {
     pub(super) fn end_faults(&mut self) -> Verdict {
-        self.inputs.calm();
+        self.world.calm();
+        self.aimed = Aimed::default();
         self.heal_stores()
     }
 
@@ -59,23 +63,23 @@ impl Cluster<'_> {
         self.free_disk_space()?;
         self.settle(entry)?;
         self.rules.settled();
-        self.log.counts.hit("calms in which the cluster of a walk settled");
+        self.world.log.counts.hit("calms in which the cluster of a walk settled");
         if !self.is_audited() {
             return Ok(());
         }
         self.survey_disks()?;
         self.read_back(entry)?;
-        let command = self.dice.pick(&[Move::Commands, Move::Commands, Move::Call]);
+        let command = self.world.dice.pick(&[Move::Commands, Move::Commands, Move::Call]);
         [Move::Query, command].into_iter().try_for_each(|what| self.serve(what, entry))
     }
 
     pub(super) fn calm(&mut self, entry: usize) -> Verdict {
         self.come_to_rest(entry)?;
-        match self.dice.below(24) {
+        match self.world.dice.below(24) {
             _ if !self.is_audited() => Ok(()),
             0 => self.idle(entry),
             // With latency, a leader rightly keeps the entries whose acknowledgements are still on their way.
-            1 | 2 if !self.is_timed() => self.compact(entry),
+            1 | 2 if !self.world.is_timed() => self.compact(entry),
             3 => self.join_all(),
             4 if self.rules.members().voters.len() > 1 => {
                 let elections = self.rules.elections();
@@ -163,7 +167,7 @@ impl Cluster<'_> {
         let Some(leader) = self.leader().filter(|leader| *leader != self.member_from(entry)) else {
             return Ok(());
         };
-        self.inputs.isolate(leader);
+        self.world.inputs.isolate(leader);
         self.serve(Move::Query, entry)?;
         self.end_faults()
     }
@@ -174,12 +178,12 @@ impl Cluster<'_> {
             let Some((node, lack)) = self.unsettled(committed) else { break };
             if beats == BEATS_MAX {
                 self.rules.check_survivable()?;
-                self.log.trace.world.known_defect = self.known_defect_at(node);
+                self.world.log.trace.world.known_defect = self.known_defect_at(node);
                 return broken("liveness", node, &format!("{lack}, long after the faults have ended"));
             }
             // Only a request shows a quiet cluster that it has no leader.
             if self.settings.may_quiesce() && self.leader().is_none() && beats % 8 == 7 {
-                self.wake(self.member_from(entry))?;
+                self.wake_up(self.member_from(entry))?;
             }
             self.wait(1)?;
         }
@@ -196,19 +200,13 @@ impl Cluster<'_> {
     }
 
     /// A query wakes a node. The clients of an application decide themselves what they send, so there the host wakes it.
-    pub(super) fn wake(&mut self, node: usize) -> Verdict {
+    pub(super) fn wake_up(&mut self, node: usize) -> Verdict {
         if self.application.is_none() {
             return self.ask(Move::Query, node);
         }
         let now = self.reading(node);
         self.replica_mut(node).into_iter().for_each(|replica| replica.wake(now));
         self.poll_soon(node)
-    }
-
-    /// The first member from this one on, or the leader if any node does not forward commands.
-    pub(super) fn entry_for_commands(&self, first: usize) -> usize {
-        let forward = self.nodes.iter().flat_map(|it| &it.process).all(|it| it.settings.replica.forwarding);
-        self.leader().filter(|_| !forward).unwrap_or(self.member_from(first))
     }
 
     /// One member must carry a request out. Its client tries again, since the leader may change.
@@ -218,9 +216,12 @@ impl Cluster<'_> {
             node = if what == Move::Query { self.member_from(entry) } else { self.entry_for_commands(entry) };
             if !self.rules.requests.has_open(node) && !self.has_calls(node) {
                 let commands = self.rules.requests.commands();
-                if what == Move::Call { self.call(what, node) } else { self.ask(what, node) }?;
+                if what == Move::Call { self.call_client(what, node) } else { self.ask(what, node) }?;
                 self.flow(u64::MAX)?;
-                if what == Move::Commands && !self.is_timed() && self.rules.requests.commands() > commands {
+                if what == Move::Commands
+                    && !self.world.is_timed()
+                    && self.rules.requests.commands() > commands
+                {
                     self.check_replicated_time()?;
                 }
             }
@@ -238,7 +239,11 @@ impl Cluster<'_> {
         let Some(leader) = self.leader() else { return Ok(()) };
         let Some(process) = &mut self.nodes[leader].process else { return Ok(()) };
         let Some(time) = Ledger::of(&mut process.applier).and_then(|it| it.time) else { return Ok(()) };
-        self.rules.check_lag(leader, process.node.replica().raft().term(), self.log.now - time.as_micros())
+        self.rules.check_lag(
+            leader,
+            process.node.replica().raft().term(),
+            self.world.log.now - time.as_micros(),
+        )
     }
 
     /// The first node from this one on that is a member, and knows the others.

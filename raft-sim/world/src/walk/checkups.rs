@@ -13,10 +13,11 @@ use raft_sim_oracles::oracle::is_quorum;
 
 use super::damage::rot;
 use super::host::{Cluster, FreeSpace};
-use super::inputs::{Forgery, Lasting};
+use super::inputs::{Aimed, Forgery};
 use super::rules::{Goal, Verdict, broken, forged};
 use super::settings::{ELECTION_TIMEOUT, HEARTBEAT};
 use crate::steps::Move;
+use crate::world::Host;
 
 /// After so many heartbeat intervals, no fault counts against a member any more.
 const FORGIVEN: u64 = 2 * ELECTION_TIMEOUT / HEARTBEAT;
@@ -40,17 +41,17 @@ impl Cluster<'_> {
         self.settle(entry)?;
         // Priorities move the leadership at times of their own, and links pace their datagrams.
         let is_steady = self.rules.is_whole()
-            && !self.is_timed()
+            && !self.world.is_timed()
             && !self.settings.has_wires
             && !self.settings.is_mixed
             && !self.settings.has_priorities();
         let Some(leader) = self.leader().filter(|_| is_steady) else { return Ok(()) };
         let node = self.member_from((entry + usize::from(entry == leader)) % self.nodes.len());
-        self.log.counts.hit("checkups in walks");
+        self.world.log.counts.hit("checkups in walks");
         self.check_scrub(node)?;
         self.check_requests(leader, node)?;
         let is_spare = node != leader && is_quorum(self.rules.members(), |it| it != self.nodes[node].member);
-        match self.dice.below(10) {
+        match self.world.dice.below(10) {
             2 if is_spare => self.check_damaged_source(leader, node),
             9 => self.check_repair(self.member_from(entry)),
             8 if self.rules.can_spare(self.nodes[leader].member) => self.check_rollback(leader),
@@ -128,14 +129,14 @@ impl Cluster<'_> {
         let mut actions = std::iter::from_fn(|| replica.poll_action());
         let has_replied = actions.any(|action| matches!(action, ReplicaAction::Reply(..)));
         // No other rule holds after such a lie.
-        self.inputs.take(&mut |_, _| true);
+        self.world.inputs.take(&mut |_, _| true);
         demand(has_replied || !is_open, "fail-stop", node, "stops, and leaves a request open")
     }
 
     /// A follower drops the leader's probe while it runs its rollback check, and must get another one as soon as that check is over.
     fn check_restart(&mut self, leader: usize, node: usize) -> Verdict {
         let others = (0..self.nodes.len()).filter(|other| ![node, leader].contains(other));
-        others.for_each(|other| self.inputs.cuts[other] = 1 << node);
+        others.for_each(|other| self.world.inputs.cuts[other] = 1 << node);
         // The usual timer would repeat the probe as soon as the next heartbeat does.
         self.configure(leader, |it| it.retransmit_after = it.election_timeout);
         self.configure(leader, |it| it.retransmit_min = it.retransmit_after);
@@ -152,14 +153,14 @@ impl Cluster<'_> {
     /// retransmitted after an election timeout all the same.
     fn check_lost_append(&mut self, leader: usize, node: usize) -> Verdict {
         for (from, lost_to, outage) in [(node, u8::MAX, 2 * FORGIVEN), (leader, 1 << node, 0)] {
-            self.inputs.cuts = Default::default();
+            self.world.inputs.cuts = Default::default();
             self.wait(FORGIVEN)?;
-            self.inputs.cuts[from] = lost_to;
+            self.world.inputs.cuts[from] = lost_to;
             self.ask(Move::Commands, leader)?;
             self.flow(u64::MAX)?;
             self.wait(outage)?;
         }
-        self.inputs.cuts = Default::default();
+        self.world.inputs.cuts = Default::default();
         self.wait(1 + ELECTION_TIMEOUT / HEARTBEAT)?;
         demand(self.lacks_no_append(leader, node), "liveness", node, "waits too long for a lost append")
     }
@@ -195,11 +196,11 @@ impl Cluster<'_> {
 
     /// A follower misses some entries, and its leader takes a snapshot of them.
     fn leave_behind(&mut self, leader: usize, node: usize) -> Verdict {
-        self.inputs.isolate(node);
+        self.world.inputs.isolate(node);
         // A leader keeps its log for a follower that has made progress lately.
         self.wait(2 * FORGIVEN + 1)?;
         self.grow_and_snapshot(leader)?;
-        self.inputs.cuts = Default::default();
+        self.world.inputs.cuts = Default::default();
         self.crash(node)
     }
 
@@ -241,7 +242,7 @@ impl Cluster<'_> {
 
     /// No new snapshot replaces one that a live follower is receiving, before `pinned_bytes_max` were applied after it.
     fn check_pin(&mut self, leader: usize, node: usize) -> Verdict {
-        self.inputs.lasting.loses = Some(|it| matches!(it, Message::SnapshotChunk(_)));
+        self.aimed.loses = Some(|it| matches!(it, Message::SnapshotChunk(_)));
         self.leave_behind(leader, node)?;
         self.wait(2)?;
         let (before, next) =
@@ -256,7 +257,7 @@ impl Cluster<'_> {
         // One such failure of the rule `waste` is unexplained, and no plan reproduces it: seed 86300286 at commit a9549927.
         demand(is_kept, "waste", leader, "replaces a snapshot that a follower is receiving")?;
         // After a late tick, the pin of a silent follower ends between two heartbeats, and so needs a timer of its own.
-        self.inputs.isolate(node);
+        self.world.inputs.isolate(node);
         self.pass(HEARTBEAT * 3 / 2)?;
         self.flow(u64::MAX)?;
         self.wait(FORGIVEN)
@@ -265,10 +266,10 @@ impl Cluster<'_> {
     /// A follower has had no room for a snapshot for long. Its leader backs off, but must still notice soon that there is room again.
     fn check_full_disk(&mut self, leader: usize, node: usize) -> Verdict {
         self.configure(leader, |it| it.trailing_entries = 0);
-        self.inputs.lasting = Lasting { full_disks: 1 << node, ..Lasting::default() };
+        self.aimed = Aimed { full_disks: 1 << node, ..Aimed::default() };
         self.leave_behind(leader, node)?;
         self.wait(FULL_DISK_BEATS)?;
-        self.inputs.lasting.full_disks = 0;
+        self.aimed.full_disks = 0;
         let covered = self.at(leader).raft().snapshot_last().index;
         self.wait(FULL_DISK_BEATS / 2)?;
         let has_snapshot = self.at(node).raft().status().last.index >= covered;
@@ -280,13 +281,13 @@ impl Cluster<'_> {
     fn check_forged_snapshot(&mut self, leader: usize, node: usize) -> Verdict {
         let next = self.at(node).raft().status().last.index.next();
         self.configure(leader, |it| it.trailing_entries = 0);
-        self.inputs.forgery = Some(Forgery { named: next, real: next });
+        self.forgery = Some(Forgery { named: next, real: next });
         self.leave_behind(leader, node)?;
         let led = self.at(leader).raft().status();
         let is_a_lie = led.snapshot == led.last && led.last.index > Index(next.0 + 1);
         self.nodes.iter_mut().flat_map(|it| &mut it.process).for_each(|it| it.recordings = None);
         _ = self.wait(FORGIVEN);
-        self.inputs.take(&mut |_, _| true);
+        self.world.inputs.take(&mut |_, _| true);
         let Some(process) = self.nodes[node].process.as_ref().filter(|_| is_a_lie) else { return Ok(()) };
         let has_restored =
             [process.applier.applied(), process.node.replica().raft().snapshot_last().index] == [next; 2];
@@ -306,7 +307,7 @@ impl Cluster<'_> {
 
     /// A voter takes over in the next term, unless its disk is low.
     fn check_handover(&mut self, leader: usize, node: usize) -> Verdict {
-        let is_low = self.dice.one_in(3) && !self.rules.has_bad_clock(node);
+        let is_low = self.world.dice.one_in(3) && !self.rules.has_bad_clock(node);
         if is_low {
             self.report_low_disk(node)?;
             self.wait(2)?;
@@ -354,7 +355,7 @@ impl Cluster<'_> {
     /// One round over a damaged copy keeps its pace, and ends. It reports the damage once, if a start would mind it.
     fn check_scrub(&mut self, node: usize) -> Verdict {
         let mut disk = self.nodes[node].disk.clone();
-        let is_rotten = !self.dice.one_in(4) && rot(&mut disk, &mut self.dice).is_some();
+        let is_rotten = !self.world.dice.one_in(4) && rot(&mut disk, &mut self.world.dice).is_some();
         let is_refused = self.after_power_loss(disk.clone()).is_err();
         let (mut scrubber, mut now, mut reports, mut bytes) = (Scrubber::new(Instant(0)), Instant(0), 0, 0);
         scrubber.set_pace(now, SCRUB_RATE, Span(0));

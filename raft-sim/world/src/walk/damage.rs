@@ -27,10 +27,10 @@ impl Cluster<'_> {
         }
         let now = self.reading(node);
         let Machine { process: Some(process), store_disk, .. } = &mut self.nodes[node] else { return Ok(()) };
-        let (replica, d) = (process.node.replica_mut(), &mut self.dice);
+        let (replica, d) = (process.node.replica_mut(), &mut self.world.dice);
         if what == Move::FailStore && self.application.as_ref().is_some_and(|it| it.has_store()) {
             store_disk.arm(Fuse::draw(5, d));
-            self.log.fault(node, "failing store");
+            self.world.log.fault(node, "failing store");
         } else if what == Move::DamageState {
             // The host has found the state damaged that the replica knows of.
             let is_requested = replica.request_snapshot(now).is_ok();
@@ -38,19 +38,19 @@ impl Cluster<'_> {
             ledger.into_iter().for_each(|ledger| ledger.is_damaged = true);
             process.was_damaged |= is_requested;
             if is_requested {
-                self.log.fault(node, "damaged state");
+                self.world.log.fault(node, "damaged state");
             }
         } else if let (Move::FailStore, Some(store)) = (what, Store::of(&mut process.applier)) {
             store.calls_left.set(store.calls_left.get().min(d.below(8)));
-            self.log.fault(node, "failing store");
+            self.world.log.fault(node, "failing store");
         } else {
             self.rules.failed(node);
             if what == Move::FailDisk {
                 replica.handle_disk_failed(now);
-                self.log.fault(node, "disk failure");
+                self.world.log.fault(node, "disk failure");
             } else {
                 replica.handle_applier_failed(now, StoreError::new("it has panicked"));
-                self.log.fault(node, "panic of the state machine");
+                self.world.log.fault(node, "panic of the state machine");
             }
         }
         self.poll_soon(node)
@@ -64,9 +64,9 @@ impl Cluster<'_> {
 
     /// The same, whether or not the cluster can spare the node.
     pub(super) fn corrupt_file(&mut self, node: usize) {
-        if let Some(harm) = rot(&mut self.nodes[node].disk, &mut self.dice) {
+        if let Some(harm) = rot(&mut self.nodes[node].disk, &mut self.world.dice) {
             self.lose(node, Loss::Rot);
-            self.log.note(node, &|| harm.clone());
+            self.world.log.note(node, &|| harm.clone());
         }
     }
 
@@ -77,10 +77,10 @@ impl Cluster<'_> {
         }
         let mut disk = self.nodes[node].disk.clone();
         for _ in 0..2 {
-            if let Some(harm) = rot(&mut disk, &mut self.dice)
+            if let Some(harm) = rot(&mut disk, &mut self.world.dice)
                 && let Ok(recovery) = Recovery::start(self.settings.journal.clone(), &disk, OnDamage::Abstain)
             {
-                self.log.counts.hit("damaged copies read in walks");
+                self.world.log.counts.hit("damaged copies read in walks");
                 self.rules.check_damaged(node, &recovery.finish().1, &harm)?;
             }
         }
@@ -113,7 +113,7 @@ impl Cluster<'_> {
 
     pub(super) fn note_wiped(&mut self, node: usize) {
         self.rules.wiped(node);
-        self.log.fault(node, "empty disk");
+        self.world.log.fault(node, "empty disk");
         self.oracles.tell(|oracles| oracles.replaced(node, self.nodes[node].member));
     }
 
@@ -130,7 +130,8 @@ impl Cluster<'_> {
     pub(super) fn copy_disk(&mut self, node: usize) {
         let Machine { process: Some(process), disk, copy, .. } = &mut self.nodes[node] else { return };
         // The answers to a rollback check come in time only if no link needs a timer to notice the restart.
-        if self.rules.is_whole() && !self.settings.has_wires && (copy.is_none() || self.dice.one_in(2)) {
+        if self.rules.is_whole() && !self.settings.has_wires && (copy.is_none() || self.world.dice.one_in(2))
+        {
             let store = Store::of(&mut process.applier).map(|it| it.after_crash(false));
             *copy = Some(Box::new((disk.clone(), store)));
             self.rules.copied(node, process.node.replica().raft());
@@ -154,7 +155,7 @@ impl Cluster<'_> {
         self.without_latency(Self::end_faults)?;
         self.replica(node).map_or(Ok(()), |replica| self.rules.check_promises(node, replica.raft()))?;
         self.rules.recalled(node);
-        self.inputs.end_calm();
+        self.world.inputs.end_calm();
         Ok(())
     }
 
@@ -163,9 +164,11 @@ impl Cluster<'_> {
         let Some(copy) = self.nodes[node].copy.take() else { return Ok(false) };
         self.crash(node)?;
         // The next process may take the same boot number. A transport has sessions, which end with a process.
-        self.inputs.end_sessions(self.nodes[node].member);
+        // No message that the old member has sent arrives, and none that was sent to it.
+        let old = self.nodes[node].member;
+        self.world.inputs.forget(|input| input.envelope().is_some_and(|it| it.from == old || it.to == old));
         self.nodes[node].disk = copy.0;
-        if self.dice.one_in(2) {
+        if self.world.dice.one_in(2) {
             self.nodes[node].store = copy.1;
         }
         self.lose(node, Loss::Rollback);
@@ -180,14 +183,14 @@ impl Cluster<'_> {
             Loss::Clone => "cloned disk",
             Loss::CopiedFiles => "copied files",
         };
-        self.log.fault(node, name);
+        self.world.log.fault(node, name);
         self.rules.lost(node, loss);
         match loss {
             Loss::Rot => self.oracles.tell(|oracles| oracles.rotted(node)),
             Loss::Store | Loss::CopiedFiles => {}
             Loss::Rollback | Loss::Clone => self.oracles.0 = None,
         }
-        self.log.counts.hit("losses of data in walks");
+        self.world.log.counts.hit("losses of data in walks");
     }
 }
 

@@ -36,7 +36,7 @@ impl Cluster<'_> {
     /// A node is about to perform a job. Sometimes a copy of its disk gets a part of the job, and then a drill.
     pub(super) fn drill_within(&mut self, node: usize, job: &[DiskOp]) -> Verdict {
         // The drill has its own random numbers, so that it does not change the walk.
-        let mut d = Dice(!self.dice.0 ^ self.log.inputs).split();
+        let mut d = Dice(!self.world.dice.0 ^ self.world.log.inputs).split();
         let is_of_snapshot =
             job.iter().any(|op| matches!(op, DiskOp::Sync { file } if file.starts_with(SNAPSHOTS)));
         let is_rare = is_of_snapshot
@@ -50,7 +50,8 @@ impl Cluster<'_> {
         let mut disk = self.nodes[node].disk.clone();
         // A file that rot has taken can't be removed.
         job[..d.place(job.len() + 1)].iter().for_each(|op| _ = perform(&mut disk, op));
-        let (config, counts, rules) = (self.settings.journal.clone(), &mut self.log.counts, &self.rules);
+        let (config, counts, rules) =
+            (self.settings.journal.clone(), &mut self.world.log.counts, &self.rules);
         let mut spare =
             Spare { node, disk: disk.clone(), config, d, counts, rules, steps: Vec::new(), newest_record: 0 };
         if spare.d.one_in(MIGRATIONS) {

@@ -22,27 +22,27 @@ const ODDS: u64 = 8;
 impl Cluster<'_> {
     /// The operations of the recovery are performed.
     pub(super) fn try_false_start(&mut self, node: usize, recovery: &Recovery) -> Verdict {
-        if !self.is_audited() || self.inputs.is_calm() || !self.dice.one_in(ODDS) {
+        if !self.is_audited() || self.world.inputs.is_calm() || !self.world.dice.one_in(ODDS) {
             return Ok(());
         }
-        self.log.counts.hit("false starts in walks");
-        if self.dice.one_in(ODDS) {
+        self.world.log.counts.hit("false starts in walks");
+        if self.world.dice.one_in(ODDS) {
             return self.try_earlier_program(node).and_then(|()| self.try_earlier_bootstrap(node, recovery));
         }
         let (now, mut config) = (self.reading(node), self.settings.replica.clone());
-        let (machine, with) = match (self.nodes[node].store.clone(), self.dice.one_in(8)) {
+        let (machine, with) = match (self.nodes[node].store.clone(), self.world.dice.one_in(8)) {
             (Some(store), true) => {
                 store.calls_left.set(0);
                 (AnyMachine::new(OnDisk(store)), "a store that does not open")
             }
             (Some(mut store), false) => {
-                store.stored = spoiled(&store.stored, self.dice.roll());
+                store.stored = spoiled(&store.stored, self.world.dice.roll());
                 (AnyMachine::new(OnDisk(store)), "a store whose notes are damaged")
             }
             (None, _) => {
                 let ReplicaConfig { sessions_max, tickets_max, raft, .. } = &mut config;
                 *[sessions_max, tickets_max, &mut raft.reads_max, &mut raft.proposals_max]
-                    [self.dice.place(4)] = 0;
+                    [self.world.dice.place(4)] = 0;
                 (AnyMachine::new(Plain(self.settings.ledger.clone())), "a limit of zero")
             }
         };
@@ -85,7 +85,7 @@ impl Cluster<'_> {
 
     /// It may replay a log of old commands, unless a read fails.
     fn try_earlier_program(&mut self, node: usize) -> Verdict {
-        let directory = Unreadable::after(&self.nodes[node].disk, self.dice.below(24));
+        let directory = Unreadable::after(&self.nodes[node].disk, self.world.dice.below(24));
         // The two programs have responses of other lengths, and must not differ in the sessions that expire.
         let config = ReplicaConfig::default();
         let is_right = match replay_directory(&directory, Plain(Earlier(0)), &config) {

@@ -6,6 +6,7 @@ use super::rules::Verdict;
 use crate::counts;
 use crate::dice::Dice;
 use crate::steps::Move::{self, *};
+use crate::world::Host;
 
 /// Each with the octaves of its count. The more a move costs, the fewer it has.
 const MOVES: [(Move, u64); 14] = [
@@ -25,8 +26,6 @@ const MOVES: [(Move, u64); 14] = [
     (Crash, 2),
 ];
 
-/// More inputs at one moment, or more actions after one input, are a loop.
-const AT_ONCE_MAX: u64 = 20_000;
 /// A move has up to four commands, and each may need its own messages, batch, work and digests at five nodes.
 const INPUTS_EACH: u64 = 200;
 /// The number of repeated steps at which the expensive checks begin to be sampled instead of always run.
@@ -39,8 +38,9 @@ pub(super) fn count(octaves: u64, d: &mut Dice) -> u64 {
 }
 
 impl Cluster<'_> {
-    pub(super) fn at_once_max(&self) -> u64 {
-        AT_ONCE_MAX + INPUTS_EACH * self.flooded
+    /// The inputs that the repeated moves so far may cause at one moment.
+    pub(super) fn flooding_inputs(&self) -> u64 {
+        INPUTS_EACH * self.flooded
     }
 
     /// Whether to make a check that reads a whole disk or replica. A flood multiplies both the cost of such checks and their occasions, so
@@ -48,17 +48,17 @@ impl Cluster<'_> {
     pub(super) fn can_afford_check(&self) -> bool {
         self.is_audited()
             && !self.rules.has_divergence
-            && Dice(self.log.inputs).one_in(1 + self.flooded / CHECKED_MOVES)
+            && Dice(self.world.log.inputs).one_in(1 + self.flooded / CHECKED_MOVES)
     }
 
     pub(super) fn flood(&mut self, first: usize, d: &mut Dice) -> Verdict {
         let (what, octaves) = d.pick(&MOVES);
         let (at_once, follows_leader) = (d.octaves(octaves), matches!(what, Members | Transfer | Depose));
-        self.log.counts.hit(counts::WALK_FLOODS);
+        self.world.log.counts.hit(counts::WALK_FLOODS);
         for made in 1..=count(octaves, d) {
             let node = self.leader().filter(|_| follows_leader).unwrap_or(first);
             self.flooded += 1;
-            self.log.step(node, what);
+            self.world.log.step(node, what);
             self.make(what, node)?;
             if made.is_multiple_of(at_once) {
                 self.flow(u64::MAX)?;

@@ -15,10 +15,17 @@ const MESSAGES_MAX: usize = 8;
 
 impl Cluster<'_> {
     pub(super) fn send_foreign_messages(&mut self, node: usize) -> Verdict {
-        let recent: Vec<Envelope> = self.inputs.kept_for(node).take(MESSAGES_MAX).cloned().collect();
+        let recent: Vec<Envelope> = self
+            .world
+            .inputs
+            .kept_for(node)
+            .filter_map(Input::envelope)
+            .take(MESSAGES_MAX)
+            .cloned()
+            .collect();
         let (now, member) = (self.reading(node), self.nodes[node].member);
         for mut envelope in recent.into_iter().filter(|envelope| envelope.to == member) {
-            let of = match self.dice.below(3) {
+            let of = match self.world.dice.below(3) {
                 // Such an answer rightly tells a node that its epoch is over.
                 0 if !matches!(envelope.message, Message::RecallAnswer(_)) => {
                     envelope.epoch = Epoch(envelope.epoch.0.wrapping_add(1));
@@ -41,7 +48,7 @@ impl Cluster<'_> {
             if !is_refused || (!is_due && promises_in(&replica.raft().status()) != promises_in(&before)) {
                 return broken("void-message", node, &format!("takes a message {name} for {of}"));
             }
-            self.log.counts.hit("messages for another cluster, epoch or disk");
+            self.world.log.counts.hit("messages for another cluster, epoch or disk");
         }
         self.poll_soon(node)
     }
@@ -50,8 +57,15 @@ impl Cluster<'_> {
     pub(super) fn send_old_answers(&mut self, node: usize) -> Verdict {
         let (term, round) = self.rules.latest_round(node);
         let is_answer = |envelope: &&Envelope| matches!(envelope.message, Message::HeartbeatAnswer(_));
-        let answers: Vec<Envelope> =
-            self.inputs.kept_for(node).filter(is_answer).take(MESSAGES_MAX).cloned().collect();
+        let answers: Vec<Envelope> = self
+            .world
+            .inputs
+            .kept_for(node)
+            .filter_map(Input::envelope)
+            .filter(is_answer)
+            .take(MESSAGES_MAX)
+            .cloned()
+            .collect();
         for mut envelope in answers.into_iter().filter(|_| term > Term(1)) {
             if let Message::HeartbeatAnswer(answer) = &mut envelope.message {
                 (answer.term, answer.round) = (answer.term.min(Term(term.0 - 1)), round);

@@ -35,7 +35,7 @@ impl Cluster<'_> {
         }
         check_room_made_first(node, &self.nodes[node].disk, recovery.ops())?;
         // Random numbers of its own, so that a check does not change the walk.
-        let d = &mut Dice(!self.dice.0);
+        let d = &mut Dice(!self.world.dice.0);
         match d.below(ODDS) {
             0..4 => self.try_failing_read(node, d),
             4 => self.try_ruined_disk(node, d),
@@ -51,7 +51,7 @@ impl Cluster<'_> {
     fn try_failing_read(&mut self, node: usize, d: &mut Dice) -> Verdict {
         let disk = Unreadable::after(&self.nodes[node].disk, d.below(READS_MAX));
         let result = Recovery::start(self.settings.journal.clone(), &disk, OnDamage::Abstain);
-        self.log.counts.sometimes("starts on a copy whose read fails", disk.has_failed());
+        self.world.log.counts.sometimes("starts on a copy whose read fails", disk.has_failed());
         if !disk.has_failed() || matches!(result, Err(RestoreError::Unreadable { .. })) {
             return Ok(());
         }
@@ -111,7 +111,7 @@ impl Cluster<'_> {
         let today = self.run_alone(disk.clone(), ledger.clone(), false).map(|it| it.0.sessions().bytes());
         let later = self.run_alone(disk.clone(), Later(ledger), false).map(|it| it.0.sessions().bytes());
         let Some((today @ 1.., later)) = today.zip(later) else { return Ok(()) };
-        self.log.counts.hit("snapshots with responses that a later release has restored");
+        self.world.log.counts.hit("snapshots with responses that a later release has restored");
         if later > today {
             return Ok(());
         }
@@ -130,7 +130,7 @@ impl Cluster<'_> {
             Some((founded.epoch, self.run_alone(disk, self.settings.ledger.clone(), true)?.1?))
         };
         let Some((one, other)) = first_session().zip(first_session()) else { return Ok(()) };
-        self.log.counts.hit("pairs of bootstraps from one disk");
+        self.world.log.counts.hit("pairs of bootstraps from one disk");
         if one.0 == other.0 || one.1 != other.1 {
             return Ok(());
         }

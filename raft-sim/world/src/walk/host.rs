@@ -1,51 +1,49 @@
 //! The machines of a walk. Each runs the node that raft-net ships, and reports to the rules what that node does.
 //!
 //! This file hands each input to its node. `actions.rs` performs what the node then asks for, `jobs.rs` stands for the threads of a
-//! real host, and `lifecycle.rs` starts and ends processes.
+//! real host, `lifecycle.rs` starts and ends processes, and `engine.rs` connects all that to the engine.
 
 mod actions;
+mod engine;
 mod jobs;
 mod lifecycle;
 
 use raft_core::journal;
 use raft_core::message::Envelope;
-use raft_core::replica::StopReason;
 use raft_core::replica::erased::{AnyApplier, Erased};
 use raft_core::replica::recording::Recorder;
+use raft_core::replica::{StopReason, Ticket};
 use raft_core::{
     ClusterId, Config, Configuration, Identity, Incarnation, Index, Instant, Loaded, LogId, Member, NodeId,
     Raft, Status, Term,
 };
-use raft_node::Node;
+use raft_node::{Call, Node};
 use raft_sim_oracles::oracle::Oracles;
+use raft_sim_oracles::sorted::Map;
 
-use super::application::Application;
+pub(super) use self::lifecycle::contact;
 use super::audits::Audit;
-use super::calls::Operations;
-use super::inputs::{Input, Inputs};
+use super::inputs::{Aimed, Forgery, Input};
 use super::ledger::Store;
-use super::log::Log;
 use super::oracles::Watch;
 use super::recordings::Recordings;
-use super::reflexes::Reflexes;
 use super::rules::{Rules, Verdict, broken, limits};
 use super::scenarios::Embedded;
 use super::settings::{ProcessSettings, Settings};
-use super::timing::Load;
-use crate::dice::Dice;
 use crate::disk::VirtualDisk;
 use crate::disk_ops::perform;
 use crate::store::Disk;
+pub(super) use crate::world::place_of;
+use crate::world::{Application, Event, Notice, World, first_machines, member_at};
 
 pub(super) struct Cluster<'l> {
+    pub(super) world: &'l mut World<Input>,
     pub(super) settings: Settings,
     pub(super) nodes: Vec<Machine>,
-    pub(super) inputs: Inputs,
+    pub(super) aimed: Aimed,
+    pub(super) forgery: Option<Forgery>,
     pub(super) rules: Rules,
     pub(super) oracles: Watch,
-    pub(super) dice: Dice,
-    pub(super) reflexes: Reflexes,
-    pub(super) load: Option<Load>,
     /// The program of a machine that runs no node.
     pub(super) embedded: Option<Box<Embedded>>,
     /// The moves that floods have made, and the operations of an application.
@@ -54,8 +52,6 @@ pub(super) struct Cluster<'l> {
     pub(super) audited_batches: Vec<u64>,
     /// A user's state machine and clients. Without them, the nodes run the ledger.
     pub(super) application: Option<&'l mut dyn Application>,
-    pub(super) operations: Operations,
-    pub(super) log: &'l mut Log,
 }
 
 pub(super) struct Machine {
@@ -74,6 +70,10 @@ pub(super) struct Machine {
     pub(super) has_copied_files: bool,
     /// Why a process has last stopped by itself.
     pub(super) last_stop: Option<StopReason>,
+    /// As bits, the machines whose keys and addresses the operator has given it.
+    pub(super) acquaintances: u8,
+    /// How often the operator has given it other settings.
+    pub(super) reconfigurations: u8,
     pub(super) process: Option<Box<Process>>,
 }
 
@@ -85,6 +85,15 @@ pub(super) enum FreeSpace {
     Low,
     /// No snapshot fits, and the node takes no entries. Its own batches still succeed, as if the last segment held them.
     Full,
+}
+
+/// The threads of a real host that work on the data directory.
+#[derive(Clone, Copy)]
+pub(super) enum Thread {
+    Batch,
+    Receive,
+    Snapshot,
+    Read,
 }
 
 pub(super) struct Process {
@@ -110,8 +119,17 @@ pub(super) struct Process {
     pub(super) awaits_poll: bool,
     /// What its clock showed at its last tick.
     pub(super) ticked_at: Instant,
-    /// The batch that the disk is writing: a number that no other batch has, and the time at which it began.
-    pub(super) batch: Option<(u64, u64)>,
+    /// By [`Thread`]: what the disk is doing, as a number that no other operation has, and the time at which that began.
+    pub(super) operations: [Option<(u64, u64)>; 4],
+    /// The number of each open operation of an application's clients, by its call or by the ticket of its only try.
+    pub(super) calls: Map<Call, u64>,
+    pub(super) tickets: Map<Ticket, u64>,
+    /// The calls whose callers have left.
+    pub(super) abandoned: Vec<Call>,
+    /// The members with which the transport has sessions. None if any two machines can talk.
+    pub(super) peers: Option<Vec<Member>>,
+    /// Other programs have limited the size of its disk at some time.
+    pub(super) has_met_full_disk: bool,
     /// Its applier has read a snapshot, and its replica does not know yet.
     pub(super) has_restored: bool,
     /// Its last snapshot found no space.
@@ -147,6 +165,8 @@ impl Machine {
             clock: 1 << 48,
             has_copied_files: false,
             last_stop: None,
+            acquaintances: u8::MAX,
+            reconfigurations: 0,
             process: None,
         }
     }
@@ -155,10 +175,6 @@ impl Machine {
 /// The member that first runs on a machine.
 pub(super) fn member(node: usize) -> Member {
     Member { id: NodeId(node as u64 + 1), incarnation: Incarnation(1) }
-}
-
-pub(super) fn place_of(member: Member) -> usize {
-    member.id.0 as usize - 1
 }
 
 /// The sum of the indexes through which a leader takes its followers' logs for equal to its own.
@@ -172,26 +188,25 @@ pub(super) fn promises_in(status: &Status) -> (Term, Option<Member>, LogId, Inde
 }
 
 impl<'l> Cluster<'l> {
-    /// `dice` have drawn the settings, and decide all that happens before the first step.
+    /// The dice of the world have drawn the settings, and decide all that happens before the first step.
     pub(super) fn new(
+        world: &'l mut World<Input>,
         settings: Settings,
-        mut dice: Dice,
         application: Option<&'l mut dyn Application>,
-        log: &'l mut Log,
     ) -> Cluster<'l> {
-        let mut inputs = Inputs::new(&settings);
-        let founders = settings.voters + settings.learners;
+        world.found(settings.machines, settings.voters);
+        world.inputs = settings.inputs();
+        let (founders, is_deployed) = (settings.voters + settings.learners, settings.deployment.is_some());
+        let member = |node| if is_deployed { member_at(node, node as u64 + 1) } else { member(node) };
         let mut founding = Configuration::of_voters((0..settings.voters).map(member));
         founding.learners = (settings.voters..founders).map(member).collect();
         founding.feature_level = settings.level;
         let (mut nodes, none) = (Vec::new(), Configuration::default());
         for node in 0..settings.machines {
-            nodes.push(Machine::new(
-                member(node),
-                if node < founders { &founding } else { &none },
-                &settings,
-            ));
-            inputs.add(node, Input::Start, &mut dice);
+            let machine =
+                Machine::new(member(node), if node < founders { &founding } else { &none }, &settings);
+            nodes.push(Machine { acquaintances: first_machines(settings.machines), ..machine });
+            world.add(node, Input::Start);
         }
         let members: Vec<Member> = nodes.iter().map(|node| node.member).collect();
         let mut oracles = Watch(settings.has_oracles.then(|| Box::new(Oracles::new(&founding, &members))));
@@ -204,16 +219,13 @@ impl<'l> Cluster<'l> {
             rules: Rules::new((LogId::default(), founding), &settings.ledger, &settings),
             settings,
             nodes,
-            inputs,
-            dice,
-            reflexes: Reflexes::new(),
-            load: None,
+            world,
+            aimed: Aimed::default(),
+            forgery: None,
             embedded: None,
             flooded: 0,
             audited_batches: Vec::new(),
             application,
-            operations: Operations::default(),
-            log,
         }
     }
 
@@ -229,7 +241,7 @@ impl<'l> Cluster<'l> {
 
     /// The time that the clock of a machine has counted, whether or not it was set back. A node's timeouts are judged by it.
     pub(super) fn elapsed(&self, node: usize) -> u64 {
-        self.settings.drift.local(node, self.log.now)
+        self.settings.drift.local(node, self.world.log.now)
     }
 
     pub(super) fn replica(&self, node: usize) -> Option<&Recorder<Erased>> {
@@ -241,42 +253,9 @@ impl<'l> Cluster<'l> {
         self.nodes[node].process.as_mut().map(|process| process.node.replica_mut())
     }
 
-    /// The leader of the highest term that has one now.
-    pub(super) fn leader(&self) -> Option<usize> {
-        let led =
-            |node| self.replica(node).filter(|it| it.raft().is_leader()).map(|it| (it.raft().term(), node));
-        (0..self.nodes.len()).filter_map(led).max().map(|(_, node)| node)
-    }
-
-    /// Handles at most this many inputs: those that are due, and under the timed schedule those that are due soon.
-    pub(super) fn flow(&mut self, inputs: u64) -> Verdict {
-        self.flow_until(inputs, self.end_of_step())
-    }
-
-    /// The same, while the clocks move no further than to `end`.
-    pub(super) fn flow_until(&mut self, mut inputs: u64, end: u64) -> Verdict {
-        let mut at_once = 0;
-        while inputs > 0 {
-            let Some((node, input)) = self.inputs.next(&mut self.dice) else {
-                if !self.advance_to_next_input(end)? {
-                    break;
-                }
-                at_once = 0;
-                continue;
-            };
-            if at_once >= self.at_once_max() {
-                return broken("busy-loop", node, "gets inputs without end, while no time passes");
-            }
-            (inputs, at_once) = (inputs - 1, at_once + 1);
-            self.log.count_input(node, input.kind(), &mut self.dice);
-            self.watch(node, input)?;
-        }
-        Ok(())
-    }
-
     pub(super) fn handle(&mut self, node: usize, input: Input) -> Verdict {
         #[cfg(test)]
-        let input = super::tests::saboteurs::spoil_input(self, node, input);
+        let Some(input) = super::tests::saboteurs::spoil_input(self, node, input) else { return Ok(()) };
         if self.embedded.as_ref().is_some_and(|embedded| embedded.node == node) {
             return self.deliver_to_embedded(node, input);
         }
@@ -284,25 +263,25 @@ impl<'l> Cluster<'l> {
             return Ok(());
         }
         if let Input::Message(envelope) = &input {
-            self.log.received(node, envelope)
-        } else {
-            self.log.note(node, &|| input.words())
+            self.world.log.received(node, envelope)
+        } else if self.settings.deployment.is_none() {
+            self.world.log.note(node, &|| input.words())
         }
         if input.is_rare() {
             self.rules.look_closely();
         }
         let now = self.reading(node);
-        let Some(process) = &mut self.nodes[node].process else {
+        let Machine { process: Some(process), disk, .. } = &mut self.nodes[node] else {
             return self.start(node);
         };
         match input {
-            Input::Message(envelope) => self.deliver(node, envelope)?,
+            Input::Message(envelope) => self.take_message(node, envelope)?,
             Input::Datagram(from, bytes) => self.receive(node, from, &bytes)?,
             Input::Tick => self.tick(node)?,
             Input::Start | Input::Poll => return self.poll(node),
             Input::Batch(ops) => return self.write_batch(node, &ops),
             Input::BatchDone => {
-                process.batch = None;
+                process.operations[Thread::Batch as usize] = None;
                 process.node.handle_batch_done(now);
                 if self.rules.synced(node) {
                     self.drill(node)?;
@@ -313,7 +292,7 @@ impl<'l> Cluster<'l> {
             Input::Received(Some(performed)) => {
                 process.node.replica_mut().handle_no_room(now, performed);
                 // If the refusal is lost, the leader believes in bytes that are gone.
-                if !self.inputs.is_calm() && self.dice.one_in(2) {
+                if !self.world.inputs.is_calm() && self.world.dice.one_in(2) {
                     self.break_link(node)?;
                 }
             }
@@ -331,8 +310,11 @@ impl<'l> Cluster<'l> {
                 (process.has_put_off, process.was_short_of_space) = (true, true);
                 process.node.handle_snapshot_put_off(now, self.settings.ballast);
             }
+            Input::Operation(writes) => return self.finish_operation(node, *writes),
+            Input::Order(order) => self.obey(node, *order),
             Input::Load(job) => return self.load(node, &job),
             Input::Loaded(outcome) => {
+                process.operations[Thread::Read as usize] = None;
                 let is_damaged = matches!(outcome.loaded(), Loaded::Damaged);
                 process.node.replica_mut().handle_loaded(now, *outcome);
                 if is_damaged && process.node.replica().stopping().is_none() {
@@ -341,11 +323,22 @@ impl<'l> Cluster<'l> {
             }
             Input::Work(work) => return self.work(node, work),
             Input::Worked(worked) => {
-                process.has_restored = false;
                 process.node.handle_worked(now, *worked);
+                let notice = if std::mem::take(&mut process.has_restored) {
+                    Notice::Restored
+                } else {
+                    Notice::Applied
+                };
+                self.world.notify(|| notice(node, process.applier.applied()));
             }
             Input::Scrubbed(scrubbed) => {
-                process.node.handle_scrubbed(now, *scrubbed, false, None);
+                process.operations[Thread::Read as usize] = None;
+                process.node.handle_scrubbed(
+                    now,
+                    *scrubbed,
+                    false,
+                    self.world.inputs.faults.free_bytes(node, disk),
+                );
                 if process.node.scrubber().next_tick().is_none() {
                     return broken("scrub", node, "plans no further job for its scrubber");
                 }
@@ -354,7 +347,7 @@ impl<'l> Cluster<'l> {
         self.poll_soon(node)
     }
 
-    fn deliver(&mut self, node: usize, envelope: Envelope) -> Verdict {
+    fn take_message(&mut self, node: usize, envelope: Envelope) -> Verdict {
         let (now, elapsed) = (self.reading(node), self.elapsed(node));
         let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
         let raft = process.node.replica().raft();
@@ -390,11 +383,11 @@ impl<'l> Cluster<'l> {
     pub(super) fn poll_soon(&mut self, node: usize) -> Verdict {
         let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
         let raft = process.node.replica().raft();
-        self.log.look(node, raft);
+        self.world.log.look(node, raft);
         self.rules.moved(node, raft)?;
         self.oracles.compare(node, raft)?;
         let is_late = std::mem::replace(&mut process.awaits_poll, true)
-            || self.inputs.pass(node, Input::Poll, &mut self.dice).is_none();
+            || self.world.inputs.pass(node, Input::Poll, &mut self.world.dice).is_none();
         if is_late { Ok(()) } else { self.poll(node) }
     }
 
@@ -405,7 +398,10 @@ impl<'l> Cluster<'l> {
     }
 
     /// A job has ended. Its node learns of that now, or after further inputs.
-    fn report(&mut self, node: usize, input: Input) -> Verdict {
-        self.inputs.pass(node, input, &mut self.dice).map_or(Ok(()), |input| self.handle(node, input))
+    pub(super) fn report(&mut self, node: usize, input: Input) -> Verdict {
+        self.world
+            .inputs
+            .pass(node, input, &mut self.world.dice)
+            .map_or(Ok(()), |input| self.handle(node, input))
     }
 }

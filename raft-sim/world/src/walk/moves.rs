@@ -21,55 +21,27 @@ use super::rules::{Asked, Goal, Requests, Verdict};
 use super::settings::{ELECTION_TIMEOUT, HEARTBEAT, SET_BACK, draw_level, filler};
 use crate::dice::Dice;
 use crate::machine::Written;
-use crate::steps::{Move, Place, Step};
+use crate::steps::Move;
+use crate::world::Host;
+use crate::world::Server;
 
 impl Cluster<'_> {
-    pub(super) fn take(&mut self, step: &Step) -> Verdict {
-        self.dice = self.log.dice_of_step(step.dice);
-        self.inputs.count_step();
-        // Without a leader, most steps would do nothing.
-        if step.what != Move::FailNextLeader && self.leader().is_none() && self.dice.one_in(2) {
-            self.wait(2)?;
-        }
-        let any = self.dice.place(self.nodes.len());
-        let node = match step.at {
-            Place::Focus => self.inputs.focus,
-            Place::Leader => self.leader().unwrap_or(any),
-            Place::Any => any,
-        };
-        self.log.step(node, step.what);
-        if step.what == Move::Call && self.application.is_some() {
-            self.operate(node, step.times)?;
-        } else {
-            (0..step.times).try_for_each(|_| self.make(step.what, node))?;
-        }
-        self.note_partition();
-        self.flow(step.inputs.unwrap_or(u64::MAX))
-    }
-
-    pub(super) fn note_partition(&mut self) {
-        self.log.note_partition(&self.inputs.cuts[..self.nodes.len()]);
-    }
-
-    pub(super) fn make(&mut self, what: Move, node: usize) -> Verdict {
-        let (d, machines) = (&mut self.dice.split(), self.nodes.len());
+    pub(super) fn make_move(&mut self, what: Move, node: usize) -> Verdict {
+        let d = &mut self.world.dice.split();
         match what {
             _ if self.application.is_some() && !what.suits_applications() => {}
             Move::Commands | Move::Query | Move::Call if self.application.is_some() => {
                 return self.operate(node, 1);
             }
-            Move::Checkup if self.application.is_some() => return self.close(node),
-            Move::Call | Move::Read | Move::Feed => return self.call(what, node),
+            Move::Checkup if self.application.is_some() => {
+                return self.come_to_rest(node).and_then(|()| self.close(node));
+            }
+            Move::Call | Move::Read | Move::Feed => return self.call_client(what, node),
             Move::DiskLow => {
-                let is_ample = self.inputs.is_calm() || self.nodes[node].space != FreeSpace::Ample;
+                let is_ample = self.world.inputs.is_calm() || self.nodes[node].space != FreeSpace::Ample;
                 let scarce = d.pick(&[FreeSpace::Low, FreeSpace::Low, FreeSpace::Full]);
                 return self.set_free_space(node, if is_ample { FreeSpace::Ample } else { scarce });
             }
-            Move::Weather => {
-                self.inputs.change_weather(node, d);
-                self.reflexes.change(d);
-            }
-            Move::Load => self.begin_load(d),
             Move::Scenario(scenario) => return self.perform_scenario(scenario, node),
             Move::OldAnswers => return self.send_old_answers(node),
             Move::FailNextLeader => return self.fail_next_leader(),
@@ -80,39 +52,24 @@ impl Cluster<'_> {
             Move::Calm => return self.calm(node),
             Move::Outage => return self.endure_outage(node),
             Move::Checkup => return self.check_up(node),
-            Move::Beat => return self.pass(HEARTBEAT >> d.pick(&[0, 0, 0, 1, 4])),
-            Move::Wait if d.one_in(4) => return self.pass(HEARTBEAT * d.octaves(5)),
-            Move::Wait => return self.wait(1 + d.octaves(4)),
             Move::ClockAhead => return self.set_clock_ahead(node),
             Move::ClockBack => return self.set_clock_back(node),
-            Move::Release => self.inputs.release(d),
-            Move::Echo => self.inputs.echo(node, d),
             Move::Decay => {
                 self.rot(node);
                 return self.crash(node);
             }
-            Move::Pause => self.inputs.pause(node, d),
-            Move::Isolate => {
-                self.inputs.focus = d.pick(&[node, self.inputs.focus]);
-                self.inputs.cuts.fill(if d.one_in(8) { 0 } else { 1 << node });
-                self.inputs.cuts[node] = if d.one_in(3) && self.leader() != Some(node) { 0 } else { u8::MAX };
-            }
             Move::Strand | Move::Swamp => {
-                self.inputs.focus = node;
-                self.inputs.isolate(node);
+                self.world.inputs.focus = node;
+                self.world.inputs.isolate(node);
                 let octaves = if what == Move::Strand { 4 } else { 6 };
                 (0..d.octaves(octaves)).try_for_each(|_| self.ask(Move::Commands, node))?;
                 return self.make(d.pick(&[Move::Members, Move::Level, Move::Query]), node);
             }
-            Move::CutLink => self.inputs.cuts[node] |= 1 << d.place(machines),
-            Move::Mend => self.inputs.cuts.fill(0),
             Move::Depose => return self.depose(node),
             Move::Commands => return (0..d.octaves(3).div_ceil(2)).try_for_each(|_| self.ask(what, node)),
             Move::Retry | Move::Query | Move::Open | Move::Close => return self.ask(what, node),
-            Move::Scrub => return (0..d.octaves(4)).try_for_each(|_| self.order(what, node)),
+            Move::Scrub => return (0..d.octaves(4)).try_for_each(|_| self.instruct(what, node)),
             Move::Backup => return self.back_up(node),
-            Move::Crash => return self.crash(node),
-            Move::Kill | Move::PowerLoss => return self.end_process(node, Some(what == Move::PowerLoss)),
             Move::FailDisk | Move::FailStore | Move::DamageState => return self.harm_process(what, node),
             Move::Rot => self.rot(node),
             Move::LoseStore => return self.lose_store(node),
@@ -127,7 +84,11 @@ impl Cluster<'_> {
             Move::Refound => return self.refound(node),
             Move::Flood => return self.flood(node, d),
             Move::RollBack => return self.roll_back(node),
-            _ => return self.order(what, node),
+            Move::Link | Move::Snapshot | Move::Shutdown | Move::Transfer | Move::Members | Move::Join => {
+                return self.instruct(what, node);
+            }
+            Move::Level | Move::Cancel | Move::Limits | Move::Seal => return self.instruct(what, node),
+            _ => return self.make_common(what, node, d),
         }
         Ok(())
     }
@@ -138,9 +99,9 @@ impl Cluster<'_> {
             return Ok(());
         }
         match space {
-            FreeSpace::Ample => self.log.note(node, &|| "has free disk space again".to_owned()),
-            FreeSpace::Low => self.log.fault(node, "low disk space"),
-            FreeSpace::Full => self.log.fault(node, "full disk"),
+            FreeSpace::Ample => self.world.log.note(node, &|| "has free disk space again".to_owned()),
+            FreeSpace::Low => self.world.log.fault(node, "low disk space"),
+            FreeSpace::Full => self.world.log.fault(node, "full disk"),
         }
         // The node looks at its disk at most every 20 ms, and needs a monotonic clock for that.
         if self.rules.has_bad_clock(node) {
@@ -159,7 +120,7 @@ impl Cluster<'_> {
         self.poll(node)?;
         self.nodes[node].clock -= SET_BACK;
         self.rules.clock_went_back(node);
-        self.log.fault(node, "clock set back");
+        self.world.log.fault(node, "clock set back");
         Ok(())
     }
 
@@ -168,15 +129,15 @@ impl Cluster<'_> {
         if self.application.is_none() || self.leader() != Some(node) {
             return Ok(());
         }
-        self.nodes[node].clock += HEARTBEAT * self.dice.octaves(8);
+        self.nodes[node].clock += HEARTBEAT * self.world.dice.octaves(8);
         self.rules.clock_jumped_ahead(node);
-        self.log.fault(node, "clock set ahead");
+        self.world.log.fault(node, "clock set ahead");
         self.poll(node)
     }
 
     /// Drops all further messages from a node, and tells the leader that its link to that node was reset.
     pub(super) fn break_link(&mut self, node: usize) -> Verdict {
-        self.inputs.cuts[node] = u8::MAX;
+        self.world.inputs.cuts[node] = u8::MAX;
         let Some(leader) = self.leader().filter(|it| *it != node && !self.settings.has_wires) else {
             return Ok(());
         };
@@ -188,18 +149,18 @@ impl Cluster<'_> {
     }
 
     fn fail_next_leader(&mut self) -> Verdict {
-        let (elections, end) = (self.rules.elections(), self.log.now + 3 * ELECTION_TIMEOUT);
-        self.inputs.lasting.loses = Some(|message| matches!(message, Message::Append(_)));
-        while self.log.now < end && self.rules.elections() == elections {
+        let (elections, end) = (self.rules.elections(), self.world.log.now + 3 * ELECTION_TIMEOUT);
+        self.aimed.loses = Some(|message| matches!(message, Message::Append(_)));
+        while self.world.log.now < end && self.rules.elections() == elections {
             self.pass(HEARTBEAT / 4)?;
             self.flow(u64::MAX)?;
         }
-        self.inputs.lasting.loses = None;
+        self.aimed.loses = None;
         let Some(leader) = self.leader() else { return Ok(()) };
-        if self.dice.one_in(2) {
+        if self.world.dice.one_in(2) {
             return self.crash(leader);
         }
-        self.inputs.isolate(leader);
+        self.world.inputs.isolate(leader);
         Ok(())
     }
 
@@ -210,8 +171,8 @@ impl Cluster<'_> {
             self.rules.suspects_leader(node);
             self.poll_soon(node)?;
         }
-        let end = self.log.now + 2 * ELECTION_TIMEOUT;
-        while self.log.now < end && self.leader().is_none_or(|present| present == leader) {
+        let end = self.world.log.now + 2 * ELECTION_TIMEOUT;
+        while self.world.log.now < end && self.leader().is_none_or(|present| present == leader) {
             self.pass(HEARTBEAT / 4)?;
             self.flow(u64::MAX)?;
         }
@@ -226,9 +187,9 @@ impl Cluster<'_> {
         if !self.takes_requests(node) {
             return Ok(());
         }
-        let (now, session) = (self.reading(node), self.rules.requests.any_session(&mut self.dice));
+        let (now, session) = (self.reading(node), self.rules.requests.any_session(&mut self.world.dice));
         let command = matches!(what, Move::Commands | Move::Retry).then(|| {
-            let session = session.filter(|_| !self.inputs.is_calm() && !self.dice.one_in(3));
+            let session = session.filter(|_| !self.world.inputs.is_calm() && !self.world.dice.one_in(3));
             self.draw_command(|requests, d| requests.attempt(session, what == Move::Retry, d))
         });
         let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
@@ -236,7 +197,7 @@ impl Cluster<'_> {
         let (ticket, asked) = match (what, session, command) {
             (.., Some((attempt, request, command))) => {
                 let frees_room = command.content::<Command>().frees_room;
-                let ticket = if self.dice.one_in(8) {
+                let ticket = if self.world.dice.one_in(8) {
                     Ok(replica.propose_at_once(now, request, &command))
                 } else {
                     process.node.propose(now, request, &command)
@@ -255,7 +216,7 @@ impl Cluster<'_> {
             self.oracles.tell(|oracles| oracles.read_asked(node, ticket));
         }
         self.rules.requests.asked(node, ticket, asked, self.elapsed(node));
-        self.log.note(node, &|| format!("takes request {}: {asked:?}", ticket.0));
+        self.world.log.note(node, &|| format!("takes request {}: {asked:?}", ticket.0));
         self.poll_soon(node)
     }
 
@@ -264,25 +225,25 @@ impl Cluster<'_> {
         &mut self,
         number: impl FnOnce(&mut Requests, &mut Dice) -> (usize, Option<SessionRequest>),
     ) -> (usize, Option<SessionRequest>, AnyCommand) {
-        let (requests, d) = (&mut self.rules.requests, &mut self.dice);
+        let (requests, d) = (&mut self.rules.requests, &mut self.world.dice);
         let frees_room = self.settings.store.is_some() && d.one_in(4);
         let (attempt, request) = number(requests, d);
         let alarm = d.one_in(8).then(|| d.below(2 * ELECTION_TIMEOUT));
         requests.note_alarm(attempt, alarm.is_some());
         let padding = filler(if d.one_in(4) { self.settings.padding + d.octaves(10) } else { 0 });
         let flaw = d.one_in(64).then(|| d.pick(&[Flaw::Unwritable, Flaw::Unreadable]));
-        self.log.counts.sometimes("flawed commands in walks", flaw.is_some());
+        self.world.log.counts.sometimes("flawed commands in walks", flaw.is_some());
         let command = Command { attempt, frees_room, alarm, padding, flaw };
         (attempt, request, AnyCommand::new::<Plain<Ledger>>(command))
     }
 
     /// The operator or the host wants something.
-    fn order(&mut self, what: Move, node: usize) -> Verdict {
+    fn instruct(&mut self, what: Move, node: usize) -> Verdict {
         let (now, members) = (self.reading(node), self.nodes.iter().map(|it| it.member).collect::<Vec<_>>());
         let elapsed = self.elapsed(node);
         let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
-        let (replica, d) = (process.node.replica_mut(), &mut self.dice);
-        let other = if d.one_in(2) { members[self.inputs.focus] } else { d.pick(&members) };
+        let (replica, d) = (process.node.replica_mut(), &mut self.world.dice);
+        let other = if d.one_in(2) { members[self.world.inputs.focus] } else { d.pick(&members) };
         let mut result = Ok(());
         match what {
             Move::Link if self.settings.has_wires => process.node.links_mut().retain_peers(&|_| false),
@@ -333,7 +294,7 @@ impl Cluster<'_> {
             Move::Limits => {
                 let config = process.settings.replica.raft.clone();
                 process.config =
-                    if self.inputs.is_calm() { config } else { self.settings.with_limits(config, d) };
+                    if self.world.inputs.is_calm() { config } else { self.settings.with_limits(config, d) };
                 replica.reconfigure(now, process.config.clone()).expect("these settings are valid");
                 self.note_reconfigured(node);
             }
@@ -348,7 +309,7 @@ impl Cluster<'_> {
             _ => {}
         }
         if let Err(refused) = result {
-            self.log.note(node, &|| format!("refuses: {refused}"));
+            self.world.log.note(node, &|| format!("refuses: {refused}"));
         }
         self.poll_soon(node)
     }

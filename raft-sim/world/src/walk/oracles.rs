@@ -4,6 +4,7 @@
 //! the walk's own rules know which promises those excuse.
 
 use super::host::{Cluster, Machine};
+use super::inputs::Input;
 use super::ledger::{Balance, Receipt};
 use std::collections::BTreeSet;
 
@@ -28,7 +29,9 @@ impl Cluster<'_> {
         self.oracles.ask(0, |oracles| oracles.survey())?;
         for (node, Machine { disk, .. }) in self.nodes.iter().enumerate() {
             self.oracles.ask(node, |oracles| oracles.finish_node(node, disk))?;
-            if self.rules.members().names(self.nodes[node].member) && !self.inputs.has_job(node) {
+            if self.rules.members().names(self.nodes[node].member)
+                && !self.world.inputs.has(node, Input::is_job)
+            {
                 self.oracles
                     .ask(node, |oracles| oracles.files_removed(node, disk, None, &BTreeSet::new()))?;
             }

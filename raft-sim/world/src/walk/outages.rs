@@ -7,10 +7,11 @@ use raft_core::Raft;
 
 use super::calm::BEATS_MAX;
 use super::host::{Cluster, FreeSpace};
-use super::inputs::Lasting;
+use super::inputs::Aimed;
 use super::rules::{End, Verdict, broken};
 use super::settings::{ELECTION_TIMEOUT, HEARTBEAT, MACHINES_MAX};
 use crate::steps::Move;
+use crate::world::Host;
 
 /// The longest write latency of a slow disk, in heartbeat intervals. It exceeds the longest randomized election timeout.
 const SLOW_DISK_BEATS: u64 = 2 * ELECTION_TIMEOUT / HEARTBEAT + 2;
@@ -84,40 +85,38 @@ impl Outage {
         })
     }
 
-    fn lasting(self) -> Lasting {
-        let of =
-            |wanted| self.struck().fold(0, |bits, (node, fault)| bits | u8::from(fault == wanted) << node);
-        let slow_disks = if self.has_slow_disks { u8::MAX } else { 0 };
-        Lasting {
-            loses_entries: of(Fault::LostEntries),
-            hung_disks: of(Fault::HungDisk),
-            slow_disks,
-            ..Lasting::default()
-        }
+    /// The nodes that have this fault, as bits.
+    fn with(self, wanted: Fault) -> u8 {
+        self.struck().fold(0, |bits, (node, fault)| bits | u8::from(fault == wanted) << node)
+    }
+
+    fn aimed(self) -> Aimed {
+        let holds_batches = if self.has_slow_disks { u8::MAX } else { self.with(Fault::HungDisk) };
+        Aimed { loses_entries: self.with(Fault::LostEntries), holds_batches, ..Aimed::default() }
     }
 }
 
 impl Cluster<'_> {
     pub(super) fn endure_outage(&mut self, first: usize) -> Verdict {
-        let is_idle = self.settings.replica.raft.quiescence && self.dice.one_in(2);
+        let is_idle = self.settings.replica.raft.quiescence && self.world.dice.one_in(2);
         if is_idle {
             self.come_to_rest(first)?;
             self.wait(ELECTION_TIMEOUT / HEARTBEAT)?;
         }
         let first = self.leader().filter(|_| is_idle).unwrap_or(first);
         let Some(outage) = self.draw_outage(first) else { return Ok(()) };
-        self.log.counts.hit("outages of a minority in walks");
-        self.inputs.calm();
-        (self.inputs.cuts, self.inputs.lasting) = (outage.cuts(), outage.lasting());
+        self.world.log.counts.hit("outages of a minority in walks");
+        self.world.calm();
+        (self.world.inputs.cuts, self.aimed) = (outage.cuts(), outage.aimed());
         self.heal_stores()?;
         self.free_disk_space()?;
         for (node, fault) in outage.struck() {
-            self.log.note(node, &|| format!("{} from now on", fault.words()));
+            self.world.log.note(node, &|| format!("{} from now on", fault.words()));
             match fault {
                 Fault::LowDisk => self.set_free_space(node, FreeSpace::Low)?,
                 Fault::FullDisk => self.set_free_space(node, FreeSpace::Full)?,
-                Fault::LostEntries => self.log.fault(node, "lost entries"),
-                Fault::HungDisk => self.log.fault(node, "hung disk"),
+                Fault::LostEntries => self.world.log.fault(node, "lost entries"),
+                Fault::HungDisk => self.world.log.fault(node, "hung disk"),
                 // The trace shows all cut links as one partition.
                 Fault::Partition | Fault::PartialPartition(_) | Fault::LostIncoming | Fault::LostOutgoing => {
                 }
@@ -163,7 +162,7 @@ impl Cluster<'_> {
             let now = self.reading(node);
             self.replica_mut(node).into_iter().for_each(|replica| replica.wake(now));
             self.poll_soon(node)?;
-            self.inputs.echo_latest(node);
+            self.world.inputs.echo_latest(node, 1);
         }
         self.flow(u64::MAX)
     }
@@ -171,7 +170,7 @@ impl Cluster<'_> {
     /// None if the cluster can spare no node.
     fn draw_outage(&mut self, first: usize) -> Option<Outage> {
         use Fault::*;
-        let (d, machines) = (&mut self.dice, self.nodes.len());
+        let (d, machines) = (&mut self.world.dice, self.nodes.len());
         let mut outage = Outage { faults: [None; MACHINES_MAX], has_slow_disks: d.one_in(4) };
         for node in [first, d.place(machines), d.place(machines)] {
             // Only the messages between nodes tell a leader that it reaches too few healthy voters.
@@ -210,7 +209,7 @@ impl Cluster<'_> {
                 return Ok(());
             }
             if beat % SLOW_DISK_BEATS == 0 {
-                self.inputs.finish_slow_batches();
+                self.world.inputs.release_at(!outage.with(Fault::HungDisk));
             }
             self.wait(1)?;
         }
@@ -220,7 +219,7 @@ impl Cluster<'_> {
         {
             return Ok(());
         }
-        self.log.trace.world.known_defect = self.known_defect(outage, elections);
+        self.world.log.trace.world.known_defect = self.known_defect(outage, elections);
         fails_in(outage, lack)
     }
 

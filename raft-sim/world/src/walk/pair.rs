@@ -16,12 +16,12 @@ use raft_core::{
 };
 
 use super::host::member;
-use super::log::Log;
 use super::rules::{Verdict, broken};
 use super::settings::{HEARTBEAT, filler};
 use crate::counts;
 use crate::dice::Dice;
 use crate::steps::{Move, Step};
+use crate::world::Log;
 
 const CLUSTER: ClusterId = ClusterId(1);
 

@@ -50,7 +50,7 @@ impl Cluster<'_> {
         if from > through || !self.rules.is_whole() {
             return Ok(());
         }
-        let is_replayed = self.settings.store.is_none() && self.log.inputs.is_multiple_of(REPLAY_ODDS);
+        let is_replayed = self.settings.store.is_none() && self.world.log.inputs.is_multiple_of(REPLAY_ODDS);
         if is_replayed
             && self.rules.is_committed(replica.raft().status().last)
             && let Some((due, _)) = self.rules.requests.state_at(replica.raft().status().last.index)

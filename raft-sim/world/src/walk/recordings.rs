@@ -48,7 +48,7 @@ impl Cluster<'_> {
         process.node.replica_mut().end();
         let mut before: Option<Replay> = None;
         for file in recordings.lock().expect("no other thread has them").iter() {
-            self.log.counts.hit("recordings replayed in walks");
+            self.world.log.counts.hit("recordings replayed in walks");
             let mut played = match replay::<Plain<Ledger>>(file, None) {
                 Ok(played) => played,
                 Err(error) => {
@@ -63,13 +63,17 @@ impl Cluster<'_> {
                     return broken("recording", node, &format!("can't replay its recording: {played}"));
                 }
             }
-            let is_spoiled = self.dice.one_in(4) && !process.was_damaged;
-            self.log.counts.sometimes("flight recordings that were cut or had a flipped bit", is_spoiled);
-            if is_spoiled && !notices_damage(file, &mut self.dice) {
+            let is_spoiled = self.world.dice.one_in(4) && !process.was_damaged;
+            self.world
+                .log
+                .counts
+                .sometimes("flight recordings that were cut or had a flipped bit", is_spoiled);
+            if is_spoiled && !notices_damage(file, &mut self.world.dice) {
                 return broken("recording", node, "does not notice that its recording is damaged");
             }
-            if self.dice.one_in(4) {
-                let error = replay::<Plain<Ledger>>(&of_other_version(file, &mut self.dice), None).err();
+            if self.world.dice.one_in(4) {
+                let error =
+                    replay::<Plain<Ledger>>(&of_other_version(file, &mut self.world.dice), None).err();
                 if error.is_none_or(|error| error.to_string().is_empty()) {
                     return broken("recording", node, "does not refuse a recording of another version");
                 }

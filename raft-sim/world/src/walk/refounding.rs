@@ -17,7 +17,7 @@ use self::mishaps::{decay, lose_header, lose_power, spoiled};
 use self::ways::{Survivor, WayBack};
 use super::drills::epoch_of;
 use super::host::{Cluster, Machine};
-use super::inputs::{Input, Inputs};
+use super::inputs::{Aimed, Input};
 use super::ledger::{Balance, Ledger};
 use super::rules::{End, Rules, Verdict, broken};
 use crate::disk::VirtualDisk;
@@ -43,7 +43,7 @@ impl Cluster<'_> {
         if self.rules.committed() >= AHEAD_LEAST {
             return Ok(());
         }
-        if self.dice.one_in(4) { self.restore_backup(node) } else { self.force_bootstrap(node) }
+        if self.world.dice.one_in(4) { self.restore_backup(node) } else { self.force_bootstrap(node) }
     }
 
     fn restore_backup(&mut self, node: usize) -> Verdict {
@@ -54,7 +54,7 @@ impl Cluster<'_> {
         };
         // A clock that shows 1970, or a time in 500 years, is plainly wrong.
         let [taken_at, restored_at] =
-            [(); 2].map(|()| TIME_OF_DAY * self.dice.pick(&[1, 1, 1, 1, 1, 1, 0, 10]));
+            [(); 2].map(|()| TIME_OF_DAY * self.world.dice.pick(&[1, 1, 1, 1, 1, 1, 0, 10]));
         let (mut backup, mut state) = (Written(Vec::new()), Written(Vec::new()));
         if let Err(error) =
             process.applier.inspected().backup().and_then(|it| it.write(taken_at, &mut backup))
@@ -74,14 +74,14 @@ impl Cluster<'_> {
             .try_for_each(|op| perform(&mut disk, op))
             .expect("a new disk takes it");
         let mut survivor = Survivor { disk, store, kept: None };
-        for _ in 0..self.dice.below(4) {
-            let way = WayBack::Backup { bytes: &spoiled(&backup.0, &mut self.dice), now: TIME_OF_DAY };
+        for _ in 0..self.world.dice.below(4) {
+            let way = WayBack::Backup { bytes: &spoiled(&backup.0, &mut self.world.dice), now: TIME_OF_DAY };
             self.mislead(node, &mut survivor, way, "a damaged backup")?;
         }
-        let mut lost_time = Duration::from_secs(self.dice.below(3));
+        let mut lost_time = Duration::from_secs(self.world.dice.below(3));
         let mut way = WayBack::Backup { bytes: &backup.0, now: restored_at + lost_time };
         lost_time *= u32::from([taken_at, restored_at] == [TIME_OF_DAY; 2]);
-        if self.dice.one_in(4) {
+        if self.world.dice.one_in(4) {
             Plain::<Ledger>::write(&ledger, &mut state);
             (survivor.store, lost_time) = (self.settings.store.clone(), Duration::ZERO);
             way = WayBack::State { bytes: &state.0, last: LogId { term, index: Index(1 << 40) } };
@@ -89,7 +89,7 @@ impl Cluster<'_> {
         if let Err(error) = self.insist_on(node, &mut survivor, way)? {
             return broken("restore", node, &format!("can't restore its backup: {error}"));
         }
-        self.log.counts.hit("drills that restored a backup");
+        self.world.log.counts.hit("drills that restored a backup");
         self.begin_cluster(node, survivor, Some((ledger.balance(), ledger.time)), lost_time, AHEAD_LEAST)
     }
 
@@ -97,10 +97,11 @@ impl Cluster<'_> {
         self.crash(node)?;
         let Machine { disk, store, .. } = &self.nodes[node];
         let mut survivor = Survivor { disk: disk.clone(), store: store.clone(), kept: None };
-        lose_power(&mut survivor.disk, &mut self.dice);
+        lose_power(&mut survivor.disk, &mut self.world.dice);
         let before = self.read(&survivor.disk).ok();
-        let has_all_batches = self.dice.one_in(6);
-        let damaged = if has_all_batches { lose_header } else { decay }(&mut survivor.disk, &mut self.dice);
+        let has_all_batches = self.world.dice.one_in(6);
+        let damaged =
+            if has_all_batches { lose_header } else { decay }(&mut survivor.disk, &mut self.world.dice);
         let after = self.read(&survivor.disk).ok();
         let stored = survivor.store.as_ref().map_or(Index(0), |store| store.stored.index());
         let snapshot = before.as_ref().and_then(Restored::snapshot).filter(|snapshot| snapshot.length > 0);
@@ -116,8 +117,10 @@ impl Cluster<'_> {
             self.try_start_first(node, &survivor)?;
         }
         self.try_wrong_store(node, &survivor)?;
-        let mut ahead = Index(self.dice.pick(&[AHEAD_LEAST.0, 1 << 52, 1 << 61, u64::MAX / 2, u64::MAX]));
-        let (random, lost_time) = (self.dice.below(1 << 32), Duration::from_secs(self.dice.below(3)));
+        let mut ahead =
+            Index(self.world.dice.pick(&[AHEAD_LEAST.0, 1 << 52, 1 << 61, u64::MAX / 2, u64::MAX]));
+        let (random, lost_time) =
+            (self.world.dice.below(1 << 32), Duration::from_secs(self.world.dice.below(3)));
         let mut result = self.insist_on(node, &mut survivor, WayBack::Disk { ahead, lost_time, random })?;
         // The operator follows the advice in the error.
         if let Err(BootstrapError::Index { most, .. }) = result {
@@ -142,9 +145,9 @@ impl Cluster<'_> {
             let what = format!("keeps its log through {last}, although index {intact} is intact");
             return broken("restore", node, &what);
         }
-        self.log.counts.hit("drills that forced a bootstrap from a copy of a disk");
+        self.world.log.counts.hit("drills that forced a bootstrap from a copy of a disk");
         let is_salvaged = last.index > after.map_or(Index(0), |it| it.last().index);
-        self.log.counts.sometimes("drills that kept more than a start would find", is_salvaged);
+        self.world.log.counts.sometimes("drills that kept more than a start would find", is_salvaged);
         let due = self.rules.requests.state_at(last.index).filter(|_| is_committed);
         self.begin_cluster(node, survivor, due, lost_time, ahead)
     }
@@ -176,9 +179,9 @@ impl Cluster<'_> {
         let other = self.nodes[(node + 1) % self.nodes.len()].store.clone();
         let is_checkpoint =
             |it: Restored| !it.hard_state().abstaining && it.snapshot().is_some_and(|it| it.length == 0);
-        let (store, what) = match (self.dice.below(3), survivor.store.clone()) {
+        let (store, what) = match (self.world.dice.below(3), survivor.store.clone()) {
             (0, Some(mut own)) => {
-                own.stored = notes::spoiled(&own.stored, self.dice.roll());
+                own.stored = notes::spoiled(&own.stored, self.world.dice.roll());
                 (Some(own), "a store whose notes are damaged")
             }
             (1, _) if self.read(&survivor.disk).is_ok_and(is_checkpoint) => {
@@ -194,7 +197,7 @@ impl Cluster<'_> {
 
     /// The attempt must be refused with a reason, and must not leave a directory that looks like a new cluster.
     fn mislead(&mut self, node: usize, survivor: &mut Survivor, way: WayBack<'_>, with: &str) -> Verdict {
-        self.log.counts.hit("restores from a damaged backup or a wrong store");
+        self.world.log.counts.hit("restores from a damaged backup or a wrong store");
         let could_start = self.read(&survivor.disk).is_ok();
         let is_refused =
             survivor.attempt(way, &self.settings, NO_FUSES).is_err_and(|error| !error.to_string().is_empty());
@@ -214,12 +217,12 @@ impl Cluster<'_> {
         let stored = |survivor: &Survivor| survivor.store.as_ref().map(|store| store.stored.clone());
         let (before, is_new) =
             (stored(survivor), matches!(way, WayBack::Backup { .. } | WayBack::State { .. }));
-        for _ in 0..self.dice.below(CRASHES_MAX + 1) {
-            if survivor.attempt(way, &self.settings, FUSES.map(|most| self.dice.below(most))).is_ok() {
+        for _ in 0..self.world.dice.below(CRASHES_MAX + 1) {
+            if survivor.attempt(way, &self.settings, FUSES.map(|most| self.world.dice.below(most))).is_ok() {
                 return Ok(Ok(()));
             }
-            self.log.counts.hit("attempts of drills that a crash ended");
-            lose_power(&mut survivor.disk, &mut self.dice);
+            self.world.log.counts.hit("attempts of drills that a crash ended");
+            lose_power(&mut survivor.disk, &mut self.world.dice);
             match self.read(&survivor.disk) {
                 Ok(found) if is_done(&found) => return Ok(Ok(())),
                 Ok(_) if is_new || stored(survivor) != before => {
@@ -261,14 +264,15 @@ impl Cluster<'_> {
         if !due.is_none_or(is_due) {
             return broken("restore", node, "begins a cluster with another state or time than it had");
         }
-        self.log.note(node, &|| format!("begins a new cluster after {}", found.base()));
-        self.log.now = self.log.now.max(ledger.time.unwrap_or_default().as_micros());
-        (self.settings.epoch, self.oracles.0, self.inputs) =
-            (epoch_of(&found).unwrap_or_default(), None, Inputs::new(&self.settings));
-        self.inputs.set_time(self.log.now);
+        self.world.log.note(node, &|| format!("begins a new cluster after {}", found.base()));
+        self.world.log.now = self.world.log.now.max(ledger.time.unwrap_or_default().as_micros());
+        (self.settings.epoch, self.oracles.0, self.world.inputs) =
+            (epoch_of(&found).unwrap_or_default(), None, self.settings.inputs());
+        (self.aimed, self.forgery) = (Aimed::default(), None);
+        self.world.inputs.set_time(self.world.log.now);
         // After damage, the survivor's disk may fall back on a configuration of the old cluster, whose level may be higher.
         let level = self.rules.level.max(found.configuration().feature_level);
-        self.log.served += self.rules.requests.served();
+        self.world.log.served += self.rules.requests.served();
         self.rules = Rules::new((found.base(), found.configuration().clone()), &ledger, &self.settings);
         self.rules.level = level;
         let lost = (node + 1) % self.nodes.len();
@@ -276,8 +280,8 @@ impl Cluster<'_> {
         for (place, one) in self.nodes.iter_mut().enumerate() {
             one.member.incarnation.0 += u64::from(place != node);
             *one = Machine::new(one.member, &Configuration::default(), &self.settings);
-            self.inputs.add(place, Input::Start, &mut self.dice);
-            self.log.trace.forget(place);
+            self.world.add(place, Input::Start);
+            self.world.log.trace.forget(place);
         }
         (self.nodes[node].disk, self.nodes[node].store) = (disk, store);
         self.end_faults()?;
@@ -286,7 +290,7 @@ impl Cluster<'_> {
             return broken("restore", node, "keeps sessions of the lost cluster");
         }
         self.come_to_rest(node)?;
-        if self.dice.one_in(2) {
+        if self.world.dice.one_in(2) {
             self.join_all()?;
         }
         // A cluster from a backup is another one, and knows no earlier members.

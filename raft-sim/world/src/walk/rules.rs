@@ -20,7 +20,6 @@ use raft_core::{
     Boot, Configuration, FeatureLevel, Identity, Index, Instant, Knowledge, LogId, Member, MemberSet, Raft,
     RoleChange, Round, Status, Term, Violation,
 };
-use raft_sim_oracles::failure::{Breach, Failure, FailureKind};
 use raft_sim_oracles::sorted::Map;
 
 pub(super) use self::calls::Called;
@@ -29,41 +28,17 @@ pub(super) use self::changes::Goal;
 
 pub(super) use self::requests::{Asked, Requests, opened};
 
-use super::drift::Drift;
 use super::host::place_of;
 use super::ledger::{Balance, Ledger};
 use super::settings::{MACHINES_MAX, Settings};
+use crate::world::Drift;
+pub(super) use crate::world::{End, Verdict, broken};
 
 /// The invariants of a replica are checked after one poll in so many. A check costs as much as an input.
 const INVARIANTS_EVERY: u64 = 13;
 
 /// Replaced entries mostly stay on a disk for so many batches.
 const DRILLS: u8 = 3;
-
-/// Why a walk ends before its last step.
-pub(super) enum End {
-    Broken(Box<Breach>),
-    /// An only voter has lost data, or a rollback has lost its witness. No Raft survives either.
-    QuorumLost,
-    /// A scenario has passed, and has left the cluster in a state from which only an operator could go on.
-    Finished,
-}
-
-impl End {
-    pub(super) fn at(node: usize, failure: Failure) -> End {
-        End::Broken(Box::new(Breach::from(failure).at(node)))
-    }
-}
-
-pub(super) type Verdict = Result<(), End>;
-
-/// `what` goes on after the name of the node.
-#[cold]
-pub(super) fn broken(rule: &str, node: usize, what: &str) -> Verdict {
-    let is_liveness = ["liveness", "busy-loop"].contains(&rule);
-    let kind = if is_liveness { FailureKind::Liveness } else { FailureKind::Invariant };
-    Err(End::Broken(Box::new(Breach::new(kind, rule, format!("n{} {what}", node + 1)).at(node))))
-}
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Loss {

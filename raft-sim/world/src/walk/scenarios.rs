@@ -15,6 +15,7 @@ use super::host::{Cluster, Machine};
 use super::rules::{End, Goal, Verdict, broken};
 use super::settings::{ELECTION_TIMEOUT, HEARTBEAT};
 use crate::steps::{Move, Scenario};
+use crate::world::Host;
 
 /// An election timeout, in heartbeat intervals.
 const TIMEOUT_BEATS: u64 = ELECTION_TIMEOUT / HEARTBEAT;
@@ -32,7 +33,7 @@ struct Voters {
 impl Cluster<'_> {
     pub(super) fn perform_scenario(&mut self, scenario: Scenario, node: usize) -> Verdict {
         let Some(voters) = self.prepare(scenario, node)? else { return Ok(()) };
-        self.log.counts.hit("scenarios");
+        self.world.log.counts.hit("scenarios");
         match scenario {
             Scenario::WrongState => self.make_state_wrong(&voters),
             Scenario::WrongStateAmongLearners => self.make_state_wrong_among_learners(&voters),
@@ -56,7 +57,7 @@ impl Cluster<'_> {
         let (settings, machines) = (&self.settings, self.nodes.len());
         // Priorities move the leadership at times of their own.
         let is_steady = !settings.has_priorities();
-        let is_exact = is_steady && !settings.has_wires && !self.is_timed();
+        let is_exact = is_steady && !settings.has_wires && !self.world.is_timed();
         let suits = match scenario {
             Scenario::WrongState | Scenario::ReplacedDisk => machines >= 3,
             Scenario::WrongStateAmongLearners | Scenario::RemovedWhileIsolated | Scenario::DeafVoter => {
@@ -67,8 +68,8 @@ impl Cluster<'_> {
             Scenario::TwoDamagedVoters => machines >= 4,
             Scenario::Priority => !is_steady,
             Scenario::Waking => is_steady && settings.replica.raft.quiescence,
-            Scenario::FarVoter => machines >= 3 && is_steady && self.is_timed(),
-            Scenario::FarMajority => machines == 4 && self.is_timed(),
+            Scenario::FarVoter => machines >= 3 && is_steady && self.world.is_timed(),
+            Scenario::FarMajority => machines == 4 && self.world.is_timed(),
         };
         // The bounds of the scenarios are those of one election timeout.
         if !suits || settings.is_mixed {
@@ -163,8 +164,8 @@ impl Cluster<'_> {
             self.corrupt_file(node);
             self.crash(node)?;
         }
-        self.inputs.isolate(*leader);
-        self.wake(followers[2])?;
+        self.world.inputs.isolate(*leader);
+        self.wake_up(followers[2])?;
         self.wait(4 * TIMEOUT_BEATS)?;
         self.come_to_rest(*leader)
     }
@@ -188,15 +189,15 @@ impl Cluster<'_> {
     /// The voter misses its removal and a change of the term. It campaigns until a member tells it of the removal, and then no more.
     fn remove_isolated_voter(&mut self, Voters { leader, followers }: &Voters) -> Verdict {
         let node = followers[0];
-        self.inputs.isolate(node);
-        self.wake(node)?;
+        self.world.inputs.isolate(node);
+        self.wake_up(node)?;
         self.insist_on_members(&Target::of_voters(
             self.members_at((0..self.nodes.len()).filter(|it| *it != node)),
         ))?;
         self.crash(*leader)?;
-        self.wake(followers[1])?;
+        self.wake_up(followers[1])?;
         self.wait(4 * TIMEOUT_BEATS)?;
-        self.inputs.cuts = Default::default();
+        self.world.inputs.cuts = Default::default();
         self.wait_for(4 * TIMEOUT_BEATS, &|it| it.rules.was_told_of_removal(node))?;
         let campaigns = self.rules.campaigns(node);
         self.wait(4 * TIMEOUT_BEATS)?;
@@ -209,9 +210,9 @@ impl Cluster<'_> {
     /// The voter campaigns in vain, and follows again without a higher term (pre-vote: thesis §9.6; stickiness: thesis §4.2.3).
     fn cut_link_to_voter(&mut self, Voters { leader, followers }: &Voters) -> Verdict {
         let (node, elections) = (followers[0], self.rules.elections());
-        self.inputs.cuts[*leader] = 1 << node;
-        self.inputs.cuts[node] = self.dice.pick(&[0, 1 << leader, u8::MAX]);
-        self.wake(node)?;
+        self.world.inputs.cuts[*leader] = 1 << node;
+        self.world.inputs.cuts[node] = self.world.dice.pick(&[0, 1 << leader, u8::MAX]);
+        self.wake_up(node)?;
         self.wait(6 * TIMEOUT_BEATS)?;
         self.come_to_rest(node)?;
         // A node hands over to a voter that reaches more members, which a bare replica cannot know.

@@ -6,18 +6,15 @@ use raft_core::replica::ReplicaConfig;
 use raft_core::{Config, Epoch, FeatureLevel, Span};
 use raft_node::Limits;
 
-use super::drift::Drift;
+use super::inputs::Input;
 use super::ledger::{Ledger, Store};
 use crate::dice::Dice;
-use crate::steps::Timing;
+use crate::steps::{Deployment, Timing};
+use crate::world::{Drift, Inputs};
+pub(super) use crate::world::{ELECTION_TIMEOUT, HEARTBEAT, MACHINES_MAX};
 
-/// In microseconds. Time costs heartbeats, so there are as few as the core allows.
-pub(super) const HEARTBEAT: u64 = 100_000;
-pub(super) const ELECTION_TIMEOUT: u64 = 3 * HEARTBEAT;
 /// A clock goes back further than a walk lasts. No lease can survive a set-back that its node does not notice.
 pub(super) const SET_BACK: u64 = 1 << 32;
-/// A set of machines is a `u8`.
-pub(crate) const MACHINES_MAX: usize = 8;
 /// Virtual files are in memory, so segments do not grow beyond this.
 const SEGMENT_BYTES_MAX: u64 = 4 << 20;
 
@@ -48,7 +45,7 @@ pub(super) struct Settings {
     /// Each snapshot of the ledger has at least this many bytes.
     pub(super) ballast: u64,
     /// The factor of all limits in bytes, for an application with long commands or a large state.
-    scale: u64,
+    pub(super) scale: u64,
     /// The empty state, and a new store if it is on disk.
     pub(super) ledger: Ledger,
     pub(super) store: Option<Store>,
@@ -58,6 +55,9 @@ pub(super) struct Settings {
     /// None under the shuffled schedule.
     pub(super) timing: Option<Timing>,
     pub(super) drift: Drift,
+    /// Under the preset `lasting`, these decide the settings of each process instead.
+    pub(super) deployment: Option<Deployment>,
+    pub(super) seed: u64,
 }
 
 /// What one process starts with.
@@ -107,6 +107,8 @@ impl Settings {
             is_bare: d.one_in(6),
             timing: None,
             drift: Drift::default(),
+            deployment: None,
+            seed: 0,
         }
     }
 
@@ -175,9 +177,13 @@ impl Settings {
         self.replica.raft.quiescence || self.is_mixed
     }
 
-    /// Whether any node may limit its appends to less than the default.
-    pub(super) fn may_have_short_appends(&self) -> bool {
-        self.replica.raft.append_bytes_max < self.scale * Config::default().append_bytes_max || self.is_mixed
+    /// An empty queue of inputs.
+    pub(super) fn inputs(&self) -> Inputs<Input> {
+        let mut inputs = Inputs::new(self.timing);
+        let has_short_appends =
+            self.replica.raft.append_bytes_max < self.scale * Config::default().append_bytes_max;
+        inputs.keeps_order = has_short_appends || self.is_mixed;
+        inputs
     }
 
     /// Draws the limits that an operator may change while a node runs.

@@ -7,41 +7,37 @@ use super::host::{Cluster, FreeSpace, Machine};
 use super::inputs::Input;
 use super::rules::{Verdict, broken};
 use super::settings::{HEARTBEAT, SET_BACK};
+use crate::disk_ops::{SNAPSHOTS, bytes_of};
+use crate::steps::Fault;
 
 /// One move of a clock in this many has a tick that is just too early.
 const EARLY_ODDS: u64 = 3;
 
 impl Cluster<'_> {
-    /// This many heartbeat intervals pass.
-    pub(super) fn wait(&mut self, beats: u64) -> Verdict {
-        if self.is_timed() {
-            self.run_until(self.log.now + beats * HEARTBEAT)?;
-            return self.flow_until(u64::MAX, self.log.now);
-        }
-        for _ in 0..beats {
-            // Candidates must get their ticks one by one.
-            let parts = if self.leader().is_some() { 1 } else { 4 };
-            for _ in 0..parts {
-                self.pass(HEARTBEAT / parts)?;
-                self.flow(u64::MAX)?;
-            }
-        }
-        Ok(())
-    }
-
-    /// The clocks move: under the timed schedule from event to event, and otherwise at once.
-    pub(super) fn pass(&mut self, span: u64) -> Verdict {
-        if self.is_timed() {
-            return self.run_until(self.log.now + span);
-        }
-        self.note_partition();
-        self.log.now += span;
-        self.note_partition();
+    /// The clocks have moved, so nodes may need a tick.
+    pub(super) fn request_ticks(&mut self, jump: Option<u64>) -> Verdict {
         for node in 0..self.nodes.len() {
-            self.tick_early(node, span)?;
+            jump.map_or(Ok(()), |span| self.tick_early(node, span))?;
             self.request_tick(node);
         }
         self.poll_embedded()
+    }
+
+    /// When a node needs its next tick, unless a tick or a poll is already among the inputs.
+    pub(super) fn timer_of(&self, node: usize) -> Option<u64> {
+        let process = self.nodes[node].process.as_ref().filter(|it| !it.awaits_tick && !it.awaits_poll)?;
+        let left = process.node.next_tick().0.saturating_sub(self.reading(node).0).min(HEARTBEAT);
+        // A fast clock reaches the timer earlier, and a slow one needs a further move.
+        Some(self.world.log.now + left - left * self.settings.drift.gain_ppm(node) / 1_000_000)
+    }
+
+    /// Performs a check that needs every answer before any timer, as under the shuffled schedule.
+    pub(super) fn without_latency(&mut self, check: impl FnOnce(&mut Self) -> Verdict) -> Verdict {
+        let hardware = self.world.inputs.hardware.take();
+        let verdict = check(self);
+        self.world.inputs.hardware = hardware;
+        self.world.inputs.set_time(self.world.log.now);
+        verdict
     }
 
     /// A node gets a tick if it has asked for one, or if its clock has gone back since.
@@ -54,14 +50,16 @@ impl Cluster<'_> {
             && process.node.replica().next_tick().is_some_and(is_far);
         if has_gone_back || process.node.next_tick() <= now {
             process.awaits_tick = true;
-            self.inputs.add(node, Input::Tick, &mut self.dice);
+            self.world.add(node, Input::Tick);
         }
     }
 
     pub(super) fn tick(&mut self, node: usize) -> Verdict {
         let (now, has_bad_clock) = (self.reading(node), self.rules.has_bad_clock(node));
         let elapsed = self.elapsed(node);
-        let Machine { process: Some(process), space, .. } = &mut self.nodes[node] else { return Ok(()) };
+        let Machine { process: Some(process), space, disk, .. } = &mut self.nodes[node] else {
+            return Ok(());
+        };
         (process.awaits_tick, process.ticked_at) = (false, now);
         let limits = process.settings.limits;
         let replica = process.node.replica_mut();
@@ -71,15 +69,28 @@ impl Cluster<'_> {
         if has_bad_clock {
             replica.tick(now);
         }
+        let (faults, low) = (&self.world.inputs.faults, limits.reserve_bytes / 2);
+        let measured = faults.free_bytes(node, disk);
         let free = match space {
-            FreeSpace::Ample => u64::MAX,
-            FreeSpace::Low => limits.reserve_bytes / 2,
             FreeSpace::Full => 0,
+            FreeSpace::Low => low,
+            FreeSpace::Ample if faults.has(node, Fault::DiskLow) => low,
+            FreeSpace::Ample => measured.unwrap_or(u64::MAX),
         };
-        let (space, operations) = (Space { free, without_snapshots: free }, &[process.batch.map(|it| it.0)]);
-        process.node.tick(now, Readings { space, operations }, &|_| true);
-        let is_hung = process.batch.is_some_and(|(_, began)| began + limits.stop_after.0 <= elapsed);
-        self.rules.node_ticked(node, free == 0, process.node.is_stalled(), is_hung)?;
+        let snapshots = measured.map_or(0, |_| bytes_of(disk, SNAPSHOTS));
+        let space = Space { free, without_snapshots: free + snapshots };
+        let (operations, abandoned) = (&process.operations.map(|it| Some(it?.0)), &process.abandoned);
+        process.node.tick(now, Readings { space, operations }, &|call| !abandoned.contains(&call));
+        let is_hung =
+            process.operations.iter().flatten().any(|(_, began)| began + limits.stop_after.0 <= elapsed);
+        // The node learns of more space only when it next looks at its disk.
+        process.has_met_full_disk |= measured.is_some();
+        self.rules.node_ticked(
+            node,
+            free == 0 || process.has_met_full_disk,
+            process.node.is_stalled(),
+            is_hung,
+        )?;
         if is_due || has_bad_clock {
             self.rules.ticked(node, before, process.node.replica().raft(), elapsed)?;
         }
@@ -96,10 +107,10 @@ impl Cluster<'_> {
         let Some(process) = process.filter(|_| is_checked) else { return Ok(()) };
         let replica = process.node.replica_mut();
         let early = replica.next_tick().map_or(now, |due| now.min(Instant(due.0 - 1)));
-        if early.0 <= now.0 - span || !self.dice.one_in(EARLY_ODDS) {
+        if early.0 <= now.0 - span || !self.world.dice.one_in(EARLY_ODDS) {
             return Ok(());
         }
-        self.log.counts.hit("early ticks in walks");
+        self.world.log.counts.hit("early ticks in walks");
         replica.tick(early);
         // A recorder that begins a new recording has work of its own.
         let is_recorded = self.settings.recorded == Some(node);

@@ -47,21 +47,21 @@ impl Entry {
 /// Sets of nodes, as bits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Members {
-    pub(crate) voters: u16,
-    pub(crate) outgoing: u16,
-    pub(crate) learners: u16,
+    pub(crate) voters: u8,
+    pub(crate) outgoing: u8,
+    pub(crate) learners: u8,
 }
 
 impl Members {
     /// Ids that no node of a run can have are left out.
     pub(crate) fn of(voters: &[u64], outgoing: &[u64], learners: &[u64]) -> Members {
         let bits = |ids: &[u64]| {
-            ids.iter().filter(|id| (1..16).contains(*id)).fold(0, |bits, id| bits | 1 << (id - 1))
+            ids.iter().filter(|id| (1..=8).contains(*id)).fold(0, |bits, id| bits | 1 << (id - 1))
         };
         Members { voters: bits(voters), outgoing: bits(outgoing), learners: bits(learners) }
     }
 
-    pub(crate) fn all(self) -> u16 {
+    pub(crate) fn all(self) -> u8 {
         self.voters | self.outgoing | self.learners
     }
 }

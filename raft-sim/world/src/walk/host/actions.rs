@@ -1,17 +1,21 @@
 //! Polls a node, and performs its actions.
 
 use raft_core::Index;
-use raft_core::journal::Directory;
 use raft_core::message::{Envelope, Message};
 use raft_core::replica::erased::Erased;
 use raft_core::replica::{ActionOf, Outcome, ReplicaAction, StopReason};
 use raft_node::{Action, Notice};
 
-use super::{Cluster, Machine, Process, place_of};
+use super::{Cluster, Machine, Process, Thread, place_of};
 use crate::dice::Dice;
+use crate::disk_ops::reading;
+use crate::trace::Role;
+use crate::walk::deployment::Purpose;
 use crate::walk::inputs::Input;
 use crate::walk::ledger::Store;
 use crate::walk::rules::{Verdict, broken, limits, opened};
+use crate::world;
+use crate::world::Host;
 
 /// One in this many promises that a node sends while its disk is busy is looked up on a copy of that disk, after a power loss.
 const POWER_LOSS_ODDS: u64 = 3;
@@ -22,6 +26,10 @@ const FORGED_SIGN_ODDS: u64 = 4;
 
 impl Cluster<'_> {
     pub(in crate::walk) fn poll(&mut self, node: usize) -> Verdict {
+        // raft-net ticks its node in each round of its loop.
+        if self.settings.deployment.is_some() {
+            self.tick(node)?;
+        }
         for _ in 0..self.at_once_max() {
             let now = self.reading(node);
             let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
@@ -44,17 +52,17 @@ impl Cluster<'_> {
             return self.exit(node, &reason);
         }
         // A recording that begins in a rare state shows what its image leaves out.
-        process.wants_new_recording |= Dice(self.log.inputs).one_in(RECORDING_ODDS);
+        process.wants_new_recording |= Dice(self.world.log.inputs).one_in(RECORDING_ODDS);
         process.wants_new_recording = process.wants_new_recording && !replica.begin_anew();
         if let Some(work) = replica.poll_work() {
-            self.inputs.add(node, Input::Work(work), &mut self.dice);
+            self.world.add(node, Input::Work(work));
         }
-        self.log.look(node, replica.raft());
-        self.rules.rests(node, replica, now, self.log.now)?;
+        self.world.log.look(node, replica.raft());
+        self.rules.rests(node, replica, now, self.world.log.now)?;
         let has_left = process.node.poll_left(now);
         self.transmit(node);
         if has_left {
-            self.log.note(node, &|| "shuts down".to_owned());
+            self.world.log.note(node, &|| "shuts down".to_owned());
             return self.end_calls(node).and_then(|()| self.crash(node));
         }
         self.request_tick(node);
@@ -68,7 +76,7 @@ impl Cluster<'_> {
 
     /// The replica has stopped, so the process ends.
     fn exit(&mut self, node: usize, reason: &StopReason) -> Verdict {
-        self.log.note(node, &|| format!("stops: {reason}"));
+        self.world.log.note(node, &|| format!("stops: {reason}"));
         self.end_calls(node)?;
         let Machine { process: Some(process), store_disk, .. } = &mut self.nodes[node] else { return Ok(()) };
         let is_failing = store_disk.struck().is_some()
@@ -90,7 +98,7 @@ impl Cluster<'_> {
         self.crash(node)?;
         // Such a node refuses to start until an operator has looked at it.
         if matches!(reason, StopReason::Differs { .. }) {
-            self.inputs.take(&mut |of, input| of == node && matches!(input, Input::Start));
+            self.world.inputs.take(&mut |of, input| of == node && matches!(input, Input::Start));
         }
         self.nodes[node].last_stop = Some(reason.clone());
         Ok(())
@@ -107,19 +115,24 @@ impl Cluster<'_> {
             Action::Send(..) | Action::Probe(_) if self.settings.is_bare => {}
             Action::Send(to, payload) => self.send_datagram(node, to, payload.into()),
             Action::SendToAll(_) => unreachable!("only a node whose contact has a note introduces itself"),
-            // Sessions of the transport are not simulated, so any two machines can talk.
-            Action::SetPeers(_) => {}
+            Action::SetPeers(table) => self.set_peers(node, &table),
+            Action::Probe(peer) if self.settings.deployment.is_some() => {
+                self.world.notify(|| world::Notice::Probes(node, place_of(peer)));
+            }
             Action::Probe(peer) => {
-                let is_forged = !self.inputs.is_calm() && self.dice.one_in(FORGED_SIGN_ODDS);
+                let is_forged = !self.world.inputs.is_calm() && self.world.dice.one_in(FORGED_SIGN_ODDS);
                 if is_forged || self.replica(place_of(peer)).is_none() {
                     self.nodes[node].process.iter_mut().for_each(|it| it.node.handle_sign(peer));
                     self.rules.suspects_leader(node);
                 }
             }
             Action::Scrub(job) => {
-                let disk = &self.nodes[node].disk;
-                let scrubbed = job.run(&mut |file, offset, bytes| Directory::read(disk, file, offset, bytes));
-                self.inputs.add(node, Input::Scrubbed(Box::new(scrubbed)), &mut self.dice);
+                let (scrubbed, bytes) = reading(&self.nodes[node].disk, |read| job.run(read));
+                let scrubbed = Input::Scrubbed(Box::new(scrubbed));
+                match self.settings.deployment {
+                    Some(_) => self.begin_read(node, bytes, scrubbed),
+                    None => self.world.add(node, scrubbed),
+                }
             }
             Action::ScrubStore(offset) => {
                 let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
@@ -134,11 +147,12 @@ impl Cluster<'_> {
 
     #[allow(clippy::wildcard_enum_match_arm, reason = "no rule judges the other notices")]
     fn notice(&mut self, node: usize, notice: Notice) -> Verdict {
-        self.log.note(node, &|| format!("reports {notice:?}"));
+        self.world.log.note(node, &|| format!("reports {notice:?}"));
         let is_about_space = matches!(notice, Notice::DiskLow(_) | Notice::VotersLow);
         self.nodes[node].process.iter_mut().for_each(|it| it.was_short_of_space |= is_about_space);
         match notice {
-            Notice::ChangeEnded(id, outcome) => {
+            // In a deployment, the node begins all changes itself, and its calls report their ends.
+            Notice::ChangeEnded(id, outcome) if self.settings.deployment.is_none() => {
                 return self.rules.change_ended(self.nodes[node].member, id, outcome);
             }
             Notice::Repairs(damaged) => return self.rules.found_damage(node, &damaged),
@@ -162,8 +176,20 @@ impl Cluster<'_> {
             ReplicaAction::Disk(batch) => {
                 limits::check_batch(node, &batch.ops)?;
                 process.audit.note(&batch.ops);
-                process.batch = Some((self.dice.roll(), elapsed));
+                if self.settings.deployment.is_some() {
+                    self.begin_writes(node, Purpose::Batch, batch.ops);
+                    return Ok(());
+                }
+                process.operations[Thread::Batch as usize] = Some((self.world.dice.roll(), elapsed));
+                if self.aimed.holds_batches >> node & 1 == 1 {
+                    self.world.inputs.hold(node, Input::Batch(batch.ops));
+                    return Ok(());
+                }
                 Input::Batch(batch.ops)
+            }
+            ReplicaAction::Receive(job) if self.settings.deployment.is_some() => {
+                self.begin_writes(node, Purpose::Receive, job.ops);
+                return Ok(());
             }
             ReplicaAction::Receive(job) => Input::Receive(job.ops),
             ReplicaAction::Load(job) => Input::Load(Box::new(job)),
@@ -172,9 +198,13 @@ impl Cluster<'_> {
                 self.oracles.ask(node, |oracles| oracles.froze(node, job.last(), None))?;
                 return self.encode_snapshot(node, &job);
             }
+            ReplicaAction::Reply(ticket, outcome) if let Some(id) = process.tickets.remove(&ticket) => {
+                self.end_single_try(id, outcome);
+                return Ok(());
+            }
             ReplicaAction::Reply(ticket, outcome) => {
                 let (outcome, applied) = (opened(outcome), process.node.replica().applied());
-                self.log.note(node, &|| format!("ends request {}: {outcome:?}", ticket.0));
+                self.world.log.note(node, &|| format!("ends request {}: {outcome:?}", ticket.0));
                 self.oracles.replied(node, ticket, &outcome)?;
                 if let (Outcome::Expired, Some(request)) =
                     (&outcome, self.rules.requests.request_of(node, ticket))
@@ -185,13 +215,14 @@ impl Cluster<'_> {
             }
             ReplicaAction::RoleChanged(change) => {
                 self.rules.announced(node, &change);
+                self.world.notify(|| world::Notice::Role(node, Role::of(change.role), change.term.0));
                 return Ok(());
             }
             ReplicaAction::RestoreSnapshot(_) | ReplicaAction::ChangeEnded(..) => {
                 unreachable!("the applier restores, and the node reports the end of a change as a notice")
             }
         };
-        self.inputs.add(node, input, &mut self.dice);
+        self.world.add(node, input);
         Ok(())
     }
 
@@ -199,7 +230,7 @@ impl Cluster<'_> {
     fn check_sent(&mut self, node: usize, envelope: &Envelope) -> Verdict {
         let Some(process) = &self.nodes[node].process else { return Ok(()) };
         let replica = process.node.replica();
-        self.log.sent(node, envelope);
+        self.world.log.sent(node, envelope);
         self.oracles.tell(|oracles| oracles.handled(node, replica.raft()));
         self.oracles.ask(node, |oracles| oracles.sent(node, envelope))?;
         let mut logged = replica.raft().configurations().iter().filter(|it| it.0 > Index(0));
@@ -213,7 +244,7 @@ impl Cluster<'_> {
         let ends_repair = self.rules.ends_repair(node, envelope);
         // A crash hardly ever comes right after a promise.
         let is_exposed = is_promise && !replica.is_disk_idle();
-        if ends_repair || (is_exposed && self.dice.one_in(POWER_LOSS_ODDS) && self.can_afford_check()) {
+        if ends_repair || (is_exposed && self.world.dice.one_in(POWER_LOSS_ODDS) && self.can_afford_check()) {
             let found = self.after_power_loss(self.nodes[node].disk.clone());
             self.rules.check_disk(node, &found, ends_repair)?;
         }

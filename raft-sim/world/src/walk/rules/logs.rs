@@ -40,7 +40,11 @@ impl Cluster<'_> {
         let has_members = raft.configuration_at(replica.applied()).is_some_and(|it| !it.voters.is_empty());
         // A new member stores no state that it has not compared. At the end of a walk, each member must have done so.
         let is_in_doubt = replica.is_damaged() || replica.is_joining();
-        if !has_members || process.has_put_off || is_in_doubt || self.inputs.has_job(node) {
+        if !has_members
+            || process.has_put_off
+            || is_in_doubt
+            || self.world.inputs.has(node, crate::walk::inputs::Input::is_job)
+        {
             return Ok(());
         }
         let what = format!("takes no snapshot, with {bytes} bytes applied since the last one");

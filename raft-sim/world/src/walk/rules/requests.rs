@@ -11,9 +11,9 @@ use raft_sim_oracles::sorted::Map;
 
 use super::{Called, Verdict, broken};
 use crate::dice::Dice;
-use crate::walk::drift::Drift;
 use crate::walk::ledger::{Balance, Ledger, Receipt};
 use crate::walk::settings::{MACHINES_MAX, Settings};
+use crate::world::Drift;
 
 /// A client repeats only the last so many commands of its session.
 const UNANSWERED: u64 = 3;

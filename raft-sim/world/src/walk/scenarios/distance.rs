@@ -5,7 +5,8 @@ use crate::steps::{Move, Timing};
 use crate::walk::host::Cluster;
 use crate::walk::rules::{End, Verdict, broken};
 use crate::walk::settings::{ELECTION_TIMEOUT, HEARTBEAT};
-use crate::walk::timing::Hardware;
+use crate::world::Hardware;
+use crate::world::Host;
 
 /// A damaged voter must begin to catch up within this many heartbeat intervals, which are about a hundred of the longest round trips.
 const REPAIR_BEATS: u64 = 800;
@@ -18,7 +19,7 @@ impl Cluster<'_> {
     pub(super) fn move_voter_away(&mut self, Voters { leader, followers }: &Voters) -> Verdict {
         let node = followers[0];
         self.widen_limits();
-        match self.dice.below(3) {
+        match self.world.dice.below(3) {
             0 => self.repair_far_voter(node),
             1 => self.prefer_far_voter(*leader, node),
             _ => self.transfer_to_far_voter(*leader, node),
@@ -43,8 +44,8 @@ impl Cluster<'_> {
     /// The links between these nodes and the others take this long in each direction. All else is fast from now on.
     fn move_away(&mut self, nodes: &[usize], distance: u64) {
         let far = nodes.iter().fold(0, |bits, node| bits | 1 << node);
-        self.inputs.hardware = Some(Hardware::new(Timing::FAST).with_far_site(far, distance));
-        nodes.iter().for_each(|node| self.log.fault(*node, "distant node"));
+        self.world.inputs.hardware = Some(Hardware::new(Timing::fast()).with_far_site(far, distance));
+        nodes.iter().for_each(|node| self.world.log.fault(*node, "distant node"));
     }
 
     /// Each answer to a question of the damaged voter arrives after it has repeated that question.

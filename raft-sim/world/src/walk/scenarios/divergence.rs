@@ -11,6 +11,7 @@ use super::{TIMEOUT_BEATS, Voters};
 use crate::walk::host::Cluster;
 use crate::walk::ledger::Ledger;
 use crate::walk::rules::{End, Goal, Verdict, broken};
+use crate::world::Host;
 
 /// Members compare their states four election timeouts after a write. This is the time for three such rounds.
 const COMPARISON_BEATS: u64 = 3 * 4 * TIMEOUT_BEATS;
@@ -18,7 +19,7 @@ const COMPARISON_BEATS: u64 = 3 * 4 * TIMEOUT_BEATS;
 impl Cluster<'_> {
     pub(super) fn make_state_wrong(&mut self, Voters { leader, followers }: &Voters) -> Verdict {
         let leader = self.restart_all(*leader)?;
-        let node = self.dice.pick(&[leader, followers[0]]);
+        let node = self.world.dice.pick(&[leader, followers[0]]);
         self.diverge(node)?;
         self.wait_for(COMPARISON_BEATS, &|it| it.has_stopped_for_difference(node))?;
         self.check_stopped(node, "has another state than all others, and goes on")
@@ -78,7 +79,7 @@ impl Cluster<'_> {
             return Err(End::Finished);
         }
         self.rules.diverged(node);
-        self.log.fault(node, "wrong state");
+        self.world.log.fault(node, "wrong state");
         self.oracles.0 = None;
         let commands = self.rules.requests.commands();
         for _ in 0..TIMEOUT_BEATS {

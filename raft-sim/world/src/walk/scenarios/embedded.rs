@@ -15,6 +15,7 @@ use crate::walk::host::{Cluster, place_of};
 use crate::walk::inputs::Input;
 use crate::walk::ledger::Ledger;
 use crate::walk::rules::{End, Verdict, broken};
+use crate::world::Host;
 
 /// The embedded replica falls behind and catches up this many times.
 const ROUNDS: u64 = 4;
@@ -39,7 +40,7 @@ impl Cluster<'_> {
             return Ok(());
         }
         // The members compare their states so often that a batch of entries spans several comparisons.
-        self.settings.replica.digest_every = self.dice.octaves(3);
+        self.settings.replica.digest_every = self.world.dice.octaves(3);
         (0..self.nodes.len()).filter(|other| other != leader).try_for_each(|other| self.crash(other))?;
         self.come_to_rest(node)?;
         let Some(leader) = &self.leader().filter(|leader| *leader != node) else { return Err(End::Finished) };
@@ -48,21 +49,21 @@ impl Cluster<'_> {
         for _ in 0..ROUNDS {
             self.restore_embedded(u64::MAX)?;
             self.wait(TIMEOUT_BEATS)?;
-            self.inputs.isolate(node);
-            (0..self.dice.octaves(4)).try_for_each(|_| self.ask_in_session(*leader))?;
-            if self.dice.one_in(2) {
+            self.world.inputs.isolate(node);
+            (0..self.world.dice.octaves(4)).try_for_each(|_| self.ask_in_session(*leader))?;
+            if self.world.dice.one_in(2) {
                 // A leader keeps its log for a follower that has made progress lately.
                 self.wait(5 * TIMEOUT_BEATS)?;
                 self.make(Move::Snapshot, *leader)?;
                 self.flow(u64::MAX)?;
             }
-            self.inputs.cuts = Default::default();
+            self.world.inputs.cuts = Default::default();
             for _ in 0..2 * TIMEOUT_BEATS {
                 self.query_embedded()?;
                 self.wait(1)?;
             }
         }
-        let reads = self.dice.pick(&[0, u64::MAX]);
+        let reads = self.world.dice.pick(&[0, u64::MAX]);
         self.restore_embedded(reads)?;
         self.await_embedded(node)?;
         self.wait(5 * TIMEOUT_BEATS)?;
@@ -93,25 +94,25 @@ impl Cluster<'_> {
 
     /// Sends a command, mostly in a session. Clients of a calm cluster would use none.
     fn ask_in_session(&mut self, leader: usize) -> Verdict {
-        if self.dice.one_in(8) {
+        if self.world.dice.one_in(8) {
             self.ask(Move::Open, leader)?;
         }
-        self.inputs.end_calm();
+        self.world.inputs.end_calm();
         let asked = self.ask(Move::Commands, leader);
-        self.inputs.resume_calm();
+        self.world.inputs.resume_calm();
         asked.and_then(|()| self.flow(u64::MAX))
     }
 
     fn start_embedded(&mut self, node: usize) -> Verdict {
         self.crash(node)?;
-        self.inputs.take(&mut |of, input| of == node && matches!(input, Input::Start));
+        self.world.inputs.take(&mut |of, input| of == node && matches!(input, Input::Start));
         self.oracles.0 = None;
-        let settings = self.settings.for_start(node, &mut self.dice);
+        let settings = self.settings.for_start(node, &mut self.world.dice);
         let recovery = Recovery::start(settings.journal, &self.nodes[node].disk, OnDamage::Refuse);
         let recovery = recovery.map_err(|_| End::Finished)?;
-        self.perform(node, recovery.ops())?;
+        self.perform_ops(node, recovery.ops())?;
         let ((journal, restored), state) = (recovery.finish(), Plain(self.settings.ledger.clone()));
-        let (now, seed) = (self.reading(node), self.dice.roll());
+        let (now, seed) = (self.reading(node), self.world.dice.roll());
         let replica = match Replica::new(settings.replica.clone(), journal, restored, state, now, seed) {
             Ok(replica) => replica,
             Err(error) => {
@@ -119,7 +120,7 @@ impl Cluster<'_> {
             }
         };
         self.rules.configured(node, &settings.replica);
-        self.log.note(node, &|| "starts as a program that embeds its replica".to_owned());
+        self.world.log.note(node, &|| "starts as a program that embeds its replica".to_owned());
         let restored = replica.applied();
         self.embedded =
             Some(Box::new(Embedded { node, replica, restore: None, restored, queries: Vec::new() }));
@@ -134,7 +135,7 @@ impl Cluster<'_> {
         else {
             return Ok(());
         };
-        self.log.received(node, &envelope);
+        self.world.log.received(node, &envelope);
         let before = replica.raft().status();
         match replica.handle_message(now, envelope.clone()) {
             Ok(()) => self.rules.handled(node, &envelope, &before, replica.raft(), elapsed)?,
@@ -191,10 +192,10 @@ impl Cluster<'_> {
         if due > embedded.restored && others.any(differs) {
             return broken("divergence", node, &format!("has another digest at {due} than the others"));
         }
-        self.log.look(node, replica.raft());
+        self.world.log.look(node, replica.raft());
         self.rules.moved(node, replica.raft())?;
         let applied = embedded.restore.is_none().then(|| replica.applied());
-        self.rules.requests.worked(node, applied, &mut replica.state_mut().0, self.log.now)?;
+        self.rules.requests.worked(node, applied, &mut replica.state_mut().0, self.world.log.now)?;
         self.embedded = Some(embedded);
         Ok(())
     }
@@ -207,15 +208,19 @@ impl Cluster<'_> {
         let (node, now) = (*node, self.reading(*node));
         match action {
             ReplicaAction::Send(envelope) => {
-                self.log.sent(node, &envelope);
+                self.world.log.sent(node, &envelope);
                 self.rules.sent(node, &envelope, replica.raft())?;
-                self.inputs.send(node, place_of(envelope.to), Input::Message(envelope), &mut self.dice);
+                self.world.inputs.send(
+                    (node, place_of(envelope.to)),
+                    Input::Message(envelope),
+                    &mut self.world.dice,
+                );
             }
             ReplicaAction::Disk(batch) => {
-                self.perform(node, &batch.ops).map(|()| replica.handle_batch_done(now))?
+                self.perform_ops(node, &batch.ops).map(|()| replica.handle_batch_done(now))?
             }
             ReplicaAction::Receive(job) => {
-                self.perform(node, &job.ops).map(|()| replica.handle_receive_done(now))?
+                self.perform_ops(node, &job.ops).map(|()| replica.handle_receive_done(now))?
             }
             ReplicaAction::Load(job) => {
                 let disk = &self.nodes[node].disk;

@@ -10,6 +10,7 @@ use crate::walk::ghosts::messages_of;
 use crate::walk::host::{Cluster, place_of};
 use crate::walk::inputs::Input;
 use crate::walk::rules::{Loss, Verdict, broken};
+use crate::world::Host;
 
 impl Cluster<'_> {
     /// A virtual machine is cloned, so two processes take one boot number. The members hear the clone first, and must stop the other.
@@ -21,7 +22,7 @@ impl Cluster<'_> {
         else {
             return Ok(());
         };
-        let (config, seed) = (self.settings.replica.raft.clone(), self.dice.roll());
+        let (config, seed) = (self.settings.replica.raft.clone(), self.world.dice.roll());
         let Ok(mut clone) = Raft::new(config, recovery.finish().1, self.reading(node), seed) else {
             return Ok(());
         };
@@ -41,11 +42,11 @@ impl Cluster<'_> {
     /// No node knows that its disk is the newest one. So it asks a member that has not answered, as soon as that member is up.
     pub(super) fn restart_beside_late_member(&mut self, Voters { leader, followers }: &Voters) -> Verdict {
         let (node, late) = (followers[0], followers[1]);
-        (self.inputs.cuts[node], self.inputs.cuts[late]) = (1 << late, 1 << node);
+        (self.world.inputs.cuts[node], self.world.inputs.cuts[late]) = (1 << late, 1 << node);
         self.crash(node)?;
-        self.wake(*leader)?;
+        self.wake_up(*leader)?;
         self.wait(2 * TIMEOUT_BEATS)?;
-        self.inputs.cuts = Default::default();
+        self.world.inputs.cuts = Default::default();
         self.rules.forget_questions(node);
         self.crash(late)?;
         self.flow(u64::MAX)?;
@@ -71,13 +72,13 @@ impl Cluster<'_> {
             return Ok(());
         }
 
-        self.inputs.cuts[node] = 1 << leader;
-        self.wake(*leader)?;
+        self.world.inputs.cuts[node] = 1 << leader;
+        self.wake_up(*leader)?;
         self.wait(TIMEOUT_BEATS)?;
-        self.inputs.cuts = Default::default();
+        self.world.inputs.cuts = Default::default();
         // The node would also learn of its rollback by asking again.
-        self.inputs.lasting.loses = Some(|message| matches!(message, Message::Recall(_)));
-        self.wake(*leader)?;
+        self.aimed.loses = Some(|message| matches!(message, Message::Recall(_)));
+        self.wake_up(*leader)?;
         self.wait(TIMEOUT_BEATS)?;
         self.rules.recalled(node);
         self.come_to_rest(node)

@@ -20,13 +20,14 @@ use crate::walk::commands::Command;
 use crate::walk::host::Cluster;
 use crate::walk::inputs::Input;
 use crate::walk::ledger::Ledger;
+use crate::world::Order;
 
 /// A saboteur must be caught within this many walks.
 const WALKS_MAX: u64 = 400;
 
 /// What a saboteur does. A function that returns false drops its message, reply or operation.
 #[derive(Clone, Copy)]
-enum Sabotage {
+pub(super) enum Sabotage {
     Message(fn(&mut Message) -> bool),
     Reply(fn(&mut Outcome<AnyResponse, AnyAnswer>) -> bool),
     Action(fn(&mut Action) -> bool),
@@ -36,10 +37,14 @@ enum Sabotage {
     Snapshot(fn(&DiskOp) -> bool),
     /// The state machine of the first node does this after each work.
     State(fn(&mut Ledger)),
+    /// Takes an input in the place of the node, or hands it on.
+    Input(fn(&mut Cluster<'_>, usize, Input) -> Option<Input>),
+    /// The same for an order of the preset `lasting`.
+    Order(fn(&mut Cluster<'_>, usize, Order) -> Option<Order>),
 }
 
 thread_local! {
-    static SABOTAGE: Cell<Option<Sabotage>> = const { Cell::new(None) };
+    pub(super) static SABOTAGE: Cell<Option<Sabotage>> = const { Cell::new(None) };
 }
 
 /// Returns the action that the host gets in the place of this one.
@@ -56,7 +61,18 @@ pub(in crate::walk) fn spoil_action(mut action: Action) -> Option<Action> {
 }
 
 /// Returns the input that the host handles in the place of this one.
-pub(in crate::walk) fn spoil_input(cluster: &mut Cluster<'_>, node: usize, mut input: Input) -> Input {
+pub(in crate::walk) fn spoil_input(
+    cluster: &mut Cluster<'_>,
+    node: usize,
+    mut input: Input,
+) -> Option<Input> {
+    match (SABOTAGE.get(), input) {
+        (Some(Sabotage::Input(spoil)), input) => return spoil(cluster, node, input),
+        (Some(Sabotage::Order(spoil)), Input::Order(order)) => {
+            return spoil(cluster, node, *order).map(|order| Input::Order(Box::new(order)));
+        }
+        (_, other) => input = other,
+    }
     match (SABOTAGE.get(), &mut input) {
         (Some(Sabotage::Batch(is_kept)), Input::Batch(ops))
         | (Some(Sabotage::Snapshot(is_kept)), Input::Write(ops, _)) => {
@@ -68,7 +84,7 @@ pub(in crate::walk) fn spoil_input(cluster: &mut Cluster<'_>, node: usize, mut i
         }
         _ => {}
     }
-    input
+    Some(input)
 }
 
 fn assert_caught(rule: &str, sabotage: Sabotage) {
@@ -76,7 +92,7 @@ fn assert_caught(rule: &str, sabotage: Sabotage) {
     let mut others = Vec::new();
     for number in 0..WALKS_MAX {
         let schedule = if number % 4 == 3 { Schedule::Timed } else { Schedule::Shuffled };
-        match Walk::of(1, number, Workload::Ledger, schedule).run(None, 1, false).1 {
+        match crate::walk::run(&Walk::of(1, number, Workload::Ledger, schedule), None, 1, false).breach {
             Some(breach) if breach.oracle == rule => return,
             Some(breach) if !others.contains(&breach.oracle) => others.push(breach.oracle),
             _ => {}
