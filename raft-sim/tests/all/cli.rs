@@ -191,7 +191,7 @@ fn a_plan_that_cant_be_is_refused_with_its_place() {
         (with(&|plan| plan["clients"] = 0.into()), "`clients` must be from 1"),
         (with(&|plan| plan["scale"] = 0.into()), "`scale` must be from 1"),
         (with(&|plan| plan["walks"] = Value::Array(Vec::new())), "`walks` must not be empty"),
-        (with(&|plan| plan["walks"][0]["timing"]["latency_us"] = u64::MAX.into()), "`latency_us` of at most"),
+        (with(&|plan| plan["walks"][0]["timing"]["latency_us"] = u64::MAX.into()), "`latency_us` from 0 to"),
         (with(&|plan| plan["walks"][1]["steps"][0]["what"] = "Dance".into()), "unknown variant `Dance`"),
     ];
     let file = scratch("impossible.json", "");

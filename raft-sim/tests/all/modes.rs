@@ -314,7 +314,7 @@ fn the_rule_of_the_clients_is_checked_in_each_mode_and_its_failure_is_replayed()
     let replay = |check: &Check<_, _>| check.clone().lasting().replay(&found.plan).unwrap().map(|it| it.what);
     assert_eq!((replay(&wrong), replay(&right)), (Some(found.what.clone()), None));
 
-    let found = wrong.clone().in_groups().first_failure().expect("a token comes again");
+    let found = wrong.clone().seeds(0..4).in_groups().first_failure().expect("a token comes again");
     assert!(found.rule == "clients" && found.what.contains(&format!("g{}", found.group.unwrap())), "{found}");
     let replay =
         |check: &Check<_, _>| check.clone().in_groups().replay(&found.plan).unwrap().map(|it| it.what);

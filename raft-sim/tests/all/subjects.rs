@@ -104,7 +104,7 @@ fn each_mistake_is_found() {
     for (mistake, rules) in [
         (Mistake::SkipsSync, &["stale-read", "linearizability"][..]),
         (Mistake::IgnoresFailure, &["stale-read", "linearizability", "disk-operation"]),
-        (Mistake::DropsQueries, &["liveness"]),
+        (Mistake::DropsQueries, &["slow-answer"]),
         (Mistake::DropsSomeQueries, &["slow-answer"]),
         (Mistake::Panics, &["panic"]),
         (Mistake::RepliesAnything, &["outcome"]),
@@ -162,7 +162,7 @@ fn a_careful_subject_passes_under_faults_that_last() {
 fn mistakes_are_found_under_faults_that_last() {
     for (mistake, rule) in [
         (Mistake::DropsSomeQueries, "availability"),
-        (Mistake::SkipsSync, "linearizability"),
+        (Mistake::SkipsSync, "stale-read"),
         (Mistake::Panics, "panic"),
         (Mistake::RepliesAnything, "outcome"),
         (Mistake::RefusesToStart, "recovery-refused"),

@@ -134,11 +134,11 @@ mod tests {
         let (mut walk, mut run) = (Counts::default(), Counts::default());
         walk.hit(KILLS);
         walk.add(KILLS, 2);
-        walk.sometimes(KILLS, false);
+        walk.sometimes(POWER_LOSSES, false);
         run.add_all(&walk);
         run.add_all(&walk);
         assert_eq!(run.get(KILLS), 6);
-        assert!(!run.to_map().contains_key(KILLS));
+        assert!(!run.to_map().contains_key(POWER_LOSSES));
     }
 
     #[test]

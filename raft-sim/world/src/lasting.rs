@@ -95,8 +95,8 @@ struct Machine {
     starts_at: u64,
     /// When its process was asked to end.
     stopping_since: Option<u64>,
-    /// When it last began an election that no leader had asked for.
-    campaigned: u64,
+    /// Since it last followed, it has begun an election that no leader had asked for.
+    has_campaigned: bool,
     /// Its process waits for a snapshot to replace its damaged state.
     awaits_repair: bool,
 }
@@ -254,6 +254,10 @@ impl<S: Server> Host for Lasting<'_, S> {
         Ok(())
     }
 
+    fn is_hindered(&mut self, node: usize, input: &S::Input) -> bool {
+        self.server.is_hindered(node, input)
+    }
+
     fn at_once_max(&self) -> u64 {
         self.server.at_once_max()
     }
@@ -288,7 +292,9 @@ impl<S: Server> Lasting<'_, S> {
                 self.judge_new_leader(at);
                 self.note(format!("n{} leads in term {term}", at + 1));
             }
-            Notice::Role(at, Role::PreCandidate, _) => self.machines[at].campaigned = self.now,
+            Notice::Role(at, role @ (Role::PreCandidate | Role::Follower), _) => {
+                self.machines[at].has_campaigned = role == Role::PreCandidate;
+            }
             Notice::Role(..) => {}
             Notice::Members(at, [voters, learners]) => {
                 self.judge_learner(voters, learners);
@@ -354,7 +360,12 @@ impl<S: Server> Lasting<'_, S> {
             self.supervise(at);
         }
         let machine = &mut self.machines[at];
-        (machine.is_running, machine.stopping_since, machine.awaits_repair) = (false, None, false);
+        *machine = Machine {
+            name: machine.name,
+            is_off: machine.is_off,
+            starts_at: machine.starts_at,
+            ..Machine::default()
+        };
         self.note_health();
         self.health.note_end_of_process(at);
         self.readers.iter_mut().for_each(|readers| readers.note_end_of_process(at));

@@ -1,5 +1,5 @@
-//! Shrinks a failing walk. Any subset of its steps is a walk, so runs of steps are deleted, the long ones first. Then the remaining
-//! steps are repeated less often, the cluster gets fewer voters and clients, and its hardware gets the usual speeds. Finally,
+//! Shrinks a failing walk. First the cluster gets fewer voters, and its hardware the usual speeds. Any subset of the steps is a walk, so
+//! runs of steps are deleted next, the long ones first. Then the remaining steps are repeated less often, with fewer clients. Finally,
 //! each step of a short walk tries other random numbers, and keeps those with which the run is smaller.
 
 use std::cell::Cell;
@@ -14,7 +14,7 @@ use crate::simulation::Runner;
 const LENGTHS: [usize; 8] = [64, 32, 16, 8, 4, 3, 2, 1];
 /// Each step of a walk with at most `FEW_STEPS` steps tries this many other random numbers.
 const REROLLS: u64 = 16;
-const FEW_STEPS: usize = 12;
+const FEW_STEPS: usize = 32;
 
 /// The walk that fails, without all that its failure does not need. None if no walk of the plan fails.
 pub fn shrink_walks(
@@ -47,6 +47,8 @@ pub fn shrink_walks(
         let mut try_walk = |best: &mut Walks, walk: Walk| try_plan(best, best.with_only(walk), false);
         let ended = best.walks[0].ending_by(failed_at.get().div_ceil(1_000));
         ended.map(|walk| try_walk(&mut best, walk));
+        // A smaller cluster runs differently, and a long walk gives it more chances to fail.
+        while best.walks[0].simpler().into_iter().any(|walk| try_walk(&mut best, walk)) {}
         for length in LENGTHS {
             for start in (0..best.walks[0].length()).step_by(length.div_ceil(4)).rev() {
                 best.walks[0].without(start..start + length).map(|walk| try_walk(&mut best, walk));
@@ -55,7 +57,6 @@ pub fn shrink_walks(
         for place in 0..best.walks[0].length() {
             while best.walks[0].halved(place).is_some_and(|walk| try_walk(&mut best, walk)) {}
         }
-        while best.walks[0].simpler().into_iter().any(|walk| try_walk(&mut best, walk)) {}
         if best.clients > 1 {
             let fewer = Walks { clients: best.clients / 2, ..best.clone() };
             try_plan(&mut best, fewer, false);

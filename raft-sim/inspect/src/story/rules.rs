@@ -308,7 +308,7 @@ pub const RULES: &[Rule] = &[
     rule("clients", "Check of the clients failed",
         "The responses that the clients received pass your `Clients::check`.", OWN, "user/kit.rs"),
     rule("facts", "System under test omits a required fact",
-        "The implementation under test (the `Subject`) reports each `Fact` that its declared capabilities require.", OWN, "subject/closing.rs"),
+        "The implementation under test (the `Subject`) reports each `Fact` that its declared capabilities require.", OWN, "subject/progress.rs"),
     rule("availability", "A healthy majority does not serve",
         "A majority that has been healthy and connected for ten seconds serves clients and the operator. In multi-Raft, it completes a request within 20 election timeouts.",
         OWN, "lasting/availability.rs"),

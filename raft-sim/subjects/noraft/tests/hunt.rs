@@ -9,14 +9,14 @@ fn it_passes_while_no_voter_is_removed() {
     hunt(false).events(4_000).seeds(0..40).run();
 }
 
-/// Only about one seed in 750 finds this, so the test replays the plan that seed 854 shrinks to.
+/// Most seeds that fail meet the forgotten vote first, so the test replays the plan that seed 136 shrinks to.
 #[test]
 fn a_cluster_that_removes_a_voter_may_never_elect_a_leader_again() {
     let plan = Plan::read("tests/removal-of-the-leader.json".as_ref()).expect("the plan can be read");
     assert_eq!(hunt(true).replay(&plan).failure.expect("the run has failed").oracle, "liveness");
 }
 
-/// About one seed in twenty finds this.
+/// About one seed in three finds this.
 #[test]
 fn a_leader_that_removes_itself_forgets_its_vote() {
     let found = hunt(true).events(4_000).seeds(0..200).first_failure().expect("a seed fails");

@@ -8,21 +8,19 @@
 //!
 //! | plan | features | rule | first seed |
 //! |---|---|---|--:|
-//! | `0.7.0-stale-read` | `+follower-reads` | `stale-read` | 40 |
-//! | `0.7.0-priority-panic` | `+priorities +empty-start` | `panic` | 5 |
-//! | `0.7.0-lower-term` | all three, see below | `liveness` | 441 |
-//! | `0.7.0-requested-snapshot` | all three | `liveness` | 1,041 |
-//! | `0.7.0-priority-standstill` | all three | `liveness` | 2,816 |
-//! | `0.6.0-requested-snapshot` | `+request-snapshot` | `panic` | 732 |
-//! | `0.4.0-forgotten-vote` | `+empty-start` | `vote-once` | 7 |
-//! | `0.4.0-lost-read` | `+follower-reads` | `slow-answer` | 20 |
-//! | `0.4.0-commit-unknown` | `+changes` | `liveness` | 529 |
-//! | `0.4.0-follower-commits` | `+changes` | `leader-completeness` | 953 |
+//! | `0.7.0-stale-read` | `+follower-reads` | `stale-read` | 0 |
+//! | `0.7.0-priority-panic` | `+priorities +empty-start` | `panic` | 3 |
+//! | `0.7.0-lower-term` | `+changes-without-pre-vote` | `liveness` | 133 |
+//! | `0.7.0-requested-snapshot` | `+request-snapshot` | `liveness` | 667 |
+//! | `0.7.0-priority-standstill` | `+priorities` | `liveness` | 58 |
+//! | `0.6.0-requested-snapshot` | `+request-snapshot` | `panic` | 11 |
+//! | `0.4.0-forgotten-vote` | `+empty-start` | `vote-once` | 45 |
+//! | `0.4.0-lost-read` | `+follower-reads` | `slow-answer` | 2 |
+//! | `0.4.0-commit-unknown` | `+changes` | `liveness` | 590 |
+//! | `0.4.0-follower-commits` | `+changes` | `leader-completeness` | 1,125 |
 //!
-//! "All three" is `+changes-without-pre-vote +request-snapshot +priorities`. Each of those rows needs only one of them, and the others change
-//! which run a seed gives. Alone, `+changes-without-pre-vote` finds nothing in 1,000 seeds, and `+request-snapshot` nothing in 1,100. The
-//! stale read also occurs in 0.6.0 and 0.4.0, and the panic in 0.6.0. The stale read needs the fault `old_answers`, which cuts a leader off
-//! and delivers its last 32 datagrams again; 1,000 seeds without that fault miss it.
+//! The stale read also occurs in 0.6.0 and 0.4.0, and the panic in 0.6.0. The stale read needs the step `OldAnswers`, which cuts a leader off
+//! and delivers its last 32 datagrams again.
 //!
 //! With the default features and all faults, no seed fails among 5,000 short and 300 full-length runs of 0.7.0, or among 1,000 short runs of
 //! each older version. 0.3.0 and 0.4.3 are not run, because they cannot share a lock file with these versions.

@@ -284,9 +284,8 @@ impl<S: Server> Lasting<'_, S> {
         // The oldest of these requests came a look earlier.
         let serving = self.serving(from.saturating_sub(SECOND / 10));
         let is_light = self.availability.is_light_since(from.saturating_sub(CALM));
-        while let Some(entry) = self.availability.young.first_entry().filter(|entry| entry.get().0.at <= from)
-        {
-            let (Asked { at, machine, kind, is_once }, is_served) = entry.remove();
+        let due = Vec::from_iter(self.availability.young.extract_if(.., |_, (asked, _)| asked.at <= from));
+        for (_, (Asked { at, machine, kind, is_once }, is_served)) in due {
             // A client of a bare subject can't repeat what it has given to a leader that then fails.
             if S::IS_BARE && at < self.health.changed.max(self.operator.acted) + CALM {
                 self.count("requests not judged: something has changed, and their client can't repeat them");

@@ -78,7 +78,7 @@ impl<S: Server> Lasting<'_, S> {
             && self.operator.acted == 0
             && self.surges_through(self.now).next().is_none();
         // A leader that falls behind may hand over.
-        let is_unasked = self.now < self.machines[at].campaigned + SECOND;
+        let is_unasked = self.machines[at].has_campaigned;
         if self.capacity.deployment.signs == Signs::Forged
             && self.capacity.deployment.settings == Variety::Default
             && is_unasked

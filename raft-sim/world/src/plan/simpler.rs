@@ -1,7 +1,9 @@
 //! The ways in which a walk becomes simpler without losing a step. The shrinker tries each of them.
 
 use crate::dice::Dice;
-use crate::steps::{Deployment, Move, MultiRaft, Network, Signs, Timing, Variety, Walk};
+use crate::steps::{
+    Deployment, Move, MultiRaft, Network, Place, STEPS_MAX, Signs, Stage, Step, Timing, Variety, Walk,
+};
 
 /// The ways to make a deployment simpler.
 const OF_DEPLOYMENTS: [fn(&mut Deployment); 7] = [
@@ -25,6 +27,8 @@ const OF_GROUPS: [fn(&mut MultiRaft); 6] = [
 
 /// A stream of requests is not thinned out further than to one request in this many microseconds.
 const INTERVAL_US_MAX: u64 = 4_000_000;
+/// This many rounds of requests stand for the stages of a multi-Raft walk.
+const ROUNDS: usize = 64;
 
 impl Walk {
     /// The walks that differ from this one by having fewer voters, some of the speeds of one data centre, or fewer features.
@@ -51,7 +55,21 @@ impl Walk {
         let faster = timings.map(|timing| self.with(|walk| walk.timing = Some(timing)));
         let plainer = OF_DEPLOYMENTS.map(|change| self.with(|walk| walk.lasting.iter_mut().for_each(change)));
         let fewer = OF_GROUPS.map(|change| self.with(|walk| walk.groups.iter_mut().for_each(change)));
-        smaller.chain(faster).chain(plainer).chain(fewer).filter(|walk| walk != self).collect()
+        let all = self.without_stages().into_iter().chain(smaller).chain(faster).chain(plainer).chain(fewer);
+        all.filter(|walk| walk != self).collect()
+    }
+
+    /// A stage is one step, however many requests it sends. This has plain rounds of requests in its place, which can be deleted one
+    /// by one.
+    fn without_stages(&self) -> Option<Walk> {
+        let is_stage = |step: &Step| matches!(step.what, Move::Stage(stage) if stage != Stage::Close);
+        let (first, d) = (self.steps.iter().position(is_stage)?, &mut self.settings.clone());
+        let moves = [Move::Commands, Move::Beat].into_iter().cycle().take(2 * ROUNDS);
+        let rounds = moves.map(|what| Step { inputs: Some(0), ..Step::new(what, Place::Any, d) });
+        Some(self.with(|walk| {
+            walk.steps.retain(|step| !is_stage(step));
+            walk.steps.splice(first..first, rounds.take(STEPS_MAX - walk.steps.len()));
+        }))
     }
 
     /// The same walk with half as many calls or requests in one step, if that step has several.

@@ -8,7 +8,7 @@ use raft_sim_oracles::sorted::Map;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
-use super::inputs::Input;
+use super::inputs::{Datagram, Input};
 use super::{Capabilities, DiskFailed, DiskOp, Io, Reply};
 use crate::disk::VirtualDisk;
 use crate::disk_ops::{cost_of, describe, interrupt, perform, recorded};
@@ -39,6 +39,8 @@ pub(super) struct Machine {
     pub(super) starts: u64,
     /// Its next write or sync fails.
     pub(super) fails_write: bool,
+    /// The last datagrams that have arrived, in their order.
+    pub(super) received: VecDeque<Datagram>,
 }
 
 impl Settings<'_> {
@@ -60,12 +62,15 @@ pub(super) struct Port {
     pub(super) replies: Vec<(u64, Reply)>,
     /// A disk operation has failed.
     pub(super) has_failed: bool,
+    /// It waits for an operation of a disk that hangs.
+    pub(super) is_stuck: bool,
 }
 
 impl Port {
     pub(super) fn new(seed: u64) -> Port {
         let random = ChaCha8Rng::seed_from_u64(seed);
-        Port { random, timer: None, jobs: Map::new(), last_job: 0, replies: Vec::new(), has_failed: false }
+        let (timer, jobs, last_job, replies, has_failed, is_stuck) = Default::default();
+        Port { random, timer, jobs, last_job, replies, has_failed, is_stuck }
     }
 }
 
@@ -109,10 +114,11 @@ impl Io<'_> {
     pub(super) fn block_for(&mut self, op: &DiskOp) {
         let (cost, world, node) = (self.cost_of(Some(op)), &mut *self.world, self.node);
         let inputs = &mut world.inputs;
+        self.port.is_stuck |= inputs.faults.has(node, Fault::DiskHung);
         let (Some(cost), Some(hardware)) = (cost, &mut inputs.hardware) else { return };
         let begin = world.log.now.max(inputs.pauses[node]);
-        let end = hardware.end_of(begin, node, (Class::Disk, cost), &inputs.faults, &mut world.dice);
-        inputs.pauses[node] = end.max(inputs.faults.until(node, Fault::DiskHung));
+        inputs.pauses[node] =
+            hardware.end_of(begin, node, (Class::Disk, cost), &inputs.faults, &mut world.dice);
     }
 
     /// Begins the next operation of a job.

@@ -6,12 +6,10 @@ use super::process::Subjects;
 use crate::dice::Dice;
 use crate::rules::raft::Members;
 use crate::steps::{Fault, Move};
-use crate::world::{ELECTION_TIMEOUT, HEARTBEAT, Host, Order, Server, Verdict, machines_of};
+use crate::world::{ELECTION_TIMEOUT, HEARTBEAT, Host, Order, Server, Verdict, Wish, machines_of};
 
 /// The operator asks again for a change after this time.
 const RETRY_AFTER: u64 = ELECTION_TIMEOUT / 4;
-/// `OldAnswers` delivers this many of a node's last datagrams again: those of a few rounds.
-const OLD_DATAGRAMS: usize = 16;
 /// `Foreign` delivers this many bad datagrams.
 const BAD_DATAGRAMS: usize = 8;
 
@@ -78,12 +76,7 @@ impl Subjects<'_, '_> {
             }
             Move::Depose => return self.await_other_leader(Some(node)).map(drop),
             Move::FailNextLeader => return self.fail_next_leader(d),
-            Move::OldAnswers => {
-                self.await_other_leader(Some(node))?;
-                self.operate(self.addressed(node), 2)?;
-                self.flow(u64::MAX)?;
-                self.world.inputs.echo_latest(node, OLD_DATAGRAMS);
-            }
+            Move::OldAnswers => return self.repeat_old_datagrams(node),
             Move::Foreign if self.settings.capabilities.checks_datagrams => self.send_bad_datagrams(node, d),
             Move::Snapshot => self.order(node, Order::Snapshot),
             Move::DamageState => self.order(node, Order::FetchSnapshot),
@@ -141,10 +134,25 @@ impl Subjects<'_, '_> {
         Ok(())
     }
 
+    /// A leader is replaced without knowing it, and gets a query. Then its last datagrams arrive once more, in their order. The
+    /// network also repeats datagrams by chance, but seldom two that belong together.
+    fn repeat_old_datagrams(&mut self, node: usize) -> Verdict {
+        self.world.inputs.isolate(node);
+        let old = std::mem::take(&mut self.machines[node].received);
+        let Some(leader) = self.await_other_leader(Some(node))? else { return Ok(()) };
+        self.operate_once(leader, Wish::Write(0))?;
+        self.wait(1)?;
+        self.operate_once(node, Wish::Read)?;
+        old.into_iter().try_for_each(|datagram| {
+            self.flow(u64::MAX)?;
+            self.world.add(node, Input::Datagram(Datagram { is_copy: true, ..datagram }));
+            Ok(())
+        })
+    }
+
     /// Recent datagrams for a node arrive there with a flipped bit, or arrive at another node.
     fn send_bad_datagrams(&mut self, node: usize, d: &mut Dice) {
-        let recent =
-            self.world.inputs.kept_for(node).filter_map(Input::datagram).filter(|it| !it.bytes.is_empty());
+        let recent = self.machines[node].received.iter().rev().filter(|it| !it.bytes.is_empty());
         for mut datagram in Vec::<Datagram>::from_iter(recent.take(BAD_DATAGRAMS).cloned()) {
             let (to, place) = (d.place(self.machines.len()), d.place(datagram.bytes.len()));
             datagram.bytes[place] ^= u8::from(to == node) << d.below(8);

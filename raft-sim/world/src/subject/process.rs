@@ -28,6 +28,8 @@ use crate::{counts, lasting};
 
 /// A process may catch up on so many ticks in a row after a pause. More than this is a loop.
 const OVERDUE_MAX: u32 = 10_000;
+/// A machine remembers this many datagrams for the faults that deliver them again: those of a few rounds.
+const RECEIVED_MAX: usize = 32;
 /// In two walks of three, commands are padded by up to 2 to this power of bytes.
 const PADDING_OCTAVES: u64 = 11;
 
@@ -217,7 +219,8 @@ impl<'a, 's> Subjects<'a, 's> {
         broken("busy-loop", node, "keeps setting its timer to a time in the past")
     }
 
-    fn receive(&mut self, node: usize, Datagram { from, message, is_copy, bytes, .. }: Datagram) -> Verdict {
+    fn receive(&mut self, node: usize, datagram: Datagram) -> Verdict {
+        let Datagram { from, message, is_copy, ref bytes, .. } = datagram;
         if self.processes[node].is_none() {
             self.world.log.lost(from, Some(message), trace::Loss::Down);
             return Ok(());
@@ -233,8 +236,14 @@ impl<'a, 's> Subjects<'a, 's> {
         };
         log.record(Some(node), &|| What::Received { message, from: from as u8 + 1, how });
         log.counts.sometimes("duplicates delivered to a live node", is_copy);
-        log.fingerprint.add(xxhash_rust::xxh3::xxh3_64(&bytes));
-        self.call_subject(node, |subject, io| subject.handle_datagram(io, &bytes))
+        log.fingerprint.add(xxhash_rust::xxh3::xxh3_64(bytes));
+        self.call_subject(node, |subject, io| subject.handle_datagram(io, bytes))?;
+        let received = &mut self.machines[node].received;
+        if received.len() == RECEIVED_MAX {
+            received.pop_front();
+        }
+        received.push_back(datagram);
+        Ok(())
     }
 
     fn take_request(&mut self, node: usize) -> Verdict {
@@ -407,6 +416,13 @@ impl Host for Subjects<'_, '_> {
             self.order(node, Order::FetchSnapshot);
         }
         if fault == Fault::Stop { self.end_process(node, Some(false)) } else { Ok(()) }
+    }
+
+    fn is_hindered(&mut self, node: usize, _: &Input) -> bool {
+        self.processes[node].as_mut().is_some_and(|Process { port, .. }| {
+            port.is_stuck &= self.world.inputs.faults.has(node, Fault::DiskHung);
+            port.is_stuck
+        })
     }
 
     fn request(&mut self, node: usize) -> Verdict {

@@ -15,6 +15,8 @@ use crate::world::{ELECTION_TIMEOUT, HEARTBEAT, Host, Server, Verdict, Wish, bro
 const TIMEOUTS_MAX: u64 = 100;
 /// The time in which old messages run out, before each request must get a reply.
 const CALM_TIMEOUTS: u64 = 6;
+/// A member gets this many requests of each kind at once, so that their messages can overtake each other.
+const AT_ONCE: usize = 3;
 /// The longest wait for such a reply.
 const REPLY_TIMEOUTS: u64 = 10;
 
@@ -68,13 +70,13 @@ impl Subjects<'_, '_> {
         self.check_facts()
     }
 
-    /// While no role changes, a member must reply to a request, if only to refuse it.
+    /// While no role changes, a member must reply to each request, if only to refuse it.
     fn demand_reply(&mut self, node: usize, wish: Wish) -> Verdict {
         let roles = |it: &Self| Vec::from_iter(it.view.nodes.iter().map(|node| (node.role, node.term)));
         let (before, since, operation) = (roles(self), self.world.log.now, self.world.operations.begun);
-        self.operate_once(node, wish)?;
+        (0..AT_ONCE).try_for_each(|_| self.operate_once(node, wish))?;
         self.flow(u64::MAX)?;
-        while self.world.operations.at(node).any(|open| open == operation) && roles(self) == before {
+        while self.world.operations.at(node).any(|open| open >= operation) && roles(self) == before {
             let waited = self.world.log.now - since;
             if waited > REPLY_TIMEOUTS * ELECTION_TIMEOUT {
                 let kind = if wish == Wish::Read { "query" } else { "command" };

@@ -162,7 +162,7 @@ impl Cluster<'_> {
             let now = self.reading(node);
             self.replica_mut(node).into_iter().for_each(|replica| replica.wake(now));
             self.poll_soon(node)?;
-            self.world.inputs.echo_latest(node, 1);
+            self.world.inputs.echo_latest(node);
         }
         self.flow(u64::MAX)
     }

@@ -78,11 +78,6 @@ impl Faults {
         self.at(node).any(|it| it == fault)
     }
 
-    /// When a machine is due to be rid of this fault; 0 if it does not have it.
-    pub(crate) fn until(&self, node: usize, fault: Fault) -> u64 {
-        self.0.iter().filter(|it| (it.node, it.fault) == (node, fault)).fold(0, |end, it| it.until.max(end))
-    }
-
     /// Whether the inputs of this class wait until a fault ends.
     pub(crate) fn blocks(&self, node: usize, class: Class) -> bool {
         self.at(node).any(|fault| match fault {

@@ -236,10 +236,10 @@ impl<E: Event> Inputs<E> {
         }
     }
 
-    /// The latest few of the messages that were kept for a node reach it again, in their order.
-    pub(crate) fn echo_latest(&mut self, node: usize, count: usize) {
-        let latest = Vec::from_iter(self.kept_for(node).take(count).filter_map(E::copy));
-        self.due.extend(latest.into_iter().rev().map(|input| (node, input)));
+    /// The latest message that was kept for a node reaches it again.
+    pub(crate) fn echo_latest(&mut self, node: usize) {
+        let latest = self.kept_for(node).find_map(E::copy);
+        self.due.extend(latest.map(|input| (node, input)));
     }
 
     /// The messages that `is_lost` picks never arrive, not even as an echo.

@@ -136,6 +136,7 @@ impl Cluster<'_> {
             }
             Action::ScrubStore(offset) => {
                 let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
+                self.world.log.counts.hit("parts of stores that were scrubbed");
                 match process.applier.scrub(offset) {
                     Ok(next) => _ = process.node.scrubber().finish_store(now, next),
                     Err(error) => process.node.replica_mut().handle_applier_failed(now, error),

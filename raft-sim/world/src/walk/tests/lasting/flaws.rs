@@ -262,7 +262,7 @@ fn a_call_that_has_ended_changes_nothing_later() {
     }
     let hold = Sabotage::Input(|cluster, node, input| {
         let (now, Input::Datagram(_, bytes)) = (cluster.world.log.now, &input) else { return Some(input) };
-        let delay = match bytes[1..].strip_prefix(&[0xFD, 4]) {
+        let delay = match bytes.strip_prefix(&[0xFD, 4]) {
             _ if HELD.with_borrow(|held| held.contains(bytes)) => return Some(input),
             // A request to change a member, after its length.
             Some([_, 0, ..]) if (14_600_000..17_500_000).contains(&now) => 27 * SECOND - now,
