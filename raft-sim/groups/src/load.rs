@@ -20,6 +20,8 @@ use crate::service::{Ended, Request, Wish};
 
 /// A healthy majority serves within so many election timeouts.
 pub(crate) const AVAILABILITY_TIMEOUTS: u64 = 20;
+/// Two requests in three are writes.
+const WISHES: [Wish; 3] = [Wish::Write, Wish::Write, Wish::Read];
 
 #[derive(Default)]
 pub(crate) struct Load {
@@ -112,9 +114,18 @@ impl Load {
             for _ in 0..count {
                 let dice = &mut cluster.env.world.dice;
                 let padding = if is_flood || dice.one_in(4) { dice.below(PADDING_BYTES_MAX) } else { 0 };
-                let wish = dice.pick(&[Wish::Write, Wish::Write, Wish::Read]);
+                let wish = dice.pick(&WISHES);
                 self.ask(cluster, group, node, wish, padding);
             }
+        }
+    }
+
+    /// Sends one request for any group to its leader, or to this node if it has none.
+    pub(crate) fn call(&mut self, cluster: &mut Cluster<'_>, node: usize) {
+        let (groups, dice) = (cluster.judge.groups.len(), &mut cluster.env.world.dice);
+        let (group, wish) = (dice.place(groups), dice.pick(&WISHES));
+        if group < groups {
+            self.ask(cluster, group, cluster.leader(group).unwrap_or(node), wish, 0);
         }
     }
 

@@ -153,6 +153,7 @@ impl Host for Run<'_> {
         self.cluster.is_resting &= matches!(what, Move::Stage(_));
         match what {
             Move::Commands => self.offer_load()?,
+            Move::Call => self.load.call(&mut self.cluster, node),
             Move::Members => self.operator.meddle(&mut self.cluster),
             Move::Beat => {
                 self.operator.found_missing_groups(&mut self.cluster);

@@ -14,7 +14,7 @@ use crate::simulation::Runner;
 const LENGTHS: [usize; 8] = [64, 32, 16, 8, 4, 3, 2, 1];
 /// Each step of a walk with at most `FEW_STEPS` steps tries this many other random numbers.
 const REROLLS: u64 = 16;
-const FEW_STEPS: usize = 32;
+const FEW_STEPS: usize = 12;
 
 /// The walk that fails, without all that its failure does not need. None if no walk of the plan fails.
 pub fn shrink_walks(

@@ -56,6 +56,7 @@ impl Walk {
         let plainer = OF_DEPLOYMENTS.map(|change| self.with(|walk| walk.lasting.iter_mut().for_each(change)));
         let fewer = OF_GROUPS.map(|change| self.with(|walk| walk.groups.iter_mut().for_each(change)));
         let all = self.without_stages().into_iter().chain(smaller).chain(faster).chain(plainer).chain(fewer);
+        let all = all.chain(self.groups.map(|_| self.with_single_calls()));
         all.filter(|walk| walk != self).collect()
     }
 
@@ -70,6 +71,12 @@ impl Walk {
             walk.steps.retain(|step| !is_stage(step));
             walk.steps.splice(first..first, rounds.take(STEPS_MAX - walk.steps.len()));
         }))
+    }
+
+    /// In multi-Raft, `Commands` sends requests for all groups, and `Call` sends only one.
+    fn with_single_calls(&self) -> Walk {
+        let loads = |step: &&mut Step| step.what == Move::Commands;
+        self.with(|walk| walk.steps.iter_mut().filter(loads).for_each(|step| step.what = Move::Call))
     }
 
     /// The same walk with half as many calls or requests in one step, if that step has several.

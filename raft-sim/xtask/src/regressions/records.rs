@@ -3,6 +3,7 @@
 //! A plan without a bug has `-` in that column, and a reason in place of the rule:
 //!
 //! - `false alarm:` The simulator once failed a correct core in this run.
+//! - `documented limit:` The run shows a limit that the manual lists, and that the rules therefore excuse.
 //! - `unverified:` The plan passes even with its defect put back, and a short search found no replacement.
 
 use std::fs;
