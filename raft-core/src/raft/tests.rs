@@ -27,7 +27,6 @@ mod membership;
 mod memory;
 mod paper;
 mod quiescence;
-mod random;
 mod recall;
 mod receive;
 mod regressions;

@@ -47,7 +47,6 @@ pub mod shared {
     pub use crate::merge::shares;
     pub use crate::output::{Output, check_distinct};
     pub use crate::shard::Shard;
-    pub use crate::why::lost_at;
     pub use crate::{EXIT_OK, exit, out, parse_duration, parse_seeds, read};
 }
 
@@ -86,7 +85,7 @@ enum Command {
     Shrink(shrink::ShrinkArguments),
     /// Estimates which event made a failure almost certain.
     Why(why::WhyArguments),
-    /// Prints the plan of a seed (its clusters and their faults) as JSON to edit and replay.
+    /// Prints the plan of a seed (its clusters and their faults) as JSON to edit and replay, or converts an old plan.
     Setup(setup::SetupArguments),
     /// Shows the first event in which two runs differ.
     Diff(diff::DiffArguments),

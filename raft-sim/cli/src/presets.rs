@@ -44,9 +44,9 @@ impl Presets {
         }
     }
 
-    /// The text of the plan that a seed generates.
-    pub(crate) fn plan(&self, seed: u64) -> String {
-        (self.world(self.chosen).draw)(seed).to_text()
+    /// The text of a plan, in the format of this release.
+    pub(crate) fn plan(&self, source: Source<'_>) -> Result<String, String> {
+        self.world(self.preset_of(source)).load(source).map(|plan| plan.to_text())
     }
 
     pub(crate) fn run_seed(&self, seed: u64) -> RunReport {

@@ -1,6 +1,6 @@
-//! `setup`: prints the plan of a seed as JSON. `replay` runs an edited plan.
+//! `setup`: prints the plan of a seed as JSON, or converts the plan of an earlier release. `replay` runs an edited plan.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use raft_sim_inspect::simulation::{Source, conversion_notes};
@@ -8,15 +8,17 @@ use raft_sim_world::text_file;
 
 use super::{EXIT_OK, Presets, complain, hint, out};
 
-/// The seed whose plan is printed.
+/// The run whose plan is printed.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct SetupArguments {
-    /// The seed
-    seed: u64,
+    /// A seed, or the file of a plan
+    #[arg(value_name = "SEED|FILE")]
+    what: PathBuf,
 }
 
 pub(crate) fn main(presets: &Presets, arguments: &SetupArguments) -> Result<u8, String> {
-    out!("{}", presets.plan(arguments.seed).trim_end());
+    let plan = with(&arguments.what, |source| presets.plan(source).inspect(|_| tell_conversion(source)))?;
+    out!("{}", plan.trim_end());
     Ok(EXIT_OK)
 }
 

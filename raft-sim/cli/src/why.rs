@@ -39,14 +39,6 @@ const WIDTH: u64 = 40;
 /// How many lines are printed before the event, and after it.
 const LINES: (usize, usize) = (6, 10);
 
-/// What comes before the event, where it is named.
-const LOST: &str = "The run was lost at event ";
-
-/// The event that a line of the output names as the one at which the run was lost.
-pub fn lost_at(line: &str) -> Option<u64> {
-    line.strip_prefix(LOST)?.split('.').next()?.parse().ok()
-}
-
 pub(crate) fn main(presets: &Presets, arguments: &WhyArguments) -> Result<u8, String> {
     check_distinct([arguments.html.as_deref(), Some(Path::new(&arguments.what))])?;
     let html = arguments.html.as_deref().map(Output::at).transpose()?;
@@ -72,7 +64,7 @@ pub(crate) fn main(presets: &Presets, arguments: &WhyArguments) -> Result<u8, St
         if let Some(rise) = found.earlier_rise() {
             print_jump(&report, "The failure became likely at event ", rise);
         }
-        print_jump(&report, LOST, jump);
+        print_jump(&report, "The run was lost at event ", jump);
         if !found.is_surveyed {
             out!(
                 "\nThe time was up before it was known what made the failure likely: give it more with `--for`."

@@ -368,7 +368,7 @@ fn wrong_words_are_refused_with_what_to_do() {
         (&["replay"], &["<SEED|FILE>", "Usage"]),
         (&["replay", "-1"], &["-1"]),
         (&["replay", "no/such.json"], &["can't read no/such.json", "give a seed", "cargo sim setup SEED"]),
-        (&["setup", "seven"], &["seven", "<SEED>"]),
+        (&["setup", "seven"], &["can't read seven", "give a seed"]),
         (&["check", &good], &["--model", "Usage"]),
         (&["check", &good, "--model", "queue"], &["queue", "kv", "kv-nopart", "etcd"]),
         (&["atack"], &["atack", "--help"]),

@@ -43,6 +43,23 @@ fn each_timed_plan_becomes_a_timed_walk_that_passes_and_says_so() {
 }
 
 #[test]
+fn setup_converts_the_plan_of_each_simulation_of_0_1_3() {
+    let folder = Folder::new("released-setup");
+    for (file, kept, value, step) in [
+        ("lasting.json", "/lasting/state_bytes", json!(4_107_094), "\"bytes\":900000"),
+        ("groups.json", "/groups/options/memory_bytes_max", json!(32_768), "{\"Stage\":\"Growth\"}"),
+        ("hunt.json", "/timing/latency_us", json!(5_653), "\"Echo\""),
+        ("walk.json", "/timing", json!(null), "\"LoseStore\""),
+    ] {
+        let printed = raft_sim(&["setup", &released_by("6c73b5b3", file)]).exits(0);
+        assert!(printed.err.contains("from an earlier release") && printed.out.contains(step), "{file}");
+        assert_eq!(json(&printed.out)["walks"][0].pointer(kept).unwrap_or_default(), &value, "{file}");
+        let again = raft_sim(&["setup", &folder.write(file, &printed.out)]).exits(0);
+        assert_eq!((again.out, again.err.as_str()), (printed.out, ""));
+    }
+}
+
+#[test]
 fn a_converted_plan_keeps_its_speeds_and_the_order_of_its_faults() {
     let (plan, _) = converted("b0c71e6", "shrunk-lease.json");
     let walk = &plan["walks"][0];

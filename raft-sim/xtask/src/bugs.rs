@@ -1,9 +1,7 @@
 //! `bugs`: plants known bugs one by one into a copy of the source, and hunts for each. Unlike `matrix`, it records nothing and fails
-//! for every bug that is missed. It can also measure the model checker, `shrink` and `why` on these bugs.
+//! for every bug that is missed. It can also try the model checker and the shrinker on these bugs.
 
-mod shrinking;
-
-use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use clap::Args;
@@ -12,9 +10,8 @@ use raft_sim_oracles::failure::FailureKind;
 
 use crate::catalogue::{Bug, Catalogue, Simulator};
 use crate::hunt::{Catch, ENDLESS, Hunter, SEEDS_MAX};
-use crate::process::run;
+use crate::process::{printed, run};
 use crate::workspace::{Planted, Program, Workspace};
-use shrinking::{Shrunk, print_accuracy};
 
 /// Which bugs to plant.
 #[derive(Args, Clone, Debug)]
@@ -34,27 +31,19 @@ pub(crate) struct BugsArguments {
     /// Shrink the failing run of each bug that `cargo sim` catches, for at most this long: 90s, 10m
     #[arg(long, value_parser = parse_duration, value_name = "TIME")]
     shrink: Option<Duration>,
-    /// Run `why` on the shrunk run for at most this long, and compare its answer with the bug's first wrong result
-    #[arg(long, value_parser = parse_duration, value_name = "TIME", requires = "shrink")]
-    why: Option<Duration>,
-}
-
-/// What became of one bug.
-#[derive(Default)]
-struct Finding {
-    is_caught: bool,
-    shrunk: Option<Shrunk>,
 }
 
 pub(crate) fn main(arguments: &BugsArguments) -> Result<u8, String> {
     let catalogue = Catalogue::of_checkout()?;
     if arguments.list {
         for bug in catalogue.select(&arguments.names)? {
-            out!("{}  {}  [{}]", bug.name, bug.title, bug.expected.join(", "));
+            let Bug { name, title, harm, source, expected, .. } = bug;
+            let source = source.as_deref().unwrap_or_default();
+            out!("{name}  {title}; harm: {harm}; source: {source}  [{}]", expected.join(", "));
         }
         return Ok(EXIT_OK);
     }
-    let mut bugs = catalogue.plantable(&arguments.names)?;
+    let mut bugs = catalogue.select(&arguments.names)?;
     bugs.retain(|bug| !arguments.explore || bug.model.is_some());
     if bugs.is_empty() {
         return Err(
@@ -65,24 +54,17 @@ pub(crate) fn main(arguments: &BugsArguments) -> Result<u8, String> {
     let programs: Vec<_> = wanted.iter().flat_map(|(_, programs)| programs.clone()).collect();
     let workspace = Workspace::new("bugs")?;
     let build = catalogue.build(&workspace, &programs)?;
-    let (hunter, findings) = (Hunter::new(build.control()), Mutex::new(Vec::new()));
-    // One bug at a time, because each prints several lines, and `shrink` and `why` have time limits.
+    let (hunter, is_good) = (Hunter::new(build.control()), AtomicBool::new(true));
+    // One bug at a time, because each prints several lines, and `shrink` has a time limit.
     build.for_each(&wanted, 1, &|place, planted| {
         let bug = bugs[place];
         let planted =
             planted.map_err(|rejected| format!("{} cannot be planted: {}", bug.name, rejected.0))?;
         out!("{:<6} {}", bug.name, bug.title);
-        let finding = arguments.examine(bug, planted, &build.control(), &hunter)?;
-        findings.lock().expect("no hunt panics").push(finding);
+        is_good.fetch_and(arguments.examine(bug, planted, &hunter)?, Ordering::Relaxed);
         Ok(())
     })?;
-    let findings = findings.into_inner().expect("no hunt panics");
-    let shrunk: Vec<&Shrunk> = findings.iter().filter_map(|finding| finding.shrunk.as_ref()).collect();
-    if arguments.why.is_some() {
-        print_accuracy(&shrunk);
-    }
-    let is_good = findings.iter().all(|finding| finding.is_caught) && shrunk.iter().all(|it| it.needs_bug);
-    Ok(if is_good { EXIT_OK } else { FailureKind::Gate.exit_code() })
+    Ok(if is_good.into_inner() { EXIT_OK } else { FailureKind::Gate.exit_code() })
 }
 
 impl BugsArguments {
@@ -96,18 +78,13 @@ impl BugsArguments {
         hunting.into_iter().chain(self.explore.then_some(Program::Xtask)).collect()
     }
 
-    fn examine(
-        &self,
-        bug: &Bug,
-        planted: &Planted<'_>,
-        control: &Planted<'_>,
-        hunter: &Hunter<'_>,
-    ) -> Result<Finding, String> {
+    /// Returns whether the bug is caught, and whether the shrunk run still needs it.
+    fn examine(&self, bug: &Bug, planted: &Planted<'_>, hunter: &Hunter<'_>) -> Result<bool, String> {
         let is_caught = !self.explore || explore(bug, planted)?;
-        let Some(simulator) = self.simulator(bug) else { return Ok(Finding { is_caught, shrunk: None }) };
+        let Some(simulator) = self.simulator(bug) else { return Ok(is_caught) };
         let Some(Catch { run, schedule, rule }) = hunter.first_catch(planted, simulator)? else {
             out!("       NOT CAUGHT by `{simulator}`, which tries at most {SEEDS_MAX} runs");
-            return Ok(Finding::default());
+            return Ok(false);
         };
         let expected = bug.expected.join(" or ");
         let remark = if bug.expected.contains(&rule) {
@@ -118,9 +95,14 @@ impl BugsArguments {
         out!("       caught by {rule} in run {run} of `{simulator}` ({schedule}){remark}");
         // A single run cannot differ from itself.
         let can_shrink = simulator == Simulator::Sim && !["repeatable-run", ENDLESS].contains(&&*rule);
-        let file = planted.file(&format!("{}.json", bug.name));
-        let shrink = |time| Shrunk::of([planted, control], &run, &file, time, self.why);
-        Ok(Finding { is_caught, shrunk: self.shrink.filter(|_| can_shrink).map(shrink).transpose()? })
+        let Some(time) = self.shrink.filter(|_| can_shrink) else { return Ok(is_caught) };
+        let (file, time) =
+            (planted.file(&format!("{}.json", bug.name)), format!("--for={}s", time.as_secs()));
+        let text = printed(planted.program(Program::Sim).args(["shrink", &run, &time, "--out"]).arg(&file))?;
+        // The suggested commands would need the planted simulator.
+        let is_command = |line: &str| line.starts_with("see it") || line.starts_with("the time was up");
+        text.lines().take_while(|line| !is_command(line)).for_each(|line| out!("       {line}"));
+        Ok(hunter.passes(simulator, &file.to_string_lossy())? && is_caught)
     }
 }
 

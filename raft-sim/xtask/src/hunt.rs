@@ -1,7 +1,7 @@
 //! The search for the first run that catches a planted bug.
 //!
 //! A run catches a bug if it violates a rule with the bug and passes without it. In `cargo sim`, a panic is not a catch, because the
-//! aim is to measure the rules, so a patch also removes the assertions that its mistake would trip. A run that does not end is a
+//! aim is to measure the rules, so a record also removes the assertions that its mistake would trip. A run that does not end is a
 //! catch. Its limit is processor time, so that a busy machine gives the same results.
 
 use std::collections::BTreeMap;

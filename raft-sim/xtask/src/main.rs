@@ -5,6 +5,7 @@ mod bugs;
 mod catalogue;
 mod checkout;
 mod coverage;
+mod edits;
 mod explore;
 mod hunt;
 mod matrix;
@@ -15,6 +16,7 @@ mod replay;
 mod shares;
 mod speed;
 mod watchdog;
+mod with;
 mod workspace;
 
 use std::process::ExitCode;
@@ -37,6 +39,8 @@ enum Command {
     Vary(regressions::renewal::VaryArguments),
     /// Plants bugs one by one and hunts for each; can also shrink the failing run.
     Bugs(bugs::BugsArguments),
+    /// Runs a command of the simulator with one planted bug, or with small limits in the core.
+    With(with::WithArguments),
     /// Mutation testing: measures how many of the changes that cargo-mutants makes to the core are caught.
     Mutants(mutants::MutantsArguments),
     /// Lists the code of the core that no seed executes, and the code that few seeds execute.
@@ -57,6 +61,7 @@ fn main() -> ExitCode {
         Command::Regressions(arguments) => regressions::main(&arguments),
         Command::Vary(arguments) => regressions::renewal::vary(&arguments),
         Command::Bugs(arguments) => bugs::main(&arguments),
+        Command::With(arguments) => with::main(&arguments),
         Command::Mutants(arguments) => mutants::main(&arguments),
         Command::Coverage(arguments) => coverage::main(&arguments),
         Command::Shares(arguments) => shares::main(&arguments),

@@ -62,15 +62,16 @@ struct Progress<'a> {
 
 pub(crate) fn main(arguments: &MatrixArguments) -> Result<u8, String> {
     let catalogue = Catalogue::of_checkout()?;
-    let selected = catalogue.plantable(&arguments.names)?;
+    let selected = catalogue.select(&arguments.names)?;
     let path = arguments.table.clone().unwrap_or_else(|| source_root().join("raft-sim/bugs/matrix.tsv"));
     let mut table = Table::open(&path)?;
     let mut problems = Vec::new();
     for name in arguments.orphans(&table, &catalogue)? {
         if arguments.check {
-            problems.push(format!("{name} has a row but no patch; delete the row if the bug's code is gone"));
+            problems
+                .push(format!("{name} has a row but no record; delete the row if the bug's code is gone"));
         } else {
-            out!("{name} has no patch any more, so its row is deleted");
+            out!("{name} has no record any more, so its row is deleted");
             table.remove(&name)?;
         }
     }
@@ -100,9 +101,9 @@ pub(crate) fn main(arguments: &MatrixArguments) -> Result<u8, String> {
 }
 
 impl MatrixArguments {
-    /// The rows whose patch is gone, unless the names restrict the command to other rows.
+    /// The rows whose record is gone, unless the names restrict the command to other rows.
     fn orphans(&self, table: &Table, catalogue: &Catalogue) -> Result<Vec<String>, String> {
-        let bugs = catalogue.plantable(&[])?;
+        let bugs = catalogue.select(&[])?;
         let is_selected =
             |row: &Row| self.names.is_empty() || self.names.contains(&row.simulator.to_string());
         let rows =

@@ -2,7 +2,7 @@
 //! what nobody thought of.
 //!
 //! cargo-mutants makes the changes, as `.cargo/mutants.toml` says. A short hunt judges each one, and then the tests of the core judge what
-//! the hunt missed. `--patches` judges a sample of mistakes in the same way.
+//! the hunt missed. `--sample` judges a sample of mistakes in the same way.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -34,9 +34,9 @@ pub(crate) struct MutantsArguments {
     /// Every N-th mutant, from number I on: 0/25 is a sample of 4 %
     #[arg(long, value_name = "I/N", default_value = "0/1")]
     shard: Shard,
-    /// Test the patches in this folder instead of mutants. Each TEXT is then the name of a patch
-    #[arg(long, value_name = "FOLDER", conflicts_with = "shard")]
-    patches: Option<PathBuf>,
+    /// Test the records in this file instead of mutants. Each TEXT is then the name of a record
+    #[arg(long, value_name = "FILE", conflicts_with = "shard")]
+    sample: Option<PathBuf>,
     /// The seeds to run for each mutant; coverage below its minimum also counts as catching it
     #[arg(long, value_parser = parse_seeds, value_name = "A..B", default_value = "0..60")]
     seeds: Range<u64>,
@@ -87,8 +87,8 @@ type Catch = (Fate, String);
 
 pub(crate) fn main(arguments: &MutantsArguments) -> Result<u8, String> {
     let workspace = Workspace::new("mutants")?;
-    let (names, changes): (Vec<String>, Vec<Change>) = match &arguments.patches {
-        Some(folder) => arguments.read_patches(folder, &workspace)?,
+    let (names, changes): (Vec<String>, Vec<Change>) = match &arguments.sample {
+        Some(file) => arguments.read_sample(file, &workspace)?,
         None => arguments.make_mutants(&workspace)?,
     }
     .into_iter()
@@ -125,12 +125,13 @@ pub(crate) fn main(arguments: &MutantsArguments) -> Result<u8, String> {
 }
 
 impl MutantsArguments {
-    fn read_patches(&self, folder: &Path, workspace: &Workspace) -> Result<Vec<(String, Change)>, String> {
-        let change = |bug: &Bug| match bug.change(workspace) {
+    fn read_sample(&self, file: &Path, workspace: &Workspace) -> Result<Vec<(String, Change)>, String> {
+        let sources = workspace.sources()?;
+        let change = |bug: &Bug| match sources.apply(&bug.edits) {
             Ok(change) => Ok((format!("{}: {}", bug.name, bug.title), change)),
             Err(error) => Err(format!("{}: {error}", bug.name)),
         };
-        Catalogue::read(folder)?.plantable(&self.patterns)?.into_iter().map(change).collect()
+        Catalogue::read(file)?.select(&self.patterns)?.into_iter().map(change).collect()
     }
 
     fn make_mutants(&self, workspace: &Workspace) -> Result<Vec<(String, Change)>, String> {

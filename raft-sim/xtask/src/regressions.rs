@@ -46,7 +46,7 @@ pub(crate) fn main(arguments: &RegressionsArguments) -> Result<u8, String> {
         let Some(bug) = &record.bug else { continue };
         let mut programs = vec![record.simulator().program()];
         programs.extend((arguments.renew && record.simulator() == Simulator::Sim).then_some(Program::Xtask));
-        wanted.push((catalogue.plantable(std::slice::from_ref(bug))?[0].number, programs));
+        wanted.push((catalogue.select(std::slice::from_ref(bug))?[0].number, programs));
         due.push((record, bug));
     }
     if due.is_empty() {

@@ -13,6 +13,7 @@ use raft_sim_world::seeds::sweep;
 use serde_json::Value;
 
 use super::checkout::{source_root, target_directory};
+use crate::edits::Sources;
 use switches::Switched;
 
 /// The copied files: all crates that the workspace names, and everything else that the build and the tests of the core read.
@@ -28,9 +29,8 @@ const SOURCES: [&str; 10] = [
     "raft-net",
     ".cargo",
 ];
-/// The files that get the selector of the switches.
-const CRATE_ROOTS: [&str; 3] =
-    ["raft-core/src/lib.rs", "raft-core/groups/src/lib.rs", "raft-core/node/src/lib.rs"];
+/// The source folders of the core. The `lib.rs` of each gets the selector of the switches.
+pub(super) const CRATES: [&str; 3] = ["raft-core/src", "raft-core/groups/src", "raft-core/node/src"];
 
 /// A change of the source: the new texts of files, by their paths from the root.
 pub(super) type Change = BTreeMap<String, String>;
@@ -116,14 +116,16 @@ impl Workspace {
         Ok(workspace)
     }
 
+    pub(super) fn sources(&self) -> Result<Sources, String> {
+        Sources::read(&self.root)
+    }
+
     /// The text of a file after a unified diff.
     pub(super) fn patched(&self, file: &str, diff: &str) -> Result<String, String> {
         let hunks = diff.find("\n@@ ").map(|at| &diff[at + 1..]).ok_or("the patch changes nothing")?;
         let patch =
             diffy::Patch::from_str(hunks).map_err(|error| format!("the patch can't be read: {error}"))?;
-        diffy::apply(&self.read(file)?, &patch).map_err(|error| {
-            format!("{file} has changed and the patch no longer applies ({error}); regenerate the patch")
-        })
+        diffy::apply(&self.read(file)?, &patch).map_err(|error| format!("it does not fit {file}: {error}"))
     }
 
     /// Builds the programs with as many of the changes as possible.
@@ -133,7 +135,7 @@ impl Workspace {
         programs: &[Program],
     ) -> Result<Build<'_>, String> {
         let fits = |(file, text): (&String, &String)| {
-            CRATE_ROOTS.iter().any(|root| file.starts_with(root.trim_end_matches("lib.rs")))
+            CRATES.iter().any(|folder| file.starts_with(folder))
                 && self.read(file).is_ok_and(|original| switches::is_switchable(&original, text))
         };
         let mut build = Build { workspace: self, changes: Vec::new(), switches: BTreeMap::new() };
@@ -153,7 +155,12 @@ impl Workspace {
     /// Builds the unchanged simulator with a counter for each region of its source.
     pub(super) fn build_counting(&mut self) -> Result<PathBuf, String> {
         self.flags = "--cap-lints allow -C instrument-coverage";
-        let built = self.build_programs(&Change::new(), &[Program::Sim])?;
+        self.build_simulator(&Change::new())
+    }
+
+    /// Builds the simulator with one change, and without switches.
+    pub(super) fn build_simulator(&self, change: &Change) -> Result<PathBuf, String> {
+        let built = self.build_programs(change, &[Program::Sim])?;
         built
             .map(|folder| Program::Sim.path(&folder))
             .map_err(|errors| format!("the source does not compile:\n{}", Rejected::by(&errors[0]).0))
@@ -263,7 +270,8 @@ impl<'a> Build<'a> {
 
     /// Builds with all switches that are left. Returns false if the compiler rejected some more of them.
     fn try_it(&mut self, programs: &[Program]) -> Result<bool, String> {
-        let mut versions = BTreeMap::from(CRATE_ROOTS.map(|root| (root, BTreeMap::new())));
+        let roots = CRATES.map(|folder| format!("{folder}/lib.rs"));
+        let mut versions = BTreeMap::from(roots.each_ref().map(|root| (root, BTreeMap::new())));
         for (number, _) in self.switches.iter().filter(|(_, built)| built.is_ok()) {
             for (file, text) in &self.changes[*number] {
                 versions.entry(file).or_default().insert(*number, text.as_str());
@@ -272,7 +280,7 @@ impl<'a> Build<'a> {
         let (mut files, mut all) = (BTreeMap::new(), Change::new());
         for (file, versions) in versions {
             let switched = Switched::join(&self.workspace.read(file)?, &versions);
-            let end = if CRATE_ROOTS.contains(&file) { switches::selector() } else { String::new() };
+            let end = if roots.contains(file) { switches::selector() } else { String::new() };
             all.insert(file.to_owned(), switched.text.clone() + &end);
             files.insert(Path::new(file), switched);
         }

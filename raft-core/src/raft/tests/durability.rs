@@ -341,7 +341,7 @@ fn a_candidates_timer_starts_when_its_requests_leave() {
     assert!(node.raft.is_leader());
 }
 
-/// The same race as B34 in small: the sync of what was overwritten makes nothing durable.
+/// The sync of what was overwritten makes nothing durable.
 ///
 /// 1. The leader of term 2 sends entries 2 and 3; their write is under way.
 /// 2. The leader of term 3 overwrites entry 2; that write is under way too.

@@ -97,7 +97,7 @@ fn a_lost_window_is_probed_and_flows_again() {
     assert_eq!(node.progress(2), (9, 8));
 }
 
-/// A lost probe is sent again (B41), for as long as it takes.
+/// A lost probe is sent again, for as long as it takes.
 #[test]
 fn a_lost_probe_is_sent_again() {
     let mut node = Solo::new(3, 1, &[1]);

@@ -60,7 +60,7 @@ fn another_leader_with_the_same_snapshot_goes_on_with_the_transfer() {
     assert_eq!(node.acknowledged_to(3), Some(50));
 }
 
-/// B73: what the follower had of the log is another leader's tale; nothing of it survives the installation.
+/// What the follower had of the log is another leader's tale; nothing of it survives the installation.
 #[test]
 fn an_installed_snapshot_leaves_nothing_of_a_divergent_log() {
     let mut node = Solo::with_config(3, 2, &[1, 1, 1, 2, 2, 2], config());
@@ -83,7 +83,7 @@ fn a_log_that_holds_the_snapshots_last_entry_is_kept() {
     assert_eq!(node.acknowledged_to(2), Some(4), "and the leader learns of it");
 }
 
-/// B74: a late snapshot takes nothing back, and one that contradicts what is committed is a violation.
+/// A late snapshot takes nothing back, and one that contradicts what is committed is a violation.
 #[test]
 fn a_stale_snapshot_changes_nothing() {
     let mut node = Solo::with_config(3, 2, &[1, 1, 1, 2], config());

@@ -194,7 +194,7 @@ fn a_query_whose_index_never_comes_fails_in_time() {
     assert_eq!(world.reply(1, ticket), Some(Outcome::Refused(Refused::TimedOut)));
 }
 
-/// B88: two leaders propose at one index. The first one's client must not be told of the second one's entry.
+/// Two leaders propose at one index. The first one's client must not be told of the second one's entry.
 #[test]
 fn a_proposal_is_lost_when_another_terms_entry_takes_its_place() {
     let mut world = alone();

@@ -60,7 +60,7 @@ fn a_restart_begins_at_the_snapshot_and_goes_on_with_the_log() {
     world.assert_equal();
 }
 
-/// B86: what a client was answered is in the snapshot, or its retry would be applied twice.
+/// What a client was answered is in the snapshot, or its retry would be applied twice.
 #[test]
 fn sessions_survive_in_the_snapshot() {
     let mut world = compacting();

@@ -68,6 +68,7 @@ fn evidence(report: &RunReport, story: &Story<'_>) -> Vec<String> {
         lines.extend(rule.map(|rule| wrap("  rule:  ", &rule, 2)));
         lines.push(wrap("  found: ", &plain(&failure.what), 3));
         lines.push(format!("  where: {}", place(report)));
+        lines.extend(report.trace.world.known_defect.map(|name| format!("  known: the defect {name}")));
     }
     lines.push(String::new());
     for Fact { place, label } in &story.facts {

@@ -49,6 +49,8 @@ pub enum Fault {
     Delay(Links, u64),
     /// Of the datagrams to and from the machine, a fifth is lost, a tenth is doubled, and a tenth is late.
     Lossy,
+    /// Entries and pieces of snapshots do not reach it, while short messages do. This needs a walk that delivers whole messages.
+    LostEntries,
     /// Each of its links carries only so much.
     Narrow(Rate),
     /// The jobs of this kind find no thread, except those of the log as a whole.
@@ -129,6 +131,7 @@ impl Fault {
             Fault::Flap(..) => "faults: flapping links",
             Fault::Delay(..) => "faults: late links",
             Fault::Lossy => "faults: lossy links",
+            Fault::LostEntries => "faults: lost entries",
             Fault::Narrow(_) => "faults: narrow links",
             Fault::Starved(_) => "faults: no thread for one kind of job",
             Fault::Stuck(_) => "faults: injected stall of the state machine",

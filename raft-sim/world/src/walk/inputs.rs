@@ -206,25 +206,15 @@ pub(super) struct Forgery {
     pub(super) real: Index,
 }
 
-/// Faults that aim at one kind of message or job, until the next calm. Each `u8` has a bit for each node.
+/// Faults that aim at one kind of message or job, until the next calm.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Aimed {
-    /// Entries and pieces of snapshots do not reach it, while short messages do.
-    pub(super) loses_entries: u8,
-    /// Its batches wait until they are released.
-    pub(super) holds_batches: u8,
-    /// No snapshot finds room.
+    /// All batches wait until they are released.
+    pub(super) holds_batches: bool,
+    /// As bits, the nodes at which no snapshot finds room.
     pub(super) full_disks: u8,
     /// Picks the kinds of message that never arrive.
     pub(super) loses: Option<fn(&Message) -> bool>,
-}
-
-impl Aimed {
-    pub(super) fn drops(&self, to: usize, message: &Message) -> bool {
-        let has_entries = matches!(message, Message::SnapshotChunk(_))
-            || matches!(message, Message::Append(append) if !append.entries.is_empty());
-        self.loses.is_some_and(|loses| loses(message)) || (has_entries && self.loses_entries >> to & 1 == 1)
-    }
 }
 
 impl Forgery {

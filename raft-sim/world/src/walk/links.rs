@@ -4,7 +4,7 @@
 //! walk move in large steps, so a link's timers are late, and its round trips are either zero or long.
 
 use raft_core::Member;
-use raft_core::message::Envelope;
+use raft_core::message::{Envelope, Message};
 
 use super::host::{Cluster, place_of};
 use super::inputs::Input;
@@ -12,6 +12,7 @@ use super::rules::{Verdict, broken};
 
 use crate::counts;
 use crate::dice::Dice;
+use crate::steps::Fault;
 
 /// While there are faults, one datagram in this many is preceded by a corrupted copy.
 const CORRUPTION_ODDS: u64 = 32;
@@ -21,7 +22,7 @@ impl Cluster<'_> {
         let now = self.reading(node);
         let Some(process) = self.nodes[node].process.as_mut().filter(|_| self.settings.has_wires) else {
             let to = place_of(envelope.to);
-            if !self.aimed.drops(to, &envelope.message) {
+            if !self.drops(to, &envelope.message) {
                 self.forgery.iter_mut().for_each(|forgery| forgery.alter(&mut envelope.message));
                 self.world.inputs.send((node, to), Input::Message(envelope), &mut self.world.dice);
             }
@@ -30,6 +31,14 @@ impl Cluster<'_> {
         process.node.send(now, &envelope).or_else(|error| {
             broken("message-size", node, &format!("can't send {}: {error}", envelope.message.name()))
         })
+    }
+
+    /// Whether a fault that aims at one kind of message takes this one.
+    fn drops(&self, to: usize, message: &Message) -> bool {
+        let has_entries = matches!(message, Message::SnapshotChunk(_))
+            || matches!(message, Message::Append(append) if !append.entries.is_empty());
+        self.aimed.loses.is_some_and(|loses| loses(message))
+            || (has_entries && self.world.inputs.faults.has(to, Fault::LostEntries))
     }
 
     pub(super) fn send_datagram(&mut self, node: usize, to: Member, bytes: Box<[u8]>) {

@@ -6,11 +6,11 @@
 use raft_core::Raft;
 
 use super::calm::BEATS_MAX;
-use super::host::{Cluster, FreeSpace};
+use super::host::Cluster;
 use super::inputs::Aimed;
 use super::rules::{End, Verdict, broken};
 use super::settings::{ELECTION_TIMEOUT, HEARTBEAT, MACHINES_MAX};
-use crate::steps::Move;
+use crate::steps::{Fault, Links, Move};
 use crate::world::Host;
 
 /// The longest write latency of a slow disk, in heartbeat intervals. It exceeds the longest randomized election timeout.
@@ -20,51 +20,12 @@ const SERVICE_BEATS: u64 = 60;
 /// This many leaders in a row that are no voters are a cycle, and no coincidence.
 const LATEST_LEADERS: usize = 3;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Fault {
-    Partition,
-    /// Its links to the nodes with these bits are cut.
-    PartialPartition(u8),
-    LostIncoming,
-    LostOutgoing,
-    LostEntries,
-    HungDisk,
-    LowDisk,
-    FullDisk,
-}
-
 #[derive(Clone, Copy)]
 struct Outage {
     /// By node. The nodes with a fault are a minority.
     faults: [Option<Fault>; MACHINES_MAX],
     /// The disks of all nodes are slow.
     has_slow_disks: bool,
-}
-
-impl Fault {
-    fn words(self) -> &'static str {
-        match self {
-            Fault::Partition => "is cut off",
-            Fault::PartialPartition(_) => "is cut off from some nodes",
-            Fault::LostIncoming => "receives nothing",
-            Fault::LostOutgoing => "reaches nobody",
-            Fault::LostEntries => "receives no entries",
-            Fault::HungDisk => "has a hung disk",
-            Fault::LowDisk => "is low on disk space",
-            Fault::FullDisk => "has a full disk",
-        }
-    }
-
-    /// The nodes that its node does not reach, and those that do not reach its node, as bits.
-    fn cuts(self) -> (u8, u8) {
-        match self {
-            Fault::Partition => (u8::MAX, u8::MAX),
-            Fault::PartialPartition(others) => (others, others),
-            Fault::LostIncoming => (0, u8::MAX),
-            Fault::LostOutgoing => (u8::MAX, 0),
-            Fault::LostEntries | Fault::HungDisk | Fault::LowDisk | Fault::FullDisk => (0, 0),
-        }
-    }
 }
 
 impl Outage {
@@ -75,24 +36,6 @@ impl Outage {
     /// The nodes that have a fault, as bits.
     fn minority(self) -> u8 {
         self.struck().fold(0, |bits, (node, _)| bits | 1 << node)
-    }
-
-    /// By sender: the receivers that it does not reach, as bits.
-    fn cuts(self) -> [u8; MACHINES_MAX] {
-        std::array::from_fn(|from| {
-            let deaf = self.struck().fold(0, |bits, (to, fault)| bits | (fault.cuts().1 >> from & 1) << to);
-            deaf | self.faults[from].map_or(0, |fault| fault.cuts().0)
-        })
-    }
-
-    /// The nodes that have this fault, as bits.
-    fn with(self, wanted: Fault) -> u8 {
-        self.struck().fold(0, |bits, (node, fault)| bits | u8::from(fault == wanted) << node)
-    }
-
-    fn aimed(self) -> Aimed {
-        let holds_batches = if self.has_slow_disks { u8::MAX } else { self.with(Fault::HungDisk) };
-        Aimed { loses_entries: self.with(Fault::LostEntries), holds_batches, ..Aimed::default() }
     }
 }
 
@@ -107,21 +50,14 @@ impl Cluster<'_> {
         let Some(outage) = self.draw_outage(first) else { return Ok(()) };
         self.world.log.counts.hit("outages of a minority in walks");
         self.world.calm();
-        (self.world.inputs.cuts, self.aimed) = (outage.cuts(), outage.aimed());
+        self.aimed = Aimed { holds_batches: outage.has_slow_disks, ..Aimed::default() };
+        // The other faults begin before any input is handled, or the cluster would first recover from the random ones.
+        let (of_space, others): (Vec<_>, Vec<_>) =
+            outage.struck().partition(|(_, fault)| matches!(fault, Fault::DiskLow | Fault::DiskFull(_)));
+        others.into_iter().try_for_each(|(node, fault)| self.begin_fault(node, fault, u64::MAX))?;
         self.heal_stores()?;
         self.free_disk_space()?;
-        for (node, fault) in outage.struck() {
-            self.world.log.note(node, &|| format!("{} from now on", fault.words()));
-            match fault {
-                Fault::LowDisk => self.set_free_space(node, FreeSpace::Low)?,
-                Fault::FullDisk => self.set_free_space(node, FreeSpace::Full)?,
-                Fault::LostEntries => self.world.log.fault(node, "lost entries"),
-                Fault::HungDisk => self.world.log.fault(node, "hung disk"),
-                // The trace shows all cut links as one partition.
-                Fault::Partition | Fault::PartialPartition(_) | Fault::LostIncoming | Fault::LostOutgoing => {
-                }
-            }
-        }
+        of_space.into_iter().try_for_each(|(node, fault)| self.begin_fault(node, fault, u64::MAX))?;
         if self.settings.may_quiesce() {
             self.wake_majority(outage, is_idle)?;
         }
@@ -169,23 +105,25 @@ impl Cluster<'_> {
 
     /// None if the cluster can spare no node.
     fn draw_outage(&mut self, first: usize) -> Option<Outage> {
-        use Fault::*;
+        use Fault::{Cut, DiskFull, DiskHung, DiskLow, LostEntries};
+        use Links::{All, In, Out};
         let (d, machines) = (&mut self.world.dice, self.nodes.len());
         let mut outage = Outage { faults: [None; MACHINES_MAX], has_slow_disks: d.one_in(4) };
         for node in [first, d.place(machines), d.place(machines)] {
             // Only the messages between nodes tell a leader that it reaches too few healthy voters.
             let others = 1 << d.place(machines) | 1 << d.place(machines);
-            let partial = if self.settings.is_bare { Partition } else { PartialPartition(others) };
+            let partial =
+                if self.settings.is_bare { All } else { Links::Machines { to: others, from: others } };
             let faults = [
-                Partition,
-                Partition,
-                partial,
-                LostIncoming,
-                LostOutgoing,
+                Cut(All),
+                Cut(All),
+                Cut(partial),
+                Cut(In),
+                Cut(Out),
                 LostEntries,
-                HungDisk,
-                LowDisk,
-                FullDisk,
+                DiskHung,
+                DiskLow,
+                DiskFull(0),
             ];
             if self.rules.has_quorum_without(outage.minority() | 1 << node) {
                 outage.faults[node] = Some(d.pick(&faults));
@@ -209,13 +147,13 @@ impl Cluster<'_> {
                 return Ok(());
             }
             if beat % SLOW_DISK_BEATS == 0 {
-                self.world.inputs.release_at(!outage.with(Fault::HungDisk));
+                self.world.inputs.release_all();
             }
             self.wait(1)?;
         }
         // The only intact state cannot be copied from a full disk, so this majority is not healthy.
         if self.lacks_state(outage)
-            && self.leader().is_some_and(|it| outage.faults[it] == Some(Fault::FullDisk))
+            && self.leader().is_some_and(|it| outage.faults[it] == Some(Fault::DiskFull(0)))
         {
             return Ok(());
         }
@@ -266,11 +204,9 @@ impl Cluster<'_> {
     /// A leader that can reach the majority, and that has committed its whole log.
     fn leader_in(&self, outage: Outage) -> Option<usize> {
         // A node that misses some links may keep the leadership, if it reaches a majority.
-        let may_lead = |node: usize| {
-            let Some(fault) = outage.faults[node] else { return true };
-            let is_connected =
-                self.rules.has_quorum_without((fault.cuts().0 | fault.cuts().1) & !(1 << node));
-            is_connected && !matches!(fault, Fault::Partition | Fault::LostIncoming | Fault::LostOutgoing)
+        let may_lead = |node: usize| match outage.faults[node].and_then(Fault::links) {
+            Some(Links::Machines { to, .. }) => self.rules.has_quorum_without(to & !(1 << node)),
+            links => links.is_none(),
         };
         let is_settled = |raft: &Raft| raft.is_leader() && raft.status().commit == raft.status().last.index;
         (0..self.nodes.len())
@@ -281,7 +217,7 @@ impl Cluster<'_> {
 fn fails_in(outage: Outage, lack: &str) -> Verdict {
     let disks = if outage.has_slow_disks { " with slow disks" } else { "" };
     let faults: Vec<String> =
-        outage.struck().map(|(node, fault)| format!("n{} {}", node + 1, fault.words())).collect();
+        outage.struck().map(|(node, fault)| format!("n{} has the fault {fault:?}", node + 1)).collect();
     let what = format!("is in a majority{disks} that {lack}, while {}", faults.join(" and "));
     broken("liveness", outage.minority().trailing_ones() as usize, &what)
 }

@@ -217,15 +217,9 @@ impl<E: Event> Inputs<E> {
         }
     }
 
-    /// All delayed inputs of the nodes with these bits are due now.
-    pub(crate) fn release_at(&mut self, nodes: u8) {
-        for (turn, node, input) in std::mem::take(&mut self.delayed) {
-            if nodes >> node & 1 == 1 {
-                self.due.push_back((node, input));
-            } else {
-                self.delayed.push_back((turn, node, input));
-            }
-        }
+    /// All delayed inputs are due now.
+    pub(crate) fn release_all(&mut self) {
+        self.due.extend(self.delayed.drain(..).map(|(_, node, input)| (node, input)));
     }
 
     /// Some old messages reach a node again.

@@ -47,7 +47,7 @@ impl Record {
 
 impl Records {
     pub(crate) fn of_checkout(catalogue: &Catalogue) -> Result<Records, String> {
-        let (path, bugs) = (in_checkout("regressions.tsv"), catalogue.plantable(&[])?);
+        let (path, bugs) = (in_checkout("regressions.tsv"), catalogue.select(&[])?);
         let is_bug = |name: &str| bugs.iter().any(|bug| bug.name == name);
         Records::parse(&read(&path)?, plans_in(&in_checkout("regressions"))?, &is_bug)
             .map_err(|error| format!("{}: {error}", path.display()))
@@ -64,7 +64,7 @@ impl Records {
                 return Err(format!("{plan} does not exist, or has a second row; delete the row"));
             }
             if bug != "-" && !is_bug(bug) {
-                return Err(format!("{plan} names the bug {bug}, which has no patch"));
+                return Err(format!("{plan} names the bug {bug}, which planted.toml lacks"));
             }
             let bug = (bug != "-").then(|| bug.to_owned());
             records.push(Record { plan: plan.to_owned(), bug, note: note.to_owned() });
@@ -136,17 +136,17 @@ mod tests {
     }
 
     #[test]
-    fn each_plan_has_a_record_and_each_record_has_a_plan_and_a_patch() {
+    fn each_plan_has_a_record_and_each_record_has_a_plan_and_a_bug() {
         assert_eq!(Records::of_checkout(&Catalogue::of_checkout().unwrap()).err(), None);
     }
 
     #[test]
-    fn rows_that_do_not_match_the_plans_or_the_patches_are_refused() {
+    fn rows_that_do_not_match_the_plans_or_the_bugs_are_refused() {
         for (text, words) in [
             (ROWS.replace("a.json\tB01\tseal", ""), "add a row for a.json"),
             (ROWS.replace("a.json", "d.json"), "d.json does not exist"),
             (ROWS.repeat(2), "a.json does not exist, or has a second row"),
-            (ROWS.replace("B01", "B02"), "B02, which has no patch"),
+            (ROWS.replace("B01", "B02"), "B02, which planted.toml lacks"),
             (ROWS.replace("a false alarm", ""), "needs three cells"),
         ] {
             let error = parse(&text).err().unwrap();

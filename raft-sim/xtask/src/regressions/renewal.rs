@@ -1,6 +1,6 @@
 //! The search for a replacement of a plan that no longer catches its bug.
 //!
-//! Three quarters of the time go to variants of the plan, which keep its faults or steps. The rest goes to ordinary seeds.
+//! Three quarters of the time go to variants of the plan, which keep its steps. The rest goes to ordinary seeds.
 
 // The clock only limits the search; no run reads it.
 #![allow(clippy::disallowed_types)]
@@ -98,34 +98,23 @@ pub(crate) fn vary(VaryArguments { file, from }: &VaryArguments) -> Result<u8, S
 }
 
 fn read_json(file: &Path) -> Result<Value, String> {
-    serde_json::from_str(&read(file)?).map_err(|error| format!("{}: {error}", file.display()))
+    serde_json::to_value(Plan::parse(file, &read(file)?)?.walks()).map_err(|error| error.to_string())
 }
 
-/// A walk gets other dice in some or all of its steps, and sometimes other limits on their inputs or other settings. Any other plan
-/// gets another seed.
+/// The first walk gets other dice in some or all of its steps, and sometimes other limits on their inputs or other settings.
 fn variant(plan: &Value, number: u64) -> Value {
     let (mut plan, mut dice) = (plan.clone(), Dice(number).split());
-    // The second place is that in the files of earlier releases.
-    let pointer = ["/walks/0", "/deployment/walk"]
-        .into_iter()
-        .find(|it| plan.pointer(it).is_some_and(Value::is_object));
-    if let Some(walk) = pointer.and_then(|pointer| plan.pointer_mut(pointer)) {
-        let rarity = 1 << dice.below(4);
-        for step in walk["steps"].as_array_mut().into_iter().flatten() {
-            if dice.one_in(rarity) {
-                step["dice"] = dice.split().0.into();
-                if let Some(inputs) = step["inputs"].as_u64().filter(|_| dice.one_in(4)) {
-                    step["inputs"] = dice.below(2 * inputs + 2).into();
-                }
+    let (walk, rarity) = (&mut plan["walks"][0], 1 << dice.below(4));
+    for step in walk["steps"].as_array_mut().into_iter().flatten() {
+        if dice.one_in(rarity) {
+            step["dice"] = dice.split().0.into();
+            if let Some(inputs) = step["inputs"].as_u64().filter(|_| dice.one_in(4)) {
+                step["inputs"] = dice.below(2 * inputs + 2).into();
             }
         }
-        if dice.one_in(4) {
-            walk["settings"] = dice.split().0.into();
-        }
-    } else if let Some(keys) = plan.as_object_mut() {
-        // Listed decisions take the place of the seed.
-        keys.remove("decisions");
-        keys.insert("seed".to_owned(), number.into());
+    }
+    if dice.one_in(4) {
+        walk["settings"] = dice.split().0.into();
     }
     plan
 }
@@ -135,12 +124,6 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-
-    #[test]
-    fn a_timed_variant_has_its_own_seed_and_no_decisions() {
-        let plan = json!({"seed": 9, "voters": 3, "decisions": {}});
-        assert_eq!(variant(&plan, 4), json!({"seed": 4, "voters": 3}));
-    }
 
     #[test]
     fn the_variants_of_a_walk_keep_its_steps_and_mostly_its_settings() {

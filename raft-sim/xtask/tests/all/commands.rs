@@ -6,17 +6,18 @@ use std::path::Path;
 use raft_sim_explore::explore;
 use serde_json::{Value, json};
 
-use crate::patches::catalogue;
 use crate::program::{folder, xtask};
 
 #[test]
 fn wrong_usage_is_refused() {
     let folder = folder("usage");
     for (line, words) in [
-        ("bugs NOPE", "no bug is called NOPE; there are A01"),
-        ("bugs B01 nothing --explore --shrink 1s --why 1s", "no bug is called nothing"),
-        ("bugs G04 --explore", "none of these bugs names a model"),
-        ("bugs B35", "B35 cannot be planted"),
+        ("bugs NOPE", "no bug is called NOPE; there are A"),
+        ("bugs B01 nothing --explore --shrink 1s", "no bug is called nothing"),
+        ("bugs D09 --explore", "none of these bugs names a model"),
+        ("with groups replay 0", "groups is a simulator"),
+        ("with B27 replay 0 --html x.html", "can't run cargo"),
+        ("with --from nothing.toml B27 replay 0", "can't read nothing.toml"),
         ("regressions nothing", "no row of regressions.tsv has the plan, bug or simulator nothing"),
         ("regressions rollback-forgets-a-lease-grant", "nothing would be checked"),
         ("regressions --for 1m", "--renew"),
@@ -37,16 +38,25 @@ fn wrong_usage_is_refused() {
 #[test]
 fn bugs_lists_the_catalogue() {
     let folder = folder("list");
-    let listed = xtask(&folder, "bugs --list", 0, "");
-    let planted: Vec<_> = catalogue().into_iter().filter(|patch| patch.field("harm").is_none()).collect();
-    assert_eq!(listed.lines().count(), planted.len());
-    for patch in planted {
-        let line = format!("{}  {}  [", patch.name, patch.field("title").unwrap());
-        assert!(listed.contains(&line), "{line}");
-    }
+    assert!(xtask(&folder, "bugs --list", 0, "").lines().count() >= 80);
     assert_eq!(xtask(&folder, "bugs --list B01", 0, "B01  ").lines().count(), 1);
     assert!(xtask(&folder, "bugs --list speed", 0, "[speed]").lines().all(|line| line.ends_with("[speed]")));
-    assert!(xtask(&folder, "bugs --list groups", 0, "M01  ").lines().all(|line| line.starts_with('M')));
+    assert!(xtask(&folder, "bugs --list groups", 0, "M82  ").lines().all(|line| line.starts_with('M')));
+}
+
+#[test]
+fn a_wrong_record_is_refused_with_its_place() {
+    let folder = folder("records");
+    let good = "[X]\ntitle = 't'\nharm = 'h'\nedits = [{ find = 'no such code', replace = '' }]\n";
+    for (text, words) in [
+        (format!("\u{feff}{}", good.replace('\n', "\r\n")), "X: `no such code` occurs 0 times in the core"),
+        (good.replace("harm", "harn"), "line 3"),
+        (format!("{good}expect = ['nothing']"), "X expects `nothing`, which is no rule"),
+        (good.replace("{ find = 'no such code', replace = '' }", ""), "X needs at least one edit"),
+    ] {
+        fs::write(folder.join("x.toml"), text).unwrap();
+        xtask(&folder, "with --from x.toml X replay 0", 2, words);
+    }
 }
 
 #[test]

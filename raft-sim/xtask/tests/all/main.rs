@@ -2,6 +2,5 @@
 
 mod commands;
 mod matrix;
-mod patches;
 mod program;
 mod speed;

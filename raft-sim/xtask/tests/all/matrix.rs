@@ -11,7 +11,7 @@ fn a_recording_resumes_with_the_bugs_that_have_no_row() {
     let folder = folder("resume");
     fs::write(folder.join("t.tsv"), TABLE).unwrap();
     xtask(&folder, "matrix B01 D09 --table t.tsv", 0, "sim: 1 of 2 caught; missed: D09");
-    xtask(&folder, "matrix B01 B02 --table t.tsv", 2, "can't run cargo");
+    xtask(&folder, "matrix B01 B26 --table t.tsv", 2, "can't run cargo");
     assert_eq!(fs::read_to_string(folder.join("t.tsv")).unwrap(), TABLE);
 
     xtask(&folder, "matrix B01 --fresh --table t.tsv", 2, "can't run cargo");
@@ -24,8 +24,8 @@ fn a_recording_resumes_with_the_bugs_that_have_no_row() {
 #[test]
 fn the_summary_names_the_bugs_that_a_plan_caught() {
     let folder = folder("plans");
-    fs::write(folder.join("t.tsv"), format!("{TABLE}B02\tsim\tregressions/a.json\twalk\tseal\n")).unwrap();
-    xtask(&folder, "matrix B01 B02 --table t.tsv", 0, "sim: 2 of 2 caught; by a regression plan: B02\n");
+    fs::write(folder.join("t.tsv"), format!("{TABLE}B26\tsim\tregressions/a.json\twalk\tseal\n")).unwrap();
+    xtask(&folder, "matrix B01 B26 --table t.tsv", 0, "sim: 2 of 2 caught; by a regression plan: B26\n");
 }
 
 #[test]
@@ -33,15 +33,15 @@ fn a_check_takes_only_the_bugs_that_were_caught() {
     let folder = folder("check");
     fs::write(folder.join("t.tsv"), TABLE).unwrap();
     xtask(&folder, "matrix --check B01 --table t.tsv", 2, "can't run cargo");
-    xtask(&folder, "matrix --check B02 D09 groups --table t.tsv", 2, "nothing would be checked");
+    xtask(&folder, "matrix --check B26 D09 groups --table t.tsv", 2, "nothing would be checked");
 }
 
 #[test]
-fn a_row_without_a_patch_fails_a_check_and_is_deleted_by_a_recording() {
+fn a_row_without_a_record_fails_a_check_and_is_deleted_by_a_recording() {
     let folder = folder("orphan");
     fs::write(folder.join("t.tsv"), format!("{TABLE}M999\tgroups\t1\ttimed\tseal\n")).unwrap();
-    xtask(&folder, "matrix --check groups --table t.tsv", 8, "FAILED M999 has a row but no patch");
-    xtask(&folder, "matrix groups --table t.tsv", 2, "M999 has no patch any more");
+    xtask(&folder, "matrix --check groups --table t.tsv", 8, "FAILED M999 has a row but no record");
+    xtask(&folder, "matrix groups --table t.tsv", 2, "M999 has no record any more");
     assert_eq!(fs::read_to_string(folder.join("t.tsv")).unwrap(), TABLE);
 }
 

@@ -182,7 +182,7 @@ impl Cluster<'_> {
                     return Ok(());
                 }
                 process.operations[Thread::Batch as usize] = Some((self.world.dice.roll(), elapsed));
-                if self.aimed.holds_batches >> node & 1 == 1 {
+                if self.aimed.holds_batches {
                     self.world.inputs.hold(node, Input::Batch(batch.ops));
                     return Ok(());
                 }

@@ -3,7 +3,7 @@
 use raft_core::{Index, MemberSet, Span, Status};
 use raft_node::Ask;
 
-use super::{Cluster, Machine, place_of};
+use super::{Cluster, FreeSpace, Machine, place_of};
 use crate::disk::VirtualDisk;
 use crate::steps::{Fault, Move, Step};
 use crate::walk::inputs::Input;
@@ -70,6 +70,10 @@ impl Host for Cluster<'_> {
             Fault::Stop => self.order(node, Order::Stop),
             Fault::StateDamaged if self.application.is_none() => return self.make(Move::DamageState, node),
             Fault::StateDamaged => self.order(node, Order::FetchSnapshot),
+            Fault::DiskLow | Fault::DiskFull(_) if self.settings.deployment.is_none() => {
+                let space = if fault == Fault::DiskLow { FreeSpace::Low } else { FreeSpace::Full };
+                return self.set_free_space(node, space);
+            }
             _ => {}
         }
         Ok(())

@@ -67,7 +67,9 @@ impl Cluster<'_> {
         (0..self.nodes.len()).try_for_each(|node| self.crash(node))?;
         self.come_to_rest(entry)?;
         self.wait(COMPARISON_BEATS / 2)?;
-        self.leader().ok_or(End::Finished)
+        // A member that was behind may have got a new copy since.
+        let has_copy = self.nodes.iter().flat_map(|it| &it.process).any(|it| it.copied_through.is_some());
+        self.leader().filter(|_| !has_copy).ok_or(End::Finished)
     }
 
     /// Changes the state of a node, and writes, so that the members have a reason to compare their states.
