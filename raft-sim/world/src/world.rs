@@ -160,6 +160,7 @@ impl<E: Event> World<E> {
 
     /// The steps have ended in this way, or with a panic. Returns the record of the run, and its failure.
     pub fn finish(mut self, end: Result<Verdict, Box<dyn Any + Send>>) -> (Log, Option<Breach>) {
+        self.note_partition();
         self.end_faults(|_| true);
         let mut log = self.log;
         log.trace.nodes = self.machines as u8;

@@ -20,7 +20,11 @@ pub(super) fn facts(trace: &Trace, kind: FailureKind, oracle: &str) -> Vec<Fact>
     let Some(end) = trace.records.len().checked_sub(1).filter(|_| kind != FailureKind::Undecided) else {
         return Vec::new();
     };
-    let is_act = |record: &Record| record.node.is_some() && !matches!(record.what, What::Note { .. });
+    let is_act = |record: &Record| match record.what {
+        What::Note { about, .. } => about == "read",
+        What::Lost { .. } => false,
+        _ => record.node.is_some(),
+    };
     let event = trace.records[end].event;
     let last_act = trace.records[..end].iter().rposition(is_act);
     // That something did not happen, and what is found at the end of a run, is no single act.
@@ -40,10 +44,13 @@ pub(super) fn facts(trace: &Trace, kind: FailureKind, oracle: &str) -> Vec<Fact>
     earlier.into_iter().chain([Fact { place: later, label }]).collect()
 }
 
-/// A run that makes no progress: the last thing that was committed, and the end.
+/// A run that makes no progress: the last thing that was committed, and the end. A run of multi-Raft goes on after a known defect,
+/// so its note stands for the end.
 fn progress(trace: &Trace, end: usize) -> Vec<Fact> {
+    let is_defect = |record: &Record| matches!(record.what, What::Note { about: "known defect", .. });
+    let end = trace.world.known_defect.and_then(|_| trace.records.iter().position(is_defect)).unwrap_or(end);
     let commits = |record: &Record| matches!(record.what, What::Committed { .. });
-    let last = trace.records.iter().rposition(commits);
+    let last = trace.records[..end].iter().rposition(commits);
     let last = last.map(|place| Fact { place, label: "the last progress" });
     last.into_iter().chain([Fact { place: end, label: "and still" }]).collect()
 }
