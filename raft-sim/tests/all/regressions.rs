@@ -37,9 +37,6 @@ fn what_failed_once_does_not_fail_again() {
     }
 }
 
-/// The simulator does not recognize this defect, so a seed that meets it fails.
-const UNNAMED: &str = "slow-disks-split-the-vote";
-
 #[test]
 fn the_plan_of_a_known_defect_still_shows_it() {
     for (path, report) in run_all("bugs/defects") {
@@ -48,7 +45,7 @@ fn the_plan_of_a_known_defect_still_shows_it() {
             "{} passes: replace it, or take it out of docs/reference/known-issues.md",
             path.display()
         );
-        let name = path.file_stem().and_then(|name| name.to_str()).filter(|name| *name != UNNAMED);
+        let name = path.file_stem().and_then(|name| name.to_str());
         assert_eq!(report.trace.world.known_defect, name);
     }
 }

@@ -196,7 +196,9 @@ impl Cluster<'_> {
         let raft = self.replica(node)?.raft();
         let is_ignored = is_quiet && raft.status().abstaining && raft.leader().is_none();
         let has_cause = raft.configuration() != self.rules.members();
-        (self.settings.is_bare && is_ignored && has_cause).then_some("quiet-cluster-ignores-damage")
+        // A complete node reaches each peer that it still knows, and learns of the others from it.
+        let is_helpless = self.settings.is_bare || raft.configuration().members().count() <= 1;
+        (is_helpless && is_ignored && has_cause).then_some("quiet-cluster-ignores-damage")
     }
 
     /// A query wakes a node. The clients of an application decide themselves what they send, so there the host wakes it.
@@ -284,6 +286,7 @@ impl Cluster<'_> {
             (raft.is_leader() && (node != leader || !members.is_voter(*member)), "still leads"),
             (is_member && !follows, "does not follow the leader"),
             (is_member && raft.status().abstaining, "abstains"),
+            (is_member && raft.status().copied, "still distrusts its copied files"),
             (is_member && replica.is_damaged(), "has a damaged state"),
             (is_member && replica.applied() < committed, "has not applied all"),
             (

@@ -117,6 +117,8 @@ pub(super) struct Process {
     /// Whether a tick, or a poll, is among the pending inputs.
     pub(super) awaits_tick: bool,
     pub(super) awaits_poll: bool,
+    /// The timer of the node at the end of its last poll. The timed schedule needs it at each event, and it is costly to compute.
+    pub(super) next_tick: Instant,
     /// What its clock showed at its last tick.
     pub(super) ticked_at: Instant,
     /// By [`Thread`]: what the disk is doing, as a number that no other operation has, and the time at which that began.
@@ -353,9 +355,10 @@ impl<'l> Cluster<'l> {
         let raft = process.node.replica().raft();
         let matched = (envelope.message.term() < raft.term()).then(|| matched_sum(raft));
         let before = raft.status();
-        // Any call runs the timers that are due.
+        // Any call runs the timers that are due, and any message lets a leader take the next step of its change.
         let is_for_earlier_start = envelope.message.is_answer()
             && envelope.to_boot != raft.boot()
+            && !(raft.is_leader() && self.rules.change_of(node).is_some())
             && raft.next_tick().is_none_or(|due| due > now);
         let received = process.node.handle_envelope(now, envelope.clone());
         if received.dropped.is_some() && received.violation.is_none() {

@@ -19,6 +19,8 @@ const SLOW_DISK_BEATS: u64 = 2 * ELECTION_TIMEOUT / HEARTBEAT + 2;
 const SERVICE_BEATS: u64 = 60;
 /// This many leaders in a row that are no voters are a cycle, and no coincidence.
 const LATEST_LEADERS: usize = 3;
+/// This many terms without a leader show that the candidates keep splitting the vote.
+const SPLIT_TERMS: u64 = 10;
 
 #[derive(Clone, Copy)]
 struct Outage {
@@ -141,7 +143,7 @@ impl Cluster<'_> {
     ) -> Verdict {
         // A vote waits behind the entries that a disk has yet to write, and a batch may hold only one of them.
         let writing = if outage.has_slow_disks { 2 * SLOW_DISK_BEATS * self.longest_log() } else { 0 };
-        let elections = self.rules.elections() as usize;
+        let (elections, term) = (self.rules.elections() as usize, self.highest_term());
         for beat in 1..=BEATS_MAX + writing {
             if !self.rules.has_quorum_without(outage.minority()) || is_reached(self)? {
                 return Ok(());
@@ -157,7 +159,7 @@ impl Cluster<'_> {
         {
             return Ok(());
         }
-        self.world.log.trace.world.known_defect = self.known_defect(outage, elections);
+        self.world.log.trace.world.known_defect = self.known_defect(outage, elections, term);
         fails_in(outage, lack)
     }
 
@@ -169,20 +171,31 @@ impl Cluster<'_> {
         healthy.all(|node| self.replica(node).is_some_and(|it| it.is_damaged()))
     }
 
-    /// The defect of `docs/reference/known-issues.md` that keeps this majority from serving. In both, each leader must leave an
+    /// The defect of `docs/reference/known-issues.md` that keeps this majority from serving. In two of them, each leader must leave an
     /// election timeout after its election, and slow disks let it finish nothing in that time.
-    fn known_defect(&self, outage: Outage, elections_before: usize) -> Option<&'static str> {
-        let members = self.rules.members();
-        let mut latest_leaders = self.rules.leaders().skip(elections_before).rev().take(LATEST_LEADERS);
+    fn known_defect(
+        &self,
+        outage: Outage,
+        elections_before: usize,
+        term_before: u64,
+    ) -> Option<&'static str> {
+        let is_demoted = |node: usize| !self.rules.members().is_voter(self.nodes[node].member);
+        let leaders = self.rules.leaders().skip(elections_before);
+        let lost_terms = self.highest_term().saturating_sub(term_before + leaders.len() as u64);
+        let mut latest_leaders = leaders.rev().take(LATEST_LEADERS);
         if !outage.has_slow_disks {
             None
         } else if self.lacks_state(outage) {
             Some("slow-disks-without-a-state")
+        } else if latest_leaders.len() == LATEST_LEADERS && latest_leaders.all(is_demoted) {
+            Some("slow-disks-after-a-demotion")
         } else {
-            let is_demoted = |node: usize| !members.is_voter(self.nodes[node].member);
-            (latest_leaders.len() == LATEST_LEADERS && latest_leaders.all(is_demoted))
-                .then_some("slow-disks-after-a-demotion")
+            (lost_terms >= SPLIT_TERMS).then_some("slow-disks-split-the-vote")
         }
+    }
+
+    fn highest_term(&self) -> u64 {
+        (0..self.nodes.len()).filter_map(|node| Some(self.replica(node)?.raft().term().0)).fold(0, u64::max)
     }
 
     /// The number of entries in the longest log. No disk has more to write.

@@ -26,7 +26,7 @@ impl Cluster<'_> {
     /// When a node needs its next tick, unless a tick or a poll is already among the inputs.
     pub(super) fn timer_of(&self, node: usize) -> Option<u64> {
         let process = self.nodes[node].process.as_ref().filter(|it| !it.awaits_tick && !it.awaits_poll)?;
-        let left = process.node.next_tick().0.saturating_sub(self.reading(node).0).min(HEARTBEAT);
+        let left = process.next_tick.0.saturating_sub(self.reading(node).0).min(HEARTBEAT);
         // A fast clock reaches the timer earlier, and a slow one needs a further move.
         Some(self.world.log.now + left - left * self.settings.drift.gain_ppm(node) / 1_000_000)
     }
@@ -48,7 +48,9 @@ impl Cluster<'_> {
         let has_gone_back = has_bad_clock
             && process.ticked_at != now
             && process.node.replica().next_tick().is_some_and(is_far);
-        if has_gone_back || process.node.next_tick() <= now {
+        let is_known = self.settings.timing.is_some() && !process.awaits_poll;
+        let next_tick = if is_known { process.next_tick } else { process.node.next_tick() };
+        if has_gone_back || next_tick <= now {
             process.awaits_tick = true;
             self.world.add(node, Input::Tick);
         }

@@ -65,6 +65,7 @@ impl Cluster<'_> {
             self.world.log.note(node, &|| "shuts down".to_owned());
             return self.end_calls(node).and_then(|()| self.crash(node));
         }
+        self.nodes[node].process.iter_mut().for_each(|it| it.next_tick = it.node.next_tick());
         self.request_tick(node);
         self.check_due_snapshot(node)?;
         if let Some(process) = self.nodes[node].process.as_ref().filter(|_| self.can_afford_check()) {
@@ -262,7 +263,9 @@ fn check_digest_of_copy(node: usize, message: &Message, process: &Process) -> Ve
     let is_recent = replica.applied().0 < copied.0 + 2 * process.settings.replica.digest_every;
     let compared =
         || (copied.0..=replica.applied().0).filter(|it| replica.digest_at(Index(*it)).is_some()).count();
-    if digest.last.index > copied && is_recent && !replica.raft().is_leader() && compared() < 3 {
+    // A replica that asks for a new state forgets its digests, so they no longer show how often it was compared.
+    let is_exempt = replica.raft().is_leader() || replica.is_damaged();
+    if digest.last.index > copied && is_recent && !is_exempt && compared() < 3 {
         let what = format!(
             "has copied a state at index {copied}, and already sends its digest for {}",
             digest.last.index

@@ -202,6 +202,7 @@ impl Cluster<'_> {
             settings,
             awaits_tick: false,
             awaits_poll: false,
+            next_tick: now,
             ticked_at: Instant(0),
             operations: [None; 4],
             calls: Map::new(),

@@ -175,7 +175,10 @@ impl Cluster<'_> {
         let Some(mut embedded) = self.embedded.take() else { return Ok(()) };
         let (node, now) = (embedded.node, self.reading(embedded.node));
         embedded.replica.tick(now);
-        while let Some(action) = embedded.replica.poll_action() {
+        // The rules must see each commit before a snapshot removes its entries.
+        while let Some(action) =
+            self.rules.moved(node, embedded.replica.raft()).map(|()| embedded.replica.poll_action())?
+        {
             self.act_for_embedded(&mut embedded, action)?;
         }
         let replica = &mut embedded.replica;
