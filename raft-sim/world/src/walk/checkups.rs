@@ -21,6 +21,8 @@ use crate::world::Host;
 
 /// After so many heartbeat intervals, no fault counts against a member any more.
 const FORGIVEN: u64 = 2 * ELECTION_TIMEOUT / HEARTBEAT;
+/// A member does not revoke the report that its disk is low. Its leader believes it for this many microseconds.
+const LOW_REPORT_LASTS: u64 = 1_500_000;
 
 /// How long a disk stays full, in heartbeat intervals. The follower then gets half as long to catch up, which is four times the
 /// leader's longest back-off.
@@ -36,7 +38,9 @@ fn demand(holds: bool, rule: &str, node: usize, lack: &str) -> Verdict {
 impl Cluster<'_> {
     pub(super) fn check_up(&mut self, entry: usize) -> Verdict {
         self.come_to_rest(entry)?;
-        self.wait(FORGIVEN)?;
+        let low_for =
+            self.space_changed_at.map_or(0, |at| (at + LOW_REPORT_LASTS).saturating_sub(self.world.log.now));
+        self.wait(FORGIVEN.max(low_for.div_ceil(HEARTBEAT)))?;
         self.come_to_rest(entry)?;
         self.settle(entry)?;
         // Priorities move the leadership at times of their own, and links pace their datagrams.

@@ -41,6 +41,8 @@ pub(super) struct Cluster<'l> {
     pub(super) settings: Settings,
     pub(super) nodes: Vec<Machine>,
     pub(super) aimed: Aimed,
+    /// When other programs last filled or freed a disk.
+    pub(super) space_changed_at: Option<u64>,
     pub(super) forgery: Option<Forgery>,
     pub(super) rules: Rules,
     pub(super) oracles: Watch,
@@ -223,6 +225,7 @@ impl<'l> Cluster<'l> {
             nodes,
             world,
             aimed: Aimed::default(),
+            space_changed_at: None,
             forgery: None,
             embedded: None,
             flooded: 0,

@@ -98,6 +98,7 @@ impl Cluster<'_> {
         if std::mem::replace(&mut self.nodes[node].space, space) == space {
             return Ok(());
         }
+        self.space_changed_at = Some(self.world.log.now);
         match space {
             FreeSpace::Ample => self.world.log.note(node, &|| "has free disk space again".to_owned()),
             FreeSpace::Low => self.world.log.fault(node, "low disk space"),
