@@ -16,6 +16,7 @@ use super::host::{Cluster, FreeSpace};
 use super::inputs::{Aimed, Forgery};
 use super::rules::{Goal, Verdict, broken, forged};
 use super::settings::{ELECTION_TIMEOUT, HEARTBEAT};
+use crate::disk::SECTOR;
 use crate::steps::Move;
 use crate::world::Host;
 
@@ -364,7 +365,7 @@ impl Cluster<'_> {
         let (mut scrubber, mut now, mut reports, mut bytes) = (Scrubber::new(Instant(0)), Instant(0), 0, 0);
         scrubber.set_pace(now, SCRUB_RATE, Span(0));
         let replica = &*self.at(node);
-        for _ in 0..=disk.names().count() as u64 + disk.used() / SCRUB_RATE {
+        for _ in 0..=disk.names().count() as u64 + disk.used() / SECTOR as u64 {
             now = scrubber.next_tick().unwrap_or(now);
             let Some(job) = scrubber.poll(now, replica) else { break };
             let scrubbed = job.run(&mut |file, offset, bytes| Directory::read(&disk, file, offset, bytes));
