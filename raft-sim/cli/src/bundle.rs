@@ -34,10 +34,10 @@ pub(super) fn write(presets: &Presets, folder: &Path, what: &str, report: &RunRe
         ("trace.jsonl", "all that happened, see docs/reference/traces.md", lines_of(report)),
     ];
     files.push(("setup.json", &again, report.plan().to_text()));
-    let history = report.history.clone().unwrap_or_default();
-    files.push(("history.jsonl", "the clients' operations, for `raft-sim check`", history));
+    let history = report.history.clone().filter(|history| !history.is_empty());
+    files.extend(history.map(|it| ("history.jsonl", "the clients' operations, for `raft-sim check`", it)));
     if let Some(small) = small(presets, what, report)? {
-        let sentence = "the shrunk run: a smaller run that fails in the same way";
+        let sentence = "the shrunk run: the smallest one found that fails in the same way";
         files.push(("shrunk.json", sentence, small.report.plan().to_text()));
     }
     // An earlier bundle in this folder may have a shrunk run that this one would not overwrite.

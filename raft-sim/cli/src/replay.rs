@@ -140,7 +140,7 @@ fn history_for(file: &Path, report: &RunReport) -> Result<String, String> {
 /// Runs a seed or the plan in a file, and records it.
 pub(crate) fn run(presets: &Presets, what: &str) -> Result<RunReport, String> {
     setup::with(Path::new(what), |source| {
-        setup::tell_conversion(source);
+        setup::tell_notes(source);
         presets.trace(source)
     })
 }

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use raft_sim_inspect::simulation::{Source, conversion_notes};
+use raft_sim_inspect::simulation::{Source, notes_on};
 use raft_sim_world::text_file;
 
 use super::{EXIT_OK, Presets, complain, hint, out};
@@ -17,7 +17,7 @@ pub(crate) struct SetupArguments {
 }
 
 pub(crate) fn main(presets: &Presets, arguments: &SetupArguments) -> Result<u8, String> {
-    let plan = with(&arguments.what, |source| presets.plan(source).inspect(|_| tell_conversion(source)))?;
+    let plan = with(&arguments.what, |source| presets.plan(source).inspect(|_| tell_notes(source)))?;
     out!("{}", plan.trim_end());
     Ok(EXIT_OK)
 }
@@ -52,9 +52,9 @@ pub(crate) fn with<T>(path: &Path, run: impl FnOnce(Source<'_>) -> Result<T, Str
     run(Source::File(path, &text)).map_err(|error| format!("{error}\n{compare}"))
 }
 
-/// Says how the run differs from the saved one, if a file is the plan of an earlier release.
-pub(crate) fn tell_conversion(source: Source<'_>) {
+/// Says where the run of a file may differ from what its author expects.
+pub(crate) fn tell_notes(source: Source<'_>) {
     if let Source::File(file, text) = source {
-        conversion_notes(file, text).iter().for_each(|note| complain(&format!("{}: {note}", file.display())));
+        notes_on(file, text).iter().for_each(|note| complain(&format!("{}: {note}", file.display())));
     }
 }

@@ -65,7 +65,7 @@ fn shrink_plan(
     };
     let shrunk = with_spinner("", |bar| {
         setup::with(Path::new(what), |source| {
-            bar.suspend(|| setup::tell_conversion(source));
+            bar.suspend(|| setup::tell_notes(source));
             presets.shrink(source, is_over, &mut |it| on_progress(bar, it))
         })
     });

@@ -75,9 +75,14 @@ impl<'a> Simulation<'a> {
     }
 }
 
-/// If a file is the plan of an earlier release, returns the sentences that say how its walk differs from the saved run.
-pub fn conversion_notes(file: &Path, text: &str) -> Vec<String> {
-    Plan::parse(file, text).map(|plan| plan.conversion_notes().to_vec()).unwrap_or_default()
+/// The sentences that say how the plan of an earlier release was converted, and where an edited plan may not do what it seems to.
+pub fn notes_on(file: &Path, text: &str) -> Vec<String> {
+    let Ok(plan) = Plan::parse(file, text) else { return Vec::new() };
+    let walks = (0..).zip(&plan.walks().walks);
+    let warnings = walks.flat_map(|(number, walk): (u64, _)| {
+        walk.warnings().into_iter().map(move |warning| format!("Walk {number} {warning}."))
+    });
+    plan.conversion_notes().iter().cloned().chain(warnings).collect()
 }
 
 /// The preset of a plan file. None if the text is no plan.

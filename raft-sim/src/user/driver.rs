@@ -8,7 +8,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use raft_sim_inspect::shrink::{failure_line, place};
-use raft_sim_inspect::simulation::{Simulation, Source, conversion_notes, kind_of};
+use raft_sim_inspect::simulation::{Simulation, Source, kind_of, notes_on};
 use raft_sim_oracles::failure::FailureKind;
 use raft_sim_world::plan::Wishes;
 use raft_sim_world::run::{RunOptions, RunReport};
@@ -119,7 +119,7 @@ impl Driver {
     #[cfg(any(feature = "outside", feature = "groups"))]
     pub(super) fn replay(&self, world: &Simulation<'_>, text: &str) -> Result<RunReport, String> {
         let source = Source::File(Path::new("the plan"), text);
-        conversion_notes(Path::new("the plan"), text).iter().for_each(|note| println!("{note}"));
+        notes_on(Path::new("the plan"), text).iter().for_each(|note| println!("{note}"));
         world.run(source, &RunOptions::traced()).map(|report| self.excused(report))
     }
 
@@ -190,7 +190,7 @@ impl Driver {
             println!("check {check} of this test is skipped: the replayed file is from another mode");
             return swept.summary;
         }
-        conversion_notes(file, text).iter().for_each(|note| println!("{note}"));
+        notes_on(file, text).iter().for_each(|note| println!("{note}"));
         let report = world.run(Source::File(file, text), &RunOptions::traced());
         let report = report.unwrap_or_else(|error| panic!("{}={error}", settings::REPLAY));
         process::answer_if_asked(self.machine, &report);

@@ -112,3 +112,32 @@ fn without_a_command_the_program_prints_its_help_and_runs_nothing() {
     }
     raft_sim(&["run", "--preset", "nothing"]).assert_refused(&["replica, lasting, groups"]);
 }
+
+#[test]
+fn an_edit_that_may_mislead_gets_a_warning_and_one_that_no_rule_understands_is_refused() {
+    let folder = Folder::new("presets-warnings");
+    for preset in ["replica", "lasting", "groups"] {
+        for seed in 0..12 {
+            let plan = raft_sim(&["setup", &seed.to_string(), "--preset", preset]).out;
+            assert_eq!(raft_sim(&["setup", &folder.write("good.json", plan)]).exits(0).err, "");
+        }
+    }
+    let edited = |file: &str, pointer: &str, value: &str| {
+        let mut plan = json(&raft_sim(&["setup", file]).out);
+        *plan["walks"][0].pointer_mut(pointer).unwrap() = json(value);
+        raft_sim(&["setup", &folder.write("edited.json", plan.to_string())])
+    };
+    let step = r#"[{"what": "Snapshot", "at": "Any", "time_ms": 5, "dice": 1}]"#;
+    for (pointer, value, words) in [
+        ("/timing/latency_us", "1000000", "slower or lossier hardware"),
+        ("/steps/0/time_ms", "900000", "an earlier `time_ms`"),
+        ("/steps", step, "has no `Checkup`"),
+        ("/steps/0/what", r#""Wipe""#, "without an effect in its preset, such as Wipe"),
+    ] {
+        let warned = edited(SLOW_LEADER, pointer, value).exits(0);
+        assert!(warned.err.contains(words), "{}", warned.err);
+    }
+    let groups = "bugs/defects/groups/heartbeats-starve-snapshots.json";
+    edited(groups, "/steps/0/what", r#"{"Stage": "Recovery"}"#).assert_refused(&["no step after the stages"]);
+    edited(groups, "/groups/options/segment_bytes", "1073741824").assert_refused(&["`segment_bytes` from"]);
+}

@@ -54,7 +54,7 @@ const VERSION: u64 = 3;
 /// A step has an action (`what`), a node (`at`: `Leader`, `Any`, or `Focus`, which most faults strike), and the seed of all
 /// random decisions until the next step (`dice`). A `Call` may have a number of operations (`times`). If a step has
 /// `inputs`, only that many events follow it. As with any seed, a later version may generate something else from these
-/// numbers. A `Checkup` can only be the last step. The key-value store, a `Check` and a `Hunt` skip the steps that need the ledger, such
+/// numbers. A `Checkup`, and the stages `Recovery` and `NeedlessBootstrap`, can only be the last step. The key-value store, a `Check` and a `Hunt` skip the steps that need the ledger, such
 /// as those that damage the log, and two links skip those that need a node.
 ///
 /// A step with `time_ms` waits until that time. A `Fault` lasts for `for_ms`, or else until a step heals all faults. Under the
@@ -67,8 +67,11 @@ const VERSION: u64 = 3;
 /// {"what":"Checkup","at":"Any","time_ms":60000,"dice":4}
 /// ```
 ///
+/// The command line warns of steps that have no effect in their preset, and of hardware that is too slow for the rules of progress.
+/// All states, files and open requests are in memory, so a run needs as much of it as its plan asks for.
+///
 /// # Files of earlier releases
-/// Such a file is converted to one walk, and [`conversion_notes`](Plan::conversion_notes) says what the conversion could
+/// Such a file is converted to walks, and [`conversion_notes`](Plan::conversion_notes) says what the conversion could
 /// not keep.
 ///
 /// # Example

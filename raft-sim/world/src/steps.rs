@@ -1,4 +1,4 @@
-//! The steps of a walk. They are drawn without a look at the cluster, and each is possible at any time. So any part of a walk is a walk.
+//! The steps of a walk. They are drawn without a look at the cluster, and few need to be the last one. So any part of a walk is a walk.
 
 mod bytes;
 mod fault;
@@ -9,6 +9,7 @@ mod phrases;
 mod preset;
 mod scenario;
 mod timing;
+mod warnings;
 mod words;
 
 use std::ops::Range;

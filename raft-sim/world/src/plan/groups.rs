@@ -17,7 +17,7 @@ const ROUND_US: u64 = ELECTION_TIMEOUT / 6 + 3_000;
 /// A walk has at most this many rounds, each of up to four steps. A longer storm is divided among several walks.
 const ROUNDS_MAX: u64 = STEPS_MAX as u64 / 4 - 10;
 /// A run has at most this many walks.
-const WALKS_MAX: u64 = 10_000;
+const WALKS_MAX: u64 = 1_000;
 /// The operator has a new wish in one round of this many.
 const OPERATOR_ODDS: u64 = 5;
 
@@ -123,7 +123,18 @@ impl GroupsDraft {
         notes.extend(
             requests.filter(Value::is_array).map(|_| "Its list of `requests` was not kept.".to_owned()),
         );
-        GroupsDraft::deserialize(keys).map(Walks::from)
+        let mut draft = GroupsDraft::deserialize(keys)?;
+        if let Some(last) = draft.stages.iter().copied().filter(|stage| stage.ends_walk()).min() {
+            let later = draft.stages.extract_if(.., |stage| *stage > last).count();
+            notes.extend((later > 0).then(|| format!("Its stages after `{last:?}` were not kept.")));
+        }
+        let plan = Walks::from(draft);
+        let split = format!(
+            "Its storm was divided among {} walks, at most {WALKS_MAX}, each with a new cluster.",
+            plan.walks.len()
+        );
+        notes.extend((plan.walks.len() > 1).then_some(split));
+        Ok(plan)
     }
 
     fn timing(&self) -> Timing {

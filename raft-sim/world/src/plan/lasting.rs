@@ -151,10 +151,12 @@ impl LastingDraft {
     /// Converts a file of a release 0.1, whose names are already in today's spelling. Adds what the walk does not keep to `notes`.
     pub(crate) fn convert(mut keys: Value, notes: &mut Vec<String>) -> serde_json::Result<Walks> {
         // This key named the machines that ran a release without links.
-        keys.as_object_mut().map(|keys| keys.remove("without_links"));
+        let without_links = keys.as_object_mut().and_then(|keys| keys.remove("without_links"));
         let draft = LastingDraft::deserialize(keys)?;
         let newcomers = draft.tasks.iter().filter(|task| task.what.has_newcomer()).count();
         let lost = [
+            (without_links.is_some_and(|it| it != 0), "All its machines have links now."),
+            (draft.is_bare, "It was written for a `Hunt`, and only that test runs its subject."),
             (draft.load.only.is_some(), "Its list `only` was not kept, so clients send all requests."),
             (
                 !draft.clock_ppm.is_empty(),

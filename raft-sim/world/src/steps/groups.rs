@@ -104,3 +104,10 @@ pub enum Stage {
     /// Twice, two faults last until each group with a healthy majority has served writes and reads. One of them strikes a leader.
     TwoFaults,
 }
+
+impl Stage {
+    /// Whether it leaves a group in a state that the operator and the rules of a further step do not understand.
+    pub(crate) fn ends_walk(self) -> bool {
+        matches!(self, Stage::Recovery | Stage::NeedlessBootstrap)
+    }
+}

@@ -36,6 +36,14 @@ impl Walk {
                 "must have no step after a `Checkup`",
             ),
             (
+                self.steps
+                    .iter()
+                    .rev()
+                    .skip(1)
+                    .any(|step| matches!(step.what, Move::Stage(it) if it.ends_walk())),
+                "must have no step after the stages `Recovery` and `NeedlessBootstrap`",
+            ),
+            (
                 self.is_of_pair && (self.is_of_store || self.voters.is_some() || self.timing.is_some()),
                 "must not have `is_of_pair` beside `is_of_store`, `voters` or `timing`",
             ),
@@ -71,16 +79,18 @@ impl Walk {
                 ("an `install_bytes_per_second`", install_bytes_per_second, 1_000, RATE_MAX),
             ]);
         }
-        ranges.extend(
-            self.groups.map(|MultiRaft { count, .. }| ("a `count` of groups", count as u64, 1, 1_000)),
-        );
+        if let Some(MultiRaft { count, options, .. }) = self.groups {
+            // Virtual files are in memory.
+            ranges.push(("a `segment_bytes`", options.segment_bytes, 0, 64 << 20));
+            ranges.push(("a `count` of groups", count as u64, 1, 1_000));
+        }
         ranges.extend(self.steps.iter().flat_map(Step::ranges));
         ranges
     }
 }
 
 impl Timing {
-    /// The presets `lasting` and `groups` allow slow hardware, because their checks take it into account.
+    /// The presets `lasting` and `groups` allow slower hardware than their rules assume, so that a plan can measure its effect.
     fn ranges(self, may_be_slow: bool) -> Vec<Range> {
         let (latency_max, job_max, rate_min) = match may_be_slow {
             true => (MINUTE_US, MINUTE_US, 1_000),
