@@ -22,8 +22,8 @@
 //! The stale read also occurs in 0.6.0 and 0.4.0, and the panic in 0.6.0. The stale read needs the step `OldAnswers`, which cuts a leader off
 //! and delivers its last 32 datagrams again.
 //!
-//! With the default features and all faults, no seed fails among 5,000 short and 300 full-length runs of 0.7.0, or among 1,000 short runs of
-//! each older version. 0.3.0 and 0.4.3 are not run, because they cannot share a lock file with these versions.
+//! With the default features, no seed fails among 500 short runs of 0.7.0. 0.3.0 and 0.4.3 are not run, because they cannot share a lock
+//! file with these versions.
 
 mod host;
 mod library;
