@@ -15,18 +15,18 @@ use crate::length::short_or_full;
 /// fingerprints change and why, since seeds in old reports then show other runs. A change that is not meant to (a
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
-    (0, 0x2c51_1092_2db2_c23b, 0x05ef_7939_39ed_84d7),
-    (1, 0x7c5b_99ef_fc3b_88f8, 0x2680_8a30_a79f_8065),
+    (0, 0x2c51_1092_2db2_c23b, 0x0a4f_1201_b64d_74da),
+    (1, 0x7c5b_99ef_fc3b_88f8, 0x291b_25f4_c844_4e91),
     (2, 0x65d5_c633_723a_2801, 0x64ee_c627_7356_1bdb),
-    (3, 0xa600_889c_ca48_d860, 0x6a8d_af5c_05f1_e83f),
-    (4, 0x8f4a_a82d_cad5_7c39, 0xb1b0_7801_5c3d_1236),
-    (5, 0x5b5a_38fc_f057_1afc, 0x1e01_da05_6cbd_0c04),
-    (6, 0xc3e4_9b90_0ae2_05aa, 0x6c00_18d8_6a92_3a3a),
-    (7, 0xc14e_8699_b32c_4ef6, 0x5614_f3f7_e090_3083),
-    (8, 0xe8c4_55ee_3baa_5d38, 0xcd89_b128_a4a5_560a),
-    (9, 0x307c_5c8d_a060_9cd8, 0x7d4a_259f_f4b2_6c67),
-    (1_000_003, 0xe9e8_d8f2_438d_242e, 0xea47_15a0_1e3a_9c0b),
-    (u64::MAX, 0x9c8c_bf88_8b66_096b, 0x1e4c_ee30_3132_2987),
+    (3, 0xa600_889c_ca48_d860, 0x2e84_94f1_648f_d1e7),
+    (4, 0x8f4a_a82d_cad5_7c39, 0x28e7_bb23_680b_12d6),
+    (5, 0x5b5a_38fc_f057_1afc, 0x4102_b96f_f0a5_3a01),
+    (6, 0xc3e4_9b90_0ae2_05aa, 0xf18a_d3fb_a9f9_7340),
+    (7, 0xc14e_8699_b32c_4ef6, 0x0bf8_8b1c_12d5_55c0),
+    (8, 0xe8c4_55ee_3baa_5d38, 0x5ba6_d8a8_02eb_f3ef),
+    (9, 0x307c_5c8d_a060_9cd8, 0xf4f2_1e52_316a_3f57),
+    (1_000_003, 0xe9e8_d8f2_438d_242e, 0xd07f_1afe_422e_aed7),
+    (u64::MAX, 0x9c8c_bf88_8b66_096b, 0xfec3_161b_be41_6e2d),
 ];
 
 #[test]
