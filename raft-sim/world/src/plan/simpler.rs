@@ -81,6 +81,7 @@ impl Walk {
 
     /// The same walk with half as many calls or requests in one step, if that step has several.
     #[must_use]
+    #[allow(clippy::wildcard_enum_match_arm, reason = "no other move has a number to halve")]
     pub fn halved(&self, place: usize) -> Option<Walk> {
         let mut walk = self.clone();
         let step = walk.steps.get_mut(place)?;

@@ -404,6 +404,7 @@ impl Host for Subjects<'_, '_> {
         self.make_move(what, node)
     }
 
+    #[allow(clippy::wildcard_enum_match_arm, reason = "only `Call` has a number of times")]
     fn perform(&mut self, step: &Step, node: usize) -> Verdict {
         match step.what {
             Move::Call => self.operate(self.addressed(node), step.times),

@@ -26,7 +26,7 @@ impl Watcher {
     pub(super) fn look(&mut self, raft: &Raft) -> Vec<What> {
         let status = raft.status();
         let mut changes = Vec::new();
-        let leader = status.leader.map(|leader| number_of(leader));
+        let leader = status.leader.map(number_of);
         let role = (Role::of(status.role), status.term.0, leader);
         if self.role.replace(role) != Some(role) {
             changes.push(What::Role { role: role.0, term: role.1, leader });
@@ -107,7 +107,7 @@ impl Watcher {
 
 fn newest_configuration(raft: &Raft) -> Option<What> {
     let (index, members) = raft.configurations().last()?;
-    let nodes = |set: &MemberSet| set.iter().map(|member| number_of(member)).collect();
+    let nodes = |set: &MemberSet| set.iter().map(number_of).collect();
     let [voters, outgoing, learners] = [&members.voters, &members.outgoing, &members.learners].map(nodes);
     Some(What::Members { index: index.0, voters, outgoing, learners })
 }

@@ -51,7 +51,7 @@ pub trait Event: Sized {
     /// Whether the weather doubles it, and `Echo` delivers it again.
     fn is_echoed(&self) -> bool;
 
-    /// Whether a calm must not shuffle it, if [`Inputs::keeps_order`] is set.
+    /// Whether a calm must not shuffle it, in a walk with short appends.
     fn needs_order(&self) -> bool {
         false
     }

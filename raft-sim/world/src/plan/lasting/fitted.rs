@@ -66,6 +66,7 @@ impl LastingDraft {
         plan
     }
 
+    #[allow(clippy::wildcard_enum_match_arm, reason = "all other faults strike links or disks")]
     fn fitted(self, wishes: &Wishes, without: &[Hardship]) -> LastingDraft {
         let has = |hardship| !without.contains(&hardship);
         let mut plan = LastingDraft { byte_weight: 1, seconds: USUAL_LENGTH.0, ..self };

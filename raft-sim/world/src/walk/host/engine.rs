@@ -79,6 +79,7 @@ impl Host for Cluster<'_> {
         Ok(())
     }
 
+    #[allow(clippy::wildcard_enum_match_arm, reason = "the move is one of four")]
     fn request(&mut self, node: usize) -> Verdict {
         self.flooded += u64::from(self.application.is_none());
         match self.world.dice.pick(&[Move::Commands, Move::Commands, Move::Query, Move::Call, Move::Read]) {
