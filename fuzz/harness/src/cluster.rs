@@ -22,5 +22,5 @@ pub fn run(input: &[u8]) {
 /// Runs the cluster that the input describes, and reports the result. `trace` says whether the events are recorded.
 #[must_use]
 pub fn simulate(input: &[u8], trace: bool) -> RunReport {
-    run_plan(&Plan::of_bytes(input), &RunOptions { trace, ..RunOptions::default() })
+    run_plan(&Plan::of_bytes(input), &RunOptions { trace })
 }

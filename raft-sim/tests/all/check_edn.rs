@@ -23,7 +23,7 @@ fn verdicts(name: &str, history: &KvHistory) -> (Report, Report) {
 }
 
 fn recorded(seed: u64) -> KvHistory {
-    let report = run_seed(seed, &RunOptions { trace: true, ..RunOptions::default() });
+    let report = run_seed(seed, &RunOptions::traced());
     read_history(&report.history.expect("the run was recorded")).expect("it is a history").0
 }
 

@@ -52,8 +52,8 @@ fn literal(number: u64) -> String {
 fn a_seed_runs_the_same_twice_and_a_trace_changes_nothing() {
     for seed in [11, 12] {
         let plain = run_seed(seed, &RunOptions::default());
-        let traced = run_seed(seed, &RunOptions { trace: true, ..RunOptions::default() });
-        let again = run_seed(seed, &RunOptions { trace: true, ..RunOptions::default() });
+        let traced = run_seed(seed, &RunOptions::traced());
+        let again = run_seed(seed, &RunOptions::traced());
         assert_eq!(plain.fingerprint, traced.fingerprint);
         assert_eq!((&plain.counts, plain.events), (&traced.counts, traced.events));
         assert_eq!((traced.fingerprint, &traced.counts), (again.fingerprint, &again.counts));

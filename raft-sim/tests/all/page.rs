@@ -96,7 +96,7 @@ fn the_page_opens_moves_and_filters() {
 #[test]
 fn an_address_names_an_event_and_the_filters() {
     let Some(browser) = browser() else { return };
-    let run = run_seed(2, &RunOptions { trace: true, ..RunOptions::default() });
+    let run = run_seed(2, &RunOptions::traced());
     let (html, event) = (page::of_run(&run), run.trace.records[run.trace.records.len() / 8].event);
     let file = Scratch::new("address", &html.replace("<head>", &format!("<head>{WATCH}")));
     let dom = dump(browser, &file.url(&format!("#event={event}&kinds=messages")));

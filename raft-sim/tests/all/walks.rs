@@ -26,7 +26,7 @@ fn one_walk(is_of_pair: bool, moves: &[&str]) -> Result<Plan, serde_json::Error>
 }
 
 fn traced(plan: &Plan) -> RunReport {
-    run_plan(plan, &RunOptions { trace: true, ..RunOptions::default() })
+    run_plan(plan, &RunOptions::traced())
 }
 
 #[test]

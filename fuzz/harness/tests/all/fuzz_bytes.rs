@@ -36,7 +36,7 @@ fn a_changed_step_leaves_the_trace_before_it_as_it_was() {
 fn the_plan_of_an_input_repeats_its_run_from_a_file() {
     let report = run(&input());
     let plan = serde_json::from_str(&report.plan().to_text()).expect("it is a plan");
-    let again = run_plan(&plan, &RunOptions { trace: true, ..RunOptions::default() });
+    let again = run_plan(&plan, &RunOptions::traced());
     assert_eq!((report.fingerprint, report.trace.records), (again.fingerprint, again.trace.records));
 }
 
