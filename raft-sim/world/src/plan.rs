@@ -54,8 +54,13 @@ const VERSION: u64 = 3;
 /// A step has an action (`what`), a node (`at`: `Leader`, `Any`, or `Focus`, which most faults strike), and the seed of all
 /// random decisions until the next step (`dice`). A `Call` may have a number of operations (`times`). If a step has
 /// `inputs`, only that many events follow it. As with any seed, a later version may generate something else from these
-/// numbers. A `Checkup`, and the stages `Recovery` and `NeedlessBootstrap`, can only be the last step. The key-value store, a `Check` and a `Hunt` skip the steps that need the ledger, such
-/// as those that damage the log, and two links skip those that need a node.
+/// numbers.
+///
+/// Three actions must be the last step. `Checkup` is the final check of the cluster. The multi-Raft scenarios `Recovery` and
+/// `NeedlessBootstrap` may force a new configuration on a group, which the invariants of later steps do not model.
+///
+/// A run skips the steps that do not apply to it. The key-value store, a `Check` and a `Hunt` skip those that need the
+/// simulator's own state machine, such as damage to the log. A test of two link endpoints skips those that need a node.
 ///
 /// A step with `time_ms` waits until that time. A `Fault` lasts for `for_ms`, or else until a step heals all faults. Under the
 /// preset `lasting`, all steps have a time, and `at` may also be `{"Follower": 0}`, `Newest` or `Caller`:

@@ -1,4 +1,5 @@
-//! The steps of a walk. They are drawn without a look at the cluster, and few need to be the last one. So any part of a walk is a walk.
+//! The steps of a walk. They are drawn independently of the state of the cluster, so any subset of the steps, in their order,
+//! is a valid walk. The shrinker relies on that.
 
 mod bytes;
 mod fault;
