@@ -123,7 +123,7 @@ pub(super) struct Process {
     pub(super) next_tick: Instant,
     /// What its clock showed at its last tick.
     pub(super) ticked_at: Instant,
-    /// By [`Thread`]: what the disk is doing, as a number that no other operation has, and the time at which that began.
+    /// By [`Thread`]: what the disk is doing, as a number that no other operation has, and the time from which the node may give up on it.
     pub(super) operations: [Option<(u64, u64)>; 4],
     /// The number of each open operation of an application's clients, by its call or by the ticket of its only try.
     pub(super) calls: Map<Call, u64>,
@@ -173,6 +173,18 @@ impl Machine {
             reconfigurations: 0,
             process: None,
         }
+    }
+}
+
+impl Process {
+    /// The clock has jumped ahead, which looks like a pause of the process. The watchdog may count two of its intervals of such a
+    /// pause against the disk operations that are under way, and no more.
+    pub(super) fn age_operations(&mut self, jump: u64) {
+        let counted = jump.min(2 * self.settings.limits.warn_after.0);
+        self.operations
+            .iter_mut()
+            .flatten()
+            .for_each(|(_, hangs_at)| *hangs_at = hangs_at.saturating_sub(counted));
     }
 }
 

@@ -130,7 +130,9 @@ impl Cluster<'_> {
         if self.application.is_none() || self.leader() != Some(node) {
             return Ok(());
         }
-        self.nodes[node].clock += HEARTBEAT * self.world.dice.octaves(8);
+        let jump = HEARTBEAT * self.world.dice.octaves(8);
+        self.nodes[node].clock += jump;
+        self.nodes[node].process.iter_mut().for_each(|it| it.age_operations(jump));
         self.rules.clock_jumped_ahead(node);
         self.world.log.fault(node, "clock set ahead");
         self.poll(node)

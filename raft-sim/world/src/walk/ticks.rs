@@ -83,8 +83,7 @@ impl Cluster<'_> {
         let space = Space { free, without_snapshots: free + snapshots };
         let (operations, abandoned) = (&process.operations.map(|it| Some(it?.0)), &process.abandoned);
         process.node.tick(now, Readings { space, operations }, &|call| !abandoned.contains(&call));
-        let is_hung =
-            process.operations.iter().flatten().any(|(_, began)| began + limits.stop_after.0 <= elapsed);
+        let is_hung = process.operations.iter().flatten().any(|(_, hangs_at)| *hangs_at <= elapsed);
         // The node learns of more space only when it next looks at its disk.
         process.has_met_full_disk |= measured.is_some();
         self.rules.node_ticked(

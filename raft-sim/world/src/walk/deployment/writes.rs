@@ -83,7 +83,8 @@ impl Cluster<'_> {
         let (number, began) = (self.world.dice.roll(), self.elapsed(node));
         let Some(process) = &mut self.nodes[node].process else { return };
         // The watchdog sees the oldest operation of each thread.
-        process.operations[thread as usize].get_or_insert((number, began));
+        process.operations[thread as usize]
+            .get_or_insert((number, began + process.settings.limits.stop_after.0));
         let bytes = cost.bytes * process.operations.iter().flatten().count() as u64;
         self.world.inputs.add_at_cost(node, input, Cost { bytes, ..cost }, &mut self.world.dice);
     }

@@ -182,7 +182,8 @@ impl Cluster<'_> {
                     self.begin_writes(node, Purpose::Batch, batch.ops);
                     return Ok(());
                 }
-                process.operations[Thread::Batch as usize] = Some((self.world.dice.roll(), elapsed));
+                let hangs_at = elapsed + process.settings.limits.stop_after.0;
+                process.operations[Thread::Batch as usize] = Some((self.world.dice.roll(), hangs_at));
                 if self.aimed.holds_batches {
                     self.world.inputs.hold(node, Input::Batch(batch.ops));
                     return Ok(());

@@ -88,7 +88,8 @@ impl Rules {
                     return broken("vote-up-to-date", node, "votes for a candidate whose log is older");
                 }
             }
-            Message::NotMember(it) if is_for_this_start => {
+            // A late append may have given it a leader since it asked. It then ignores the news until its next pre-vote.
+            Message::NotMember(it) if is_for_this_start && before.leader.is_none() => {
                 own.was_told_of_removal |= own.pre_vote.is_some_and(|(round, _)| round == it.round);
             }
             message
