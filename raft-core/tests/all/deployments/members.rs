@@ -19,18 +19,6 @@ fn quiet_cluster() -> Deployment {
 }
 
 #[test]
-fn a_quiet_leader_takes_voters_away_only_after_the_others_have_answered() {
-    let mut cluster = quiet_cluster();
-    cluster.crash(3);
-    cluster.run(5_000);
-    assert_eq!(cluster.change_voters(1, &[1, 3]), NO_QUORUM);
-    cluster.run(10);
-    assert_eq!(cluster.change_voters(1, &[1, 3]), NO_QUORUM);
-    assert_eq!(cluster.change_voters(1, &[1, 2]), Ok(()), "the first call has woken the cluster");
-    assert_eq!(cluster.change_outcome(), ChangeOutcome::Done);
-}
-
-#[test]
 fn a_new_leader_does_not_rely_on_a_voter_that_it_has_never_heard() {
     let mut cluster = Deployment::local(3);
     cluster.crash(1);

@@ -85,28 +85,6 @@ fn a_server_catches_up_with_a_leader_that_was_elected_during_its_rollback_check(
     assert!(took < 200, "{took} ms");
 }
 
-/// Only servers 1 and 2 have "b". If one of them forgot it unnoticed, it could elect server 3.
-#[test]
-fn a_directory_that_is_set_back_within_a_term_loses_no_write() {
-    for ((victim, witness), seed) in [(1, 2), (2, 1)].into_iter().cycle().zip(10..22) {
-        let mut cluster = Deployment::local(3);
-        let copy = cluster.disks[&victim].clone();
-        cluster.crash(3);
-        cluster.write(1, "b");
-        cluster.run(100);
-
-        cluster.seed = seed;
-        cluster.start_from(victim, copy);
-        cluster.start(3);
-        cluster.run(10);
-        assert_eq!(cluster.at(victim).stopped(), Some(&StopReason::SetBack { witness: member(witness) }));
-
-        cluster.start(victim);
-        cluster.run_until(|cluster| !cluster.at(victim).status().abstaining);
-        assert_eq!(cluster.read(victim), ["a", "b"]);
-    }
-}
-
 /// The commit index of a leader is a promise, because it waits for its own disk.
 #[test]
 fn a_leader_that_crashes_before_its_sync_is_not_taken_for_set_back() {

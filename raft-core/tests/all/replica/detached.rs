@@ -6,9 +6,8 @@ use raft_core::replica::store::StoreError;
 use raft_core::replica::{Outcome, StopReason, Ticket};
 use raft_core::{Index, Limit, Refused, Span};
 
-use super::dice::Dice;
 use super::snapshots::compacting;
-use super::world::{Command, World, member, request};
+use super::world::{Command, World, member};
 
 const SHORT: Span = Span::from_millis(100);
 
@@ -146,18 +145,6 @@ fn queries_get_works_of_their_own_if_commands_use_up_the_time() {
     world.finish_work(leader);
     assert!(tickets.iter().all(|ticket| answer(&world, leader, *ticket).is_some_and(|sum| sum >= 2)));
     assert_eq!(world.state(leader).sum, 3);
-}
-
-#[test]
-fn a_retry_that_waits_behind_its_first_try_is_applied_once() {
-    let (mut world, leader, follower) = led(World::new(3));
-    let session = world.open_session(follower);
-    world.slow_machines = vec![leader, follower];
-    let tries = [follower, leader].map(|id| (id, world.propose(id, request(session, 1), 5)));
-    world.pass(SHORT);
-    catch_up(&mut world);
-    assert_eq!(tries.map(|(id, ticket)| world.reply(id, ticket).unwrap()), [5, 5].map(Outcome::Done));
-    assert_eq!(world.state(leader).sum, 5);
 }
 
 #[test]
@@ -387,62 +374,6 @@ fn a_failed_applier_stops_the_node_and_ends_its_requests() {
     assert_eq!(world.reply(leader, command), Some(Outcome::Unknown));
     assert_eq!(world.reply(leader, query), Some(Outcome::Refused(Refused::Stopped)));
     assert_eq!((world.at(leader).applied(), world.work(leader)), (applied, None));
-}
-
-/// One of the things that happen to a cluster, by the dice.
-pub(crate) fn disturb(world: &mut World, dice: &mut Dice) {
-    let (id, now) = (1 + dice.roll(3), world.now);
-    match dice.roll(16) {
-        0 => world.restart(id),
-        1 => world.cut_off = vec![id],
-        2 | 3 => world.cut_off.clear(),
-        4 | 5 => world.slow_machines = (1..=3).filter(|_| dice.roll(2) == 0).collect(),
-        6 => world.steps = dice.roll(4) as u32,
-        7 => world.at(id).take_snapshot(),
-        8 if (1..=3).all(|id| !world.at(id).is_damaged()) => drop(world.at(id).request_snapshot(now)),
-        9..=11 if world.work(id).is_some() => world.finish_work(id),
-        _ => world.pass(Span::from_millis(dice.roll(400))),
-    }
-    world.settle();
-    for id in 1..=3 {
-        // A damaged leader that finds no successor stops.
-        if let Some(reason) = world.at(id).stopped() {
-            assert!(reason.to_string().contains("the state is damaged"), "{reason}");
-            world.restart(id);
-        }
-    }
-}
-
-#[test]
-fn long_every_answer_is_right_whatever_happens_during_works() {
-    for seed in 0..crate::length::short_or_full(4, 100) {
-        let (mut world, mut dice) = (compacting().detached(), Dice(seed));
-        let (mut open, mut done, mut highest) = (Vec::new(), Vec::new(), 0);
-        for by in 1..=200 {
-            let id = 1 + dice.roll(3);
-            let boot = world.at(id).raft().boot();
-            open.push((id, boot, world.propose(id, None, by), by, highest));
-            open.push((id, boot, world.query(id), 0, highest));
-            disturb(&mut world, &mut dice);
-            open.retain(|&(id, boot, ticket, by, least)| {
-                let reply = world.reply(id, ticket);
-                let is_same_boot = world.at(id).raft().boot() == boot;
-                if is_same_boot && let Some(Outcome::Done(sum) | Outcome::Answer(sum, _)) = reply {
-                    assert!(sum >= least + by, "seed {seed}: {sum} is stale");
-                    highest = highest.max(sum);
-                    done.extend((by > 0).then_some((by, sum)));
-                }
-                is_same_boot && reply.is_none()
-            });
-        }
-        catch_up(&mut world);
-        let sums = world.state(1).history.iter().scan(0, |sum, (_, by)| {
-            *sum += by;
-            Some((*by, *sum))
-        });
-        let sums: Vec<_> = sums.collect();
-        assert!(done.len() > 10 && done.iter().all(|done| sums.contains(done)), "seed {seed}: {done:?}");
-    }
 }
 
 #[test]

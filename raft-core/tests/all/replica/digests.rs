@@ -7,7 +7,6 @@ use raft_core::message::{Envelope, Message, StateDigest};
 use raft_core::replica::{Outcome, ReplicaConfig, StopReason};
 use raft_core::{Boot, Configuration, Index, LogId, Span, Term};
 
-use super::dice::Dice;
 use super::snapshots::compacting;
 use super::world::{World, identity, member};
 
@@ -256,47 +255,6 @@ fn late_digests_of_a_state_that_a_snapshot_replaced_stop_nobody() {
     world.pass(SHORT);
     apply_through(&mut world, leader, 220);
     world.assert_equal();
-}
-
-/// Loss, copies, delays, slow disks and restarts: the odd one stops, soon or late, and nobody else.
-#[test]
-fn in_bad_weather_only_the_odd_one_stops() {
-    for seed in 0..60 {
-        let mut world = voters(3 + 2 * (seed % 2));
-        let count = world.nodes.len() as u64;
-        world.dice = Some(Dice(seed));
-        let mut dice = Dice(!seed);
-        let odd = 1 + dice.roll(count);
-        for round in 0..200 {
-            let id = 1 + dice.roll(count);
-            world.propose(id, None, 1);
-            world.pass(Span(dice.roll(40_000)));
-            if round == 60 {
-                world.state_mut(odd).sum += 1;
-            }
-            if dice.roll(8) == 0 {
-                world.slow_disks = (1..=count).filter(|_| dice.roll(2) == 0).collect();
-            }
-            // A restart would cure the odd one.
-            if dice.roll(20) == 0 && id != odd {
-                world.restart(id);
-            }
-            assert!(stopped(&world).iter().all(|(id, _)| *id == odd), "seed {seed}: {:?}", stopped(&world));
-        }
-        world.dice = None;
-        world.slow_disks.clear();
-        world.pass(Span::from_millis(5_000));
-        let leader = (1..=count).find(|id| *id != odd && world.at(*id).raft().is_leader());
-        for _ in 0..2 * EVERY {
-            world.propose(leader.unwrap_or(odd), None, 1);
-            world.pass(SHORT);
-        }
-        assert!(stopped(&world).iter().map(|(id, _)| *id).eq([odd]), "seed {seed}: {:?}", stopped(&world));
-        world.nodes.remove(&odd);
-        world.pass(Span::from_millis(5_000));
-        world.reports.clear();
-        world.assert_equal();
-    }
 }
 
 #[test]

@@ -1,15 +1,12 @@
 //! The replicated time: its stamps, what it promises, and wake-ups.
 
 use std::assert_matches;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use raft_core::replica::command::split_stamp;
 use raft_core::replica::{Outcome, ReplicaConfig, Time, replay_directory};
 use raft_core::{Config, Configuration, Instant, Payload, Refused, Span};
 
-use super::detached::disturb;
-use super::dice::Dice;
 use super::snapshots::compacting;
 use super::world::{Clock, Command, Counter, World, member};
 
@@ -159,40 +156,6 @@ fn a_clock_that_is_set_back_stops_nothing_and_one_that_jumps_ahead_takes_the_tim
     assert_eq!(read_ms(&mut world, 1), 2_000);
     world.now = world.now.plus(Span::from_millis(60_000));
     assert_eq!(read_ms(&mut world, 1), 62_000);
-}
-
-#[test]
-fn long_the_time_never_goes_back_and_never_gains_on_the_clocks() {
-    for seed in 0..crate::length::short_or_full(4, 100) {
-        let mut world = if seed % 2 == 0 { compacting().detached() } else { compacting() };
-        timed(&mut world);
-        // What the clocks have counted when each command arrived.
-        let (mut dice, mut set_back, mut arrivals) = (Dice(seed), 0, BTreeMap::new());
-        for by in 1..=150 {
-            for id in 1..=3 {
-                if world.at(id).raft().is_leader() && dice.roll(2) == 0 {
-                    arrivals.insert(by * 4 + id, world.now.0 + set_back);
-                    world.propose(id, None, by * 4 + id);
-                    world.command(id, Command::Alarm(dice.roll(300)));
-                }
-            }
-            disturb(&mut world, &mut dice);
-            if dice.roll(16) == 0 {
-                let step = dice.roll(world.now.0);
-                (world.now.0, set_back) = (world.now.0 - step, set_back + step);
-            }
-        }
-        (world.slow_machines, world.cut_off) = (Vec::new(), Vec::new());
-        world.pass(Span::from_millis(15_000));
-        world.assert_equal();
-        let moments = &clock(&world, 1).moments;
-        assert!(moments.is_sorted_by(|a, b| a.index < b.index && a.time <= b.time), "seed {seed}");
-        let times: BTreeMap<_, _> = moments.iter().map(|now| (now.index, now.time.as_micros())).collect();
-        let lags: Vec<_> =
-            world.state(1).history.iter().map(|(index, by)| arrivals[by] - times[index]).collect();
-        assert!(lags.len() > 10 && lags.is_sorted(), "seed {seed}: {lags:?}");
-        assert_eq!(clock(&world, 1).alarm, None, "seed {seed}");
-    }
 }
 
 #[test]

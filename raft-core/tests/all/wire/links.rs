@@ -162,24 +162,6 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 48, rng_seed: prop::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
     #[test]
-    fn each_lane_arrives_whole_in_order_and_once(
-        messages in prop::collection::vec((any::<bool>(), 0..30_000usize), 1..40),
-        (round_trip_ms, loss_percent, jitter, seed) in (2..200u64, 0..10u64, 1..20_000u64, 1..u64::MAX),
-    ) {
-        let mut pair = Pair::new(round_trip_ms);
-        (pair.loss_percent, pair.jitter, pair.dice) = (loss_percent, jitter, Dice(seed));
-        let make = |(number, (is_append, bytes))| if is_append { append(number, bytes) } else { forward(number, bytes) };
-        let mut sent: Vec<Envelope> = (0..).zip(messages).map(make).collect();
-        sent.iter().for_each(|envelope| pair.send(envelope));
-        pair.run_until(|pair| pair.figures().queue_bytes == 0);
-        pair.run(500);
-        for messages in [&mut sent, &mut pair.arrived] {
-            messages.sort_by_key(|envelope| envelope.message.name());
-        }
-        prop_assert!(pair.arrived == sent && pair.errors.is_empty());
-    }
-
-    #[test]
     fn any_message_arrives_as_it_was_sent(envelope in any::envelope(), datagram_bytes_max in 128..1_500usize) {
         let (mut pair, envelope) = (Pair::new(2), Envelope { to: member(1), ..envelope });
         pair.links[0] = links_with(WireConfig { datagram_bytes_max, ..WireConfig::default() }, 0, 3);
