@@ -426,6 +426,12 @@ fn set(config: &mut Config, name: &str, value: u64) -> Result<(), String> {
             config.catch_up_timeout = Span::from_millis(value);
             return Ok(());
         }
+        "retransmit_after" => {
+            // The interval stays fixed, as it is in `steady`.
+            config.retransmit_after = Span::from_millis(value);
+            config.retransmit_min = config.retransmit_after;
+            return Ok(());
+        }
         "recall_timeout" => {
             config.recall_timeout = Span::from_millis(value);
             return Ok(());

@@ -8,7 +8,7 @@ use crate::message::{Envelope, Message};
 use crate::types::Index;
 
 /// The kinds of messages that a scenario may name.
-const KINDS: [&str; 22] = [
+const KINDS: [&str; 23] = [
     "PreVote",
     "PreVoteAnswer",
     "RequestVote",
@@ -26,6 +26,7 @@ const KINDS: [&str; 22] = [
     "TimeoutNow",
     "NotMember",
     "FitnessReport",
+    "AbstentionAnswer",
     "Recall",
     "RecallAnswer",
     "SnapshotRequest",
