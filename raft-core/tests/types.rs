@@ -1,8 +1,8 @@
 //! Programs with different types take turns on the directory of a sole voter.
 #![allow(clippy::unwrap_used, reason = "a test that can't go on fails there")]
 
-#[path = "all/replica/dice.rs"]
-mod dice;
+#[path = "all/rng.rs"]
+mod rng;
 
 use std::assert_matches;
 use std::collections::BTreeMap;
@@ -19,7 +19,7 @@ use raft_core::{
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use self::dice::Dice;
+use self::rng::Rng;
 
 struct Host<S: StateMachine> {
     replica: Replica<S>,
@@ -261,17 +261,17 @@ fn a_program_that_conflicts_only_with_earlier_shapes_does_not_lock_the_right_pro
 /// Runs a program for a random number of steps, and then kills it. Returns the directory, and the commands that were acknowledged.
 fn run_briefly<C: Clone + Serialize + DeserializeOwned + Send>(
     files: Files,
-    dice: &mut Dice,
+    rng: &mut Rng,
     command: impl Fn(u32) -> C,
 ) -> (Files, Vec<u32>) {
     let mut host = Host::open(files, kept::<C>()).unwrap();
     let (mut open, mut acknowledged) = (BTreeMap::new(), Vec::new());
     host.elect();
-    for _ in 0..dice.roll(40) {
-        match dice.roll(8) {
+    for _ in 0..rng.below(40) {
+        match rng.below(8) {
             0 => host.replica.take_snapshot(),
             1 | 2 => {
-                let amount = dice.roll(1 << 30) as u32;
+                let amount = rng.below(1 << 30) as u32;
                 open.insert(host.replica.propose(host.now, None, command(amount)), amount);
             }
             _ => match host.replica.poll_action() {
@@ -297,14 +297,14 @@ fn programs_that_take_turns_under_crashes_neither_misread_nor_block_the_data() {
         Withdraw(i32),
     }
     for seed in 0..300 {
-        let (mut dice, mut files, mut expected) = (Dice(seed), account().files, vec![30]);
+        let (mut rng, mut files, mut expected) = (Rng(seed), account().files, vec![30]);
         for _ in 0..8 {
-            let (program, acknowledged) = (dice.roll(4), &mut Vec::new());
+            let (program, acknowledged) = (rng.below(4), &mut Vec::new());
             (files, *acknowledged) = match program {
-                0 => run_briefly(files, &mut dice, Order::Withdraw),
-                1 => run_briefly(files, &mut dice, |amount| Renamed::Withdraw(amount.into())),
-                2 => run_briefly(files, &mut dice, Inserted::Withdraw),
-                _ => run_briefly(files, &mut dice, |amount| Signed::Withdraw(amount as i32)),
+                0 => run_briefly(files, &mut rng, Order::Withdraw),
+                1 => run_briefly(files, &mut rng, |amount| Renamed::Withdraw(amount.into())),
+                2 => run_briefly(files, &mut rng, Inserted::Withdraw),
+                _ => run_briefly(files, &mut rng, |amount| Signed::Withdraw(amount as i32)),
             };
             assert!(program < 2 || acknowledged.is_empty(), "seed {seed}: a wrong program has served");
             expected.append(acknowledged);

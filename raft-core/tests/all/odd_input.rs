@@ -1,7 +1,8 @@
 //! Files, stores and snapshots with right checksums, and with content that no node writes.
 
 mod fields;
-mod host;
+mod follower;
+mod store;
 
 use std::assert_matches;
 use std::time::Duration;
@@ -16,64 +17,83 @@ use raft_core::replica::{BootstrapError, ForcedBootstrap, Replica, ReplicaConfig
 use raft_core::*;
 
 use self::fields::Field;
-use self::host::{Empty, Host, JOURNAL, NOW, member, perform, recover, voters};
+use self::follower::{JOURNAL, append, hear, install, new_follower, start};
+use self::store::Empty;
+use crate::cluster::{Counter, directory, member, voters};
 
+const NOW: Instant = Instant(0);
 const SEGMENT: &str = "segment-00000000000000000001";
+
+fn perform(files: &mut Files, op: journal::DiskOp) -> Result<(), String> {
+    journal::perform(files, &[op]);
+    Ok(())
+}
+
+fn recover(files: &mut Files) -> (journal::Journal, Restored) {
+    let recovery = journal::Recovery::start(JOURNAL, files, journal::OnDamage::Abstain).unwrap();
+    journal::perform(files, recovery.ops());
+    recovery.finish()
+}
 
 /// Two entries of term 2, each in its own batch. The first one is committed.
 fn short_log() -> Files {
-    let mut host = Host::new();
-    (0..2).for_each(|_| host.append(Term(2), Payload::Noop));
-    host.files
+    let mut cluster = new_follower();
+    (0..2).for_each(|_| append(&mut cluster, Term(2), Payload::Noop));
+    cluster.disk(1).clone()
 }
 
 /// Logs without a snapshot, after one from a leader, and after an own one while another one arrives.
 fn directories() -> [Files; 4] {
-    let mut host = Host::new();
-    host.install(Term(2), 5, &[0], 3);
-    let installed = host.files.clone();
-    host.append(
+    let mut cluster = new_follower();
+    install(&mut cluster, Term(2), 5, &[0], 3);
+    let installed = cluster.disk(1).clone();
+    append(
+        &mut cluster,
         Term(2),
         Payload::Command(ReplicaCommand::Open { origin: None }.encode().expect("it is short").into()),
     );
-    host.append(Term(2), Payload::Noop);
-    host.replica.take_snapshot();
-    host.drain();
-    host.append(Term(3), Payload::Configuration(voters().into()));
-    host.install(Term(5), 20, &[0], 2);
-    [Host::new().files, short_log(), installed, host.files]
+    append(&mut cluster, Term(2), Payload::Noop);
+    cluster.at(1).take_snapshot();
+    cluster.settle();
+    append(&mut cluster, Term(3), Payload::Configuration(voters(3).into()));
+    install(&mut cluster, Term(5), 20, &[0], 2);
+    [new_follower().disk(1).clone(), short_log(), installed, cluster.disk(1).clone()]
 }
 
 /// Starts a node, which then scrubs, leads, follows, takes a snapshot and installs one, as far as it will.
 fn outcome(files: Files) -> Result<&'static str, RestoreError> {
-    let mut host = Host::start(files)?;
-    host.drain();
+    let mut cluster = start(files)?;
+    cluster.settle();
     let mut scrubber = Scrubber::new(NOW);
     scrubber.set_pace(NOW, 1 << 30, Span(0));
     for now in (0..4).map(|step| Instant(step << 40)) {
-        let Some(job) = scrubber.poll(now, &host.replica) else { continue };
-        let scrubbed = job.run(&mut |file, offset, bytes| host.files.read(file, offset, bytes));
-        scrubber.finish(now, scrubbed, &host.replica).inspect(|damaged| host.replica.repair(damaged));
+        let Some(job) = scrubber.poll(now, cluster.at(1)) else { continue };
+        let scrubbed = job.run(&mut |file, offset, bytes| cluster.disk(1).read(file, offset, bytes));
+        scrubber.finish(now, scrubbed, cluster.at(1)).inspect(|damaged| cluster.at(1).repair(damaged));
     }
-    let Status { term, last, abstaining, .. } = host.replica.status();
-    host.hear(Message::TimeoutNow(TimeoutNow { term }));
+    let Status { term, last, abstaining, .. } = cluster.at(1).status();
+    hear(&mut cluster, Message::TimeoutNow(TimeoutNow { term }));
     let (term, round, feature_level) = (term.next(), Round(1), FeatureLevel::LATEST);
-    host.hear(Message::VoteAnswer(VoteAnswer { term, decision: VoteDecision::Granted }));
+    hear(&mut cluster, Message::VoteAnswer(VoteAnswer { term, decision: VoteDecision::Granted }));
     for matched in [last.index, last.index.next()] {
-        host.hear(Message::AppendAcknowledgement(AppendAcknowledgement {
-            term,
-            round,
-            matched,
-            follower: FollowerState { feature_level, ..FollowerState::default() },
-        }));
+        hear(
+            &mut cluster,
+            Message::AppendAcknowledgement(AppendAcknowledgement {
+                term,
+                round,
+                matched,
+                follower: FollowerState { feature_level, ..FollowerState::default() },
+            }),
+        );
     }
-    host.replica.take_snapshot();
-    host.append(term.next(), Payload::Noop);
-    host.install(term.next(), 20, &[0], 3);
-    Ok(match host.replica.stopped() {
+    cluster.at(1).take_snapshot();
+    append(&mut cluster, term.next(), Payload::Noop);
+    install(&mut cluster, term.next(), 20, &[0], 3);
+    let replica = cluster.at(1);
+    Ok(match replica.stopped() {
         _ if abstaining => "abstains",
         Some(_) => "stops",
-        None if host.replica.applied() == Index(20) => "follows",
+        None if replica.applied() == Index(20) => "follows",
         None => "ignores the leader",
     })
 }
@@ -81,12 +101,12 @@ fn outcome(files: Files) -> Result<&'static str, RestoreError> {
 /// Whether a forced bootstrap makes a node that starts. Such a node must commit.
 fn is_salvaged(mut files: Files) -> bool {
     let ahead = Index(1 << 40);
-    let plan = ForcedBootstrap::plan((&JOURNAL, &files), (Empty(None), &ReplicaConfig::default()), 1);
+    let plan = ForcedBootstrap::plan((&JOURNAL, &files), (Counter::default(), &ReplicaConfig::default()), 1);
     let done = plan.and_then(|plan| plan.perform((ahead, Duration::ZERO), &mut files, &mut perform));
-    let Ok(Ok(mut host)) = done.map(|()| Host::start(files)) else { return false };
-    host.replica.tick(Instant(1 << 40));
-    host.drain();
-    assert!(host.replica.applied() > ahead);
+    let Ok(Ok(mut cluster)) = done.map(|()| start(files)) else { return false };
+    cluster.now = Instant(1 << 40);
+    cluster.run(1);
+    assert!(cluster.at(1).applied() > ahead);
     true
 }
 
@@ -164,9 +184,9 @@ fn a_snapshot_that_ends_in_another_term_than_the_log_has_there_is_damage() {
 
 #[test]
 fn a_snapshot_with_a_session_of_a_later_entry_is_not_restored() {
-    let mut host = Host::new();
-    host.install(Term(1), 5, &[1, 6, 5, 0, 0], 3); // Session 6 was last used by entry 5.
-    let stopped = host.replica.stopped();
+    let mut cluster = new_follower();
+    install(&mut cluster, Term(1), 5, &[1, 6, 5, 0, 0], 3); // Session 6 was last used by entry 5.
+    let stopped = cluster.at(1).stopped();
     assert_matches!(stopped, Some(StopReason::Snapshot { what }) if what.contains("session table"));
 }
 
@@ -175,13 +195,13 @@ fn a_store_with_a_session_of_a_later_entry_or_with_the_highest_term_is_refused()
     for (term, session, used, is_odd) in
         [(2, 1, 1, false), (2, 1, 2, true), (2, 2, 1, true), (u64::MAX, 1, 1, true)]
     {
-        let head = postcard::to_allocvec(&(1_u8, ClusterId(1), member(1), Term(term), Index(1))).unwrap();
+        let head = postcard::to_allocvec(&(1_u8, ClusterId(7), member(1), Term(term), Index(1))).unwrap();
         let notes = [(vec![b'h'], head), (vec![b's', 0, 0, 0, 0, 0, 0, 0, session], vec![used, 0])];
         let state = || Empty(Some(Stored::new(Index(1), notes.clone())));
         let (mut files, config) = (short_log(), ReplicaConfig::default());
         let plan = ForcedBootstrap::plan((&JOURNAL, &files), (state(), &config), 1);
         assert_eq!(matches!(plan, Err(BootstrapError::Misfit(Misfit::Unreadable(_)))), is_odd);
-        let (journal, disk) = recover(&mut files).unwrap();
+        let (journal, disk) = recover(&mut files);
         let error = Replica::detached(config, journal, disk, state(), NOW, 1).err();
         assert_eq!(error.is_some_and(|error| error.to_string().contains("notes can't be read")), is_odd);
     }
@@ -190,25 +210,23 @@ fn a_store_with_a_session_of_a_later_entry_or_with_the_highest_term_is_refused()
 /// An earlier release could found such a cluster. The store is ahead of the log, as after an interrupted attempt.
 #[test]
 fn a_forced_bootstrap_needs_no_room_for_the_members_that_it_drops() {
-    let mut founding = voters();
+    let mut founding = voters(3);
     founding.learners = (4..40).map(member).collect();
     founding.addresses = (4..40).map(|id| (member(id), "a".repeat(200))).collect();
-    let (identity, mut files) =
-        (Identity { cluster: ClusterId(1), epoch: Epoch(0), member: member(1) }, Files::new());
-    journal::perform(&mut files, &journal::initialise(identity, &founding));
-    let head = postcard::to_allocvec(&(1_u8, ClusterId(1), member(1), Term(1), Index(5))).unwrap();
+    let mut files = directory(member(1), Epoch(0), &founding);
+    let head = postcard::to_allocvec(&(1_u8, ClusterId(7), member(1), Term(1), Index(5))).unwrap();
     let state = Empty(Some(Stored::new(Index(5), [(vec![b'h'], head)])));
     let plan = ForcedBootstrap::plan((&JOURNAL, &files), (state, &ReplicaConfig::default()), 1).unwrap();
     assert_eq!(plan.report().last.index, Index(5));
     plan.perform((Index(1 << 40), Duration::ZERO), &mut files, &mut perform).unwrap();
-    assert!(recover(&mut files).unwrap().1.configuration().members().eq([member(1)]));
+    assert!(recover(&mut files).1.configuration().members().eq([member(1)]));
 }
 
 #[test]
 fn entries_that_are_read_back_unasked_are_not_applied() {
     let mut files = short_log();
     let entries = read::contents(&read::view(&files)).unwrap().entries;
-    let mut raft = Raft::new(Config::default(), recover(&mut files).unwrap().1, NOW, 1).unwrap();
+    let mut raft = Raft::new(Config::default(), recover(&mut files).1, NOW, 1).unwrap();
     let mut applied = Vec::new();
     while let Some(action) = raft.poll_action() {
         if let Action::Load(request) = action {

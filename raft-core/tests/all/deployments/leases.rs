@@ -3,7 +3,8 @@
 use raft_core::replica::Outcome;
 use raft_core::{ChangeOutcome, Config, Epoch, FeatureLevel, ReadBasis, Span};
 
-use super::host::{Deployment, involves, member, settings};
+use super::settings;
+use crate::cluster::{Cluster, involves, member};
 
 fn with_leases(timeout_ms: u64) -> Config {
     Config {
@@ -14,28 +15,28 @@ fn with_leases(timeout_ms: u64) -> Config {
 }
 
 /// Server 1 leads. Each server has its own settings.
-fn mixed(configs: [Config; 3]) -> Deployment {
-    let mut cluster = Deployment::new(3, 2, settings(Config::default()));
+fn mixed(configs: [Config; 3]) -> Cluster {
+    let mut cluster = Cluster::timed(3, 2, settings(Config::default()));
     for (id, config) in (1..).zip(configs) {
         restart(&mut cluster, id, config);
     }
     cluster.make_leader(1);
-    cluster.write(1, "old");
+    cluster.write(1, 1);
     cluster.run(200);
     cluster
 }
 
-fn restart(cluster: &mut Deployment, id: u64, config: Config) {
+fn restart(cluster: &mut Cluster, id: u64, config: Config) {
     cluster.config.raft = config;
     cluster.start(id);
 }
 
-fn has_lease(cluster: &mut Deployment, id: u64) -> bool {
+fn has_lease(cluster: &mut Cluster, id: u64) -> bool {
     let now = cluster.now;
     cluster.at(id).raft().has_lease(now)
 }
 
-fn basis_of_a_read(cluster: &mut Deployment) -> ReadBasis {
+fn basis_of_a_read(cluster: &mut Cluster) -> ReadBasis {
     let now = cluster.now;
     let ticket = cluster.at(1).query(now, ());
     let Outcome::Answer(_, basis) = cluster.outcome(1, ticket) else { panic!("the read fails") };
@@ -45,8 +46,8 @@ fn basis_of_a_read(cluster: &mut Deployment) -> ReadBasis {
 /// Cuts server 1 off, while the hosts of the others say again and again that it is gone. Its lease must end before another server
 /// leads. Returns for how many milliseconds it has lasted.
 #[track_caller]
-fn replace_leader(cluster: &mut Deployment) -> u64 {
-    cluster.loses = |envelope| involves(envelope, 1);
+fn replace_leader(cluster: &mut Cluster) -> u64 {
+    cluster.network.drops = |envelope| involves(envelope, 1);
     let mut lasted = 0;
     cluster.run_until(|cluster| {
         let now = cluster.now;
@@ -93,7 +94,7 @@ fn a_grant_outlives_restarts_with_other_settings_and_a_damaged_log() {
         [(with_leases(300), false), (Config::default(), false), (Config::default(), true)]
     {
         let mut cluster = mixed([4_000; 3].map(with_leases));
-        cluster.loses = |envelope| involves(envelope, 1);
+        cluster.network.drops = |envelope| involves(envelope, 1);
         for id in [2, 3, 2, 3] {
             restart(&mut cluster, id, config.clone());
             cluster.run(50);
@@ -133,7 +134,7 @@ fn a_lowered_timeout_takes_full_effect_once_the_old_grants_have_ended() {
 #[test]
 fn a_grant_counts_only_once_it_is_durable() {
     let mut cluster = mixed([with_leases(300), Config::default(), Config::default()]);
-    cluster.syncs_take.insert(2, Span::from_millis(1_000));
+    cluster.hosts.sync_times.insert(2, Span::from_millis(1_000));
     let now = cluster.now;
     cluster.at(2).reconfigure(now, with_leases(300)).unwrap();
     let waited = cluster.run_until(|cluster| has_lease(cluster, 1));
@@ -142,10 +143,10 @@ fn a_grant_counts_only_once_it_is_durable() {
 
 #[test]
 fn newcomers_that_were_started_with_the_defaults_grant_nothing() {
-    let mut cluster = Deployment::led(1, 2, settings(with_leases(4_000)));
+    let mut cluster = Cluster::led(1, 2, settings(with_leases(4_000)));
     assert_eq!(basis_of_a_read(&mut cluster), ReadBasis::Lease);
     cluster.config.raft = Config::default();
-    [2, 3].into_iter().for_each(|id| _ = cluster.join(id, Epoch(0)));
+    [2, 3].into_iter().for_each(|id| cluster.join(id, Epoch(0)));
     cluster.change_voters(1, &[1, 2, 3]).unwrap();
     assert_eq!(cluster.change_outcome(), ChangeOutcome::Done);
     assert_eq!(replace_leader(&mut cluster), 0);
@@ -154,7 +155,7 @@ fn newcomers_that_were_started_with_the_defaults_grant_nothing() {
 #[test]
 fn a_cluster_at_the_lowest_feature_level_has_leases() {
     let mut cluster =
-        Deployment::led(3, 2, settings(Config { feature_level: FeatureLevel(0), ..with_leases(300) }));
+        Cluster::led(3, 2, settings(Config { feature_level: FeatureLevel(0), ..with_leases(300) }));
     cluster.run(200);
     assert_eq!(basis_of_a_read(&mut cluster), ReadBasis::Lease);
 }
@@ -172,7 +173,7 @@ fn the_place_of_a_grant_in_the_hard_state_does_not_change() {
 
 #[test]
 fn a_sole_voter_grants_nothing_and_so_waits_for_nothing() {
-    let mut cluster = Deployment::led(1, 2, settings(with_leases(10_000)));
+    let mut cluster = Cluster::led(1, 2, settings(with_leases(10_000)));
     restart(&mut cluster, 1, Config::default());
     assert!(cluster.run_until(|cluster| cluster.leader().is_some()) < 1_000);
 }

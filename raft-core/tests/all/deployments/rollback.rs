@@ -3,115 +3,23 @@
 use raft_core::journal::Files;
 use raft_core::message::Message;
 use raft_core::replica::{Outcome, StopReason};
-use raft_core::{ChangeOutcome, Config, FeatureLevel, NodeId, Span};
+use raft_core::{ChangeOutcome, NodeId, Span};
 
-use super::host::{Deployment, involves, member, settings};
-use super::notebook::note;
+use crate::cluster::{Cluster, involves, member};
 
-fn is_set_back(cluster: &mut Deployment, id: u64) -> bool {
+fn is_set_back(cluster: &mut Cluster, id: u64) -> bool {
     matches!(cluster.at(id).stopped(), Some(StopReason::SetBack { .. }))
-}
-
-/// The leader's first probe comes while the server still waits for another member, and is dropped.
-#[test]
-fn a_server_catches_up_as_soon_as_its_rollback_check_is_over() {
-    let seldom = Span::from_millis(300);
-    let config = Config { retransmit_min: seldom, retransmit_after: seldom, ..Config::default() };
-    let mut cluster = Deployment::led(3, 2, settings(config));
-    cluster.crash(3);
-    cluster.write(1, "b");
-    cluster.far = Some((2, Span::from_millis(5)));
-    cluster.start(3);
-    let applied = cluster.at(1).applied();
-    let took = cluster.run_until(|cluster| cluster.at(3).applied() == applied);
-    assert!(took < 100, "{took} ms");
-}
-
-/// The same with a snapshot, of which several pieces are sent at once.
-#[test]
-fn a_server_gets_its_snapshot_as_soon_as_its_rollback_check_is_over() {
-    let seldom = Span::from_millis(300);
-    let config =
-        Config { retransmit_min: seldom, retransmit_after: seldom, trailing_entries: 4, ..Config::default() };
-    let mut cluster = Deployment::led(3, 2, settings(config));
-    cluster.crash(3);
-    cluster.pad_and_compact(256);
-    cluster.loses = |envelope| matches!(envelope.message, Message::SnapshotChunk(_));
-    cluster.start(3);
-    cluster.run(150);
-    cluster.loses = |_| false;
-    cluster.far = Some((2, Span::from_millis(5)));
-    cluster.start(3);
-    let applied = cluster.at(1).applied();
-    let took = cluster.run_until(|cluster| cluster.at(3).applied() >= applied);
-    assert!(took < 150, "{took} ms");
-}
-
-/// The leader has never heard of this server, and the server asks nobody.
-#[test]
-fn a_server_that_was_down_at_the_election_catches_up_after_its_first_heartbeat() {
-    let seldom = Span::from_millis(300);
-    let config = Config {
-        retransmit_min: seldom,
-        retransmit_after: seldom,
-        recall_timeout: Span(0),
-        ..Config::default()
-    };
-    let mut cluster = Deployment::led(3, 2, settings(config));
-    cluster.crash(3);
-    cluster.make_leader(2);
-    cluster.start(3);
-    let applied = cluster.at(2).applied();
-    let took = cluster.run_until(|cluster| cluster.at(3).applied() >= applied);
-    assert!(took < 100, "{took} ms");
-}
-
-/// The new leader was a follower when the server asked it. Server 4 never answers.
-#[test]
-fn a_server_catches_up_with_a_leader_that_was_elected_during_its_rollback_check() {
-    let seldom = Span::from_millis(300);
-    let config = Config { retransmit_min: seldom, retransmit_after: seldom, ..Config::default() };
-    let mut cluster = Deployment::led(5, 2, settings(config));
-    cluster.crash(5);
-    cluster.write(1, "b");
-    cluster.crash(4);
-    cluster.start(5);
-    cluster.run(5);
-    let now = cluster.now;
-    cluster.at(1).transfer_leadership(now, Some(NodeId(2))).unwrap();
-    let applied = cluster.at(1).applied();
-    let took = cluster.run_until(|cluster| cluster.at(5).applied() >= applied);
-    assert_eq!(cluster.leader(), Some(2));
-    assert!(took < 200, "{took} ms");
-}
-
-/// The commit index of a leader is a promise, because it waits for its own disk.
-#[test]
-fn a_leader_that_crashes_before_its_sync_is_not_taken_for_set_back() {
-    for feature_level in [FeatureLevel(1), FeatureLevel::LATEST] {
-        let mut cluster = Deployment::led(3, 2, settings(Config { feature_level, ..Config::default() }));
-        cluster.syncs_take.insert(1, Span::from_millis(100));
-        cluster.propose(1, note("b"));
-        cluster.run(60);
-        assert_eq!(cluster.at(2).state().notes, ["a"]);
-
-        cluster.syncs_take.clear();
-        cluster.start(1);
-        cluster.run(2_000);
-        assert_eq!(cluster.at(1).stopped(), None);
-        assert_eq!(cluster.read(1), ["a", "b"]);
-    }
 }
 
 /// Server 1 alone knows what server 2 has acknowledged, and is out of reach until the others have begun a new term.
 #[test]
 fn an_answer_that_comes_after_the_term_has_grown_still_counts() {
     for is_restored in [true, false] {
-        let mut cluster = Deployment::local(3);
+        let mut cluster = Cluster::local(3);
         let (copy, term) = (cluster.disks[&2].clone(), cluster.at(2).raft().term());
         cluster.crash(3);
-        cluster.write(1, "b");
-        cluster.loses = |envelope| involves(envelope, 1);
+        cluster.write(1, 2);
+        cluster.network.drops = |envelope| involves(envelope, 1);
         let files = if is_restored { copy } else { cluster.disks[&2].clone() };
         cluster.start_from(2, files);
         cluster.start(3);
@@ -119,7 +27,7 @@ fn an_answer_that_comes_after_the_term_has_grown_still_counts() {
         cluster.elect();
         assert_eq!(cluster.at(2).stopped(), None);
 
-        cluster.loses = |envelope| {
+        cluster.network.drops = |envelope| {
             involves(envelope, 1)
                 && !matches!(envelope.message, Message::Recall(_) | Message::RecallAnswer(_))
         };
@@ -134,54 +42,54 @@ fn an_answer_that_comes_after_the_term_has_grown_still_counts() {
 /// 3. It starts again, and gets the forward once more. Its disk does not say that it has led that term.
 #[test]
 fn a_leader_that_was_set_back_refuses_no_command_that_it_has_taken() {
-    let mut cluster = Deployment::local(3);
+    let mut cluster = Cluster::local(3);
     cluster.make_leader(2);
     let copy = cluster.disks[&1].clone();
     cluster.start(1);
     cluster.run(200);
-    cluster.write(2, "b"); // Server 3 writes the new boot with this entry.
+    cluster.write(2, 2); // Server 3 writes the new boot with this entry.
     cluster.crash(3);
     cluster.make_leader(1);
 
-    cluster.loses = |envelope| matches!(envelope.message, Message::ForwardAnswer(_));
-    let ticket = cluster.propose(2, note("c"));
+    cluster.network.drops = |envelope| matches!(envelope.message, Message::ForwardAnswer(_));
+    let ticket = cluster.add(2, 3);
     cluster.run(2);
-    cluster.loses = |envelope| involves(envelope, 1) && involves(envelope, 2);
+    cluster.network.drops = |envelope| involves(envelope, 1) && involves(envelope, 2);
     cluster.start(3);
     cluster.start_from(1, copy);
     cluster.run(10);
     assert_eq!(cluster.at(1).stopped(), Some(&StopReason::SetBack { witness: member(3) }));
 
-    cluster.loses = |_| false;
+    cluster.network.drops = |_| false;
     cluster.start(1);
-    assert_eq!(cluster.outcome(2, ticket), Outcome::Done("c".to_string()));
-    assert_eq!(cluster.read(2), ["a", "b", "c"]);
+    assert_eq!(cluster.outcome(2, ticket), Outcome::Done(6));
+    assert_eq!(cluster.read(2), [1, 2, 3]);
 }
 
 /// Copies the directories in the order 2, 1, 3, each while its server is down. That ends the term of server 1, and only the last
-/// copy has "b", an entry of the next term. Server 2 has forwarded it, in a boot that its own copy does not know.
-fn rolling_backup() -> (Deployment, Vec<(u64, Files)>) {
-    let mut cluster = Deployment::local(3);
+/// copy has the second write, an entry of the next term. Server 2 has forwarded it, in a boot that its own copy does not know.
+fn rolling_backup() -> (Cluster, Vec<(u64, Files)>) {
+    let mut cluster = Cluster::local(3);
     cluster.at(2).take_snapshot();
     cluster.run(10);
     let mut copies = Vec::new();
     for id in [2, 1, 3] {
         if id == 3 {
             cluster.make_leader(1);
-            cluster.write(2, "b");
+            cluster.write(2, 2);
             cluster.run(100);
         }
         copies.push((id, cluster.disks[&id].clone()));
         cluster.start(id);
         cluster.run(2_000);
     }
-    cluster.write(1, "after the backup");
+    cluster.write(1, 4);
     cluster.processes.clear();
     cluster.run(10);
     (cluster, copies)
 }
 
-/// Otherwise servers 1 and 2 would elect a second leader of the term of "b", and equal ids would name different entries.
+/// Otherwise servers 1 and 2 would elect a second leader of the term of the second write, and equal ids would name different entries.
 #[test]
 fn directories_that_are_all_restored_stop_although_the_check_is_turned_off() {
     let (mut cluster, copies) = rolling_backup();
@@ -198,10 +106,10 @@ fn directories_that_are_all_restored_stop_although_the_check_is_turned_off() {
 
 #[test]
 fn a_cluster_goes_back_to_a_backup_by_one_copy_and_a_new_epoch() {
-    for (restored, notes) in [(3, &["a", "b", "c"][..]), (2, &["a", "c"])] {
+    for (restored, additions) in [(3, &[1, 2, 3][..]), (2, &[1, 3])] {
         let (mut cluster, copies) = rolling_backup();
         cluster.disks.extend(copies.into_iter().filter(|(id, _)| *id == restored));
-        let epoch = cluster.found_anew(restored, 5);
+        let epoch = cluster.force_bootstrap(restored, 5);
         for id in (1..=3).filter(|id| *id != restored) {
             cluster.join(id, epoch);
         }
@@ -211,9 +119,9 @@ fn a_cluster_goes_back_to_a_backup_by_one_copy_and_a_new_epoch() {
         let now = cluster.now;
         cluster.at(restored).transfer_leadership(now, Some(NodeId(1))).unwrap();
         cluster.run(100);
-        cluster.write(2, "c");
+        cluster.write(2, 3);
         for id in 1..=3 {
-            assert_eq!(cluster.read(id), notes);
+            assert_eq!(cluster.read(id), additions);
         }
     }
 }

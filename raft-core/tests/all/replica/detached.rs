@@ -6,386 +6,379 @@ use raft_core::replica::store::StoreError;
 use raft_core::replica::{Outcome, StopReason, Ticket};
 use raft_core::{Index, Limit, Refused, Span};
 
-use super::snapshots::compacting;
-use super::world::{Command, World, member};
+use super::compacting;
+use crate::cluster::{Cluster, Command, member};
 
 const SHORT: Span = Span::from_millis(100);
 
-/// The world with detached replicas, its leader and a follower.
-fn led(world: World) -> (World, u64, u64) {
-    let mut world = world.detached();
-    let leader = world.elect();
-    let follower = world.follower(leader);
-    (world, leader, follower)
+/// The cluster with detached replicas, its leader and a follower.
+fn led(cluster: Cluster) -> (Cluster, u64, u64) {
+    let mut cluster = cluster.detached();
+    let leader = cluster.elect();
+    let follower = cluster.follower(leader);
+    (cluster, leader, follower)
 }
 
-fn add(world: &mut World, id: u64, commands: usize) -> Vec<Ticket> {
-    (0..commands).map(|_| world.command(id, Command::Add(1))).collect()
+fn add(cluster: &mut Cluster, id: u64, commands: usize) -> Vec<Ticket> {
+    (0..commands).map(|_| cluster.submit(id, Command::Add(1))).collect()
 }
 
 /// Proposes a command. Returns the limit that refuses it, if one does.
-fn limit(world: &mut World, id: u64) -> Option<Limit> {
-    let ticket = world.command(id, Command::Add(1));
-    match world.reply(id, ticket) {
+fn limit(cluster: &mut Cluster, id: u64) -> Option<Limit> {
+    let ticket = cluster.submit(id, Command::Add(1));
+    match cluster.reply(id, ticket) {
         Some(Outcome::Refused(Refused::Busy(limit))) => Some(limit),
         None | Some(Outcome::Done(_)) => None,
         other => panic!("{other:?}"),
     }
 }
 
-fn answer(world: &World, id: u64, ticket: Ticket) -> Option<u64> {
-    world.reply(id, ticket).map(|outcome| match outcome {
-        Outcome::Answer(sum, _) => sum,
-        other => panic!("{other:?}"),
-    })
-}
-
 /// All state machines are quick again, and reach the same state.
-fn catch_up(world: &mut World) {
-    world.slow_machines.clear();
-    world.cut_off.clear();
-    world.pass(Span::from_millis(1_000));
-    world.assert_equal();
+fn catch_up(cluster: &mut Cluster) {
+    cluster.hosts.stalled_appliers.clear();
+    cluster.network.isolated.clear();
+    cluster.run(1_000);
+    cluster.assert_converged();
 }
 
 /// The follower misses so much that it is sent a snapshot.
-fn overtake(world: &mut World, leader: u64, follower: u64) {
-    world.cut_off = vec![follower];
-    add(world, leader, 100);
-    world.pass(Span::from_millis(1_000));
-    add(world, leader, 100);
-    world.cut_off.clear();
-    world.pass(Span::from_millis(1_000));
+fn overtake(cluster: &mut Cluster, leader: u64, follower: u64) {
+    cluster.network.isolated = vec![follower];
+    add(cluster, leader, 100);
+    cluster.run(1_000);
+    add(cluster, leader, 100);
+    cluster.network.isolated.clear();
+    cluster.run(1_000);
 }
 
 #[test]
 fn while_no_state_machine_returns_the_leader_stays_and_commits() {
-    let (mut world, leader, _) = led(World::new(3));
-    let before = world.at(leader).status();
-    world.slow_machines = vec![1, 2, 3];
-    let tickets = add(&mut world, leader, 3);
-    world.pass(Span::from_millis(11_000));
+    let (mut cluster, leader, _) = led(Cluster::new(3));
+    let before = cluster.at(leader).status();
+    cluster.hosts.stalled_appliers = vec![1, 2, 3];
+    let tickets = add(&mut cluster, leader, 3);
+    cluster.run(11_000);
     for id in 1..=3 {
-        let status = world.at(id).status();
+        let status = cluster.at(id).status();
         assert_eq!((status.term, status.leader), (before.term, Some(member(leader))));
-        assert_eq!((status.commit.0, world.at(id).applied()), (before.commit.0 + 3, before.commit));
+        assert_eq!((status.commit.0, cluster.at(id).applied()), (before.commit.0 + 3, before.commit));
     }
-    assert_eq!(world.at(leader).pending(), tickets);
-    catch_up(&mut world);
-    let replies: Vec<_> = tickets.iter().map(|ticket| world.reply(leader, *ticket).unwrap()).collect();
+    assert_eq!(cluster.at(leader).pending(), tickets);
+    catch_up(&mut cluster);
+    let replies: Vec<_> = tickets.iter().map(|ticket| cluster.reply(leader, *ticket).unwrap()).collect();
     assert_eq!(replies, [1, 2, 3].map(Outcome::Done));
 }
 
 #[test]
 fn members_whose_state_machines_do_not_return_elect_a_leader() {
-    let (mut world, leader, _) = led(World::new(3));
-    world.slow_machines = vec![1, 2, 3];
-    add(&mut world, leader, 1);
-    world.nodes.remove(&leader);
-    let next = world.elect();
-    let status = world.at(next).status();
-    assert_eq!((status.commit, world.state(next).sum), (status.last.index, 0));
+    let (mut cluster, leader, _) = led(Cluster::new(3));
+    cluster.hosts.stalled_appliers = vec![1, 2, 3];
+    add(&mut cluster, leader, 1);
+    cluster.crash(leader);
+    let next = cluster.elect();
+    let status = cluster.at(next).status();
+    assert_eq!((status.commit, cluster.state(next).sum), (status.last.index, 0));
 }
 
 #[test]
 fn a_work_whose_time_is_up_answers_its_clients_and_the_rest_comes_again() {
-    let (mut world, leader, _) = led(World::new(3));
-    (world.slow_machines, world.steps) = (vec![leader], 1);
-    let tickets: Vec<_> = (0..5).map(|_| world.propose(leader, None, 1)).collect();
-    world.settle();
+    let (mut cluster, leader, _) = led(Cluster::new(3));
+    (cluster.hosts.stalled_appliers, cluster.hosts.work_items_max) = (vec![leader], Some(2));
+    let tickets: Vec<_> = (0..5).map(|_| cluster.add(leader, 1)).collect();
+    cluster.settle();
     for (left, done) in [(5, 2), (3, 4), (1, 5)] {
-        assert_eq!(world.work(leader), Some(format!("{left} entries, 0 queries")));
-        world.finish_work(leader);
-        assert_eq!(world.at(leader).pending(), tickets[done..]);
-        assert_eq!(world.reply(leader, tickets[done - 1]), Some(Outcome::Done(done as u64)));
+        assert_eq!(cluster.work(leader), Some(format!("{left} entries, 0 queries")));
+        cluster.finish_work(leader);
+        assert_eq!(cluster.at(leader).pending(), tickets[done..]);
+        assert_eq!(cluster.reply(leader, tickets[done - 1]), Some(Outcome::Done(done as u64)));
     }
-    assert_eq!(world.work(leader), None);
-    world.assert_equal();
+    assert_eq!(cluster.work(leader), None);
+    cluster.assert_converged();
 }
 
 #[test]
 fn a_query_waits_for_the_commands_that_were_answered_elsewhere() {
-    let (mut world, leader, follower) = led(World::new(3));
-    (world.slow_machines, world.steps) = (vec![follower], 0);
-    add(&mut world, leader, 3);
-    let ticket = world.query(follower);
-    world.settle();
+    let (mut cluster, leader, follower) = led(Cluster::new(3));
+    (cluster.hosts.stalled_appliers, cluster.hosts.work_items_max) = (vec![follower], Some(1));
+    add(&mut cluster, leader, 3);
+    let ticket = cluster.query(follower);
+    cluster.settle();
     for _ in 0..3 {
-        assert_eq!(answer(&world, follower, ticket), None);
-        world.finish_work(follower);
+        assert_eq!(cluster.answer(follower, ticket), None);
+        cluster.finish_work(follower);
     }
-    assert_eq!(answer(&world, follower, ticket), Some(3));
+    assert_eq!(cluster.answer(follower, ticket), Some(3));
 }
 
 #[test]
 fn a_query_whose_time_ends_during_its_work_has_one_reply() {
-    let (mut world, leader, _) = led(World::new(3));
-    world.slow_machines = vec![leader];
-    let ticket = world.query(leader);
-    world.pass(world.config.raft.read_timeout);
-    assert_eq!(world.work(leader).unwrap(), "0 entries, 1 queries");
-    world.finish_work(leader);
-    assert_eq!(world.reply(leader, ticket), Some(Outcome::Refused(Refused::TimedOut)));
+    let (mut cluster, leader, _) = led(Cluster::new(3));
+    cluster.hosts.stalled_appliers = vec![leader];
+    let ticket = cluster.query(leader);
+    cluster.run_for(cluster.config.raft.read_timeout);
+    assert_eq!(cluster.work(leader).unwrap(), "0 entries, 1 queries");
+    cluster.finish_work(leader);
+    assert_eq!(cluster.reply(leader, ticket), Some(Outcome::Refused(Refused::TimedOut)));
 }
 
 #[test]
 fn queries_get_works_of_their_own_if_commands_use_up_the_time() {
-    let (mut world, leader, _) = led(World::new(3));
-    (world.slow_machines, world.steps) = (vec![leader], 0);
-    add(&mut world, leader, 2);
-    let tickets: Vec<_> = (0..20).map(|_| world.query(leader)).collect();
-    add(&mut world, leader, 10);
-    world.finish_work(leader);
-    world.finish_work(leader);
-    assert_eq!(world.work(leader).unwrap(), "0 entries, 19 queries");
-    world.finish_work(leader);
-    assert_eq!(world.work(leader).unwrap(), "10 entries, 18 queries", "they take turns");
-    world.finish_work(leader);
-    world.steps = u32::MAX;
-    world.finish_work(leader);
-    assert!(tickets.iter().all(|ticket| answer(&world, leader, *ticket).is_some_and(|sum| sum >= 2)));
-    assert_eq!(world.state(leader).sum, 3);
+    let (mut cluster, leader, _) = led(Cluster::new(3));
+    (cluster.hosts.stalled_appliers, cluster.hosts.work_items_max) = (vec![leader], Some(1));
+    add(&mut cluster, leader, 2);
+    let tickets: Vec<_> = (0..20).map(|_| cluster.query(leader)).collect();
+    add(&mut cluster, leader, 10);
+    cluster.finish_work(leader);
+    cluster.finish_work(leader);
+    assert_eq!(cluster.work(leader).unwrap(), "0 entries, 19 queries");
+    cluster.finish_work(leader);
+    assert_eq!(cluster.work(leader).unwrap(), "10 entries, 18 queries", "they take turns");
+    cluster.finish_work(leader);
+    cluster.hosts.work_items_max = None;
+    cluster.finish_work(leader);
+    assert!(tickets.iter().all(|ticket| cluster.answer(leader, *ticket).is_some_and(|sum| sum >= 2)));
+    assert_eq!(cluster.state(leader).sum, 3);
 }
 
 #[test]
 fn commands_are_refused_while_they_would_wait_too_long_and_no_longer() {
-    let (mut world, leader, follower) = led(World::new(3));
+    let (mut cluster, leader, follower) = led(Cluster::new(3));
     // If a follower kept up, it would get the leadership.
-    (world.slow_machines, world.steps) = (vec![1, 2, 3], 0);
-    let tickets = add(&mut world, leader, 80);
+    (cluster.hosts.stalled_appliers, cluster.hosts.work_items_max) = (vec![1, 2, 3], Some(1));
+    let tickets = add(&mut cluster, leader, 80);
     // Each command takes 100 ms, so 50 of them are half of `proposal_timeout`.
-    let apply = |world: &mut World, commands| {
+    let apply = |cluster: &mut Cluster, commands| {
         for _ in 0..commands {
-            world.pass(SHORT);
-            world.finish_work(leader);
+            cluster.run_for(SHORT);
+            cluster.finish_work(leader);
         }
     };
-    apply(&mut world, 20);
-    assert_eq!(world.at(leader).apply_wait(), Span::from_millis(6_000));
-    let last = world.at(leader).status().last;
-    assert_eq!(limit(&mut world, leader), Some(Limit::Proposals));
-    assert_eq!(limit(&mut world, follower), Some(Limit::OfLeader));
-    assert_eq!(world.at(leader).status().last, last, "a refusal has no effect");
-    apply(&mut world, 10);
-    assert_eq!([(); 2].map(|()| limit(&mut world, leader)), [None, Some(Limit::Proposals)]);
-    apply(&mut world, 51 + 1); // One work is the digest at the end of the burst.
-    assert_eq!((world.at(leader).apply_wait(), world.state(leader).sum), (Span(0), 81));
-    assert!(tickets.iter().all(|ticket| matches!(world.reply(leader, *ticket), Some(Outcome::Done(_)))));
+    apply(&mut cluster, 20);
+    assert_eq!(cluster.at(leader).apply_wait(), Span::from_millis(6_000));
+    let last = cluster.at(leader).status().last;
+    assert_eq!(limit(&mut cluster, leader), Some(Limit::Proposals));
+    assert_eq!(limit(&mut cluster, follower), Some(Limit::OfLeader));
+    assert_eq!(cluster.at(leader).status().last, last, "a refusal has no effect");
+    apply(&mut cluster, 10);
+    assert_eq!([(); 2].map(|()| limit(&mut cluster, leader)), [None, Some(Limit::Proposals)]);
+    apply(&mut cluster, 51 + 1); // One work is the digest at the end of the burst.
+    assert_eq!((cluster.at(leader).apply_wait(), cluster.state(leader).sum), (Span(0), 81));
+    assert!(tickets.iter().all(|ticket| matches!(cluster.reply(leader, *ticket), Some(Outcome::Done(_)))));
 }
 
 #[test]
 fn a_slow_follower_refuses_its_own_clients_alone() {
-    let (mut world, leader, follower) = led(World::new(3));
-    world.slow_machines = vec![follower];
-    add(&mut world, leader, 1);
-    world.pass(Span::from_millis(4_900));
-    assert_eq!(limit(&mut world, follower), None);
-    world.pass(Span::from_millis(200));
-    assert_eq!([follower, leader].map(|id| limit(&mut world, id)), [Some(Limit::Proposals), None]);
-    catch_up(&mut world);
-    assert_eq!(limit(&mut world, follower), None);
+    let (mut cluster, leader, follower) = led(Cluster::new(3));
+    cluster.hosts.stalled_appliers = vec![follower];
+    add(&mut cluster, leader, 1);
+    cluster.run(4_900);
+    assert_eq!(limit(&mut cluster, follower), None);
+    cluster.run(200);
+    assert_eq!([follower, leader].map(|id| limit(&mut cluster, id)), [Some(Limit::Proposals), None]);
+    catch_up(&mut cluster);
+    assert_eq!(limit(&mut cluster, follower), None);
 }
 
 #[test]
 fn a_state_machine_that_was_quick_and_then_hangs_has_commands_refused() {
-    let (mut world, leader, _) = led(World::new(3));
-    world.slow_machines = vec![leader];
-    add(&mut world, leader, 40);
-    world.finish_work(leader);
-    add(&mut world, leader, 1);
-    world.finish_work(leader);
-    world.pass(Span::from_millis(5_100));
-    assert_eq!(limit(&mut world, leader), Some(Limit::Proposals));
+    let (mut cluster, leader, _) = led(Cluster::new(3));
+    cluster.hosts.stalled_appliers = vec![leader];
+    add(&mut cluster, leader, 40);
+    cluster.finish_work(leader);
+    add(&mut cluster, leader, 1);
+    cluster.finish_work(leader);
+    cluster.run(5_100);
+    assert_eq!(limit(&mut cluster, leader), Some(Limit::Proposals));
 }
 
 #[test]
 fn queries_without_a_rest_refuse_no_command() {
-    let (mut world, leader, _) = led(World::new(3));
-    world.slow_machines = vec![leader];
-    world.query(leader);
-    world.settle();
+    let (mut cluster, leader, _) = led(Cluster::new(3));
+    cluster.hosts.stalled_appliers = vec![leader];
+    cluster.query(leader);
+    cluster.settle();
     for _ in 0..6 {
-        world.query(leader);
-        world.pass(Span::from_millis(1_000));
-        world.finish_work(leader);
+        cluster.query(leader);
+        cluster.run(1_000);
+        cluster.finish_work(leader);
     }
-    assert_eq!(limit(&mut world, leader), None);
+    assert_eq!(limit(&mut cluster, leader), None);
 }
 
 #[test]
 fn what_waits_for_a_state_machine_is_on_the_disk_and_not_in_memory() {
-    let (mut world, leader, follower) = led(compacting());
-    world.slow_machines = vec![follower];
-    add(&mut world, leader, 300);
-    let status = world.at(follower).status();
+    let (mut cluster, leader, follower) = led(compacting());
+    cluster.hosts.stalled_appliers = vec![follower];
+    add(&mut cluster, leader, 300);
+    let status = cluster.at(follower).status();
     assert!(status.commit > Index(300) && status.log_bytes <= 1_000, "{status:?}");
     let mut works = 0;
-    while world.work(follower).is_some() && works < 1_000 {
-        let before = world.state(follower).sum;
-        world.finish_work(follower);
-        assert!(world.state(follower).sum - before <= 30, "a work has at most `apply_bytes_max`");
+    while cluster.work(follower).is_some() && works < 1_000 {
+        let before = cluster.state(follower).sum;
+        cluster.finish_work(follower);
+        assert!(cluster.state(follower).sum - before <= 30, "a work has at most `apply_bytes_max`");
         works += 1;
     }
-    assert_eq!(world.state(follower).sum, 300);
+    assert_eq!(cluster.state(follower).sum, 300);
 }
 
 #[test]
 fn a_snapshot_has_the_state_of_its_index_while_entries_wait() {
-    let (mut world, leader, _) = led(World::new(3));
-    (world.slow_machines, world.steps) = (vec![leader], 0);
-    add(&mut world, leader, 5);
-    world.at(leader).take_snapshot();
-    world.finish_work(leader);
-    let applied = world.at(leader).applied();
-    assert!(world.work(leader).unwrap().starts_with("freeze"));
-    add(&mut world, leader, 1);
-    world.finish_work(leader);
-    assert_eq!(world.at(leader).status().snapshot.index, applied);
-    world.restart(leader);
-    catch_up(&mut world);
-    assert_eq!(world.state(leader).sum, 6);
+    let (mut cluster, leader, _) = led(Cluster::new(3));
+    (cluster.hosts.stalled_appliers, cluster.hosts.work_items_max) = (vec![leader], Some(1));
+    add(&mut cluster, leader, 5);
+    cluster.at(leader).take_snapshot();
+    cluster.finish_work(leader);
+    let applied = cluster.at(leader).applied();
+    assert!(cluster.work(leader).unwrap().starts_with("freeze"));
+    add(&mut cluster, leader, 1);
+    cluster.finish_work(leader);
+    assert_eq!(cluster.at(leader).status().snapshot.index, applied);
+    cluster.start(leader);
+    catch_up(&mut cluster);
+    assert_eq!(cluster.state(leader).sum, 6);
 }
 
 #[test]
 fn what_a_damaged_state_returns_reaches_no_client() {
-    let (mut world, leader, follower) = led(World::new(3));
-    world.slow_machines = vec![follower];
-    add(&mut world, leader, 1);
-    let (out, query) = (world.command(follower, Command::Add(1)), world.query(follower));
-    world.settle();
-    world.finish_work(follower);
-    assert_eq!(world.work(follower).unwrap(), "1 entries, 1 queries");
-    let waiting = world.command(follower, Command::Add(1));
-    let now = world.now;
-    world.at(follower).request_snapshot(now).unwrap();
-    world.finish_work(follower);
-    assert_eq!(world.reply(follower, out), Some(Outcome::Unknown));
-    assert_eq!((world.reply(follower, query), world.state(follower).sum), (None, 2));
-    catch_up(&mut world);
-    assert!(!world.at(follower).is_damaged());
-    assert_eq!(world.reply(follower, waiting), Some(Outcome::Unknown));
-    assert_eq!(answer(&world, follower, query), Some(3));
+    let (mut cluster, leader, follower) = led(Cluster::new(3));
+    cluster.hosts.stalled_appliers = vec![follower];
+    add(&mut cluster, leader, 1);
+    let (out, query) = (cluster.submit(follower, Command::Add(1)), cluster.query(follower));
+    cluster.settle();
+    cluster.finish_work(follower);
+    assert_eq!(cluster.work(follower).unwrap(), "1 entries, 1 queries");
+    let waiting = cluster.submit(follower, Command::Add(1));
+    let now = cluster.now;
+    cluster.at(follower).request_snapshot(now).unwrap();
+    cluster.finish_work(follower);
+    assert_eq!(cluster.reply(follower, out), Some(Outcome::Unknown));
+    assert_eq!((cluster.reply(follower, query), cluster.state(follower).sum), (None, 2));
+    catch_up(&mut cluster);
+    assert!(!cluster.at(follower).is_damaged());
+    assert_eq!(cluster.reply(follower, waiting), Some(Outcome::Unknown));
+    assert_eq!(cluster.answer(follower, query), Some(3));
 }
 
 #[test]
 fn queries_that_end_late_do_not_pass_for_the_restore_of_a_damaged_state() {
-    let (mut world, leader, follower) = led(World::new(3));
-    add(&mut world, leader, 1);
-    world.pass(SHORT);
-    world.slow_machines = vec![follower];
-    world.query(follower);
-    world.settle();
-    assert_eq!(world.work(follower).unwrap(), "0 entries, 1 queries");
-    let (now, applied) = (world.now, world.at(follower).applied());
-    world.at(follower).request_snapshot(now).unwrap();
-    world.pass(SHORT);
-    assert_eq!(world.at(follower).status().snapshot.index, applied);
-    add(&mut world, leader, 1);
-    world.pass(SHORT);
-    world.finish_work(follower);
-    assert!(world.work(follower).unwrap().starts_with("restore"));
-    catch_up(&mut world);
-    assert_eq!(world.state(follower).sum, 2);
+    let (mut cluster, leader, follower) = led(Cluster::new(3));
+    add(&mut cluster, leader, 1);
+    cluster.run_for(SHORT);
+    cluster.hosts.stalled_appliers = vec![follower];
+    cluster.query(follower);
+    cluster.settle();
+    assert_eq!(cluster.work(follower).unwrap(), "0 entries, 1 queries");
+    let (now, applied) = (cluster.now, cluster.at(follower).applied());
+    cluster.at(follower).request_snapshot(now).unwrap();
+    cluster.run_for(SHORT);
+    assert_eq!(cluster.at(follower).status().snapshot.index, applied);
+    add(&mut cluster, leader, 1);
+    cluster.run_for(SHORT);
+    cluster.finish_work(follower);
+    assert!(cluster.work(follower).unwrap().starts_with("restore"));
+    catch_up(&mut cluster);
+    assert_eq!(cluster.state(follower).sum, 2);
 }
 
 #[test]
 fn a_snapshot_that_is_requested_during_a_freeze_is_that_one() {
-    let (mut world, leader, _) = led(World::new(3));
-    add(&mut world, leader, 1);
-    world.slow_machines = vec![leader];
-    world.at(leader).take_snapshot();
-    world.settle();
-    world.at(leader).take_snapshot();
-    world.finish_work(leader);
-    let snapshot = world.at(leader).status().snapshot;
-    assert_eq!(snapshot.index, world.at(leader).applied());
-    add(&mut world, leader, 1);
-    catch_up(&mut world);
-    assert_eq!(world.at(leader).status().snapshot, snapshot);
+    let (mut cluster, leader, _) = led(Cluster::new(3));
+    add(&mut cluster, leader, 1);
+    cluster.hosts.stalled_appliers = vec![leader];
+    cluster.at(leader).take_snapshot();
+    cluster.settle();
+    cluster.at(leader).take_snapshot();
+    cluster.finish_work(leader);
+    let snapshot = cluster.at(leader).status().snapshot;
+    assert_eq!(snapshot.index, cluster.at(leader).applied());
+    add(&mut cluster, leader, 1);
+    catch_up(&mut cluster);
+    assert_eq!(cluster.at(leader).status().snapshot, snapshot);
 }
 
 #[test]
 fn a_state_that_is_found_damaged_during_its_freeze_is_not_written() {
-    let (mut world, leader, follower) = led(World::new(3));
-    add(&mut world, leader, 1);
-    world.slow_machines = vec![follower];
-    world.at(follower).take_snapshot();
-    world.settle();
-    let now = world.now;
-    world.at(follower).request_snapshot(now).unwrap();
-    world.cut_off = vec![follower];
-    world.finish_work(follower);
-    assert_eq!(world.at(follower).status().snapshot.index, Index(0));
-    catch_up(&mut world);
-    add(&mut world, leader, 1);
-    world.at(follower).take_snapshot();
-    world.settle();
-    assert_eq!(world.at(follower).status().snapshot.index, world.at(follower).applied());
+    let (mut cluster, leader, follower) = led(Cluster::new(3));
+    add(&mut cluster, leader, 1);
+    cluster.hosts.stalled_appliers = vec![follower];
+    cluster.at(follower).take_snapshot();
+    cluster.settle();
+    let now = cluster.now;
+    cluster.at(follower).request_snapshot(now).unwrap();
+    cluster.network.isolated = vec![follower];
+    cluster.finish_work(follower);
+    assert_eq!(cluster.at(follower).status().snapshot.index, Index(0));
+    catch_up(&mut cluster);
+    add(&mut cluster, leader, 1);
+    cluster.at(follower).take_snapshot();
+    cluster.settle();
+    assert_eq!(cluster.at(follower).status().snapshot.index, cluster.at(follower).applied());
 }
 
 #[test]
 fn entries_that_wait_are_applied_before_the_snapshot_that_follows_them() {
-    let (mut world, leader, follower) = led(compacting());
-    world.slow_machines = vec![follower];
-    let tickets = add(&mut world, follower, 2);
-    overtake(&mut world, leader, follower);
-    assert!(world.at(follower).status().snapshot.index > Index(100));
-    catch_up(&mut world);
-    assert_eq!(world.reply(follower, tickets[1]), Some(Outcome::Done(2)));
+    let (mut cluster, leader, follower) = led(compacting());
+    cluster.hosts.stalled_appliers = vec![follower];
+    let tickets = add(&mut cluster, follower, 2);
+    overtake(&mut cluster, leader, follower);
+    assert!(cluster.at(follower).status().snapshot.index > Index(100));
+    catch_up(&mut cluster);
+    assert_eq!(cluster.reply(follower, tickets[1]), Some(Outcome::Done(2)));
 }
 
 #[test]
 fn a_restore_whose_snapshot_is_replaced_meanwhile_gives_way_to_the_next() {
-    let (mut world, leader, follower) = led(compacting());
-    world.slow_machines = vec![follower];
-    overtake(&mut world, leader, follower);
-    let first = world.at(follower).status().snapshot;
-    overtake(&mut world, leader, follower);
-    let second = world.at(follower).status().snapshot;
+    let (mut cluster, leader, follower) = led(compacting());
+    cluster.hosts.stalled_appliers = vec![follower];
+    overtake(&mut cluster, leader, follower);
+    let first = cluster.at(follower).status().snapshot;
+    overtake(&mut cluster, leader, follower);
+    let second = cluster.at(follower).status().snapshot;
     assert!(second > first);
     for snapshot in [first, second] {
-        assert_eq!(world.work(follower), Some(format!("restore {snapshot}")));
-        world.finish_work(follower);
+        assert_eq!(cluster.work(follower), Some(format!("restore {snapshot}")));
+        cluster.finish_work(follower);
     }
-    assert_eq!(world.at(follower).applied(), second.index);
-    catch_up(&mut world);
+    assert_eq!(cluster.at(follower).applied(), second.index);
+    catch_up(&mut cluster);
 }
 
 #[test]
 fn a_snapshot_that_can_not_be_read_stops_the_node() {
-    let (mut world, leader, follower) = led(compacting());
-    world.slow_machines = vec![follower];
-    overtake(&mut world, leader, follower);
-    world.nodes.get_mut(&follower).unwrap().files.retain(|name, _| !name.starts_with("sn"));
-    world.finish_work(follower);
-    assert_matches!(world.at(follower).stopped(), Some(StopReason::Snapshot { .. }));
-    assert_eq!((world.work(follower), world.state(follower).sum), (None, 0));
+    let (mut cluster, leader, follower) = led(compacting());
+    cluster.hosts.stalled_appliers = vec![follower];
+    overtake(&mut cluster, leader, follower);
+    cluster.disk(follower).retain(|name, _| !name.starts_with("sn"));
+    cluster.finish_work(follower);
+    assert_matches!(cluster.at(follower).stopped(), Some(StopReason::Snapshot { .. }));
+    assert_eq!((cluster.work(follower), cluster.state(follower).sum), (None, 0));
 }
 
 #[test]
 fn a_failed_applier_stops_the_node_and_ends_its_requests() {
-    let (mut world, leader, _) = led(World::new(3));
-    world.slow_machines = vec![leader];
-    let (command, query) = (world.command(leader, Command::Add(1)), world.query(leader));
-    let (now, applied) = (world.now, world.at(leader).applied());
-    world.at(leader).handle_applier_failed(now, StoreError::new("no more handles"));
-    world.finish_work(leader);
-    assert!(world.at(leader).stopped().unwrap().to_string().contains("no more handles"));
-    assert_eq!(world.reply(leader, command), Some(Outcome::Unknown));
-    assert_eq!(world.reply(leader, query), Some(Outcome::Refused(Refused::Stopped)));
-    assert_eq!((world.at(leader).applied(), world.work(leader)), (applied, None));
+    let (mut cluster, leader, _) = led(Cluster::new(3));
+    cluster.hosts.stalled_appliers = vec![leader];
+    let (command, query) = (cluster.submit(leader, Command::Add(1)), cluster.query(leader));
+    let (now, applied) = (cluster.now, cluster.at(leader).applied());
+    cluster.at(leader).handle_applier_failed(now, StoreError::new("no more handles"));
+    cluster.finish_work(leader);
+    assert!(cluster.at(leader).stopped().unwrap().to_string().contains("no more handles"));
+    assert_eq!(cluster.reply(leader, command), Some(Outcome::Unknown));
+    assert_eq!(cluster.reply(leader, query), Some(Outcome::Refused(Refused::Stopped)));
+    assert_eq!((cluster.at(leader).applied(), cluster.work(leader)), (applied, None));
 }
 
 #[test]
 fn a_leader_whose_state_machine_alone_hangs_hands_over_to_a_voter_that_keeps_up() {
     for slow in [0, 1] {
-        let (mut world, leader, _) = led(World::new(3));
+        let (mut cluster, leader, _) = led(Cluster::new(3));
         let mut others: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
-        world.slow_machines = vec![leader, others.remove(slow)];
-        add(&mut world, leader, 1);
-        world.pass(Span::from_millis(1_500));
-        assert!(world.at(leader).raft().is_leader());
-        world.pass(Span::from_millis(200));
-        assert_eq!(world.at(leader).status().leader, Some(member(others[0])));
+        cluster.hosts.stalled_appliers = vec![leader, others.remove(slow)];
+        add(&mut cluster, leader, 1);
+        cluster.run(1_500);
+        assert!(cluster.at(leader).raft().is_leader());
+        cluster.run(200);
+        assert_eq!(cluster.at(leader).status().leader, Some(member(others[0])));
     }
 }

@@ -1,135 +1,38 @@
-//! The flight recorder. Every world of these tests is recorded, and each node must run again in the same way.
+//! The flight recorder. An audited cluster replays all its recordings when it is dropped; these tests cover the rest.
 
-use std::sync::{Arc, Mutex};
-
-use raft_core::journal::{Files as Disk, JournalConfig, OnDamage, Recovery, initialise, perform};
+use raft_core::journal::{JournalConfig, OnDamage, Recovery};
 use raft_core::message::Message;
 use raft_core::replica::erased::{AnyCommand, AnyMachine};
-use raft_core::replica::recording::{Ending, Event, FormatError, Head, Part, Reader, Recorder, Tape};
-use raft_core::replica::{Applier, ReplicaAction, ReplicaConfig, StateMachine};
-use raft_core::snapshot::Sink;
-use raft_core::{Boot, Configuration, Instant, Span};
+use raft_core::replica::recording::{Ending, Event, FormatError, Reader, Recorder};
+use raft_core::replica::{ReplicaAction, ReplicaConfig};
+use raft_core::{Boot, Epoch, Instant};
 
-use super::snapshots::compacting;
-use super::world::{Command, Counter, World, identity, member};
-
-/// The recordings of a node, oldest first.
-pub(crate) type Files = Arc<Mutex<Vec<Vec<u8>>>>;
-
-struct Into<'a>(&'a mut Vec<u8>);
-
-impl Sink for Into<'_> {
-    fn write(&mut self, bytes: &[u8]) {
-        self.0.extend_from_slice(bytes);
-    }
-}
-
-fn head_and_tape<S: StateMachine + 'static>(recorder: &Recorder<S>, files: Files) -> (Head, Tape<S::Image>) {
-    let head = Head {
-        program: "test".into(),
-        version: "1".into(),
-        build: 0,
-        member: recorder.raft().identity().member,
-        boot: recorder.raft().boot(),
-        number: 0,
-        clock_began_us: 0,
-    };
-    let tape = Box::new(move |part: Part<S::Image>| {
-        let mut files = files.lock().unwrap();
-        if part.is_start() {
-            files.push(Vec::new());
-        }
-        part.write(&mut Into(files.last_mut().unwrap()));
-        true
-    });
-    (head, tape)
-}
-
-/// Records a node that has just started.
-pub(crate) fn record(recorder: &mut Recorder<Counter>, applier: Option<&Applier<Counter>>, files: Files) {
-    let (head, tape) = head_and_tape(recorder, files);
-    match applier {
-        Some(applier) => assert!(recorder.record_detached(head, tape, applier)),
-        None => recorder.record(head, tape),
-    }
-}
-
-/// A recording that gave the same actions again.
-#[derive(Debug)]
-pub(crate) struct Played {
-    boot: Boot,
-    rounds: u64,
-    first: u64,
-    last: Option<u64>,
-}
-
-impl Played {
-    /// The next recording of a boot begins with the state in which the one before it ended.
-    pub(crate) fn check_follows(&self, before: Option<&Played>) {
-        if let Some(before) = before.filter(|before| before.boot == self.boot) {
-            assert_eq!(before.last, Some(self.first));
-        }
-    }
-}
-
-/// Runs a recording again. The error is the event at which the node did something else.
-pub(crate) fn replay(file: &[u8]) -> Result<Played, String> {
-    let mut reader = Reader::open(file).unwrap();
-    let mut player = reader.player::<Counter>().unwrap();
-    let (mut events, mut rounds) = (0, 0);
-    while let Some(told) = reader.next_event::<Counter>().unwrap() {
-        events += 1;
-        match told.event {
-            Event::Polled { actions, is_all, digest } => {
-                for _ in 0..actions {
-                    if player.poll_action().is_none() {
-                        return Err(format!("event {events}: an action is missing"));
-                    }
-                }
-                if is_all && let Some(action) = player.poll_action() {
-                    return Err(format!("event {events}: one more action: {action:?}"));
-                }
-                if player.digest() != digest {
-                    return Err(format!("event {events}: other actions"));
-                }
-                rounds += 1;
-            }
-            Event::Checkpoint(due) => {
-                let found = player.checkpoint();
-                if found != due {
-                    return Err(format!("event {events}: {found} instead of {due}"));
-                }
-            }
-            event => drop(player.tell(told.now, event, told.restored)),
-        }
-    }
-    assert_eq!(reader.ending(), Some(Ending::Whole));
-    let (boot, first, last) = (reader.head().boot, reader.image_digest(), player.image_digest());
-    Ok(Played { boot, rounds, first, last })
-}
+use super::compacting;
+use crate::cluster::recordings::{Recordings, head_and_tape, record, replay};
+use crate::cluster::{Cluster, Command, Counter, directory, member, voters};
 
 fn recorded() -> Vec<u8> {
-    let mut world = World::new(3);
-    let leader = world.elect();
+    let mut cluster = Cluster::new(3);
+    let leader = cluster.elect();
     for by in 0..20 {
-        world.propose(leader, None, by);
-        world.pass(Span::from_millis(300));
+        cluster.add(leader, by);
+        cluster.run(300);
     }
-    let files = world.files[&leader].lock().unwrap();
+    let files = cluster.hosts.recordings[&leader].lock().unwrap();
     files.iter().max_by_key(|file| file.len()).unwrap().clone()
 }
 
 #[test]
 fn a_state_that_changes_by_itself_is_found() {
-    let mut world = World::new(3);
-    let leader = world.elect();
-    world.propose(leader, None, 1);
-    world.pass(Span::from_millis(100));
-    world.state_mut(leader).sum += 1;
-    world.propose(leader, None, 1);
-    world.pass(Span::from_millis(2_000));
-    world.at(leader).end();
-    let files = world.files[&leader].lock().unwrap().clone();
+    let mut cluster = Cluster::new(3);
+    let leader = cluster.elect();
+    cluster.add(leader, 1);
+    cluster.run(100);
+    cluster.state_mut(leader).sum += 1;
+    cluster.add(leader, 1);
+    cluster.run(2_000);
+    cluster.at(leader).end();
+    let files = cluster.hosts.recordings[&leader].lock().unwrap().clone();
     let results: Vec<_> = files.iter().map(|file| replay(file)).collect();
     assert!(results.iter().any(Result::is_err), "{results:?}");
 }
@@ -137,8 +40,8 @@ fn a_state_that_changes_by_itself_is_found() {
 /// The burst is longer than a replica admits.
 #[test]
 fn commands_that_were_not_held_are_not_held_in_a_replay() {
-    let (mut disk, files, now) = (Disk::default(), Files::default(), Instant(1_000_000));
-    perform(&mut disk, &initialise(identity(1), &Configuration::of_voters([member(1)])));
+    let (disk, files, now) =
+        (directory(member(1), Epoch(0), &voters(1)), Recordings::default(), Instant(1_000_000));
     let journal = JournalConfig { segment_bytes: 4 << 20, ..JournalConfig::default() };
     let recovery = Recovery::start(journal, &disk, OnDamage::Refuse).unwrap();
     let (journal, restored) = recovery.finish();
@@ -223,26 +126,26 @@ fn other_files_are_refused_with_the_reason() {
 
 #[test]
 fn a_recording_that_is_asked_for_while_a_snapshot_comes_in_begins_after_it() {
-    for mut world in [compacting(), compacting().detached()] {
-        let leader = world.elect();
-        let away = world.follower(leader);
-        world.cut_off = vec![away];
-        world.pass(world.config.raft.election_timeout);
+    for mut cluster in [compacting(), compacting().detached()] {
+        let leader = cluster.elect();
+        let away = cluster.follower(leader);
+        cluster.network.isolated = vec![away];
+        cluster.run_for(cluster.config.raft.election_timeout);
         for _ in 0..200 {
-            world.propose(leader, None, 1);
-            world.pass(Span::from_millis(1));
+            cluster.add(leader, 1);
+            cluster.run(1);
         }
-        world.cut_off.clear();
-        world.loses = |it| matches!(&it.message, Message::SnapshotChunk(chunk) if chunk.offset > 0);
-        world.pass(Span::from_millis(2_000));
-        let (files, node) = (Files::default(), world.nodes.get_mut(&away).unwrap());
+        cluster.network.isolated.clear();
+        cluster.network.drops = |it| matches!(&it.message, Message::SnapshotChunk(chunk) if chunk.offset > 0);
+        cluster.run(2_000);
+        let (files, node) = (Recordings::default(), cluster.process(away));
         record(&mut node.replica, node.applier.as_ref(), files.clone());
-        world.pass(Span::from_millis(200));
+        cluster.run(200);
         assert!(files.lock().unwrap().is_empty(), "there is no image yet");
-        world.loses = |_| false;
-        world.pass(Span::from_millis(5_000));
-        world.assert_equal();
-        world.at(away).end();
+        cluster.network.drops = |_| false;
+        cluster.run(5_000);
+        cluster.assert_converged();
+        cluster.at(away).end();
         assert!(files.lock().unwrap().iter().map(|file| replay(file).unwrap().rounds).sum::<u64>() > 0);
     }
 }

@@ -4,130 +4,120 @@ use raft_core::Span;
 use raft_core::message::Envelope;
 use raft_core::replica::{Outcome, Ticket};
 
-use super::world::{World, is_forward};
+use super::both_kinds;
+use crate::cluster::{Cluster, is_forward};
 
 const SHORT: Span = Span::from_millis(300);
 
-fn worlds() -> [World; 2] {
-    [World::new(3), World::new(3).detached()]
-}
-
-fn answer(world: &World, id: u64, query: Ticket) -> Option<u64> {
-    world.reply(id, query).map(|outcome| match outcome {
-        Outcome::Answer(sum, _) => sum,
-        other => panic!("{other:?}"),
-    })
-}
-
 /// Nothing is committed from now on, but the followers still confirm reads.
-fn stall_followers(world: &mut World, leader: u64) {
-    world.pass(SHORT);
-    world.slow_disks = (1..=3).filter(|id| *id != leader).collect();
+fn stall_followers(cluster: &mut Cluster, leader: u64) {
+    cluster.run_for(SHORT);
+    cluster.hosts.stalled_disks = (1..=3).filter(|id| *id != leader).collect();
 }
 
 /// Queries a member while the disks stall, and checks that the answer waits for the command that adds 5.
-fn assert_query_waits(world: &mut World, id: u64) {
-    let query = world.query(id);
-    world.pass(SHORT);
-    assert_eq!(answer(world, id, query), None);
-    world.slow_disks.clear();
-    world.pass(SHORT);
-    assert_eq!(answer(world, id, query), Some(5));
+fn assert_query_waits(cluster: &mut Cluster, id: u64) {
+    let query = cluster.query(id);
+    cluster.run_for(SHORT);
+    assert_eq!(cluster.answer(id, query), None);
+    cluster.hosts.stalled_disks.clear();
+    cluster.run_for(SHORT);
+    assert_eq!(cluster.answer(id, query), Some(5));
 }
 
 /// Returns the forward of a command that adds 5. The network has not delivered it.
-fn delayed_forward(world: &mut World, follower: u64) -> (Ticket, Envelope) {
-    world.loses = is_forward;
-    let command = world.propose(follower, None, 5);
-    world.settle();
-    (command, world.forwards()[0].clone())
+fn delayed_forward(cluster: &mut Cluster, follower: u64) -> (Ticket, Envelope) {
+    cluster.network.drops = is_forward;
+    let command = cluster.add(follower, 5);
+    cluster.settle();
+    (command, cluster.forwards()[0].clone())
 }
 
 /// Checks that the command is missing from a query, and stays so when its forward arrives.
-fn assert_never_applied(world: &mut World, follower: u64, forward: Envelope) {
-    world.loses = |_| false;
-    let query = world.query(follower);
-    world.settle();
-    assert_eq!(answer(world, follower, query), Some(0));
-    world.network.push_back(forward);
-    world.pass(SHORT);
-    assert_eq!(world.state(follower).sum, 0);
+fn assert_never_applied(cluster: &mut Cluster, follower: u64, forward: Envelope) {
+    cluster.network.drops = |_| false;
+    let query = cluster.query(follower);
+    cluster.settle();
+    assert_eq!(cluster.answer(follower, query), Some(0));
+    cluster.network.inject(forward);
+    cluster.run_for(SHORT);
+    assert_eq!(cluster.state(follower).sum, 0);
 }
 
 #[test]
 fn a_query_waits_for_an_uncommitted_command_that_has_timed_out() {
-    for mut world in worlds() {
-        let leader = world.elect();
-        stall_followers(&mut world, leader);
-        let command = world.propose(leader, None, 5);
-        world.pass(Span(world.config.raft.proposal_timeout.0 + SHORT.0));
-        assert_eq!(world.reply(leader, command), Some(Outcome::Unknown));
-        assert_query_waits(&mut world, leader);
+    for mut cluster in both_kinds() {
+        let leader = cluster.elect();
+        stall_followers(&mut cluster, leader);
+        let command = cluster.add(leader, 5);
+        cluster.run_for(Span(cluster.config.raft.proposal_timeout.0 + SHORT.0));
+        assert_eq!(cluster.reply(leader, command), Some(Outcome::Unknown));
+        assert_query_waits(&mut cluster, leader);
     }
 }
 
 #[test]
 fn a_query_waits_for_an_abandoned_command_but_not_for_an_awaited_one() {
-    for mut world in worlds() {
-        let leader = world.elect();
-        stall_followers(&mut world, leader);
-        let (command, concurrent) = (world.propose(leader, None, 5), world.query(leader));
-        world.at(leader).abandon(command);
-        world.pass(SHORT);
-        assert_eq!(answer(&world, leader, concurrent), Some(0));
-        assert_query_waits(&mut world, leader);
+    for mut cluster in both_kinds() {
+        let leader = cluster.elect();
+        stall_followers(&mut cluster, leader);
+        let (command, concurrent) = (cluster.add(leader, 5), cluster.query(leader));
+        cluster.at(leader).abandon(command);
+        cluster.run_for(SHORT);
+        assert_eq!(cluster.answer(leader, concurrent), Some(0));
+        assert_query_waits(&mut cluster, leader);
 
-        let (last, query) = (world.at(leader).status().last, world.query(leader));
-        world.pass(SHORT);
-        assert_eq!(answer(&world, leader, query), Some(5));
-        assert_eq!(world.at(leader).status().last, last, "later queries write nothing");
+        let (last, query) = (cluster.at(leader).status().last, cluster.query(leader));
+        cluster.run_for(SHORT);
+        assert_eq!(cluster.answer(leader, query), Some(5));
+        assert_eq!(cluster.at(leader).status().last, last, "later queries write nothing");
     }
 }
 
 #[test]
 fn a_forward_that_arrives_after_the_query_is_never_applied() {
-    for mut world in worlds() {
-        let leader = world.elect();
-        let follower = world.follower(leader);
-        let (command, forward) = delayed_forward(&mut world, follower);
-        world.pass(Span(world.config.raft.proposal_timeout.0 + SHORT.0));
-        assert_eq!(world.reply(follower, command), Some(Outcome::Unknown));
-        assert_never_applied(&mut world, follower, forward);
+    for mut cluster in both_kinds() {
+        let leader = cluster.elect();
+        let follower = cluster.follower(leader);
+        let (command, forward) = delayed_forward(&mut cluster, follower);
+        cluster.run_for(Span(cluster.config.raft.proposal_timeout.0 + SHORT.0));
+        assert_eq!(cluster.reply(follower, command), Some(Outcome::Unknown));
+        assert_never_applied(&mut cluster, follower, forward);
     }
 }
 
 #[test]
 fn a_barrier_does_not_settle_a_command_that_was_sent_after_it() {
-    let mut world = World::new(3);
-    let leader = world.elect();
-    let follower = world.follower(leader);
-    let (first, _) = delayed_forward(&mut world, follower);
-    world.at(follower).abandon(first);
-    world.query(follower);
-    world.settle();
-    let second = world.propose(follower, None, 7);
-    world.settle();
-    world.at(follower).abandon(second);
-    let query = world.query(follower);
-    let [_, barrier, late] = world.forwards().into_iter().cloned().collect::<Vec<_>>().try_into().unwrap();
+    let mut cluster = Cluster::new(3);
+    let leader = cluster.elect();
+    let follower = cluster.follower(leader);
+    let (first, _) = delayed_forward(&mut cluster, follower);
+    cluster.at(follower).abandon(first);
+    cluster.query(follower);
+    cluster.settle();
+    let second = cluster.add(follower, 7);
+    cluster.settle();
+    cluster.at(follower).abandon(second);
+    let query = cluster.query(follower);
+    let [_, barrier, late] = cluster.forwards().into_iter().cloned().collect::<Vec<_>>().try_into().unwrap();
 
-    world.loses = |_| false;
-    world.network.push_back(barrier);
-    world.settle();
-    assert_eq!(answer(&world, follower, query), Some(0));
-    assert_never_applied(&mut world, follower, late);
+    cluster.network.drops = |_| false;
+    cluster.network.inject(barrier);
+    cluster.settle();
+    assert_eq!(cluster.answer(follower, query), Some(0));
+    assert_never_applied(&mut cluster, follower, late);
 }
 
 #[test]
 fn a_query_waits_for_an_uncommitted_command_from_before_a_restart() {
-    let mut world = World::new(3);
-    let leader = world.elect();
-    let follower = world.follower(leader);
-    world.pass(SHORT);
-    world.slow_disks = (1..=3).filter(|id| *id != follower).collect();
-    world.propose(follower, None, 5);
-    world.settle();
-    world.restart(follower);
-    world.pass(SHORT);
-    assert_query_waits(&mut world, follower);
+    let mut cluster = Cluster::new(3);
+    let leader = cluster.elect();
+    let follower = cluster.follower(leader);
+    cluster.run_for(SHORT);
+    cluster.hosts.stalled_disks = (1..=3).filter(|id| *id != follower).collect();
+    cluster.add(follower, 5);
+    cluster.settle();
+    cluster.start(follower);
+    cluster.run_for(SHORT);
+    assert_query_waits(&mut cluster, follower);
 }

@@ -1,8 +1,5 @@
 //! Two [`Links`] on a path with a rate, a queue and losses. The fuzz target `link` has the paths that no network has.
 
-// What is not as the test expects fails the test, wherever it happens.
-#![allow(clippy::unwrap_used)]
-
 mod late;
 
 use std::collections::BTreeMap;
@@ -14,7 +11,7 @@ use raft_core::wire::{LINKS_MAX, LinkFigures, Links, WireConfig, WireError, to_b
 use raft_core::*;
 
 use super::any;
-use crate::replica::Dice;
+use crate::rng::Rng;
 
 pub(super) fn member(side: usize) -> Member {
     Member { id: NodeId(side as u64 + 1), incarnation: Incarnation(9) }
@@ -63,7 +60,7 @@ struct Pair {
     jitter: u64,
     /// Longer datagrams are lost.
     mtu: usize,
-    dice: Dice,
+    rng: Rng,
     line_busy_until: Instant,
     /// By arrival and number: the sender, and the datagram.
     path: BTreeMap<(Instant, u64), (usize, Vec<u8>)>,
@@ -85,7 +82,7 @@ impl Pair {
             loss_percent: 0,
             jitter: 1,
             mtu: 1_500,
-            dice: Dice(1),
+            rng: Rng(1),
             line_busy_until: Instant(0),
             path: BTreeMap::new(),
             datagrams: 0,
@@ -135,8 +132,8 @@ impl Pair {
                     left = left.max(self.line_busy_until).plus(Span(datagram.len() as u64));
                     self.line_busy_until = left;
                 }
-                if self.dice.roll(100) >= self.loss_percent && datagram.len() <= self.mtu {
-                    let at = left.plus(self.one_way).plus(Span(self.dice.roll(self.jitter)));
+                if self.rng.below(100) >= self.loss_percent && datagram.len() <= self.mtu {
+                    let at = left.plus(self.one_way).plus(Span(self.rng.below(self.jitter)));
                     self.path.insert((at, self.datagrams), (side, datagram.to_vec()));
                 }
             }
@@ -515,7 +512,7 @@ fn packets_of_version_2() {
 fn a_short_outage_resets_no_link() {
     for seed in 1..=40 {
         let mut pair = Pair::new(20);
-        (pair.dice, pair.jitter) = (Dice(seed), 20_000);
+        (pair.rng, pair.jitter) = (Rng(seed), 20_000);
         pair.send_appends(20);
         for round in 1..=120 {
             pair.loss_percent = if (5..85).contains(&round) { 100 } else { 10 };
