@@ -14,6 +14,10 @@ use super::pool::Pool;
 use super::watched::Watched;
 use super::{Clients, sizes};
 
+/// The clients share this many sessions at each node, as the tasks of a service share the clones of a `Client`. With a session for
+/// each client, a run would spend half of its time on opening sessions after restarts, and on copying them into snapshots.
+const SESSIONS: u64 = 2;
+
 impl<S: Machine, C: Clients<S>> Application for Pool<S, C> {
     fn state_machine(&self, _: usize) -> AnyMachine {
         AnyMachine::new(Watched::new(self.kit.prototype.clone()))
@@ -26,7 +30,7 @@ impl<S: Machine, C: Clients<S>> Application for Pool<S, C> {
     fn begin(&mut self, draw: &mut Draw<'_>, now: u64, id: u64, _: Wish) -> Option<raft_node::Ask> {
         Some(match self.ask(draw, now, id)?.clone() {
             Ask::Command(command) => raft_node::Ask::Command(
-                ClientId(self.client_of(id).into()),
+                ClientId(u64::from(self.client_of(id)) % SESSIONS),
                 AnyCommand::new::<Watched<S>>(command),
             ),
             Ask::Query(query) => raft_node::Ask::Query(AnyQuery::new::<Watched<S>>(query)),

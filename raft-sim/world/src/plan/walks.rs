@@ -19,7 +19,9 @@ const USUAL_EVENTS: u64 = 24_000;
 /// A `Check` gets one walk under each schedule for this many of its `events`. With fewer events, the walks make fewer calls.
 const EVENTS_PER_PAIR: u64 = 12_000;
 /// A step of a `Check` makes at most this many calls.
-const CHECK_CALLS_MAX: u64 = 24;
+const CHECK_CALLS_MAX: u64 = 40;
+/// The same for a `Hunt`, whose time goes to the protocol and not to the state machine.
+const HUNT_CALLS_MAX: u64 = 24;
 /// The initial numbers of voters, each as often as it should occur.
 const VOTERS: [u8; 12] = [3, 3, 3, 3, 5, 5, 5, 1, 2, 4, 6, 7];
 /// One seed in this many has every kind of fault in each round.
@@ -113,7 +115,8 @@ impl Walks {
     fn of_test(seed: u64, wishes: &Wishes, scale: u64, is_subject: bool) -> Walks {
         let (voters, clients, has_all_faults) = draw_cluster(seed, wishes);
         let events = wishes.events.unwrap_or(USUAL_EVENTS);
-        let calls_max = (CHECK_CALLS_MAX * events.min(EVENTS_PER_PAIR) / EVENTS_PER_PAIR / scale).max(1);
+        let usual = if is_subject { HUNT_CALLS_MAX } else { CHECK_CALLS_MAX };
+        let calls_max = (usual * events.min(EVENTS_PER_PAIR) / EVENTS_PER_PAIR / scale).max(1);
         let workload = Workload::Application { voters, has_all_faults, calls_max, is_subject };
         let walk = |number: u64| {
             let schedule = if number.is_multiple_of(2) { Schedule::Timed } else { Schedule::Shuffled };
