@@ -6,13 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use raft_check::kv::{Answer, KvHistory, KvModel, Operation};
-use raft_check::{Budget, OperationId, ProcessId, Verdict};
+use raft_check::{OperationId, ProcessId};
 use raft_core::replica::store::{DiskMachine, Mark, OnDisk, StoreError, Stored};
 use raft_core::replica::{Now, StateMachine, Time};
 use raft_core::snapshot::{Sink, Source, SourceError, read_value, write_value};
 use raft_core::{Index, Member};
 use raft_sim_oracles::failure::{Failure, FailureKind};
 use raft_sim_world::draw::Draw;
+use raft_sim_world::kv::clients::verdict_of;
 use raft_sim_world::plan::{Walk, Walks};
 use raft_sim_world::steps::{Move, Stage};
 use serde::{Deserialize, Serialize};
@@ -116,13 +117,7 @@ impl Service for Keys {
     }
 
     fn verdict(&mut self, group: usize) -> Result<(), Failure> {
-        let history = self.histories.entry(group).or_default();
-        let (kind, what) = match raft_check::check(KvModel::new(), history, Budget::default()).verdict {
-            Verdict::Linearizable { .. } => return Ok(()),
-            Verdict::Violation(counterexample) => (FailureKind::Linearizability, counterexample.to_string()),
-            Verdict::Unknown { .. } => (FailureKind::Undecided, "the checker ran out of budget".into()),
-        };
-        Err(Failure::new(kind, "linearizability", what))
+        verdict_of(self.histories.entry(group).or_default())
     }
 }
 

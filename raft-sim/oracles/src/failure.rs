@@ -179,30 +179,6 @@ impl From<oracle::Failure> for Breach {
     }
 }
 
-/// Makes the failure of an oracle a breach by an act of this node. The act is described only then.
-#[doc(hidden)]
-pub fn blame(node: usize, act: impl FnOnce() -> Act) -> impl FnOnce(oracle::Failure) -> Breach {
-    move |failure| Breach::from(failure).at(node).by(act())
-}
-
-/// The failure that must stay: its kind, the oracle that found it, and for a panic its message without numbers.
-#[doc(hidden)]
-pub type Wanted = (FailureKind, String, String);
-
-/// What must stay of a failure.
-#[doc(hidden)]
-#[must_use]
-pub fn wanted(kind: FailureKind, oracle: &str, what: &str) -> Wanted {
-    let without_numbers = without_life(what).chars().filter(|letter| !letter.is_ascii_digit());
-    let message = if kind == FailureKind::Panic { without_numbers.collect() } else { String::new() };
-    (kind, oracle.to_owned(), message)
-}
-
-/// The text of a failure without the life in which it happened.
-fn without_life(what: &str) -> &str {
-    what.strip_prefix("life ").and_then(|rest| rest.split_once(": ")).map_or(what, |(_, rest)| rest)
-}
-
 /// The words of a panic.
 #[doc(hidden)]
 pub fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {

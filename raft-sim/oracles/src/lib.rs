@@ -6,5 +6,3 @@ pub mod failure;
 pub mod oracle;
 pub mod recording;
 pub mod settled;
-#[doc(hidden)]
-pub mod sorted;

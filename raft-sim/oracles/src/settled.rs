@@ -3,15 +3,15 @@
 //!
 //! Requests are named by numbers that the simulation chooses.
 
-use crate::sorted::Map;
+use std::collections::BTreeMap;
 
 /// Follows the commands and reads of one group.
 #[derive(Default)]
 pub struct Settled {
     /// The commands that no state machine has applied.
-    commands: Map<u64, Command>,
+    commands: BTreeMap<u64, Command>,
     /// The node of each open read, and the value of `clock` when the read began.
-    reads: Map<u64, (usize, u64)>,
+    reads: BTreeMap<u64, (usize, u64)>,
     /// Counts the commands that have ended with an unknown outcome.
     clock: u64,
 }

@@ -13,11 +13,9 @@
 
 mod content;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
-
-use raft_sim_oracles::sorted::Map;
 
 use self::content::Content;
 
@@ -28,12 +26,12 @@ pub const SECTOR: usize = 512;
 #[derive(Clone, Debug, Default)]
 pub struct VirtualDisk {
     /// The directory as processes see it.
-    names: Map<Arc<str>, u32>,
+    names: BTreeMap<Arc<str>, u32>,
     /// The directory as it is on the medium.
-    durable_names: Map<Arc<str>, u32>,
+    durable_names: BTreeMap<Arc<str>, u32>,
     /// The names in which the two may differ.
     unsynced_names: BTreeSet<Arc<str>>,
-    files: Map<u32, File>,
+    files: BTreeMap<u32, File>,
     next: u32,
 }
 

@@ -3,7 +3,6 @@
 //! Answers carry versions, a failed compare-and-set returns the value that it found, and "absent" differs from 0. A checker of
 //! the clients' history can therefore distinguish two writes of the same value, and derive the state behind each answer.
 
-pub(crate) mod application;
 #[doc(hidden)]
 pub mod clients;
 

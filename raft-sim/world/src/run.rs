@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::counts::{self, Counts};
-use crate::kv::application::KvApplication;
+use crate::kv::clients::KvClients;
 use crate::lasting::Registers;
 use crate::plan::{LastingDraft, Plan, Walk, Walks};
 use crate::subject::{Capabilities, Start};
@@ -91,7 +91,7 @@ impl FailureReport {
     /// Whether it shows only when the history is judged, however early it happened.
     #[doc(hidden)]
     pub fn is_of_history(&self) -> bool {
-        self.kind == FailureKind::Linearizability || self.oracle == "history"
+        self.kind == FailureKind::Linearizability
     }
 
     #[doc(hidden)]
@@ -127,7 +127,7 @@ pub fn run_built_in(plan: &Walks, options: &RunOptions) -> RunReport {
     let run = |walk: &Walk, is_traced| {
         let mut application: Option<Box<dyn Application>> = match walk.lasting {
             Some(deployment) => Some(Box::new(Registers::new(Some(deployment)))),
-            None => walk.is_of_store.then(|| Box::new(KvApplication::new(plan.seed, plan.clients)) as _),
+            None => walk.is_of_store.then(|| Box::new(KvClients::new(plan.seed, plan.clients)) as _),
         };
         crate::walk::run(walk, application.as_deref_mut().map(|it| it as _), plan.scale, is_traced)
     };
@@ -150,7 +150,7 @@ pub fn run_subject(
     run_walks(plan, options.trace, &|walk, is_traced| {
         let mut application: Box<dyn Application> = match walk.lasting {
             Some(_) => Box::new(Registers::new(None)),
-            None => Box::new(KvApplication::new(walk.settings.0, plan.clients)),
+            None => Box::new(KvClients::new(walk.settings.0, plan.clients)),
         };
         crate::subject::run(walk, (start, capabilities), &mut *application, is_traced)
     })

@@ -31,15 +31,6 @@ pub type AnswerOf<S> = Answer<<S as StateMachine>::Response, <S as StateMachine>
 /// Identifies an operation in the history.
 pub type OperationHandle = u64;
 
-/// When something happened at a client: virtual time, and the number of the event.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct At {
-    /// Microseconds of virtual time.
-    pub time: u64,
-    /// Orders events that have the same `time`.
-    pub sequence: u64,
-}
-
 impl<R: Clone + 'static, A: Clone + 'static> Answer<R, A> {
     /// What a process has answered to a command or a query.
     #[doc(hidden)]

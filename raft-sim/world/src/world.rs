@@ -46,6 +46,7 @@ use crate::dice::Dice;
 use crate::disk::VirtualDisk;
 pub(crate) use crate::places::{member_at, place_of};
 use crate::steps::{Fault, Move, Place, Step, Walk};
+use crate::trace::What;
 
 /// In microseconds. Time costs heartbeats, so there are as few as the core allows.
 pub const HEARTBEAT: u64 = 100_000;
@@ -362,7 +363,12 @@ pub trait Host {
             Move::Wait => return self.wait(1 + d.octaves(4)),
             Move::Release => world.inputs.release(d),
             Move::Echo => world.inputs.echo(node, d),
-            Move::Pause => world.inputs.pause(node, d),
+            Move::Pause => {
+                world.inputs.pause(node, d);
+                // A shuffled pause lasts for a number of inputs, so it has no time to show.
+                let until = if world.is_timed() { world.inputs.pauses[node] } else { world.log.now };
+                world.log.record(Some(node), &|| What::Paused { until });
+            }
             Move::Isolate => {
                 let inputs = &mut world.inputs;
                 inputs.focus = d.pick(&[node, inputs.focus]);

@@ -274,12 +274,6 @@ function drawMessage(message, end, { colour, thick, isChosen, label }) {
     pen.moveTo(tipX, tipY);
     for (const turn of [-0.38, 0.38]) pen.lineTo(tipX - 7 * Math.cos(angle + turn), tipY - 7 * Math.sin(angle + turn));
     pen.fill();
-    if (fate.how === 'late') {
-      pen.strokeStyle = shade;
-      pen.beginPath();
-      pen.arc(tipX - 12 * Math.cos(angle), tipY - 12 * Math.sin(angle), 3, 0, 7);
-      pen.stroke();
-    }
   }
   if (label) {
     const [x, y] = [(x1 + tipX) / 2 + 5, (start + tipY) / 2];

@@ -233,8 +233,6 @@ pub const RULES: &[Rule] = &[
     rule("read-index", "Read index too low",
         "The index of a read covers everything that was committed when it began.",
         "thesis §6.4", "oracle/read_index.rs"),
-    rule("history", "Malformed history",
-        "Each client has at most one operation in progress at a time.", OWN, "kv/clients.rs"),
     rule("vacuity", "Run without operations",
         "At least one run of a test answers a command and is not exempt from a rule, so that the test cannot pass without checking anything.", OWN, "user/driver.rs"),
     rule("panic", "The code under test panicked",

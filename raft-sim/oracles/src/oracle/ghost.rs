@@ -9,7 +9,6 @@ use super::image::{Held, Log};
 use super::in_force::Appended;
 use super::member_model::MemberModel;
 use super::quorum::is_quorum;
-use crate::sorted::Map;
 
 /// An entry that was sent or durable, whatever its source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,13 +27,13 @@ pub(crate) struct TermGhost {
     /// The place of the configuration whose voters elected that member.
     pub(crate) elected_by: Option<LogId>,
     /// The members that requested votes, with their last entries.
-    pub(crate) candidates: Map<Member, LogId>,
+    pub(crate) candidates: BTreeMap<Member, LogId>,
     /// The candidate of each voter.
-    pub(crate) votes: Map<Member, Member>,
+    pub(crate) votes: BTreeMap<Member, Member>,
     /// The leader's log, as far as its messages contain it.
-    pub(crate) told: Map<Index, Term>,
+    pub(crate) told: BTreeMap<Index, Term>,
     /// The last index of that log that each member acknowledged.
-    pub(crate) acknowledged: Map<Member, Index>,
+    pub(crate) acknowledged: BTreeMap<Member, Index>,
     /// The commit index that the leader last reported.
     pub(crate) commit: Index,
 }
@@ -43,13 +42,13 @@ pub(crate) struct TermGhost {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ghost {
     /// Every configuration that was ever sent or durable. The founding configuration is at index 0.
-    pub(crate) configurations: Map<LogId, Appended>,
+    pub(crate) configurations: BTreeMap<LogId, Appended>,
     /// The member from which the cluster was founded anew, and its epoch.
     pub(crate) founded_anew: Option<(Member, Epoch)>,
     /// Every entry that was ever sent or durable.
-    pub(crate) entries: Map<LogId, Known>,
+    pub(crate) entries: BTreeMap<LogId, Known>,
     /// By term.
-    pub(crate) terms: Map<Term, TermGhost>,
+    pub(crate) terms: BTreeMap<Term, TermGhost>,
     /// The committed log.
     pub(crate) committed: Log,
     /// Each advance of the committed log: its new end, and the term whose quorum committed it.
@@ -59,13 +58,13 @@ pub(crate) struct Ghost {
     /// Read-index questions: the end of the committed log when the question was first sent.
     pub(crate) questions: BTreeMap<(Member, Boot, Round), Index>,
     /// Answers to damaged nodes, by the boot that asked: the lowest last index in a leader's answer.
-    pub(crate) repairs: Map<(Member, Boot), Index>,
+    pub(crate) repairs: BTreeMap<(Member, Boot), Index>,
     /// The commands that the state machines applied, in order.
     pub(crate) applied: Vec<(Index, u64)>,
     /// The digests of their states.
-    pub(crate) states: Map<Index, u64>,
+    pub(crate) states: BTreeMap<Index, u64>,
     /// The digests of state and sessions in snapshots, by the last index that they cover.
-    pub(crate) frozen: Map<Index, (Option<u64>, u64)>,
+    pub(crate) frozen: BTreeMap<Index, (Option<u64>, u64)>,
 }
 
 impl Ghost {
@@ -74,7 +73,7 @@ impl Ghost {
         let founding = Appended::new(founding, LogId::default(), Index(0));
         Ghost {
             committed_by: founding.configuration.clone(),
-            configurations: Map::from_iter([(LogId::default(), founding)]),
+            configurations: BTreeMap::from_iter([(LogId::default(), founding)]),
             ..Ghost::default()
         }
     }

@@ -1,10 +1,10 @@
 //! The durable state of a node, read from its medium: its newest hard state, its log as terms and digests, its snapshot.
 
+use std::collections::BTreeMap;
+
 use raft_core::snapshot::{Discard, SnapshotMeta};
 use raft_core::{Boot, Entry, HardState, Index, LogId, Member, Payload, Term};
 use xxhash_rust::xxh3::xxh3_64;
-
-use crate::sorted::Map;
 
 /// An entry, as the oracles store it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -159,7 +159,7 @@ pub(crate) struct Image {
     /// The newest hard state.
     pub(crate) hard: Option<HardRecord>,
     /// Every vote that was ever durable, by term.
-    pub(crate) votes: Map<Term, Member>,
+    pub(crate) votes: BTreeMap<Term, Member>,
     /// The log.
     pub(crate) log: Log,
     /// The snapshot in the newest record that refers to one.

@@ -1,5 +1,7 @@
 //! Reads the records in the bytes on a medium, one sync at a time.
 
+use std::collections::BTreeMap;
+
 use raft_core::journal::read::{
     HARD_STATE_FILES, Record, SegmentReader, contents, hard_state_of, snapshot as snapshot_of, snapshot_name,
 };
@@ -8,7 +10,6 @@ use raft_core::snapshot::SnapshotMeta;
 use raft_core::{Entry, Index, LogId, Payload, RestoreError};
 
 use super::image::{HardRecord, Held, LogChange};
-use crate::sorted::Map;
 
 /// The files that survive every power loss: files with durable names, with their synced bytes.
 pub trait Medium {
@@ -32,7 +33,7 @@ impl Medium for Files {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LogReader {
     /// By file.
-    segments: Map<String, SegmentReader>,
+    segments: BTreeMap<String, SegmentReader>,
     /// The segment with the newest batch. Earlier segments are not read any more, because their remaining bytes are obsolete.
     tail: u64,
     /// The next batch of the log.
@@ -103,7 +104,7 @@ impl LogReader {
             let reader = SegmentReader::open(medium.bytes(name)?)?;
             Some(((*name).to_owned(), reader))
         });
-        let segments: Map<String, SegmentReader> = segments.collect();
+        let segments: BTreeMap<String, SegmentReader> = segments.collect();
         let tail = segments.values().map(|reader| reader.header().number).max().unwrap_or(0);
         let reader = LogReader { segments, tail, next_batch: found.last_batch + 1 };
         let snapshot = found.snapshot.map(|(_, snapshot)| snapshot);

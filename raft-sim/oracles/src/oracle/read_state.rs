@@ -5,15 +5,13 @@ use std::collections::BTreeMap;
 use raft_core::replica::Ticket;
 use raft_core::{Boot, Index, Member, Round, Term};
 
-use crate::sorted::Map;
-
 /// What a member said and heard in this boot that reads rest on.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Reads {
     /// The newest round that left it as a leader, with its term.
     pub(super) sent: (Term, Round),
     /// The newest round that each peer answered.
-    pub(super) answered: Map<Member, (Term, Round)>,
+    pub(super) answered: BTreeMap<Member, (Term, Round)>,
     /// The newest round that a quorum answered, the leader included.
     pub(super) confirmed: (Term, Round),
     /// The number of its newest question to a leader.
@@ -21,7 +19,7 @@ pub(crate) struct Reads {
     /// Questions that reached it: the newest round that had left it when each first came.
     pub(super) questions: BTreeMap<(Member, Boot, Round), (Term, Round)>,
     /// Reads that were asked of this member itself.
-    pub(super) open: Map<Ticket, Read>,
+    pub(super) open: BTreeMap<Ticket, Read>,
 }
 
 /// A read between its question and its answer.

@@ -4,14 +4,13 @@
 //! A model of the session table reads the committed log. The state machines must have applied exactly the commands that are new to it,
 //! and a client may hear that its session has expired only if the model has refused that command.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use raft_core::replica::SessionRequest;
 use raft_core::replica::command::{ReplicaCommand, split_stamp};
 use raft_core::{Entry, Index, LogId, Payload};
 
 use super::{Failure, Oracles, holds};
-use crate::sorted::Map;
 
 const NAME: &str = "session-table";
 
@@ -37,9 +36,9 @@ struct Session {
 pub(super) struct Sessions {
     /// Without it the model is off. The limit on bytes is kept by entries that close sessions.
     sessions_max: Option<u64>,
-    uses: Map<LogId, Use>,
+    uses: BTreeMap<LogId, Use>,
     /// The commands that were applied.
-    responses: Map<Index, ()>,
+    responses: BTreeMap<Index, ()>,
     /// The table as of this index; the least recently used session first.
     through: Index,
     table: Vec<Session>,

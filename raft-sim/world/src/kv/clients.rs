@@ -1,45 +1,60 @@
 //! The clients of the built-in key-value store. They contend for hot keys and write unique values, and their history is
 //! checked for linearizability.
 
+use std::any::Any;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use raft_check::kv::{Action, Answer as Told, KvHistory, KvModel, Operation};
-use raft_check::{Budget, Call, HistoryError, Model, OperationId, ProcessId, Stamp, Verdict, check, export};
+use raft_check::{Budget, Call, Model, OperationId, ProcessId, Stamp, Verdict, check, export};
+use raft_core::replica::erased::{AnyCommand, AnyMachine, AnyQuery};
+use raft_node::ClientId;
 use raft_sim_oracles::failure::{Failure, FailureKind};
 
 use crate::draw::Draw;
 use crate::kv::{Command, Key, Kv, Query, Response, Versioned};
-use crate::workload::{Answer, AnswerOf, Ask, AskOf, At, OperationHandle};
-use crate::world::Wish;
+use crate::workload::{Answer, AnswerOf, Ask, AskOf};
+use crate::world::{Answered, Application, Failed, Wish};
 
-/// The checker's budget for one history. A key of a run has a few hundred operations.
-const BUDGET: Budget = Budget { configurations: 2_000_000 };
+/// The clients contend for at most this many keys at a time.
+const HOT_KEYS_MAX: u64 = 6;
 
 /// The clients replace a hot key by a new one when its unknown outcomes weigh this much. Each mutation with an unknown outcome
 /// can double the checker's search; with few of them on each key, the checker decides every history.
 const AMBIGUOUS_MAX: u32 = 4;
 
-/// At the end each client reads at most this many keys: first the hot keys, then the keys that were replaced last. (In a run with
-/// hundreds of replaced keys, each of them has few operations.)
-const CLOSING_READS_MAX: u32 = 20;
+/// At the end the clients read at most this many keys: first the hot keys, then the keys that were replaced last.
+const FINAL_READS_MAX: usize = 20;
 
-/// The clients of the key-value store.
-#[derive(Clone, Debug)]
-pub(crate) struct KvWorkload {
-    /// The hot keys at present.
+/// A fixed number of clients, each with at most one open operation. More of them would make the history too hard to check.
+pub(crate) struct KvClients {
     hot: Vec<Hot>,
-    /// Keys used so far.
+    /// The number of keys that were used so far.
     keys: u32,
-    weights: [u32; 5],
+    /// The weights of put, delete, compare-and-set, increment and get.
+    weights: [u64; 5],
+    /// The last value that was written.
+    value: i64,
     history: KvHistory,
-    operations: Vec<OperationId>,
-    /// The last value written, to make the next one unique.
-    values: i64,
-    error: Option<HistoryError>,
+    /// The clients without an open operation, each with its process in the history.
+    idle: Vec<(u32, u64)>,
+    processes: u64,
+    open: BTreeMap<u64, Open>,
+    /// Once the faults are over: the final operations that are still to be sent, the last one first.
+    closing: Option<Vec<AskOf<Kv>>>,
+}
+
+/// An operation that has not ended.
+struct Open {
+    client: u32,
+    process: u64,
+    ask: AskOf<Kv>,
+    /// Its place in the history.
+    operation: OperationId,
 }
 
 /// A key that clients contend for.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 struct Hot {
     key: Key,
     /// A value that a client read or wrote, for a compare-and-set to expect.
@@ -47,25 +62,60 @@ struct Hot {
     ambiguous: u32,
 }
 
-impl KvWorkload {
-    /// Clients that contend for this many keys. The weights are those of put, delete, compare-and-set, increment and get.
-    pub(crate) fn new(keys: u32, weights: [u32; 5]) -> KvWorkload {
-        let keys = keys.max(1);
-        KvWorkload {
+impl Hot {
+    fn new(key: u32) -> Hot {
+        Hot { key: Key(key), seen: None, ambiguous: 0 }
+    }
+}
+
+impl KvClients {
+    pub(crate) fn new(seed: u64, clients: u32) -> KvClients {
+        let d = &mut Draw::new(seed, "load", 0);
+        let keys = d.between(1, HOT_KEYS_MAX) as u32;
+        KvClients {
             hot: (0..keys).map(Hot::new).collect(),
             keys,
-            weights,
+            // The clients always write and read, because otherwise the history proves nothing.
+            weights: [5, 0, 0, 0, 10]
+                .map(|least| least + if d.below(4) == 0 { 0 } else { d.between(1, 100) }),
+            value: 0,
             history: KvHistory::new(),
-            operations: Vec::new(),
-            values: 0,
-            error: None,
+            idle: (0..clients).map(|client| (client, client.into())).collect(),
+            processes: clients.into(),
+            open: BTreeMap::new(),
+            closing: None,
+        }
+    }
+
+    /// Draws the next operation of a client.
+    fn draw(&mut self, draw: &mut Draw<'_>, wish: Wish) -> AskOf<Kv> {
+        let Hot { key, seen, .. } = self.hot[draw.below(self.hot.len() as u64) as usize];
+        let mut left = draw.below(self.weights.iter().sum());
+        let kind = self.weights.iter().position(|weight| {
+            let hit = left < *weight;
+            left = left.saturating_sub(*weight);
+            hit
+        });
+        // A guess that is often right, and sometimes outdated or wrong.
+        let guess = draw.below(8);
+        match (wish, kind) {
+            (Wish::Write(_), _) | (Wish::Any, Some(0)) => {
+                Ask::Command(Command::Put { key, value: self.fresh() })
+            }
+            (Wish::Any, Some(1)) => Ask::Command(Command::Delete { key }),
+            (Wish::Any, Some(2)) => {
+                let expected = if guess == 0 { None } else { seen };
+                Ask::Command(Command::CompareAndSet { key, expected, new: self.fresh() })
+            }
+            (Wish::Any, Some(3)) => Ask::Command(Command::Increment { key, by: 1 + guess as i64 }),
+            (Wish::Any | Wish::Read, _) => Ask::Query(Query::Get { key }),
         }
     }
 
     /// A new value. Values are far apart, so that increments of one never reach another.
     fn fresh(&mut self) -> i64 {
-        self.values += 1_000_000;
-        self.values
+        self.value += 1_000_000;
+        self.value
     }
 
     fn hot(&mut self, key: &str) -> Option<&mut Hot> {
@@ -74,8 +124,7 @@ impl KvWorkload {
     }
 
     /// The outcome of a mutation is unknown. A key with too many unknown outcomes is replaced.
-    fn tire(&mut self, id: OperationId) {
-        let Operation { key, action } = self.history.records()[id.index()].operation.clone();
+    fn note_unknown(&mut self, Operation { key, action }: &Operation) {
         let cost = match action {
             Action::Increment(_) => AMBIGUOUS_MAX,
             Action::Delete => 2,
@@ -84,25 +133,115 @@ impl KvWorkload {
             Action::Get => 0,
         };
         let next = self.keys;
-        let Some(hot) = self.hot(&key) else { return };
+        let Some(hot) = self.hot(key) else { return };
         hot.ambiguous += cost;
         if hot.ambiguous >= AMBIGUOUS_MAX {
             *hot = Hot::new(next);
             self.keys += 1;
         }
     }
+}
 
-    fn note<T>(&mut self, result: Result<T, HistoryError>) {
-        if let Err(error) = result {
-            self.error.get_or_insert(error);
+impl Application for KvClients {
+    fn state_machine(&self, _: usize) -> AnyMachine {
+        AnyMachine::new(Kv::default())
+    }
+
+    fn has_store(&self) -> bool {
+        false
+    }
+
+    fn begin(&mut self, draw: &mut Draw<'_>, now: u64, id: u64, wish: Wish) -> Option<raft_node::Ask> {
+        if self.idle.is_empty() {
+            return None;
         }
+        let ask = match &mut self.closing {
+            Some(left) => left.pop()?,
+            None => self.draw(draw, wish),
+        };
+        let (client, process) = self.idle.swap_remove(draw.below(self.idle.len() as u64) as usize);
+        let invoked = self.history.invoke(ProcessId(process), operation(&ask), stamp(now));
+        let operation = invoked.expect("an idle client has no open operation");
+        self.open.insert(id, Open { client, process, ask: ask.clone(), operation });
+        Some(match ask {
+            Ask::Command(command) => {
+                raft_node::Ask::Command(ClientId(client.into()), AnyCommand::new::<Kv>(command))
+            }
+            Ask::Query(query) => raft_node::Ask::Query(AnyQuery::new::<Kv>(query)),
+        })
+    }
+
+    fn describe(&self, id: u64) -> (u32, String) {
+        let Open { client, ask, .. } = &self.open[&id];
+        (*client, words(&operation(ask), None))
+    }
+
+    fn key(&self, id: u64) -> Option<String> {
+        Some(operation(&self.open[&id].ask).key.to_string())
+    }
+
+    fn end(&mut self, now: u64, id: u64, result: Result<Answered, Failed>, is_traced: bool) -> String {
+        let mut open = self.open.remove(&id).expect("each operation ends once");
+        let asked = operation(&open.ask);
+        let answer = result.map(|answer| told(&asked.action, &Answer::opened(answer)));
+        let text =
+            if is_traced { words(&asked, answer.as_ref().ok().map(|(told, _)| told)) } else { String::new() };
+        let noted = match (answer, &open.ask) {
+            (Ok((told, held)), _) => {
+                self.hot(&asked.key).into_iter().for_each(|hot| hot.seen = held.value);
+                self.history.ok(open.operation, told, stamp(now))
+            }
+            (Err(_), Ask::Query(_)) => {
+                self.closing.iter_mut().for_each(|left| left.push(open.ask.clone()));
+                self.history.fail(open.operation)
+            }
+            (Err(Failed::Refused), Ask::Command(_)) => self.history.fail(open.operation),
+            // The command may take effect at any time, so its client goes on as a new process.
+            (Err(Failed::Unknown), Ask::Command(_)) => {
+                self.note_unknown(&asked);
+                (open.process, self.processes) = (self.processes, self.processes + 1);
+                self.history.unknown(open.operation)
+            }
+        };
+        noted.expect("the operation was open");
+        self.idle.push((open.client, open.process));
+        text
+    }
+
+    /// The nodes compare the digests of their states themselves.
+    fn worked(&mut self, _: usize, _: &mut dyn Any) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    /// The final operations are a write, and then the reads.
+    fn begin_closing(&mut self) {
+        let write = Ask::Command(Command::Put { key: self.hot[0].key, value: self.fresh() });
+        let hot = Vec::from_iter(self.hot.iter().map(|hot| hot.key));
+        let replaced = (0..self.keys).rev().map(Key).filter(|key| !hot.contains(key));
+        let keys = hot.iter().copied().chain(replaced).take(FINAL_READS_MAX);
+        let mut all =
+            Vec::from_iter([write].into_iter().chain(keys.map(|key| Ask::Query(Query::Get { key }))));
+        all.reverse();
+        self.closing = Some(all);
+    }
+
+    fn is_closed(&self) -> bool {
+        self.closing.as_ref().is_some_and(Vec::is_empty) && self.open.is_empty()
+    }
+
+    fn history(&self) -> Option<String> {
+        Some(export(&self.history, &KvModel::new()))
+    }
+
+    /// An operation that is still open may or may not have had its effect.
+    fn verdict(&self) -> Result<(), Failure> {
+        verdict_of(&self.history)
     }
 }
 
-impl Hot {
-    fn new(key: u32) -> Hot {
-        Hot { key: Key(key), seen: None, ambiguous: 0 }
-    }
+/// No two calls or returns of a walk share a moment, so the time orders them.
+fn stamp(time: u64) -> Stamp {
+    Stamp { time, sequence: time }
 }
 
 fn text(value: i64) -> Arc<str> {
@@ -146,117 +285,14 @@ fn told(action: &Action, answer: &AnswerOf<Kv>) -> (Told, Versioned) {
     }
 }
 
-/// The key of an operation, and the operation in words, with its answer if there is one.
-pub(crate) fn words(ask: &AskOf<Kv>, answer: Option<&AnswerOf<Kv>>) -> (Option<String>, String) {
-    let operation = operation(ask);
-    let answer = answer.map(|answer| told(&operation.action, answer).0);
-    let text = KvModel::new().describe(Call { operation: &operation, answer: answer.as_ref() });
-    (Some(operation.key.to_string()), text)
-}
-
-impl KvWorkload {
-    /// A client's next operation.
-    pub(crate) fn ask(&mut self, draw: &mut Draw<'_>, wish: Wish) -> AskOf<Kv> {
-        let Hot { key, seen, .. } = self.hot[draw.below(self.hot.len() as u64) as usize];
-        let total: u64 = self.weights.iter().map(|weight| u64::from(*weight)).sum();
-        let mut left = draw.below(total.max(1));
-        let kind = self.weights.iter().position(|weight| {
-            let hit = left < u64::from(*weight);
-            left = left.saturating_sub(u64::from(*weight));
-            hit
-        });
-        // A guess that is often right, and sometimes outdated or wrong.
-        let guess = draw.below(8);
-        match kind {
-            _ if wish == Wish::Read => Ask::Query(Query::Get { key }),
-            _ if wish != Wish::Any => Ask::Command(Command::Put { key, value: self.fresh() }),
-            Some(0) => Ask::Command(Command::Put { key, value: self.fresh() }),
-            Some(1) => Ask::Command(Command::Delete { key }),
-            Some(2) => {
-                let expected = if guess == 0 { None } else { seen };
-                Ask::Command(Command::CompareAndSet { key, expected, new: self.fresh() })
-            }
-            Some(3) => Ask::Command(Command::Increment { key, by: 1 + guess as i64 }),
-            Some(_) | None => Ask::Query(Query::Get { key }),
-        }
-    }
-
-    /// A client's final operations, numbered from 0: a write, and then its share of the reads of all keys.
-    pub(crate) fn closing(&mut self, client: u32, clients: u32, step: u32) -> Option<AskOf<Kv>> {
-        let Some(number) = step.checked_sub(1) else {
-            let key = self.hot[client as usize % self.hot.len()].key;
-            return Some(Ask::Command(Command::Put { key, value: self.fresh() }));
-        };
-        if number >= CLOSING_READS_MAX {
-            return None;
-        }
-        let is_hot = |key: &Key| self.hot.iter().any(|hot| hot.key == *key);
-        let left = (0..self.keys).rev().map(Key).filter(|key| !is_hot(key));
-        let mut keys = self.hot.iter().map(|hot| hot.key).chain(left);
-        keys.nth((client + number * clients) as usize).map(|key| Ask::Query(Query::Get { key }))
-    }
-
-    /// A process sends an operation for the first time. Operations are numbered from 0.
-    pub(crate) fn invoked(&mut self, process: u64, ask: &AskOf<Kv>, at: At) -> OperationHandle {
-        let stamp = Stamp { time: at.time, sequence: at.sequence };
-        match self.history.invoke(ProcessId(process), operation(ask), stamp) {
-            Ok(id) => {
-                self.operations.push(id);
-                self.operations.len() as u64 - 1
-            }
-            Err(error) => {
-                self.error.get_or_insert(error);
-                u64::MAX
-            }
-        }
-    }
-
-    pub(crate) fn answered(&mut self, operation: OperationHandle, answer: &AnswerOf<Kv>, at: At) {
-        let Some(id) = self.operations.get(operation as usize).copied() else { return };
-        let record = &self.history.records()[id.index()];
-        let (told, held) = told(&record.operation.action, answer);
-        let key = record.operation.key.clone();
-        if let Some(hot) = self.hot(&key) {
-            hot.seen = held.value;
-        }
-        let result = self.history.ok(id, told, Stamp { time: at.time, sequence: at.sequence });
-        self.note(result);
-    }
-
-    /// The operation had no effect, and never will.
-    pub(crate) fn failed(&mut self, operation: OperationHandle) {
-        if let Some(id) = self.operations.get(operation as usize).copied() {
-            let result = self.history.fail(id);
-            self.note(result);
-        }
-    }
-
-    /// The operation may take effect at any time, or never. Its process sends no more operations.
-    pub(crate) fn unknown(&mut self, operation: OperationHandle) {
-        if let Some(id) = self.operations.get(operation as usize).copied() {
-            let result = self.history.unknown(id);
-            self.note(result);
-            self.tire(id);
-        }
-    }
-
-    /// The history so far, in the format that `raft-sim check` reads.
-    pub(crate) fn history(&self) -> String {
-        export(&self.history, &KvModel::new())
-    }
-
-    /// Checks the history. An operation that is still open may or may not have had its effect.
-    pub(crate) fn verdict(&self) -> Result<(), Failure> {
-        if let Some(error) = &self.error {
-            return Err(Failure::new(FailureKind::Gate, "history", error.to_string()));
-        }
-        verdict_of(&self.history)
-    }
+/// An operation in words, with its answer if there is one.
+pub(crate) fn words(operation: &Operation, answer: Option<&Told>) -> String {
+    KvModel::new().describe(Call { operation, answer })
 }
 
 /// Checks that a history of the key-value store is linearizable.
 pub fn verdict_of(history: &KvHistory) -> Result<(), Failure> {
-    match check(KvModel::new(), history, BUDGET).verdict {
+    match check(KvModel::new(), history, Budget::default()).verdict {
         Verdict::Linearizable { .. } => Ok(()),
         Verdict::Violation(found) => {
             let what = format!("key {}: {}", found.part, found.sentence);

@@ -9,14 +9,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use raft_check::kv::{Answer as Told, KvHistory, KvModel, Operation};
-use raft_check::{Call, Model, OperationId, ProcessId};
+use raft_check::{OperationId, ProcessId};
 use raft_core::replica::erased::{AnyCommand, AnyMachine, AnyQuery};
 use raft_node::{Ask, ClientId};
 use raft_sim_oracles::failure::{Failure, FailureKind};
 
 use self::state::{State, Synced};
 use crate::draw::Draw;
-use crate::kv::clients::verdict_of;
+use crate::kv::clients::{verdict_of, words};
 use crate::kv::{Command, Key, Kv, Query, Response};
 use crate::steps::Deployment;
 use crate::workload::{Answer, AnswerOf};
@@ -50,8 +50,7 @@ impl Registers {
     }
 
     fn words(&self, operation: OperationId, answer: Option<&Told>) -> String {
-        KvModel::new()
-            .describe(Call { operation: &self.history.records()[operation.index()].operation, answer })
+        words(&self.history.records()[operation.index()].operation, answer)
     }
 }
 

@@ -1,10 +1,9 @@
 //! What is behind the [`Io`] of a process: its machine, its jobs, the disk operations, and the crashes in between.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::panic::resume_unwind;
 
 use raft_sim_oracles::failure::{Breach, FailureKind};
-use raft_sim_oracles::sorted::Map;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
@@ -56,7 +55,7 @@ pub(super) struct Port {
     /// By the node's clock.
     pub(super) timer: Option<u64>,
     /// By number: the operations that are left of a job. The first one is under way.
-    pub(super) jobs: Map<u32, VecDeque<DiskOp>>,
+    pub(super) jobs: BTreeMap<u32, VecDeque<DiskOp>>,
     pub(super) last_job: u32,
     /// The replies of the present call, by the id of their request.
     pub(super) replies: Vec<(u64, Reply)>,

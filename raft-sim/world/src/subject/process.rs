@@ -1,11 +1,10 @@
 //! The host of a subject: its processes start, get their calls, and end.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use raft_node::Ask;
 use raft_sim_oracles::failure::{Breach, FailureKind, panic_message};
-use raft_sim_oracles::sorted::Map;
 
 use super::inputs::{Datagram, Input};
 use super::machine::{Machine, Port, Settings, Unwind};
@@ -43,7 +42,7 @@ pub(super) struct Subjects<'a, 's> {
     rules: Rules,
     pub(super) view: View,
     /// By id: the requests that processes have got and not ended.
-    pub(super) open: Map<u64, Open>,
+    pub(super) open: BTreeMap<u64, Open>,
     last_id: u64,
     /// The nodes that were members once, as bits.
     pub(super) known: u8,
@@ -122,7 +121,7 @@ impl<'a, 's> Subjects<'a, 's> {
             processes: Vec::new(),
             rules: Rules::default(),
             view: View::new(MACHINES_MAX),
-            open: Map::new(),
+            open: BTreeMap::new(),
             last_id: 0,
             change: None,
             padding,

@@ -214,11 +214,6 @@ pub enum What {
         #[serde(skip_serializing_if = "std::ops::Not::not")]
         operator: bool,
     },
-    /// The faults are over. These nodes must make progress from now on.
-    Healed {
-        /// The healed nodes.
-        core: Vec<u8>,
-    },
     /// An event that has no variant of its own.
     Note {
         /// What it is about.
@@ -296,7 +291,6 @@ impl What {
             | What::Recovered { .. }
             | What::Paused { .. }
             | What::Fault { .. }
-            | What::Healed { .. }
             | What::Note { .. }
             | What::Failed { .. } => Kind::Faults,
         }
@@ -337,8 +331,6 @@ impl Role {
 pub enum Arrival {
     /// As expected.
     OnTime,
-    /// Much later than usual.
-    Late,
     /// A copy of a message that may have arrived before.
     Again,
     /// At another node than the one it was sent to.

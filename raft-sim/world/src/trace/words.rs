@@ -21,7 +21,6 @@ impl Trace {
             What::Received { message, from, how } => {
                 let how = match how {
                     Arrival::OnTime => "",
-                    Arrival::Late => ", late",
                     Arrival::Again => ", a copy",
                     Arrival::Astray => ", which was not meant for it",
                 };
@@ -105,6 +104,7 @@ impl Trace {
             What::Recovered { boot, term, last } => {
                 format!("{who} runs again, start {boot}: term {term}, last entry {last}")
             }
+            What::Paused { until } if *until == record.time => format!("{who} stands still for some events"),
             What::Paused { until } => format!("{who} stands still until {}", seconds(*until)),
             What::Called { client, key, asks, .. } => format!("client {client} asks: {asks}{}", of_key(key)),
             What::Requested { client, asks } => format!("{who} gets a request of client {client}: {asks}"),
@@ -124,7 +124,6 @@ impl Trace {
                 };
                 format!("{kind}: {name}{whom}{end}")
             }
-            What::Healed { core } => format!("the faults are over; {} must make progress now", names(core)),
             What::Note { about: "host", detail } => format!("{who} {}", plain(detail)),
             What::Note { about, detail } if detail.is_empty() => format!("{who}: {about}"),
             What::Note { about, detail } => format!("{who}: {about}: {}", plain(detail)),

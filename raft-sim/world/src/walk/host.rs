@@ -8,6 +8,8 @@ mod engine;
 mod jobs;
 mod lifecycle;
 
+use std::collections::BTreeMap;
+
 use raft_core::journal;
 use raft_core::message::Envelope;
 use raft_core::replica::erased::{AnyApplier, Erased};
@@ -19,7 +21,6 @@ use raft_core::{
 };
 use raft_node::{Call, Node};
 use raft_sim_oracles::oracle::Oracles;
-use raft_sim_oracles::sorted::Map;
 
 pub(super) use self::lifecycle::contact;
 use super::audits::Audit;
@@ -126,8 +127,8 @@ pub(super) struct Process {
     /// By [`Thread`]: what the disk is doing, as a number that no other operation has, and the time from which the node may give up on it.
     pub(super) operations: [Option<(u64, u64)>; 4],
     /// The number of each open operation of an application's clients, by its call or by the ticket of its only try.
-    pub(super) calls: Map<Call, u64>,
-    pub(super) tickets: Map<Ticket, u64>,
+    pub(super) calls: BTreeMap<Call, u64>,
+    pub(super) tickets: BTreeMap<Ticket, u64>,
     /// The calls whose callers have left.
     pub(super) abandoned: Vec<Call>,
     /// The members with which the transport has sessions. None if any two machines can talk.

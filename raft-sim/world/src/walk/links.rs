@@ -13,6 +13,7 @@ use super::rules::{Verdict, broken};
 use crate::counts;
 use crate::dice::Dice;
 use crate::steps::Fault;
+use crate::trace::{Loss, What};
 
 /// While there are faults, one datagram in this many is preceded by a corrupted copy.
 const CORRUPTION_ODDS: u64 = 32;
@@ -21,10 +22,15 @@ impl Cluster<'_> {
     pub(super) fn send(&mut self, node: usize, mut envelope: Envelope) -> Verdict {
         let now = self.reading(node);
         let Some(process) = self.nodes[node].process.as_mut().filter(|_| self.settings.has_wires) else {
-            let to = place_of(envelope.to);
-            if !self.drops(to, &envelope.message) {
+            let (to, number) = (place_of(envelope.to), self.world.log.number_of(&envelope));
+            let loss = if self.drops(to, &envelope.message) {
+                Some(Loss::Link)
+            } else {
                 self.forgery.iter_mut().for_each(|forgery| forgery.alter(&mut envelope.message));
-                self.world.inputs.send((node, to), Input::Message(envelope), &mut self.world.dice);
+                self.world.inputs.send((node, to), Input::Message(envelope), &mut self.world.dice)
+            };
+            if let Some((message, why)) = number.zip(loss) {
+                self.world.log.record(Some(node), &|| What::Lost { message, why });
             }
             return Ok(());
         };

@@ -13,6 +13,8 @@ mod requests;
 mod status;
 mod times;
 
+use std::collections::BTreeMap;
+
 use raft_core::message::{Envelope, Message};
 use raft_core::replica::Replica;
 use raft_core::replica::erased::Erased;
@@ -20,7 +22,6 @@ use raft_core::{
     Boot, Configuration, FeatureLevel, Identity, Index, Instant, Knowledge, LogId, Member, MemberSet, Raft,
     RoleChange, Round, Status, Term, Violation,
 };
-use raft_sim_oracles::sorted::Map;
 
 pub(super) use self::calls::Called;
 use self::changes::Change;
@@ -189,7 +190,7 @@ pub(super) struct Rules {
     /// The index after which the log of this cluster has begun.
     base: Index,
     /// By term: the last entry that was first seen committed in it.
-    commits: Map<Term, LogId>,
+    commits: BTreeMap<Term, LogId>,
     leaders: Vec<(Term, usize)>,
     /// The committed ones, each with its entry.
     configurations: Vec<(LogId, Configuration)>,

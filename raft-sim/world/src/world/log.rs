@@ -168,9 +168,14 @@ impl Log {
         }
     }
 
+    /// The number of a message in the trace, if there is a trace.
+    pub(crate) fn number_of(&self, envelope: &Envelope) -> Option<u32> {
+        self.sent.iter().rposition(|sent| sent == envelope).map(|number| number as u32)
+    }
+
     pub(crate) fn received(&mut self, node: usize, envelope: &Envelope) {
-        if let Some(message) = self.sent.iter().rposition(|sent| sent == envelope) {
-            let (message, from) = (message as u32, place_of(envelope.from) as u8 + 1);
+        if let Some(message) = self.number_of(envelope) {
+            let from = place_of(envelope.from) as u8 + 1;
             self.record(Some(node), &|| What::Received { message, from, how: Arrival::OnTime });
         }
     }

@@ -1,7 +1,8 @@
 //! The operations of an application's clients, from their calls to their ends.
 
+use std::collections::BTreeMap;
+
 use raft_node::{Ask, ClientId};
-use raft_sim_oracles::sorted::Map;
 
 use super::{Answered, Application, Event, Failed, Wish, World};
 use crate::draw::Draw;
@@ -10,7 +11,7 @@ use crate::trace::{OperationEnd, What};
 #[derive(Default)]
 pub(crate) struct Operations {
     /// By number: the node of each one that has not ended.
-    open: Map<u64, usize>,
+    open: BTreeMap<u64, usize>,
     pub(crate) begun: u64,
     /// The clients send their final operations.
     pub(crate) is_closing: bool,

@@ -1,11 +1,10 @@
 //! A server as the paper describes it: the state and the rules of Raft figure 2, and of figure 13 for snapshots. It has no disk, no
 //! clock and no network. Whoever drives it decides which rule comes next.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::log::{Entry, Log, Members, Name, Place};
-use crate::sorted::Map;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Role {
@@ -31,7 +30,7 @@ pub(crate) struct Server {
     /// Of a candidate: the servers that voted for it, itself included.
     pub(crate) votes: BTreeSet<Name>,
     /// Of a leader: "for each server, index of highest log entry known to be replicated on server".
-    pub(crate) match_index: Map<Name, u64>,
+    pub(crate) match_index: BTreeMap<Name, u64>,
 }
 
 /// All servers, and elections.

@@ -64,7 +64,7 @@ impl Node {
             commit_index: 0,
             agreed: 0,
             votes: BTreeSet::new(),
-            match_index: crate::sorted::Map::new(),
+            match_index: std::collections::BTreeMap::new(),
         };
         Node { comparison: Comparison::new(server, false), state, log: held }
     }

@@ -1,14 +1,15 @@
 //! No two servers apply different entries at one index (Raft figure 3), and each applies them in the order of the log.
 
+use std::collections::BTreeMap;
+
 use raft_sim_oracles::failure::Breach;
-use raft_sim_oracles::sorted::Map;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Fact, Rule, View, broken, contradicts};
 
 /// By index: a hash of the entry, and the node that applied it first.
 #[derive(Debug, Default)]
-pub(super) struct Applied(Map<u64, (u64, usize)>);
+pub(super) struct Applied(BTreeMap<u64, (u64, usize)>);
 
 impl Rule for Applied {
     fn check(&mut self, node: usize, fact: &Fact<'_>, view: &View) -> Result<(), Breach> {

@@ -1,7 +1,8 @@
 //! A committed entry is never replaced, and the leaders of all later terms have it (Raft figure 3, §5.4).
 
+use std::collections::BTreeMap;
+
 use raft_sim_oracles::failure::Breach;
-use raft_sim_oracles::sorted::Map;
 
 use super::view::Entry;
 use super::{Fact, Rule, View, broken};
@@ -9,7 +10,7 @@ use crate::trace::Role;
 
 /// By index: the entry, and the term in which it was committed at the latest.
 #[derive(Debug, Default)]
-pub(super) struct Committed(Map<u64, (Entry, u64)>);
+pub(super) struct Committed(BTreeMap<u64, (Entry, u64)>);
 
 impl Rule for Committed {
     fn check(&mut self, node: usize, fact: &Fact<'_>, view: &View) -> Result<(), Breach> {

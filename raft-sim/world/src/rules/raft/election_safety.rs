@@ -1,14 +1,15 @@
 //! At most one leader is elected in a term (Raft figure 3).
 
+use std::collections::BTreeMap;
+
 use raft_sim_oracles::failure::Breach;
-use raft_sim_oracles::sorted::Map;
 
 use super::{Fact, Rule, View, contradicts};
 use crate::trace::Role;
 
 /// By term: its leader.
 #[derive(Debug, Default)]
-pub(super) struct Leaders(Map<u64, usize>);
+pub(super) struct Leaders(BTreeMap<u64, usize>);
 
 impl Rule for Leaders {
     fn check(&mut self, node: usize, fact: &Fact<'_>, _: &View) -> Result<(), Breach> {

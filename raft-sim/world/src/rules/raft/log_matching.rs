@@ -1,14 +1,15 @@
 //! If two logs have an entry with the same index and term, they are the same through that entry (Raft figure 3).
 
+use std::collections::BTreeMap;
+
 use raft_sim_oracles::failure::Breach;
-use raft_sim_oracles::sorted::Map;
 
 use super::view::Entry;
 use super::{Fact, Rule, View, contradicts};
 
 /// By index and term.
 #[derive(Debug, Default)]
-pub(super) struct Entries(Map<(u64, u64), Known>);
+pub(super) struct Entries(BTreeMap<(u64, u64), Known>);
 
 #[derive(Clone, Copy, Debug)]
 struct Known {

@@ -2,8 +2,9 @@
 //!
 //! The rule does not read the disk, whose format it does not know. It compares each start with what earlier processes promised.
 
+use std::collections::BTreeMap;
+
 use raft_sim_oracles::failure::Breach;
-use raft_sim_oracles::sorted::Map;
 
 use super::{Fact, Rule, View, broken};
 use crate::trace::Role;
@@ -11,15 +12,15 @@ use crate::trace::Role;
 #[derive(Debug, Default)]
 pub(super) struct Promises {
     /// By node.
-    nodes: Map<usize, Promised>,
+    nodes: BTreeMap<usize, Promised>,
     /// By term. Some libraries keep the leader in the place of the vote, which is as safe: nobody else can win that term.
-    leaders: Map<u64, u64>,
+    leaders: BTreeMap<u64, u64>,
 }
 
 #[derive(Debug, Default)]
 struct Promised {
     /// By term: the candidate.
-    votes: Map<u64, u64>,
+    votes: BTreeMap<u64, u64>,
     /// The term of its newest acknowledgement, and the highest index in that term.
     acknowledged: (u64, u64),
     /// The highest term that it has reached. A later leader may have shortened its log.

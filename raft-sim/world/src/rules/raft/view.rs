@@ -1,6 +1,7 @@
 //! What the facts so far say of each node.
 
-use raft_sim_oracles::sorted::Map;
+use std::collections::BTreeMap;
+
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Fact;
@@ -14,7 +15,7 @@ pub(crate) struct View {
     /// The highest index of which a client was told.
     pub(crate) told: u64,
     /// By the id of an open request: `told` when it reached its node.
-    pub(crate) asked: Map<u64, u64>,
+    pub(crate) asked: BTreeMap<u64, u64>,
 }
 
 /// One process. All is zero until it is reported.
@@ -23,7 +24,7 @@ pub(crate) struct Node {
     pub(crate) role: Role,
     pub(crate) term: u64,
     /// By index.
-    pub(crate) log: Map<u64, Entry>,
+    pub(crate) log: BTreeMap<u64, Entry>,
     /// The last index of the snapshot that it has restored.
     pub(crate) restored: u64,
     pub(crate) commit: u64,

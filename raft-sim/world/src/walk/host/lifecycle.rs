@@ -1,5 +1,6 @@
 //! Starts a process from its disk, and ends it.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use raft_core::journal::{Journal, OnDamage, Recovery};
@@ -9,7 +10,6 @@ use raft_core::replica::store::{Misfit, OnDisk};
 use raft_core::replica::{DetachError, Plain, Scrubber};
 use raft_core::{FeatureLevel, Instant, Member, Restored, Span, Status};
 use raft_node::{Contact, Node, Record};
-use raft_sim_oracles::sorted::Map;
 
 use super::{Cluster, FreeSpace, Machine, Process, place_of};
 use crate::counts;
@@ -205,8 +205,8 @@ impl Cluster<'_> {
             next_tick: now,
             ticked_at: Instant(0),
             operations: [None; 4],
-            calls: Map::new(),
-            tickets: Map::new(),
+            calls: BTreeMap::new(),
+            tickets: BTreeMap::new(),
             abandoned: Vec::new(),
             peers: deployment.map(|_| reachable(&peers)),
             has_met_full_disk: false,

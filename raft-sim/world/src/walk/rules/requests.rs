@@ -3,11 +3,12 @@
 //! `refusal` judges only timeouts and a lack of tickets. `disk-reserve` does not notice a leader that refuses a forwarded command which
 //! frees space.
 
+use std::collections::BTreeMap;
+
 use raft_core::replica::erased::{AnyAnswer, AnyResponse};
 use raft_core::replica::{Outcome, ReplicaConfig, SessionId, SessionRequest, Ticket, Time};
 use raft_core::{Index, Limit, Refused};
 use raft_node::Call;
-use raft_sim_oracles::sorted::Map;
 
 use super::{Called, Verdict, broken};
 use crate::dice::Dice;
@@ -77,7 +78,7 @@ pub(in crate::walk) struct Requests {
     /// The state after each command.
     history: Vec<Balance>,
     /// The states at the indexes where some work has ended.
-    states: Map<Index, (Balance, Option<Time>)>,
+    states: BTreeMap<Index, (Balance, Option<Time>)>,
     /// When each command was first applied, and its position in the history.
     applied_at: Vec<(u64, usize)>,
     nodes: [AtNode; MACHINES_MAX],
