@@ -10,6 +10,7 @@ use core::fmt::{self, Write as _};
 use super::found::Found;
 use super::hard_state::{self, Slot};
 use super::layout::Layout;
+use super::recovery::check_markers;
 use super::replay::Damage;
 use super::sector::{SECTOR, describe, identity_digest, sector};
 use super::segment::{self, HEADER_BYTES, HeaderState, Parsed, Place};
@@ -191,7 +192,7 @@ pub fn snapshot_name(file: u64) -> String {
 /// The log that recovery would keep.
 ///
 /// # Errors
-/// The error that recovery would return, damage included.
+/// The error that recovery would return, damage included. Marker files are no error, because the log is readable beside them.
 pub fn durable_log(files: &View<'_>) -> Result<Vec<LogId>, RestoreError> {
     let contents = contents(files)?;
     match contents.damage {
@@ -200,7 +201,8 @@ pub fn durable_log(files: &View<'_>) -> Result<Vec<LogId>, RestoreError> {
     }
 }
 
-/// Describes the content of a directory as text, with one line for each record, batch and fault.
+/// Describes the content of a directory as text, with one line for each record, batch and fault, and for a marker file
+/// that keeps the member from starting.
 #[must_use]
 #[inline] // So only a crate that calls it compiles it.
 pub fn dump(files: &View<'_>) -> String {
@@ -215,6 +217,10 @@ fn dump_files(out: &mut String, files: &View<'_>) -> fmt::Result {
     if let Ok(contents) = &verdict {
         writeln!(out, "identity  {}", describe(contents.identity))?;
         writeln!(out, "founding  {:?}", contents.founding.voters)?;
+    }
+    let names: Vec<String> = files.keys().map(ToString::to_string).collect();
+    if let Err(refusal) = check_markers(&names, files) {
+        writeln!(out, "marker    {refusal}")?;
     }
     for name in HARD_STATE_FILES {
         dump_hard_state(out, name, files.get(name).copied())?;

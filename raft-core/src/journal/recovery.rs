@@ -159,14 +159,7 @@ impl Recovery {
     ) -> Result<Recovery, RestoreError> {
         config.validate().map_err(RestoreError::Config)?;
         let found = Found::read(directory, config.recovered_bytes_max)?;
-        if let Some(work) = Unfinished::among(&found.names) {
-            return Err(work.refusal());
-        }
-        if StopMarker::is_among(&found.names)
-            && let Some(StopMarker { reason, .. }) = StopMarker::read(directory)?
-        {
-            return Err(RestoreError::Stopped { reason });
-        }
+        check_markers(&found.names, directory)?;
         let mut found = migration::begin(found, &config, translate)?;
         if let Some(damage) = &found.damage {
             check_may_abstain(&found, damage, on_damage)?;
@@ -335,6 +328,19 @@ impl Recovery {
     pub fn finish(self) -> (Journal, Restored) {
         (self.journal, self.restored)
     }
+}
+
+/// Refuses a directory that has a marker file: that of an unfinished restore or bootstrap, or that of a stop.
+pub(super) fn check_markers(names: &[String], directory: &dyn Directory) -> Result<(), RestoreError> {
+    if let Some(work) = Unfinished::among(names) {
+        return Err(work.refusal());
+    }
+    if StopMarker::is_among(names)
+        && let Some(StopMarker { reason, .. }) = StopMarker::read(directory)?
+    {
+        return Err(RestoreError::Stopped { reason });
+    }
+    Ok(())
 }
 
 /// Whether a damaged member may start: `on_damage` must allow it, and other members must be able to repair it.

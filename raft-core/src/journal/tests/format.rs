@@ -5,9 +5,9 @@ extern crate std;
 use core::fmt::Write as _;
 use std::string::String;
 
-use super::disk::{Disk, Node, SECTOR, entry, voted};
+use super::disk::{Disk, Node, SECTOR, config, entry, voted};
 use crate::entry::{Entry, Payload};
-use crate::journal::{Files, read};
+use crate::journal::{Files, OnDamage, Recovery, StopMarker, Unfinished, read};
 use crate::types::Index;
 use crate::write::Write;
 
@@ -54,4 +54,14 @@ fn golden_bytes() {
 #[test]
 fn golden_dump() {
     insta::assert_snapshot!(read::dump(&read::view(&small().disk.cache)));
+}
+
+#[test]
+fn a_dump_names_each_marker_that_prevents_a_start() {
+    for marker in [StopMarker::FILE, Unfinished::Bootstrap.file(), Unfinished::Restore.file()] {
+        let mut files = small().disk.cache;
+        files.insert(marker.into(), [].into());
+        let refusal = Recovery::start(config(), &files, OnDamage::Refuse).map(drop).unwrap_err();
+        assert!(read::dump(&read::view(&files)).contains(&std::format!("marker    {refusal}\n")), "{marker}");
+    }
 }

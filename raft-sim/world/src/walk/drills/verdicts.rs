@@ -74,6 +74,7 @@ pub(super) fn of_tools(disk: &VirtualDisk, config: &JournalConfig) -> Option<Str
     let start = Recovery::start(config.clone(), disk, OnDamage::Refuse).map(|it| it.finish().1.last());
     let agree = match (&log, &start) {
         (Ok(shown), Ok(last)) => shown.is_none_or(|shown| shown == *last),
+        (_, Err(stopped @ RestoreError::Stopped { .. })) => dump.contains(&stopped.to_string()),
         (Err(error), Err(_)) => dump.trim_end().ends_with(&error.to_string()),
         (Ok(_), Err(_)) | (Err(_), Ok(_)) => false,
     };
