@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use divan::Bencher;
 use raft_check::kv::{Answer, KvHistory, KvModel, Operation};
-use raft_check::{Budget, FileModel, OperationId, ProcessId, Stamp, check, read_file};
+use raft_check::{Budget, HistoryFile, HistoryModel, OperationId, ProcessId, Stamp, check};
 
 fn main() {
     divan::main();
@@ -33,8 +33,8 @@ const RECORDED: [&str; 14] = [
 
 #[divan::bench(args = RECORDED)]
 fn recorded(bencher: Bencher<'_, '_>, file: &str) {
-    let (history, model) = read_file(data(file), FileModel::Kv).expect("the file is in the repository");
-    bencher.bench(|| check(model.clone(), &history, Budget::default()).verdict.exit_code());
+    let history = HistoryFile::read(data(file), HistoryModel::Kv).expect("the file is in the repository");
+    bencher.bench(|| history.check().verdict.exit_code());
 }
 
 #[divan::bench]
@@ -43,14 +43,11 @@ fn all_etcd_logs(bencher: Bencher<'_, '_>) {
     let files =
         table.lines().filter_map(|line| line.split('\t').next()).filter(|file| file.ends_with(".log"));
     let histories: Vec<_> = files
-        .map(|file| read_file(data(file), FileModel::Etcd).expect("the file is in the repository"))
+        .map(|file| {
+            HistoryFile::read(data(file), HistoryModel::Register).expect("the file is in the repository")
+        })
         .collect();
-    bencher.bench(|| {
-        let check = |(history, model): &(KvHistory, KvModel)| {
-            u64::from(check(model.clone(), history, Budget::default()).verdict.exit_code())
-        };
-        histories.iter().map(check).sum::<u64>()
-    });
+    bencher.bench(|| histories.iter().map(|it| u64::from(it.check().verdict.exit_code())).sum::<u64>());
 }
 
 /// Idle; or has called (to put a value, or to get one), and when that took effect, knows its answer.

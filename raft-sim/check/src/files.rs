@@ -17,7 +17,7 @@ pub use export::export_edn;
 pub use jsonl::export;
 
 use super::history::{HistoryError, Outcome};
-use super::kv::{KvHistory, KvModel, stats};
+use super::kv::{KvHistory, KvModel};
 use super::multi_register::{MultiRegister, TransactionHistory};
 use super::report::Report;
 use super::{Budget, check};
@@ -52,16 +52,6 @@ impl std::str::FromStr for HistoryModel {
             other => Err(format!(
                 "no model is called {other:?}; use kv, kv-nopart or etcd, or mutex or multi-register"
             )),
-        }
-    }
-}
-
-impl From<FileModel> for HistoryModel {
-    fn from(model: FileModel) -> HistoryModel {
-        match model {
-            FileModel::Kv => HistoryModel::Kv,
-            FileModel::KvNopart => HistoryModel::KvNopart,
-            FileModel::Etcd => HistoryModel::Register,
         }
     }
 }
@@ -174,7 +164,7 @@ impl HistoryFile {
     #[must_use]
     pub fn check(&self) -> Report {
         match &self.0 {
-            Content::Keys(history, model) => check_history(history, model),
+            Content::Keys(history, model) => check(model.clone(), history, Budget::default()),
             Content::Transactions(history) => MultiRegister::of(history).check(history),
         }
     }
@@ -218,30 +208,6 @@ fn content(text: &str, model: HistoryModel) -> LineResult<Content> {
     ))
 }
 
-/// The models that [`read_file`] accepts. [`HistoryModel`] has more models.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum FileModel {
-    /// A map from keys to strings, checked key by key.
-    Kv,
-    /// Like `Kv`, but all keys are checked as one object.
-    KvNopart,
-    /// Registers, as in Jepsen's etcd test.
-    Etcd,
-}
-
-impl std::str::FromStr for FileModel {
-    type Err = String;
-
-    fn from_str(name: &str) -> Result<FileModel, String> {
-        match name {
-            "kv" => Ok(FileModel::Kv),
-            "kv-nopart" => Ok(FileModel::KvNopart),
-            "etcd" => Ok(FileModel::Etcd),
-            other => Err(format!("no model is called {other:?}; use kv, kv-nopart or etcd")),
-        }
-    }
-}
-
 /// Why a file can't be checked.
 #[derive(Debug, thiserror::Error)]
 #[error("{}{}: {problem}", .path.display(), .line.map_or(String::new(), |line| format!(":{line}")))]
@@ -266,18 +232,12 @@ pub enum InputProblem {
     Malformed(String),
     /// The line is well-formed, but can't follow the lines before it.
     #[error(transparent)]
-    Impossible(HistoryError),
+    Impossible(#[from] HistoryError),
 }
 
 fn remedy(error: &std::io::Error) -> &'static str {
     let is_too_large = matches!(error.kind(), ErrorKind::FileTooLarge | ErrorKind::OutOfMemory);
     if is_too_large { "split the history by key" } else { "check the path and the format" }
-}
-
-impl From<HistoryError> for InputProblem {
-    fn from(error: HistoryError) -> InputProblem {
-        InputProblem::Impossible(error)
-    }
 }
 
 /// The result of a reader of lines. An error has the number of the line, and its problem.
@@ -289,24 +249,6 @@ fn malformed(line: u64, what: impl Into<String>) -> (u64, InputProblem) {
 
 fn in_memory((line, problem): (u64, InputProblem)) -> InputError {
     InputError { path: PathBuf::from("(memory)"), line: Some(line), problem }
-}
-
-/// Checks a key-value history, such as one from [`read_file`], with the default budget.
-#[must_use]
-pub fn check_history(history: &KvHistory, model: &KvModel) -> Report {
-    let report = check(model.clone(), history, Budget::default());
-    Report { stats: stats(history), ..report }
-}
-
-/// Reads a key-value history and its model from a file, in the same formats as [`HistoryFile::read`].
-///
-/// # Errors
-/// If the file cannot be read, or is not a valid history.
-pub fn read_file(path: impl AsRef<Path>, model: FileModel) -> Result<(KvHistory, KvModel), InputError> {
-    match HistoryFile::read(path, model.into())?.0 {
-        Content::Keys(history, model) => Ok((history, model)),
-        Content::Transactions(_) => unreachable!("no `FileModel` has transactions"),
-    }
 }
 
 /// Parses a history in the JSON lines format that [`export`] writes.

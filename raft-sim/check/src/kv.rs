@@ -1,12 +1,11 @@
 //! The model of a key-value store with string values. It also checks versions, if the store returns them.
 
 mod register;
-mod stats;
-
-pub use stats::stats;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
 
 use super::history::History;
 use super::model::{Call, Model, Register};
@@ -30,7 +29,8 @@ pub struct Operation {
 }
 
 /// An action on a key.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Action {
     /// Returns the value.
     Get,
@@ -89,7 +89,8 @@ impl Operation {
 /// Versions are optional everywhere, and `None` means that the answer had no version. A store that returns versions
 /// must guarantee two things: each mutation of a key has a distinct version, and a get returns the version of the key's
 /// last mutation, even if that was a delete. With versions, a history is quick to check even if values repeat.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Answer {
     /// The answer to a get.
     Got {
@@ -280,13 +281,7 @@ impl Model for KvModel {
             Action::Increment(_) => sum.map(|sum| Some(sum.to_string().into())),
         };
         if let Some(value) = after {
-            let version = mutation_version(call.answer);
-            match state.get_mut(key) {
-                Some(cell) => *cell = Cell { value, version },
-                None => {
-                    state.insert(key.clone(), Cell { value, version });
-                }
-            }
+            state.insert(key.clone(), Cell { value, version: mutation_version(call.answer) });
         }
         true
     }

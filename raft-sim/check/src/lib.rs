@@ -42,7 +42,6 @@ mod counterexample;
 mod explain;
 mod files;
 mod history;
-mod interner;
 pub mod kv;
 mod model;
 mod multi_register;
@@ -57,10 +56,7 @@ mod zones;
 pub use {files::Content, multi_register::MultiRegister};
 
 pub use counterexample::{Counterexample, ShownOperation};
-pub use files::{
-    FileModel, HistoryFile, HistoryModel, InputError, InputProblem, check_history, export, export_edn,
-    read_file, read_history,
-};
+pub use files::{HistoryFile, HistoryModel, InputError, InputProblem, export, export_edn, read_history};
 pub use history::{Event, EventKind, History, HistoryError, OperationId, Outcome, ProcessId, Record, Stamp};
 pub use model::{Access, Call, Model, Register, Seen};
 pub use report::{HistoryStats, Method, PartReport, Report, Verdict, Witness};
@@ -109,26 +105,18 @@ pub fn check<M: Model>(mut model: M, history: &History<M::Operation, M::Answer>,
 
 /// Decides the parts, or spends the budget. Stops after the round that finds a violation.
 fn decide_all<M: Model>(model: &M, parts: &mut [Part<'_, M>], budget: Budget) -> u64 {
-    for part in parts.iter_mut() {
-        part.try_zones();
-    }
-    let mut spent = 0;
-    let mut share = ROUND_FIRST;
-    loop {
-        let violated = parts.iter().any(|part| matches!(part.decision, Decision::Illegal { .. }));
-        let mut progress = false;
-        for part in parts.iter_mut().filter(|part| matches!(part.decision, Decision::Open)) {
-            if violated || spent >= budget.configurations {
-                continue;
+    let is_open = |part: &Part<'_, M>| matches!(part.decision, Decision::Open);
+    let is_illegal = |part: &Part<'_, M>| matches!(part.decision, Decision::Illegal { .. });
+    let (mut spent, mut share) = (0, ROUND_FIRST);
+    while spent < budget.configurations && parts.iter().any(is_open) && !parts.iter().any(is_illegal) {
+        for part in parts.iter_mut() {
+            if is_open(part) && spent < budget.configurations {
+                spent += part.search(model, share.min(budget.configurations - spent));
             }
-            spent += part.search(model, share.min(budget.configurations - spent));
-            progress = true;
-        }
-        if !progress {
-            return spent;
         }
         share = share.saturating_mul(2);
     }
+    spent
 }
 
 fn verdict<M: Model>(

@@ -19,23 +19,33 @@ pub(crate) struct Part<'a, M: Model> {
     records: Vec<u32>,
     search: Option<Search>,
     /// The states of a part that is no register, kept with the search.
-    states: Option<States<M::State>>,
+    states: States<M::State>,
 }
 
 impl<'a, M: Model> Part<'a, M> {
-    fn new(model: &M, name: String, members: Members<'a, M>) -> Part<'a, M> {
-        let Members { ops, calls, records } = members;
-        let problem = Problem::new(ops, model.register(&calls));
-        Part {
-            name,
-            problem,
-            decision: Decision::Open,
-            method: Method::Zones,
-            calls,
-            records,
-            search: None,
-            states: None,
-        }
+    /// Decides the part at once if the fast path applies. `records` are its operations, in the order of their calls.
+    fn new(
+        model: &M,
+        name: String,
+        records: Vec<u32>,
+        history: &'a History<M::Operation, M::Answer>,
+        positions: &[(u32, u32)],
+    ) -> Part<'a, M> {
+        let calls = Vec::from_iter(records.iter().map(|index| call_of(&history.records()[*index as usize])));
+        let ops = (0..).zip(&records).map(|(source, index)| {
+            let ((call, ret), read_only) =
+                (positions[*index as usize], model.read_only(calls[source as usize]));
+            Op { call, ret, source, read_only, class: 0, access: None }
+        });
+        let mut problem = Problem::new(ops.collect(), model.register(&calls));
+        let (decision, method) = match zones::decide(&problem) {
+            Some(decision) => (decision, Method::Zones),
+            None => {
+                assign_classes(&mut problem.ops, &calls);
+                (Decision::Open, Method::Search)
+            }
+        };
+        Part { name, problem, decision, method, calls, records, search: None, states: States::default() }
     }
 
     /// The operation of the history behind the `source` of an operation of the problem.
@@ -47,25 +57,15 @@ impl<'a, M: Model> Part<'a, M> {
         self.calls[source as usize]
     }
 
-    pub(crate) fn try_zones(&mut self) {
-        match zones::decide(&self.problem) {
-            Some(decision) => self.decision = decision,
-            None => {
-                self.method = Method::Search;
-                self.assign_classes();
-            }
-        }
-    }
-
     /// Continues the search for at most `quota` configurations. Returns how many it saw.
     pub(crate) fn search(&mut self, model: &M, quota: u64) -> u64 {
-        let (states, search) = (self.states.take(), self.search.take());
+        let (states, search) = (std::mem::take(&mut self.states), self.search.take());
         let before = search.as_ref().map_or(0, Search::spent);
-        let mut machine = self.machine(model, states.unwrap_or_default());
+        let mut machine = self.machine(model, states);
         let mut search = search.unwrap_or_else(|| Search::new(&self.problem, &mut machine));
         let decision = search.run(&mut machine, quota);
         let spent = search.spent() - before;
-        self.states = Some(machine.known);
+        self.states = machine.known;
         self.search = Some(search);
         self.decision = decision;
         spent
@@ -74,29 +74,6 @@ impl<'a, M: Model> Part<'a, M> {
     /// A machine for the problem of this part, or for a problem made from it.
     pub(crate) fn machine<'p>(&'p self, model: &'p M, known: States<M::State>) -> Machine<'p, M> {
         Machine { model, calls: &self.calls, kinds: self.problem.kinds.as_deref(), known }
-    }
-
-    /// Gives the same number to operations that do the same.
-    pub(crate) fn assign_classes(&mut self) {
-        let calls = &self.calls;
-        let mut order: Vec<usize> = (0..self.problem.ops.len()).collect();
-        let ops = &self.problem.ops;
-        let compare = |a: &usize, b: &usize| {
-            let (a, b) = (&ops[*a], &ops[*b]);
-            if a.access.is_some() {
-                return a.access.cmp(&b.access);
-            }
-            let (a, b) = (calls[a.source as usize], calls[b.source as usize]);
-            a.operation.cmp(b.operation).then_with(|| a.answer.cmp(&b.answer))
-        };
-        order.sort_by(compare);
-        let mut classes = vec![0; order.len()];
-        for pair in order.windows(2) {
-            classes[pair[1]] = classes[pair[0]] + u32::from(compare(&pair[0], &pair[1]).is_ne());
-        }
-        for (op, class) in self.problem.ops.iter_mut().zip(classes) {
-            op.class = class;
-        }
     }
 
     /// Replays a witness. The verdict then does not depend on the correctness of the algorithms.
@@ -133,21 +110,27 @@ impl<'a, M: Model> Part<'a, M> {
     }
 }
 
+/// Gives the same class to operations that do the same and have the same answer.
+fn assign_classes<O: Ord, A: Ord>(ops: &mut [Op], calls: &[Call<'_, O, A>]) {
+    let mut classes = BTreeMap::new();
+    for op in ops {
+        let Call { operation, answer } = calls[op.source as usize];
+        let next = classes.len() as u32;
+        op.class = *classes.entry(op.access.ok_or((operation, answer))).or_insert(next);
+    }
+}
+
 /// The calls of a history that may have taken effect.
 pub(crate) fn possible_calls<O, A>(history: &History<O, A>) -> impl Iterator<Item = Call<'_, O, A>> {
-    history.records().iter().filter_map(possible)
+    history.records().iter().filter(|record| is_possible(record)).map(call_of)
 }
 
-/// The call; `None` if it certainly had no effect.
-fn possible<O, A>(Record { operation, outcome, .. }: &Record<O, A>) -> Option<Call<'_, O, A>> {
-    (!matches!(outcome, Outcome::Failed)).then(|| Call { operation, answer: outcome.answer() })
+fn is_possible<O, A>(record: &Record<O, A>) -> bool {
+    !matches!(record.outcome, Outcome::Failed)
 }
 
-/// The operations of one part while they are collected.
-struct Members<'a, M: Model> {
-    ops: Vec<Op>,
-    calls: Vec<Call<'a, M::Operation, M::Answer>>,
-    records: Vec<u32>,
+fn call_of<O, A>(record: &Record<O, A>) -> Call<'_, O, A> {
+    Call { operation: &record.operation, answer: record.outcome.answer() }
 }
 
 /// Cuts a history into its independent parts, in the order of their names.
@@ -156,31 +139,15 @@ pub(crate) fn parts<'a, M: Model>(
     history: &'a History<M::Operation, M::Answer>,
 ) -> Vec<Part<'a, M>> {
     let positions = positions(history);
-    let (names, part_of) = components(model, history);
-    let mut members: Vec<Members<'a, M>> =
-        names.iter().map(|_| Members { ops: Vec::new(), calls: Vec::new(), records: Vec::new() }).collect();
-    let mut by_call: Vec<u32> = (0..history.len() as u32).collect();
-    if !by_call.is_sorted_by_key(|index| positions[*index as usize].0) {
-        by_call.sort_unstable_by_key(|index| positions[*index as usize].0);
+    let mut parts = Vec::new();
+    for (name, mut records) in components(model, history) {
+        records.retain(|index| is_possible(&history.records()[*index as usize]));
+        records.sort_unstable_by_key(|index| positions[*index as usize].0);
+        if !records.is_empty() {
+            parts.push(Part::new(model, name, records, history, &positions));
+        }
     }
-    for index in by_call {
-        let Some(call) = possible(&history.records()[index as usize]) else { continue };
-        let (called, ret) = positions[index as usize];
-        let part = &mut members[part_of[index as usize] as usize];
-        let source = part.calls.len() as u32;
-        part.ops.push(Op {
-            call: called,
-            ret,
-            source,
-            read_only: model.read_only(call),
-            class: 0,
-            access: None,
-        });
-        part.calls.push(call);
-        part.records.push(index);
-    }
-    let made = names.into_iter().zip(members).filter(|(_, members)| !members.calls.is_empty());
-    made.map(|(name, members)| Part::new(model, name, members)).collect()
+    parts
 }
 
 /// The positions of call and return of each operation, from 1 on. They follow the stamps. At equal stamps, all calls come before
@@ -195,9 +162,7 @@ fn positions<O, A>(history: &History<O, A>) -> Vec<(u32, u32)> {
         };
         events.extend(at.map(|at| (at, event.kind, event.id.0)));
     }
-    if !events.is_sorted() {
-        events.sort_unstable();
-    }
+    events.sort_unstable();
     let mut positions = vec![(0, NEVER); history.len()];
     for (position, (_, kind, index)) in (1u32..).zip(events) {
         match kind {
@@ -208,52 +173,38 @@ fn positions<O, A>(history: &History<O, A>) -> Vec<(u32, u32)> {
     positions
 }
 
-/// The names of the connected components of parts, and the component of each operation.
-fn components<M: Model>(model: &M, history: &History<M::Operation, M::Answer>) -> (Vec<String>, Vec<u32>) {
-    let mut known: BTreeMap<M::Part, u32> = BTreeMap::new();
-    let mut joined: Vec<u32> = Vec::new();
-    let mut first_of = vec![u32::MAX; history.len()];
-    let mut whole = false;
-    for (index, record) in history.records().iter().enumerate() {
+/// The connected components of the model's parts, each with its name and its operations.
+fn components<M: Model>(model: &M, history: &History<M::Operation, M::Answer>) -> Vec<(String, Vec<u32>)> {
+    // This is a union-find over the operations. Each one joins the first operation of every part that it touches.
+    let mut parents = Vec::from_iter(0..history.len() as u32);
+    let mut firsts = BTreeMap::new();
+    for (index, record) in (0..).zip(history.records()) {
         let touched = model.parts(&record.operation);
-        whole |= touched.is_empty();
+        if touched.is_empty() {
+            return vec![("all".to_owned(), (0..history.len() as u32).collect())];
+        }
         for part in touched {
-            let part = *known.entry(part).or_insert_with(|| {
-                let count = joined.len() as u32;
-                joined.push(count);
-                count
-            });
-            if first_of[index] == u32::MAX {
-                first_of[index] = part;
-            } else {
-                let (a, b) = (root(&joined, first_of[index]), root(&joined, part));
-                joined[a.max(b) as usize] = a.min(b);
-            }
+            let (one, other) = (root(&parents, index), root(&parents, *firsts.entry(part).or_insert(index)));
+            parents[one.max(other) as usize] = one.min(other);
         }
     }
-    if whole {
-        return (vec!["all".to_owned()], vec![0; history.len()]);
-    }
-    let mut number = vec![u32::MAX; joined.len()];
-    let mut names: Vec<String> = Vec::new();
-    for (part, index) in &known {
-        let root = root(&joined, *index) as usize;
-        if number[root] == u32::MAX {
-            number[root] = names.len() as u32;
-            names.push(part.to_string());
-        } else {
-            let name = &mut names[number[root] as usize];
-            name.push_str(", ");
-            name.push_str(&part.to_string());
+    let (mut components, mut places) = (Vec::<(String, Vec<u32>)>::new(), BTreeMap::new());
+    for (part, first) in firsts {
+        let place = *places.entry(root(&parents, first)).or_insert(components.len());
+        match components.get_mut(place) {
+            Some((name, _)) => *name += &format!(", {part}"),
+            None => components.push((part.to_string(), Vec::new())),
         }
     }
-    let part_of = first_of.into_iter().map(|part| number[root(&joined, part) as usize]).collect();
-    (names, part_of)
+    for index in 0..history.len() as u32 {
+        components[places[&root(&parents, index)]].1.push(index);
+    }
+    components
 }
 
-fn root(joined: &[u32], mut part: u32) -> u32 {
-    while joined[part as usize] != part {
-        part = joined[part as usize];
+fn root(parents: &[u32], mut index: u32) -> u32 {
+    while parents[index as usize] != index {
+        index = parents[index as usize];
     }
-    part
+    index
 }

@@ -94,12 +94,10 @@ pub struct HistoryStats {
     pub pending: u64,
     /// The most operations open at one time. An operation of unknown outcome counts until its client gave up.
     pub concurrency_max: u64,
-    /// Reads that returned a value written by another process, if the model can detect them ([`super::kv::stats`] can).
-    pub reads_of_others: Option<u64>,
 }
 
 impl HistoryStats {
-    /// Computes the statistics that need no model, which are all except `reads_of_others`.
+    /// Computes the statistics of a history.
     pub fn of<O, A>(history: &History<O, A>) -> HistoryStats {
         let mut stats = HistoryStats { operations: history.len() as u64, ..HistoryStats::default() };
         let mut last = Stamp::default();
@@ -115,9 +113,7 @@ impl HistoryStats {
             last = at;
             events.push((at, event.kind));
         }
-        if !events.is_sorted() {
-            events.sort_unstable();
-        }
+        events.sort_unstable();
         let mut open = 0u64;
         for (_, kind) in events {
             match kind {
@@ -143,11 +139,7 @@ impl fmt::Display for HistoryStats {
             f,
             "{} operations: {} ok, {} failed, {} pending; at most {} at a time",
             self.operations, self.ok, self.failed, self.pending, self.concurrency_max
-        )?;
-        if let Some(reads) = self.reads_of_others {
-            write!(f, "; at least {reads} reads saw another process's write")?;
-        }
-        Ok(())
+        )
     }
 }
 

@@ -27,7 +27,6 @@ pub(crate) use machine::{Machine, States};
 use configuration::{Configurations, Scratch};
 use plan::Plan;
 
-use super::interner::Interner;
 use super::model::{Model, Seen};
 use super::problem::{Decision, NEVER, Problem};
 
@@ -44,7 +43,6 @@ const DEAD: u32 = u32::MAX;
 pub(crate) struct Search {
     plan: Plan,
     configurations: Configurations,
-    table: Interner,
     /// Moves that are still to try, each with its configuration. The best one is on top.
     stack: Vec<(u32, Child)>,
     scratch: Scratch,
@@ -75,7 +73,6 @@ impl Search {
         let mut search = Search {
             configurations: Configurations::new(plan.mask_words + plan.optional_words),
             plan,
-            table: Interner::default(),
             stack: Vec::new(),
             scratch,
             children: Vec::new(),
@@ -100,17 +97,16 @@ impl Search {
             if let Some(done) = self.done {
                 return Decision::Legal(self.order(done));
             }
-            let Some((parent, child)) = self.stack.pop() else {
+            let Some(&(parent, child)) = self.stack.last() else {
                 return Decision::Illegal { hint: Vec::new(), at_least: self.furthest };
             };
             if self.configurations.words() > WORDS_MAX || self.stack.len() > STACK_MAX {
-                self.stack.push((parent, child));
                 return Decision::Exhausted;
             }
             if self.spent() >= limit {
-                self.stack.push((parent, child));
                 return Decision::Open;
             }
+            self.stack.pop();
             self.configurations.load(parent, &mut self.scratch);
             self.take(&child);
             self.settle(machine);
@@ -120,7 +116,10 @@ impl Search {
 
     /// Stores the configuration in `scratch`. If it is new, pushes the moves from it, with the earliest return on top.
     fn visit(&mut self, parent: u32, machine: &mut Machine<'_, impl Model>) {
-        let Some(current) = self.remember(parent) else { return };
+        let Some(current) = self.configurations.insert(&self.scratch, parent) else { return };
+        if self.scratch.base as usize >= self.plan.required.len() {
+            self.done = Some(current);
+        }
         let mut children = std::mem::take(&mut self.children);
         self.find_children(machine, &mut children);
         children.sort_unstable_by_key(|child| std::cmp::Reverse(child.ret));
@@ -230,21 +229,6 @@ impl Search {
         if plan.is_register && plan.may_hide && here.state != DEAD && !plan.seer_remains(here, here.state) {
             here.state = DEAD;
         }
-    }
-
-    /// Adds the configuration in `scratch`. Returns its number if it is new.
-    fn remember(&mut self, parent: u32) -> Option<u32> {
-        let hash = self.scratch.hash();
-        let configurations = &self.configurations;
-        let (number, new) = self.table.intern(hash, |number| configurations.is(number, &self.scratch));
-        if !new {
-            return None;
-        }
-        self.configurations.push(&self.scratch, parent);
-        if self.scratch.base as usize >= self.plan.required.len() {
-            self.done = Some(number);
-        }
-        Some(number)
     }
 
     /// The order that led to a configuration. Between a parent and its child there are hidden writes, then one mutation, then

@@ -25,9 +25,8 @@ struct Blocks<'a> {
     writer: Vec<u32>,
     /// The operation that saw the token and left another.
     next: Vec<u32>,
-    /// Readers of token t: `readers[first[t]..first[t + 1]]`, in the order of their calls.
-    readers: Vec<u32>,
-    first: Vec<u32>,
+    /// The operations that only read the token, in the order of their calls.
+    readers: Vec<Vec<u32>>,
 }
 
 /// One chain: the place of its operations in the order, and its zone.
@@ -110,12 +109,11 @@ fn seen_token(problem: &Problem, index: u32) -> Option<usize> {
 impl<'a> Blocks<'a> {
     fn new(problem: &'a Problem, writer: Vec<u32>, kept: &[bool]) -> Result<Blocks<'a>, Vec<u32>> {
         let mut next = vec![NOBODY; writer.len()];
-        let mut first = vec![0u32; writer.len() + 1];
-        let takes_part = |index: usize| kept[index].then(|| seen_token(problem, index as u32)).flatten();
+        let mut readers = vec![Vec::new(); writer.len()];
         for (index, op) in problem.ops.iter().enumerate() {
-            let Some(seen) = takes_part(index) else { continue };
+            let Some(seen) = seen_token(problem, index as u32).filter(|_| kept[index]) else { continue };
             if op.read_only {
-                first[seen + 1] += 1;
+                readers[seen].push(index as u32);
             } else if next[seen] == NOBODY {
                 next[seen] = index as u32;
             } else {
@@ -123,20 +121,7 @@ impl<'a> Blocks<'a> {
                 return Err(vec![next[seen], index as u32]);
             }
         }
-        for token in 0..writer.len() {
-            first[token + 1] += first[token];
-        }
-        let mut fill = first.clone();
-        let mut readers = vec![0; first[writer.len()] as usize];
-        for (index, op) in problem.ops.iter().enumerate() {
-            if op.read_only
-                && let Some(seen) = takes_part(index)
-            {
-                readers[fill[seen] as usize] = index as u32;
-                fill[seen] += 1;
-            }
-        }
-        Ok(Blocks { problem, writer, next, readers, first })
+        Ok(Blocks { problem, writer, next, readers })
     }
 
     /// All chains, each with its operations in order, or operations that exclude each other.
@@ -181,8 +166,8 @@ impl<'a> Blocks<'a> {
             }
             // Readers of one token are concurrent, or in the order of their calls, by which they are sorted.
             let before = (chain.latest_call, chain.called_by);
-            for reader in self.first[token]..self.first[token + 1] {
-                self.place(self.readers[reader as usize], &mut chain, before, order)?;
+            for reader in &self.readers[token] {
+                self.place(*reader, &mut chain, before, order)?;
             }
             leaves = self.next[token];
             if leaves == NOBODY {

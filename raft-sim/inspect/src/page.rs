@@ -19,7 +19,7 @@ use raft_sim_world::trace::Trace;
 use crate::story::{Fact, Story, StoryOfPage};
 use crate::why::Why;
 
-pub use history::{of_history, of_history_file};
+pub use history::of_history_file;
 
 const HTML: &str = include_str!("page/page.html");
 const CSS: &str = include_str!("page/page.css");

@@ -4,8 +4,7 @@ use std::path::Path;
 
 use raft_sim::check::kv::{Answer, KvHistory, KvModel, Operation};
 use raft_sim::check::{
-    FileModel, History, Outcome, ProcessId, Report, check_history, export, export_edn, read_file,
-    read_history,
+    History, HistoryFile, HistoryModel, Outcome, ProcessId, Report, export, export_edn, read_history,
 };
 use raft_sim::run::{RunOptions, run_seed};
 
@@ -15,9 +14,9 @@ fn verdicts(name: &str, history: &KvHistory) -> (Report, Report) {
         let name = format!("check-edn-{}-{name}.{extension}", std::process::id());
         let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
         std::fs::write(&file, text).expect("the folder for tests can be written");
-        let (history, model) = read_file(&file, FileModel::Kv).expect("what was written can be read");
+        let history = HistoryFile::read(&file, HistoryModel::Kv).expect("what was written can be read");
         std::fs::remove_file(&file).expect("the file can be removed");
-        check_history(&history, &model)
+        history.check()
     };
     (check("jsonl", export(history, &KvModel::new())), check("edn", export_edn(history)))
 }
@@ -85,9 +84,8 @@ fn a_wrong_answer_is_refused_in_both_formats() {
     assert!(refused > 5, "only {refused} wrong answers were refused");
 }
 
-/// Jepsen's registers know reads, writes and compare-and-sets.
 #[test]
-fn an_increment_is_a_compare_and_set_if_its_sum_is_known() {
+fn an_increment_has_its_amount_and_then_its_sum() {
     let mut history = KvHistory::new();
     let (one, two) = (ProcessId(1), ProcessId(2));
     let ask = |history: &mut KvHistory, process, operation| {
@@ -102,30 +100,24 @@ fn an_increment_is_a_compare_and_set_if_its_sum_is_known() {
     let deleted = ask(&mut history, one, Operation::delete("a"));
     history.ok_next(deleted, Answer::done()).expect("it is open");
     let expected = "\
-{:type :invoke, :process 1, :f :cas, :value [\"a\" [nil 2]], :time 1000, :index 0}
-{:type :ok, :process 1, :f :cas, :value [\"a\" [nil 2]], :time 2000, :index 1}
-{:type :invoke, :process 1, :f :cas, :value [\"a\" [2 5]], :time 3000, :index 2}
-{:type :ok, :process 1, :f :cas, :value [\"a\" [2 5]], :time 4000, :index 3}
+{:type :invoke, :process 1, :f :increment, :value [\"a\" 2], :time 1000, :index 0}
+{:type :ok, :process 1, :f :increment, :value [\"a\" 2], :time 2000, :index 1}
+{:type :invoke, :process 1, :f :increment, :value [\"a\" 3], :time 3000, :index 2}
+{:type :ok, :process 1, :f :increment, :value [\"a\" 5], :time 4000, :index 3}
 {:type :invoke, :process 2, :f :increment, :value [\"a\" 4], :time 5000, :index 4}
 {:type :info, :process 2, :f :increment, :value [\"a\" 4], :time 5000, :index 5}
 {:type :invoke, :process 1, :f :write, :value [\"a\" nil], :time 6000, :index 6}
 {:type :ok, :process 1, :f :write, :value [\"a\" nil], :time 7000, :index 7}
 ";
     assert_eq!(export_edn(&history), expected);
-
-    // After a zero, a sum does not tell an absent value from "0", and all increments stay what they are.
-    let zero = ask(&mut history, one, Operation::put("a", "0"));
-    history.ok_next(zero, Answer::done()).expect("it is open");
-    assert!(!export_edn(&history).contains(":cas"));
     let (jsonl, edn) = verdicts("increments", &history);
     assert!(jsonl.verdict.is_linearizable() && edn.verdict.is_linearizable(), "{edn}");
-    assert!(check_history(&history, &KvModel::new()).verdict.is_linearizable());
 }
 
 #[test]
 fn the_verdicts_of_the_checker_have_the_exit_codes_of_their_kinds() {
     use raft_sim::FailureKind;
-    use raft_sim::check::{HistoryFile, HistoryModel, Verdict};
+    use raft_sim::check::Verdict;
 
     let text = "0 :invoke :read nil\n0 :ok :read 1\n";
     let violation = HistoryFile::parse(text.into(), HistoryModel::Register).unwrap().check().verdict;

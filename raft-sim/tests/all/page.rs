@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use raft_sim::check::{FileModel, check_history, read_file};
+use raft_sim::check::{HistoryFile, HistoryModel};
 use raft_sim::page;
 use raft_sim::run::{RunOptions, run_seed};
 
@@ -107,8 +107,8 @@ fn an_address_names_an_event_and_the_filters() {
 #[test]
 fn a_history_alone_has_a_page_with_its_contradiction() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("check/tests/data/histories/jepsen/etcd_000.log");
-    let (history, model) = read_file(&path, FileModel::Etcd).expect("the history can be read");
-    let html = page::of_history("etcd_000.log", &history, &model, &check_history(&history, &model));
+    let history = HistoryFile::read(&path, HistoryModel::Register).expect("the history can be read");
+    let html = page::of_history_file("etcd_000.log", &history, &history.check());
     let Some(browser) = browser() else { return };
     let file = Scratch::new("history", &html.replace("<head>", &format!("<head>{WATCH}")));
     let dom = dump(browser, &file.url(""));

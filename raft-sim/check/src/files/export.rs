@@ -1,7 +1,7 @@
 //! Writes a history as EDN, in the style of Jepsen: `{:type :invoke, :process 1, :f :write, :value [KEY VALUE]}`.
 //!
 //! - A delete is a `:write` of nil.
-//! - An increment is a `:cas` from the number that it found. Only if nobody knows that number, it is `:f :increment`.
+//! - The call of an `:increment` has the amount, and its answer has the sum.
 //! - `:version` in an answer is the version of the value, and `:saw` in a failed `:cas` the value that it found.
 
 use std::fmt::Write as _;
@@ -9,13 +9,12 @@ use std::fmt::Write as _;
 use crate::history::{EventKind, Outcome};
 use crate::kv::{Action, Answer, KvHistory, Value};
 
-/// Formats a history as EDN, which [`read_file`](super::read_file) can read. Times are converted from microseconds,
+/// Formats a history as EDN, which [`HistoryFile`](super::HistoryFile) can read. Times are converted from microseconds,
 /// which the simulator records, to nanoseconds.
 ///
 /// Do not give the result to Jepsen's own checkers. When they read `[KEY VALUE]` from a file, they do not recognize the
 /// key, and would pass the history without checking it.
 pub fn export_edn(history: &KvHistory) -> String {
-    let has_plain_numbers = has_plain_numbers(history);
     let (mut text, mut time) = (String::new(), 0);
     for (index, event) in history.events().iter().enumerate() {
         let record = &history.records()[event.id.index()];
@@ -29,8 +28,7 @@ pub fn export_edn(history: &KvHistory) -> String {
             (EventKind::End, Outcome::Unknown | Outcome::Open) => (":info", time, None),
         };
         time = time.max(at);
-        let sum = record.outcome.answer().filter(|_| has_plain_numbers);
-        let (verb, value) = written(&record.operation.action, answer, sum);
+        let (verb, value) = written(&record.operation.action, answer);
         let (process, key) = (record.process, word(&record.operation.key));
         let (nanoseconds, more) = (time.saturating_mul(1_000), answer.map_or_else(String::new, more));
         let _ = write!(text, "{{:type {kind}, :process {process}, :f {verb}, :value [{key} {value}]");
@@ -39,40 +37,20 @@ pub fn export_edn(history: &KvHistory) -> String {
     text
 }
 
-/// Whether all numbers in the registers have their usual spelling and none is 0. Then the sum of an increment shows what it found: an absent
-/// value counts as 0.
-fn has_plain_numbers(history: &KvHistory) -> bool {
-    let is_plain =
-        |text: &str| text.parse().is_ok_and(|number: i64| number != 0 && number.to_string() == text);
-    history.records().iter().all(|record| match (&record.operation.action, record.outcome.answer()) {
-        (Action::Put(value) | Action::CompareAndSet { new: value, .. }, _) => is_plain(value),
-        (Action::Increment(by), Some(Answer::Sum { value, .. })) => {
-            *value != 0 && value.checked_sub(*by).is_some()
-        }
-        (Action::Append(_), _) => false,
-        (Action::Get | Action::Delete | Action::Increment(_), _) => true,
-    })
-}
-
-/// The verb and the value of an event. `answer` is there if the event is an answer, and `sum` if the operation has one that shows what an
-/// increment found.
-fn written(action: &Action, answer: Option<&Answer>, sum: Option<&Answer>) -> (&'static str, String) {
+/// The verb and the value of an event. `answer` is there if the event is an answer.
+fn written(action: &Action, answer: Option<&Answer>) -> (&'static str, String) {
     let or_nil = |value: &Option<Value>| value.as_deref().map_or_else(|| "nil".to_owned(), word);
-    match (action, answer, sum) {
-        (Action::Get, Some(Answer::Got { value, .. }), _) => (":read", or_nil(value)),
-        (Action::Get, _, _) => (":read", "nil".to_owned()),
-        (Action::Put(value), _, _) => (":write", word(value)),
-        (Action::Delete, _, _) => (":write", "nil".to_owned()),
-        (Action::Append(value), _, _) => (":append", word(value)),
-        (Action::CompareAndSet { expected, new }, _, _) => {
+    match (action, answer) {
+        (Action::Get, Some(Answer::Got { value, .. })) => (":read", or_nil(value)),
+        (Action::Get, _) => (":read", "nil".to_owned()),
+        (Action::Put(value), _) => (":write", word(value)),
+        (Action::Delete, _) => (":write", "nil".to_owned()),
+        (Action::Append(value), _) => (":append", word(value)),
+        (Action::CompareAndSet { expected, new }, _) => {
             (":cas", format!("[{} {}]", or_nil(expected), word(new)))
         }
-        (Action::Increment(by), _, Some(Answer::Sum { value, .. })) => match value - by {
-            0 => (":cas", format!("[nil {value}]")),
-            found => (":cas", format!("[{found} {value}]")),
-        },
-        (Action::Increment(_), Some(Answer::Sum { value, .. }), None) => (":increment", value.to_string()),
-        (Action::Increment(by), _, _) => (":increment", by.to_string()),
+        (Action::Increment(_), Some(Answer::Sum { value, .. })) => (":increment", value.to_string()),
+        (Action::Increment(by), _) => (":increment", by.to_string()),
     }
 }
 

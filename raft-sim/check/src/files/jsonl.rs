@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{InputProblem, LineResult, malformed};
 use crate::history::{EventKind, History, OperationId, Outcome, ProcessId, Stamp};
-use crate::kv::{self, Key, KvHistory, KvModel, Value};
+use crate::kv::{self, Key, KvHistory, KvModel};
 
 const FORMAT: &str = "raft-sim-history";
 const VERSION: u32 = 1;
@@ -38,52 +38,13 @@ struct Header {
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "snake_case", deny_unknown_fields)]
 enum Line {
-    Invoke {
-        id: u64,
-        process: u64,
-        at: (u64, u64),
-        key: Key,
-        #[serde(with = "Action")]
-        action: kv::Action,
-    },
-    Ok {
-        id: u64,
-        at: (u64, u64),
-        #[serde(with = "Answer")]
-        answer: kv::Answer,
-    },
-    Fail {
-        id: u64,
-    },
-    Unknown {
-        id: u64,
-    },
+    Invoke { id: u64, process: u64, at: (u64, u64), key: Key, action: kv::Action },
+    Ok { id: u64, at: (u64, u64), answer: kv::Answer },
+    Fail { id: u64 },
+    Unknown { id: u64 },
 }
 
-/// How a [`kv::Action`] is spelled in a file.
-#[derive(Serialize, Deserialize)]
-#[serde(remote = "kv::Action", rename_all = "snake_case", deny_unknown_fields)]
-enum Action {
-    Get,
-    Put(Value),
-    Append(Value),
-    Delete,
-    CompareAndSet { expected: Option<Value>, new: Value },
-    Increment(i64),
-}
-
-/// How a [`kv::Answer`] is spelled in a file.
-#[derive(Serialize, Deserialize)]
-#[serde(remote = "kv::Answer", rename_all = "snake_case", deny_unknown_fields)]
-enum Answer {
-    Got { value: Option<Value>, version: Option<u64> },
-    Done { version: Option<u64> },
-    Mismatch { saw: Option<Value>, version: Option<u64> },
-    MismatchUnseen,
-    Sum { value: i64, version: Option<u64> },
-}
-
-/// Formats a history as JSON lines, which [`read_file`](super::read_file) can read. The comment at the top of
+/// Formats a history as JSON lines, which [`HistoryFile`](super::HistoryFile) can read. The comment at the top of
 /// `src/files/jsonl.rs` describes the format.
 pub fn export(history: &KvHistory, model: &KvModel) -> String {
     let mut text = String::new();

@@ -2,14 +2,10 @@
 
 use std::borrow::Cow;
 
-use xxhash_rust::xxh3::xxh3_64;
+use hashbrown::HashMap;
 
 use super::{Action, Answer, KvModel, Operation, mutation_version};
-use crate::interner::{Interner, hash_words};
 use crate::model::{Access, Call, Register, Seen};
-
-/// No token yet.
-const NONE: u32 = u32::MAX;
 
 /// The register view of one key. `None` if some operation isn't an access to a register: an append, an increment of unknown
 /// outcome, or an increment that may have started from "0" as well as from an absent key.
@@ -60,75 +56,37 @@ impl Numbers {
 /// Tokens: one for each pair of value and version, and one for each value of unknown version.
 #[derive(Default)]
 struct Tokens<'a> {
-    /// The value of each kind.
-    texts: Vec<Option<Cow<'a, str>>>,
-    text_numbers: Interner,
-    /// The token of the value without a version, by kind.
-    plain: Vec<u32>,
-    /// (kind, version) pairs, and the token of each.
-    pairs: Vec<(u32, u64)>,
-    pair_numbers: Interner,
-    pair_tokens: Vec<u32>,
+    /// The kind of each value.
+    kinds: HashMap<Option<Cow<'a, str>>, u32>,
+    /// The token of each kind and version.
+    tokens: HashMap<(u32, Option<u64>), u32>,
     /// The kind of each token.
-    kinds: Vec<u32>,
-    /// Whether a kind has a token.
-    inhabited: Vec<bool>,
+    token_kinds: Vec<u32>,
 }
 
 impl<'a> Tokens<'a> {
     fn new(model: &'a KvModel) -> Tokens<'a> {
         let mut tokens = Tokens::default();
-        let initial = tokens.kind(model.initial.as_deref());
-        tokens.plain_token(initial);
+        tokens.left(model.initial.as_deref(), None);
         tokens
     }
 
     /// A kind is a value, or absence.
     fn kind(&mut self, text: Option<impl Into<Cow<'a, str>>>) -> u32 {
-        let text: Option<Cow<'a, str>> = text.map(Into::into);
-        let hash = text.as_ref().map_or(0, |text| xxh3_64(text.as_bytes()));
-        let texts = &self.texts;
-        let (kind, new) = self.text_numbers.intern(hash, |kind| texts[kind as usize] == text);
-        if new {
-            self.texts.push(text);
-            self.plain.push(NONE);
-            self.inhabited.push(false);
-        }
-        kind
+        let next = self.kinds.len() as u32;
+        *self.kinds.entry(text.map(Into::into)).or_insert(next)
     }
 
-    fn plain_token(&mut self, kind: u32) -> u32 {
-        if self.plain[kind as usize] == NONE {
-            self.plain[kind as usize] = self.new_token(kind);
-        }
-        self.plain[kind as usize]
-    }
-
-    fn versioned_token(&mut self, kind: u32, version: u64) -> u32 {
-        let pairs = &self.pairs;
-        let (pair, new) = self
-            .pair_numbers
-            .intern(hash_words(&[u64::from(kind), version]), |pair| pairs[pair as usize] == (kind, version));
-        if new {
-            self.pairs.push((kind, version));
-            let token = self.new_token(kind);
-            self.pair_tokens.push(token);
-        }
-        self.pair_tokens[pair as usize]
-    }
-
-    fn new_token(&mut self, kind: u32) -> u32 {
-        self.inhabited[kind as usize] = true;
-        self.kinds.push(kind);
-        self.kinds.len() as u32 - 1
+    fn token(&mut self, kind: u32, version: Option<u64>) -> u32 {
+        *self.tokens.entry((kind, version)).or_insert_with(|| {
+            self.token_kinds.push(kind);
+            self.token_kinds.len() as u32 - 1
+        })
     }
 
     fn left(&mut self, text: Option<impl Into<Cow<'a, str>>>, version: Option<u64>) -> Option<u32> {
         let kind = self.kind(text);
-        Some(match version {
-            Some(version) => self.versioned_token(kind, version),
-            None => self.plain_token(kind),
-        })
+        Some(self.token(kind, version))
     }
 
     /// The token that a read saw. A version that no mutation answered belongs to a mutation whose answer was lost.
@@ -138,13 +96,8 @@ impl<'a> Tokens<'a> {
             Some(Answer::Got { version, .. } | Answer::Mismatch { version, .. }) => *version,
             Some(Answer::Done { .. } | Answer::MismatchUnseen | Answer::Sum { .. }) | None => None,
         };
-        match version {
-            Some(version) if model.is_claimed(&call.operation.key, version) => {
-                Seen::Token(self.versioned_token(kind, version))
-            }
-            Some(_) => Seen::Token(self.plain_token(kind)),
-            None => Seen::Kind(kind),
-        }
+        let Some(version) = version else { return Seen::Kind(kind) };
+        Seen::Token(self.token(kind, model.is_claimed(&call.operation.key, version).then_some(version)))
     }
 
     /// `None`: not an access to a register.
@@ -196,11 +149,9 @@ impl<'a> Tokens<'a> {
 
     /// Gives a token to each kind that has none, so that each kind has a meaning. No operation left this token.
     fn finish(mut self) -> Vec<u32> {
-        for kind in 0..self.texts.len() as u32 {
-            if !self.inhabited[kind as usize] {
-                self.plain_token(kind);
-            }
-        }
-        self.kinds
+        let mut has_token = vec![false; self.kinds.len()];
+        self.token_kinds.iter().for_each(|kind| has_token[*kind as usize] = true);
+        self.token_kinds.extend((0..has_token.len() as u32).filter(|kind| !has_token[*kind as usize]));
+        self.token_kinds
     }
 }

@@ -1,12 +1,19 @@
 //! Configurations, packed: one word for base and state, then the bits.
 
-use crate::interner::hash_words;
+use std::hash::BuildHasher as _;
+
+use hashbrown::hash_table::Entry;
+use hashbrown::{DefaultHashBuilder, HashTable};
 
 /// All configurations seen, by number.
+#[derive(Default)]
 pub(super) struct Configurations {
     words: Vec<u64>,
     parents: Vec<u32>,
     stride: usize,
+    /// The numbers, by the hash of their words.
+    table: HashTable<u32>,
+    hasher: DefaultHashBuilder,
 }
 
 /// One configuration, unpacked enough to work on.
@@ -21,7 +28,7 @@ pub(super) struct Scratch {
 
 impl Configurations {
     pub(super) fn new(bit_words: usize) -> Configurations {
-        Configurations { words: Vec::new(), parents: Vec::new(), stride: bit_words + 1 }
+        Configurations { stride: bit_words + 1, ..Configurations::default() }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -32,19 +39,29 @@ impl Configurations {
         self.words.len()
     }
 
-    pub(super) fn push(&mut self, from: &Scratch, parent: u32) {
-        self.words.push(from.head());
-        self.words.extend_from_slice(&from.bits);
+    /// Adds a configuration, and returns its number if it is new.
+    ///
+    /// Architecture Invariant: configurations are compared in full. A checker that trusts hashes prunes states that it never saw.
+    pub(super) fn insert(&mut self, new: &Scratch, parent: u32) -> Option<u32> {
+        let stored = |number: &u32| {
+            let words = &self.words[*number as usize * self.stride..][..self.stride];
+            (words[0], &words[1..])
+        };
+        let (head, bits) = (u64::from(new.base) << 32 | u64::from(new.state), &*new.bits);
+        let (hash, rehash) =
+            (self.hasher.hash_one((head, bits)), |it: &u32| self.hasher.hash_one(stored(it)));
+        let Entry::Vacant(slot) = self.table.entry(hash, |it| stored(it) == (head, bits), rehash) else {
+            return None;
+        };
+        let number = *slot.insert(self.parents.len() as u32).get();
+        self.words.push(head);
+        self.words.extend_from_slice(bits);
         self.parents.push(parent);
+        Some(number)
     }
 
     pub(super) fn parent(&self, number: u32) -> Option<u32> {
         Some(self.parents[number as usize]).filter(|parent| *parent != u32::MAX)
-    }
-
-    pub(super) fn is(&self, number: u32, other: &Scratch) -> bool {
-        let at = number as usize * self.stride;
-        self.words[at] == other.head() && self.words[at + 1..at + self.stride] == other.bits
     }
 
     pub(super) fn load(&self, number: u32, into: &mut Scratch) {
@@ -58,14 +75,6 @@ impl Configurations {
 impl Scratch {
     pub(super) fn new(mask_words: usize, optional_words: usize) -> Scratch {
         Scratch { base: 0, state: 0, bits: vec![0; mask_words + optional_words], mask_words }
-    }
-
-    fn head(&self) -> u64 {
-        u64::from(self.base) << 32 | u64::from(self.state)
-    }
-
-    pub(super) fn hash(&self) -> u64 {
-        hash_words(&self.bits) ^ hash_words(&[self.head()]).rotate_left(17)
     }
 
     /// The number of operations from the base up that have a bit.

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::interner::{Interner, hash_words};
+use hashbrown::HashMap;
+
 use crate::model::{Call, Model, Seen};
 use crate::problem::Op;
 
@@ -20,21 +21,13 @@ pub(crate) struct Machine<'a, M: Model> {
 pub(crate) struct States<S> {
     states: Vec<S>,
     numbers: BTreeMap<S, u32>,
-    /// (state, operation) pairs that were run, and the result of each.
-    runs: Interner,
-    pairs: Vec<(u32, u32)>,
-    results: Vec<Option<u32>>,
+    /// The state after each step that was run, by the state before it and the operation. None if the step is illegal.
+    results: HashMap<(u32, u32), Option<u32>>,
 }
 
 impl<S> Default for States<S> {
     fn default() -> States<S> {
-        States {
-            states: Vec::new(),
-            numbers: BTreeMap::new(),
-            runs: Interner::default(),
-            pairs: Vec::new(),
-            results: Vec::new(),
-        }
+        States { states: Vec::new(), numbers: BTreeMap::new(), results: HashMap::new() }
     }
 }
 
@@ -83,14 +76,11 @@ impl<M: Model> Machine<'_, M> {
 
     /// Like `run`, but remembers each result.
     fn run_once(&mut self, state: u32, source: u32) -> Option<u32> {
-        let pairs = &self.known.pairs;
-        let hash = hash_words(&[u64::from(state) << 32 | u64::from(source)]);
-        let (run, new) = self.known.runs.intern(hash, |run| pairs[run as usize] == (state, source));
-        if new {
-            self.known.pairs.push((state, source));
-            let result = self.run(state, source);
-            self.known.results.push(result);
+        if let Some(result) = self.known.results.get(&(state, source)) {
+            return *result;
         }
-        self.known.results[run as usize]
+        let result = self.run(state, source);
+        self.known.results.insert((state, source), result);
+        result
     }
 }

@@ -23,7 +23,7 @@
 
 use std::path::{Path, PathBuf};
 
-use raft_check::{FileModel, Verdict, check_history, read_file};
+use raft_check::{HistoryFile, Verdict};
 
 use crate::length::short_or_full;
 
@@ -39,9 +39,7 @@ fn long_every_recorded_history_gets_its_verdict() {
     for line in table.lines().skip(1).filter(is_taken) {
         let fields: Vec<&str> = line.split('\t').collect();
         let [file, model, expected] = fields[..] else { panic!("three columns: {line}") };
-        let model: FileModel = model.parse().unwrap();
-        let (history, model) = read_file(data().join(file), model).unwrap();
-        let report = check_history(&history, &model);
+        let report = HistoryFile::read(data().join(file), model.parse().unwrap()).unwrap().check();
         let got = match &report.verdict {
             Verdict::Linearizable { .. } => "ok",
             Verdict::Violation(_) => "illegal",

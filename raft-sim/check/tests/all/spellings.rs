@@ -7,7 +7,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use proptest::prelude::*;
 use raft_check::kv::{Answer, KvHistory, KvModel, Operation};
-use raft_check::{HistoryFile, HistoryModel, ProcessId, check_history, export, export_edn};
+use raft_check::{Budget, HistoryFile, HistoryModel, ProcessId, check, export, export_edn};
 
 /// Values that a careless reader would take for each other, each in some spellings.
 const VALUES: [&[&str]; 8] = [
@@ -140,7 +140,7 @@ fn every_spelling_of_a_history_has_the_same_verdict() {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR"));
     proptest!(|(steps in steps, salt in 0..60usize)| {
         let (history, events) = history_of(&steps);
-        let expected = check_history(&history, &KvModel::new());
+        let expected = check(KvModel::new(), &history, Budget::default());
         let mut counts = verdicts.get();
         counts[usize::from(expected.verdict.is_linearizable())] += 1;
         verdicts.set(counts);

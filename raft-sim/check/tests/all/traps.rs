@@ -3,10 +3,10 @@
 
 use std::assert_matches;
 
-use raft_check::kv::{Answer, KvHistory, KvModel, Operation, Value, stats};
+use raft_check::kv::{Answer, KvHistory, KvModel, Operation, Value};
 use raft_check::{
-    Budget, Call, FileModel, History, HistoryError, Method, Model, OperationId, ProcessId, Stamp, Verdict,
-    check, export, read_file, read_history,
+    Budget, Call, History, HistoryError, HistoryFile, HistoryModel, HistoryStats, Method, Model, OperationId,
+    ProcessId, Stamp, Verdict, check, export, read_history,
 };
 
 const P: [ProcessId; 6] =
@@ -273,9 +273,9 @@ fn the_counts_show_whether_a_history_proves_anything() {
     history.unknown(lost).unwrap();
     let failed = call(&mut history, 2, Operation::put("k", "c"));
     history.fail(failed).unwrap();
-    let stats = stats(&history);
+    let stats = HistoryStats::of(&history);
     assert_eq!((stats.operations, stats.ok, stats.failed, stats.pending), (5, 3, 1, 1));
-    assert_eq!((stats.concurrency_max, stats.reads_of_others), (2, Some(1)));
+    assert_eq!(stats.concurrency_max, 2);
 }
 
 /// A bank of two accounts: a user's own model, with operations that touch several parts.
@@ -367,7 +367,7 @@ fn malformed_files_name_the_line_and_the_remedy() {
     assert!(twice.contains(":3: id 0 is used twice"), "{twice}");
     let orphan = bad(format!("{header}{{\"event\":\"fail\",\"id\":7}}\n"));
     assert!(orphan.contains(":2: operation 7 was never called"), "{orphan}");
-    let missing = read_file("no/such/file.txt", FileModel::Kv).unwrap_err().to_string();
+    let missing = HistoryFile::read("no/such/file.txt", HistoryModel::Kv).unwrap_err().to_string();
     assert!(missing.starts_with("no/such/file.txt: can't be read"), "{missing}");
 }
 

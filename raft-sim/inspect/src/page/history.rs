@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use raft_check::kv::{KvHistory, KvModel};
 use raft_check::{
     Call, Content, Counterexample, EventKind, History, HistoryFile, Model, MultiRegister, Outcome, ProcessId,
     Report, Verdict,
@@ -12,17 +11,13 @@ use raft_sim_world::trace::{OperationEnd, Record, Trace, What};
 
 use crate::story::{StoryOfPage, ends_of};
 
-/// Renders a key-value history and the result of its check as an HTML page.
-#[must_use]
-pub fn of_history(name: &str, history: &KvHistory, model: &KvModel, report: &Report) -> String {
-    of_operations(name, history, model, report, |operation| Some(operation.key.to_string()))
-}
-
-/// Like [`of_history`], for a history with any model that was read from a file.
+/// Renders a history and the result of its check as an HTML page.
 #[must_use]
 pub fn of_history_file(name: &str, file: &HistoryFile, report: &Report) -> String {
     match file.content() {
-        Content::Keys(history, model) => of_history(name, history, model, report),
+        Content::Keys(history, model) => {
+            of_operations(name, history, model, report, |operation| Some(operation.key.to_string()))
+        }
         Content::Transactions(history) => {
             of_operations(name, history, &MultiRegister::of(history), report, |_| None)
         }
