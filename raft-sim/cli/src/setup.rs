@@ -39,9 +39,8 @@ pub(crate) fn with<T>(path: &Path, run: impl FnOnce(Source<'_>) -> Result<T, Str
         format!("can't read {what}: {error}; give a seed, or the file of a plan\n{compare}")
     })?;
     if text.contains("\"explored\"") {
-        let path = hint::path(path);
         return Err(format!(
-            "{what} is a counterexample of the model checker, and not a plan; in a checkout, `cargo xtask replay {path}` shows it"
+            "{what} is a counterexample of the model checker, and not a plan; in a checkout, `cargo xtask explore` with its bounds finds it again"
         ));
     }
     if let Some(again) = command_of_check(&text) {

@@ -1,6 +1,6 @@
 //! The model checker.
 //!
-//! This crate may use the core, and of the simulator only the types of failures, traces and reports.
+//! This crate may use the core, and of the simulator only the code that describes a panic or a message.
 
 pub mod explore;
 #[cfg(test)]

@@ -39,9 +39,7 @@ const SCRIPTS: [&str; 8] = [
 #[must_use]
 pub fn of_run(report: &RunReport) -> String {
     let story = Story::of(report).map(StoryOfPage::of);
-    let title =
-        if report.is_explored { "Steps of a search".to_owned() } else { format!("Seed {}", report.seed) };
-    page(&title, &header(report), &report.trace, story.as_ref(), None)
+    page(&format!("Seed {}", report.seed), &header(report), &report.trace, story.as_ref(), None)
 }
 
 /// Like [`of_run`] for a failed run, but the page also shows the result of [`why`](crate::why): the event at which the

@@ -135,7 +135,7 @@ fn shards_with_tallies_and_exemptions_are_merged() {
 
 #[test]
 fn steps_of_the_model_checker_are_refused_with_their_command() {
-    raft_sim(&["replay", &released("steps.json")]).assert_refused(&["cargo xtask replay"]);
+    raft_sim(&["replay", &released("steps.json")]).assert_refused(&["cargo xtask explore"]);
 }
 
 #[test]

@@ -12,7 +12,6 @@ mod matrix;
 mod mutants;
 mod process;
 mod regressions;
-mod replay;
 mod shares;
 mod speed;
 mod watchdog;
@@ -51,8 +50,6 @@ enum Command {
     Speed(speed::SpeedArguments),
     /// Model checking: tries every order of events in a small cluster of the production core.
     Explore(explore::ExploreArguments),
-    /// Shows a counterexample that `explore` wrote.
-    Replay(replay::ReplayArguments),
 }
 
 fn main() -> ExitCode {
@@ -67,6 +64,5 @@ fn main() -> ExitCode {
         Command::Shares(arguments) => shares::main(&arguments),
         Command::Speed(arguments) => speed::main(&arguments),
         Command::Explore(arguments) => explore::main(&arguments),
-        Command::Replay(arguments) => replay::main(&arguments),
     })
 }

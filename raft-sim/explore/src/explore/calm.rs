@@ -8,9 +8,9 @@ use raft_core::message::Envelope;
 use raft_core::{Epoch, LogId, wire};
 
 use super::ledger::Ledger;
-use super::script::{Cue, Opening, Script, Situation};
+use super::script::{Opening, Script, Situation};
 use super::server::{Fact, Hosting, INTERVALS, Server};
-use super::{Act, Bounds, Broken, Event};
+use super::{Bounds, Broken, Cue, Event};
 
 /// A cluster must have recovered after so many election timeouts. A leader without a state takes eight to give up.
 const TIMEOUTS_MAX: u64 = 30;
@@ -137,20 +137,22 @@ impl Calm {
 
     /// A cue, and all messages that follow. Returns whether it was possible.
     fn cue(&mut self, number: usize, cue: Cue) -> Result<bool, Broken> {
-        let is_possible = self.step(number, Act::Cue(cue))?;
+        let is_possible = self.step(number, Event::Cue(cue))?;
         for _ in 0..MESSAGES_MAX {
             let Some(envelope) = self.network.pop_front() else { return Ok(is_possible) };
             let Some(to) = self.bounds.number_of(envelope.to) else { continue };
             let is_lost = self.away.contains(&to) || (self.is_cut && self.script.cuts(&envelope));
             if !is_lost {
-                self.step(to, Act::Event(Event::Receive(&wire::to_bytes(&envelope))))?;
+                self.step(to, Event::Receive(&wire::to_bytes(&envelope)))?;
             }
         }
         Err(Broken::new("busy-loop", format!("the servers send {MESSAGES_MAX} messages, and no time passes")))
     }
 
-    fn step(&mut self, number: usize, act: Act<&[u8]>) -> Result<bool, Broken> {
-        let Some((server, effects)) = self.servers[number].step(act, &self.bounds)? else { return Ok(false) };
+    fn step(&mut self, number: usize, event: Event<&[u8]>) -> Result<bool, Broken> {
+        let Some((server, effects)) = self.servers[number].step(event, &self.bounds)? else {
+            return Ok(false);
+        };
         let log = if effects.facts.is_empty() { Vec::new() } else { server.log() };
         for fact in &effects.facts {
             self.ledger.note_in(server.epoch(), number, &log, fact)?;

@@ -3,8 +3,11 @@
 //! What never decides anything is left out: see [`Matters`]. Times are relative to the server's clock, in heartbeat intervals. Numbers of
 //! writes are relative to the last durable write. Lists of members have no order, so that servers can change places: see `symmetry.rs`.
 
-use serde::ser::{self, Serialize, Serializer};
+use serde::Serialize;
+use serde_content::{Data, Number, Serializer, Value};
+use xxhash_rust::xxh3::xxh3_128;
 
+use super::server::{HEARTBEAT, INTERVALS};
 use super::symmetry::Permutation;
 
 /// Which parts of a server's state can decide something in a world.
@@ -55,360 +58,169 @@ impl Matters {
 
 /// A time that never was.
 const NEVER: u8 = 255;
-/// A time that is still to come is this number, plus the spans until then.
+/// A time that is still to come is this number, plus the heartbeat intervals until then.
 const LATER: u8 = 128;
-/// Times that are so many spans ahead all count as equal: no world has so many timers.
+/// Times that are this many intervals ahead all count as equal: no world has so many timers.
 const AHEAD_MAX: u64 = 16;
 
 /// The bytes of the values that were added.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Canonical {
     bytes: Vec<u8>,
     matters: Matters,
-    /// The server's clock, and the spans in which it is measured: times that are older than `spans` of them all count as equal.
+    /// The server's clock.
     now: u64,
-    span: u64,
-    spans: u64,
-    /// The number of the last durable write.
+    /// The number of the last durable write. A state has it before the numbers of any other writes.
     durable: u64,
     /// The places that the servers have.
     permutation: Permutation,
-    /// Where members begin, ascending.
-    members: Vec<usize>,
-    /// The last value was what a server has heard of one that never restarted: the same as if it had heard nothing.
-    is_nothing: bool,
 }
 
 impl Canonical {
-    pub(super) fn new(
-        now: u64,
-        span: u64,
-        spans: u64,
-        permutation: Permutation,
-        matters: Matters,
-    ) -> Canonical {
-        let bytes = Vec::with_capacity(1 << 11);
-        Canonical { bytes, matters, now, span, spans, permutation, ..Canonical::default() }
+    pub(super) fn new(now: u64, permutation: Permutation, matters: Matters) -> Canonical {
+        Canonical { bytes: Vec::new(), matters, now, durable: 0, permutation }
     }
 
     pub(super) fn add(&mut self, value: &impl Serialize) {
-        value.serialize(&mut *self).expect("plain data always serializes");
+        self.add_value(&Serializer::new().serialize(value).expect("plain data always serializes"));
     }
 
-    pub(super) fn bytes(&self) -> &[u8] {
-        &self.bytes
+    pub(super) fn digest(&self) -> u128 {
+        xxh3_128(&self.bytes)
     }
 
-    fn number(&mut self, number: u64) {
-        self.bytes.extend_from_slice(&number.to_le_bytes());
+    fn add_value(&mut self, value: &Value<'_>) {
+        match value {
+            Value::Struct(named) => self.add_data(&named.name, &named.data),
+            Value::Enum(named) => {
+                self.add_plain(&named.variant_index);
+                self.add_data(&named.name, &named.data);
+            }
+            Value::Option(inner) => {
+                self.add_plain(&inner.is_some());
+                inner.iter().for_each(|inner| self.add_value(inner));
+            }
+            Value::Tuple(items) => items.iter().for_each(|item| self.add_value(item)),
+            Value::Seq(items) => self.add_list(items),
+            Value::Map(entries) => {
+                self.add_list(&Vec::from_iter(
+                    entries.iter().cloned().map(|(key, it)| Value::Tuple(vec![key, it])),
+                ));
+            }
+            Value::Unit
+            | Value::Bool(_)
+            | Value::Number(_)
+            | Value::Char(_)
+            | Value::String(_)
+            | Value::Bytes(_) => {
+                self.add_plain(value);
+            }
+        }
     }
 
-    /// Removes the number that was added last.
-    fn take_number(&mut self) -> u64 {
-        let at = self.bytes.len() - 8;
-        let number = self.bytes[at..].try_into().expect("a number has eight bytes");
-        self.bytes.truncate(at);
-        u64::from_le_bytes(number)
+    /// Adds the content of the struct or enum with this name.
+    fn add_data(&mut self, name: &str, data: &Data<'_>) {
+        match data {
+            Data::Unit => {}
+            Data::NewType { value } => match name {
+                "Instant" => self.bytes.push(self.age(number_in(value))),
+                "WriteNumber" => self.add_plain(&number_in(value).saturating_sub(self.durable)),
+                "NodeId" => self.add_plain(&self.permuted(number_in(value))),
+                _ => self.add_value(value),
+            },
+            Data::Tuple { values } => values.iter().for_each(|value| self.add_value(value)),
+            Data::Struct { fields } => {
+                fields.iter().for_each(|(field, value)| self.add_field(name, field, value))
+            }
+        }
     }
 
-    /// Removes all from there on.
-    fn truncate(&mut self, at: usize) {
-        self.bytes.truncate(at);
-        self.members.truncate(self.members.partition_point(|member| *member < at));
+    fn add_field(&mut self, of: &str, field: &str, value: &Value<'_>) {
+        match (of, field) {
+            _ if !self.matters.has(of, field) => {}
+            ("Durability", "durable") => self.durable = number_in(value),
+            ("Stopwatch", "took") => self.add_plain(&(number_in(value) / HEARTBEAT.0)),
+            (_, "election_deadline") => {
+                self.add_value(value);
+                // The last byte is the age of the deadline. It is random how far ahead the deadline is.
+                self.bytes.last_mut().into_iter().for_each(|age| *age = LATER.min(*age));
+            }
+            _ => self.add_value(value),
+        }
     }
 
+    /// Adds the items of a list. If they begin with members, their order does not matter.
+    fn add_list(&mut self, items: &[Value<'_>]) {
+        let (start, mut encoded) = (self.bytes.len(), Vec::new());
+        for item in items {
+            if self.matters.promises || !is_heard_of_first_boot(item) {
+                self.add_value(item);
+                encoded.push(self.bytes.split_off(start));
+            }
+        }
+        if items.first().is_some_and(begins_with_member) {
+            encoded.sort_unstable();
+        }
+        self.add_plain(&encoded.len());
+        self.bytes.extend(encoded.concat());
+    }
+
+    fn add_plain(&mut self, value: &impl Serialize) {
+        self.bytes =
+            postcard::to_extend(value, std::mem::take(&mut self.bytes)).expect("a Vec takes all bytes");
+    }
+
+    /// Times that are an election timeout ago or older all count as equal.
     fn age(&self, time: u64) -> u8 {
         match self.now.checked_sub(time) {
             _ if time == 0 => NEVER,
-            None => LATER + (time - self.now).div_ceil(self.span).min(AHEAD_MAX) as u8,
-            Some(age) => (age / self.span).min(self.spans) as u8,
+            None => LATER + (time - self.now).div_ceil(HEARTBEAT.0).min(AHEAD_MAX) as u8,
+            Some(age) => (age / HEARTBEAT.0).min(INTERVALS) as u8,
         }
+    }
+
+    /// The server with the number 0 has the identifier 1; see `server::member`. An identifier of no server stays as it is.
+    fn permuted(&self, id: u64) -> u64 {
+        let place = id.checked_sub(1).and_then(|number| self.permutation.get(number as usize));
+        place.map_or(id, |place| u64::from(*place) + 1)
     }
 }
 
-/// Plain data has no errors.
-type Impossible = serde::de::value::Error;
-
-/// The fields of a struct.
-pub(super) struct Fields<'a> {
-    to: &'a mut Canonical,
-    of: &'static str,
-}
-
-type Done = Result<(), Impossible>;
-
-impl ser::SerializeStruct for Fields<'_> {
-    type Ok = ();
-    type Error = Impossible;
-
-    fn serialize_field<T: Serialize + ?Sized>(&mut self, key: &'static str, value: &T) -> Done {
-        if !self.to.matters.has(self.of, key) {
-            return Ok(());
-        }
-        value.serialize(&mut *self.to)?;
-        if (self.of, key) == ("Durability", "durable") {
-            self.to.durable = self.to.take_number();
-        } else if (self.of, key) == ("Heard", "boot") && !self.to.matters.promises {
-            self.to.is_nothing = self.to.bytes.ends_with(&1_u64.to_le_bytes());
-        } else if (self.of, key) == ("Stopwatch", "took") {
-            let took = self.to.take_number();
-            self.to.number(took / self.to.span);
-        } else if key == "election_deadline"
-            && let Some(age) = self.to.bytes.last_mut()
-        {
-            *age = LATER.min(*age); // How far ahead it is, is random.
-        }
-        Ok(())
-    }
-
-    fn end(self) -> Done {
-        Ok(())
+/// The first field or element of a struct or a tuple.
+#[allow(clippy::wildcard_enum_match_arm, reason = "no other value has fields")]
+fn first_in<'v>(value: &'v Value<'v>) -> Option<&'v Value<'v>> {
+    match value {
+        Value::Tuple(items) => items.first(),
+        Value::Struct(named) => match &named.data {
+            Data::Unit => None,
+            Data::NewType { value } => Some(value),
+            Data::Tuple { values } => values.first(),
+            Data::Struct { fields } => fields.first().map(|(_, value)| value),
+        },
+        _ => None,
     }
 }
 
-impl ser::SerializeStructVariant for Fields<'_> {
-    type Ok = ();
-    type Error = Impossible;
-
-    fn serialize_field<T: Serialize + ?Sized>(&mut self, key: &'static str, value: &T) -> Done {
-        ser::SerializeStruct::serialize_field(self, key, value)
+/// The number with which a value begins.
+fn number_in(value: &Value<'_>) -> u64 {
+    if let Value::Number(Number::U64(number)) = value {
+        return *number;
     }
-
-    fn end(self) -> Done {
-        Ok(())
-    }
+    number_in(first_in(value).expect("the type begins with a u64"))
 }
 
-/// The items of a list or a map. If they begin with members, they are sorted in the end.
-pub(super) struct Items<'a> {
-    to: &'a mut Canonical,
-    /// Where their number stands.
-    at: usize,
-    count: u64,
-    /// Where the items begin that begin with a member.
-    starts: Vec<usize>,
+fn is_named(value: &Value<'_>, name: &str) -> bool {
+    matches!(value, Value::Struct(named) if named.name == name)
 }
 
-impl Items<'_> {
-    fn add<T: Serialize + ?Sized>(&mut self, item: &T) -> Done {
-        let start = self.to.bytes.len();
-        self.to.is_nothing = false;
-        item.serialize(&mut *self.to)?;
-        if std::mem::take(&mut self.to.is_nothing) {
-            self.to.truncate(start);
-            return Ok(());
-        }
-        self.count += 1;
-        if self.to.members.binary_search(&start).is_ok() {
-            self.starts.push(start);
-        }
-        Ok(())
-    }
-
-    fn finish(self) {
-        let Items { to, at, count, starts } = self;
-        if let Some(first) = starts.first().copied() {
-            let ends = starts.iter().skip(1).copied().chain([to.bytes.len()]);
-            let mut items: Vec<Vec<u8>> =
-                starts.iter().zip(ends).map(|(start, end)| to.bytes[*start..end].to_vec()).collect();
-            items.sort_unstable();
-            to.truncate(first);
-            to.bytes.extend(items.into_iter().flatten());
-        }
-        to.bytes[at..at + 8].copy_from_slice(&count.to_le_bytes());
-    }
+fn begins_with_member(value: &Value<'_>) -> bool {
+    is_named(value, "Member") || first_in(value).is_some_and(begins_with_member)
 }
 
-impl ser::SerializeSeq for Items<'_> {
-    type Ok = ();
-    type Error = Impossible;
-
-    fn serialize_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Done {
-        self.add(value)
-    }
-
-    fn end(self) -> Done {
-        self.finish();
-        Ok(())
-    }
-}
-
-impl ser::SerializeMap for Items<'_> {
-    type Ok = ();
-    type Error = Impossible;
-
-    fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Done {
-        self.add(key)
-    }
-
-    fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Done {
-        value.serialize(&mut *self.to)
-    }
-
-    fn end(self) -> Done {
-        self.finish();
-        Ok(())
-    }
-}
-
-/// All else that holds values without names.
-macro_rules! items {
-    ($($of:ident $item:ident),*) => { $(
-        impl ser::$of for &mut Canonical {
-            type Ok = ();
-            type Error = Impossible;
-
-            fn $item<T: Serialize + ?Sized>(&mut self, value: &T) -> Done {
-                value.serialize(&mut **self)
-            }
-
-            fn end(self) -> Done {
-                Ok(())
-            }
-        }
-    )* };
-}
-
-items!(SerializeTuple serialize_element, SerializeTupleStruct serialize_field, SerializeTupleVariant serialize_field);
-
-macro_rules! numbers {
-    ($($method:ident $number:ty),*) => { $(
-        fn $method(self, value: $number) -> Done {
-            self.number(value as u64);
-            Ok(())
-        }
-    )* };
-}
-
-impl<'a> Serializer for &'a mut Canonical {
-    type Ok = ();
-    type Error = Impossible;
-    type SerializeSeq = Items<'a>;
-    type SerializeTuple = &'a mut Canonical;
-    type SerializeTupleStruct = &'a mut Canonical;
-    type SerializeTupleVariant = &'a mut Canonical;
-    type SerializeMap = Items<'a>;
-    type SerializeStruct = Fields<'a>;
-    type SerializeStructVariant = Fields<'a>;
-
-    numbers!(serialize_bool bool, serialize_u8 u8, serialize_u16 u16, serialize_u32 u32, serialize_u64 u64, serialize_char char);
-    numbers!(serialize_i8 i8, serialize_i16 i16, serialize_i32 i32, serialize_i64 i64);
-
-    fn serialize_f32(self, value: f32) -> Done {
-        self.serialize_u32(value.to_bits())
-    }
-
-    fn serialize_f64(self, value: f64) -> Done {
-        self.serialize_u64(value.to_bits())
-    }
-
-    fn serialize_str(self, value: &str) -> Done {
-        self.serialize_bytes(value.as_bytes())
-    }
-
-    fn serialize_bytes(self, value: &[u8]) -> Done {
-        self.number(value.len() as u64);
-        self.bytes.extend_from_slice(value);
-        Ok(())
-    }
-
-    fn serialize_none(self) -> Done {
-        self.bytes.push(0);
-        Ok(())
-    }
-
-    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Done {
-        self.bytes.push(1);
-        value.serialize(self)
-    }
-
-    fn serialize_unit(self) -> Done {
-        Ok(())
-    }
-
-    fn serialize_unit_struct(self, _name: &'static str) -> Done {
-        Ok(())
-    }
-
-    fn serialize_unit_variant(self, _name: &'static str, variant: u32, _: &'static str) -> Done {
-        self.serialize_u32(variant)
-    }
-
-    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Done {
-        value.serialize(&mut *self)?;
-        if name == "Instant" {
-            let time = self.take_number();
-            let age = self.age(time);
-            self.bytes.push(age);
-        } else if name == "WriteNumber" {
-            let number = self.take_number();
-            self.number(number.saturating_sub(self.durable));
-        } else if name == "NodeId" {
-            // The server with number 0 has the identifier 1: see `server::member`. Other identifiers name nobody.
-            let id = self.take_number();
-            let place = id.checked_sub(1).and_then(|number| self.permutation.get(number as usize));
-            self.number(place.map_or(id, |place| u64::from(*place) + 1));
-        }
-        Ok(())
-    }
-
-    fn serialize_newtype_variant<T: Serialize + ?Sized>(
-        self,
-        _name: &'static str,
-        variant: u32,
-        _: &'static str,
-        value: &T,
-    ) -> Done {
-        self.number(variant.into());
-        value.serialize(self)
-    }
-
-    fn serialize_seq(self, _length: Option<usize>) -> Result<Items<'a>, Impossible> {
-        let at = self.bytes.len();
-        self.number(0);
-        Ok(Items { to: self, at, count: 0, starts: Vec::new() })
-    }
-
-    fn serialize_tuple(self, _length: usize) -> Result<Self, Impossible> {
-        Ok(self)
-    }
-
-    fn serialize_tuple_struct(self, _: &'static str, _length: usize) -> Result<Self, Impossible> {
-        Ok(self)
-    }
-
-    fn serialize_tuple_variant(
-        self,
-        _name: &'static str,
-        variant: u32,
-        _: &'static str,
-        _length: usize,
-    ) -> Result<Self, Impossible> {
-        self.number(variant.into());
-        Ok(self)
-    }
-
-    fn serialize_map(self, length: Option<usize>) -> Result<Items<'a>, Impossible> {
-        self.serialize_seq(length)
-    }
-
-    fn serialize_struct(self, of: &'static str, _length: usize) -> Result<Fields<'a>, Impossible> {
-        if of == "Member" {
-            self.members.push(self.bytes.len());
-        }
-        Ok(Fields { to: self, of })
-    }
-
-    fn serialize_struct_variant(
-        self,
-        of: &'static str,
-        variant: u32,
-        _: &'static str,
-        _length: usize,
-    ) -> Result<Fields<'a>, Impossible> {
-        self.number(variant.into());
-        Ok(Fields { to: self, of })
-    }
+/// Whether this is what a server has heard of a member that never restarted. Unless promises matter, that is the same as having heard
+/// nothing. `Heard` begins with the boot number.
+fn is_heard_of_first_boot(item: &Value<'_>) -> bool {
+    matches!(item, Value::Tuple(pair) if pair.last().is_some_and(|it| is_named(it, "Heard") && number_in(it) == 1))
 }
 
 #[cfg(test)]
@@ -419,14 +231,15 @@ mod tests {
     use crate::explore::symmetry::IDENTITY;
 
     fn bytes(now: u64, matters: Matters, value: &impl Serialize) -> Vec<u8> {
-        let mut bytes = Canonical::new(now, 10, 3, IDENTITY, matters);
+        let mut bytes = Canonical::new(now, IDENTITY, matters);
         bytes.add(value);
         bytes.bytes
     }
 
     #[test]
     fn times_count_by_their_distance_from_the_clock() {
-        let at = |now, time| bytes(now, Matters::default(), &Instant(time));
+        let tenth = HEARTBEAT.0 / 10;
+        let at = |now: u64, time: u64| bytes(now * tenth, Matters::default(), &Instant(time * tenth));
         assert_eq!(at(100, 90), at(500, 490));
         assert_eq!(at(100, 120), at(500, 520));
         assert_ne!(at(100, 110), at(100, 120));

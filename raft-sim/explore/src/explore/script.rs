@@ -2,9 +2,9 @@
 //!
 //! Servers are counted from 1 here, as in all that people read.
 
-use std::fmt;
-
 use raft_core::message::Envelope;
+
+use super::Cue;
 
 /// The most parts of a script.
 pub(super) const PARTS_MAX: usize = 6;
@@ -69,120 +69,41 @@ pub(super) enum Opening {
     Pass(u8),
 }
 
-/// Something that happens to a server. A cue that is not possible waits, as a proposal at a follower.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Cue {
-    /// Its next timer ends. Not while it waits for the answers to its recall.
-    Timer,
-    /// It looks at its clock, and does what is due.
-    Tick,
-    /// A heartbeat interval passes on its clock, and its timers are late. If the next cue lets the next server wait, nothing comes between.
-    Wait,
-    /// The same for an election timeout: it loses its patience with its leader.
-    Silence,
-    /// Its wait for the answers to its recall ends without them.
-    Impatience,
-    Propose,
-    Read,
-    /// Its host wants something of it.
-    Wake,
-    /// An operator asks for the voters with these numbers, and may be refused.
-    Change(usize, usize),
-    /// The same with `is_forced`.
-    Force(usize, usize),
-    Snapshot,
-    Restart,
-    Die,
-    /// Its data directory is copied.
-    Copy,
-    /// It starts from the copy.
-    SetBack,
-    /// The same, but only once another server knows its commit index.
-    SetBackOnceHeard,
-    /// It starts with a damaged first batch, and so loses its log.
-    LoseLog,
-    /// Its state machine is damaged, and its host says so.
-    LoseState,
-    /// Its state machine is damaged, and nobody notices.
-    Rot,
-    FoundAnew,
-}
-
-impl Cue {
-    /// Whether the server starts anew.
-    pub(super) fn is_start(self) -> bool {
-        matches!(self, Cue::Restart | Cue::SetBack | Cue::SetBackOnceHeard | Cue::LoseLog | Cue::FoundAnew)
-    }
-}
-
-impl fmt::Display for Cue {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Cue::Timer => "its next timer ends",
-            Cue::Tick => "it does what is due",
-            Cue::Wait => "a heartbeat interval passes",
-            Cue::Silence => "an election timeout passes",
-            Cue::Impatience => "it waits no longer for the answers to its recall",
-            Cue::Propose => "a client proposes a command",
-            Cue::Read => "a client reads",
-            Cue::Wake => "its host wakes it",
-            Cue::Change(..) => "an operator asks for other voters",
-            Cue::Force(..) => "an operator forces other voters",
-            Cue::Snapshot => "it takes a snapshot",
-            Cue::Restart => "it restarts",
-            Cue::Die => "its machine is lost",
-            Cue::Copy => "its data directory is copied",
-            Cue::SetBack | Cue::SetBackOnceHeard => "it starts from the copy of its data directory",
-            Cue::LoseLog => "it starts with a damaged log",
-            Cue::LoseState => "its state is damaged, and it requests a snapshot",
-            Cue::Rot => "its state is damaged, and nobody notices",
-            Cue::FoundAnew => "a bootstrap is forced from it",
-        })
-    }
-}
-
 /// What a world is about. A search that never gets there proves nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Situation {
+    /// Another leader is elected.
     Elected,
+    /// A leader of the first epoch commits.
     Commits,
+    /// A rollback is noticed.
     RollbackNoticed,
+    /// An abstention ends.
     Repaired,
+    /// A candidate gets an unchecked vote.
     UncheckedVote,
+    /// An unchecked vote decides an election.
     ElectedByUncheckedVote,
+    /// A leader of the new epoch commits.
     NewEpochCommits,
+    /// A server learns that its epoch is over.
     EpochOver,
+    /// A leader falls quiet.
     LeaderFallsQuiet,
+    /// A quiet leader wakes.
     LeaderWakes,
+    /// A change of the voters is refused.
     ChangeRefused,
+    /// A change of the voters is done.
     ChangeDone,
+    /// A server without a state leads.
     DamagedLeads,
+    /// A leader asks a successor to campaign.
     HandsOver,
+    /// A leader without a state stops.
     GivesUp,
+    /// A lease answers a read.
     LeaseRead,
+    /// A leader's snapshot arrives.
     SnapshotInstalled,
-}
-
-impl fmt::Display for Situation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Situation::Elected => "another leader is elected",
-            Situation::Commits => "a leader of the first epoch commits",
-            Situation::RollbackNoticed => "a rollback is noticed",
-            Situation::Repaired => "an abstention ends",
-            Situation::UncheckedVote => "a candidate gets an unchecked vote",
-            Situation::ElectedByUncheckedVote => "an unchecked vote decides an election",
-            Situation::NewEpochCommits => "a leader of the new epoch commits",
-            Situation::EpochOver => "a server learns that its epoch is over",
-            Situation::LeaderFallsQuiet => "a leader falls quiet",
-            Situation::LeaderWakes => "a quiet leader wakes",
-            Situation::ChangeRefused => "a change of the voters is refused",
-            Situation::ChangeDone => "a change of the voters is done",
-            Situation::DamagedLeads => "a server without a state leads",
-            Situation::HandsOver => "a leader asks a successor to campaign",
-            Situation::GivesUp => "a leader without a state stops",
-            Situation::LeaseRead => "a lease answers a read",
-            Situation::SnapshotInstalled => "a leader's snapshot arrives",
-        })
-    }
 }

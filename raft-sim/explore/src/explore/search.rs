@@ -10,23 +10,26 @@
 //! - More messages never make less possible. So a state is skipped if one with the same servers, and with all its messages, is known.
 //! - Servers that have changed places can do the same as before: see `symmetry.rs`.
 //! - A server that answers a message, and is then the same as before, loses nothing. So all such answers are given at once. They are no steps,
-//!   and appear in a counterexample only where somebody receives them.
+//!   and appear in a counterexample only where a server receives them.
 
 mod cues;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
+use std::fmt;
 use std::sync::Arc;
 
 use indexmap::{IndexMap, IndexSet};
 use raft_core::message::{Envelope, Message};
 use raft_core::{Term, wire};
+use raft_sim_world::trace::Facts;
 
+use super::calm::Calm;
 use super::ledger::{Ledger, check_logs};
-use super::script::Situation;
+use super::script::{Script, Situation};
 use super::server::{Fact, Hosting, Server};
 use super::symmetry::{IDENTITY, Permutation, permutations};
-use super::{Act, Bounds, Broken, Event, SERVERS_MAX};
+use super::{Bounds, Broken, Cue, Event, SERVERS_MAX};
 
 type Hasher = foldhash::fast::FixedState;
 type Set<T> = IndexSet<T, Hasher>;
@@ -60,7 +63,7 @@ type View = (Shape, [NamedInbox; SERVERS_MAX]);
 /// A step of one server, and all that it changes.
 #[derive(Debug)]
 struct Step {
-    event: Act<u32>,
+    event: Event<u32>,
     from: u32,
     to: u32,
     /// The messages that it sent to each server.
@@ -94,7 +97,7 @@ struct Options {
 struct Origin {
     state: u32,
     server: u8,
-    event: Act<u32>,
+    event: Event<u32>,
 }
 
 /// A search under way.
@@ -116,7 +119,7 @@ pub(super) struct Search {
     ledgers: Set<Ledger>,
     steps: Vec<Step>,
     /// The step of a server, by its state and the event. None if the event has no effect, or leads out of the bounds.
-    performed: Map<(u32, Act<u32>), Result<Option<u32>, Broken>>,
+    performed: Map<(u32, Event<u32>), Result<Option<u32>, Broken>>,
     options: Map<Place, Options>,
     /// In the order in which they were found.
     states: Vec<State>,
@@ -138,12 +141,29 @@ pub(super) struct Search {
     next_depth: usize,
 }
 
-/// A violation, and the steps that lead to it.
-#[derive(Clone, Debug)]
-pub(super) struct Found {
-    pub(super) broken: Broken,
-    /// The server, and what happened to it. Messages are as on the wire.
-    pub(super) steps: Vec<(usize, Act<Vec<u8>>)>,
+/// A shortest path to a state that violates a rule, or from which the cluster does not recover. `Display` lists its steps.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Counterexample {
+    /// The rule.
+    pub broken: Broken,
+    /// The events after the opening of a script, each with its server. Messages are as on the wire.
+    steps: Vec<(usize, Event<Vec<u8>>)>,
+}
+
+impl fmt::Display for Counterexample {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (number, (server, event)) in (1..).zip(&self.steps) {
+            let what = match event {
+                Event::Cue(cue) => cue.to_string(),
+                Event::Receive(bytes) => {
+                    let envelope = wire::from_bytes(bytes).expect("the search has encoded it");
+                    format!("from n{}: {}", envelope.from.id.0, Facts::of(&envelope.message).phrase())
+                }
+            };
+            writeln!(f, "{number:>4}  n{}  {what}", server + 1)?;
+        }
+        write!(f, "      {}: {}", self.broken.oracle, self.broken.what)
+    }
 }
 
 /// The progress of a search.
@@ -173,15 +193,17 @@ const REPORT_EVERY: usize = 4_096;
 const REPORT_SCRIPT_EVERY: usize = 256;
 
 impl Search {
-    pub(super) fn new(bounds: Bounds) -> Result<Search, Broken> {
-        let hosting = Hosting::new(&bounds, None);
-        let servers = Server::found_all(&bounds, &hosting)?;
-        Ok(Search::beginning(bounds, hosting, servers, Ledger::default()))
-    }
-
-    fn beginning(bounds: Bounds, hosting: Arc<Hosting>, servers: Vec<Server>, ledger: Ledger) -> Search {
-        // A script gives each server a part of its own.
-        let permutations = if hosting.script.is_some() { vec![IDENTITY] } else { permutations(&bounds) };
+    /// A search that begins with new servers, or after the opening of a script.
+    pub(super) fn new(bounds: Bounds, script: Option<Script>) -> Result<Search, Broken> {
+        let hosting = Hosting::new(&bounds, script.map(Arc::new));
+        let (servers, ledger, permutations) = match hosting.script.clone() {
+            None => (Server::found_all(&bounds, &hosting)?, Ledger::default(), permutations(&bounds)),
+            Some(script) => {
+                let Calm { servers, ledger, .. } = Calm::open(script, bounds, &hosting)?;
+                // A script gives each server a part of its own, so there is no symmetry.
+                (servers, ledger, vec![IDENTITY])
+            }
+        };
         let mut search = Search { bounds, hosting, permutations, next_depth: 1, ..Search::default() };
         search.inboxes.insert(Vec::new());
         search.ledgers.insert(ledger);
@@ -189,12 +211,12 @@ impl Search {
         for (number, server) in servers.into_iter().enumerate() {
             state.places[number].server = search.know(server);
         }
-        search.add(state, Origin { state: 0, server: 0, event: Act::Event(Event::Timer) });
-        search
+        search.add(state, Origin { state: 0, server: 0, event: Event::Cue(Cue::Timer) });
+        Ok(search)
     }
 
     /// Expands all states. Returns false if `goes_on` has stopped that.
-    pub(super) fn run(&mut self, goes_on: &mut dyn FnMut(&Progress) -> bool) -> Result<bool, Found> {
+    pub(super) fn run(&mut self, goes_on: &mut dyn FnMut(&Progress) -> bool) -> Result<bool, Counterexample> {
         let every = if self.hosting.script.is_some() { REPORT_SCRIPT_EVERY } else { REPORT_EVERY };
         while self.advance()? {
             if self.expanded.is_multiple_of(every) && !goes_on(&self.progress()) {
@@ -217,7 +239,7 @@ impl Search {
     }
 
     /// Expands one state. Returns false after the last one.
-    pub(super) fn advance(&mut self) -> Result<bool, Found> {
+    pub(super) fn advance(&mut self) -> Result<bool, Counterexample> {
         let Some(state) = self.states.get(self.expanded).copied() else { return Ok(false) };
         if self.expanded == self.next_depth {
             (self.depth, self.next_depth) = (self.depth + 1, self.states.len());
@@ -226,34 +248,49 @@ impl Search {
         for number in self.bounds.servers().filter(|_| !is_midway) {
             let options = self.options_of(state.places[number]).clone();
             if let Some((message, broken)) = options.broken {
-                return Err(self.found(broken, number, Act::Event(Event::Receive(message))));
+                return Err(self.found(broken, number, Event::Receive(message)));
             }
             for step in options.steps {
                 self.take(&state, number, step, None)?;
             }
-            for event in self.own_events(&state, number).into_iter().map(Act::Event) {
-                let step = self.step(state.places[number].server, event);
-                if let Some(step) = step.map_err(|broken| self.found(broken, number, event))? {
-                    self.take(&state, number, step, None)?;
-                }
+            for cue in self.cues_within_bounds(&state, number) {
+                self.take_event(&state, number, Event::Cue(cue), None)?;
             }
         }
         self.expanded += 1;
         Ok(true)
     }
 
-    /// The events that are no messages, as far as the bounds allow them.
-    fn own_events(&self, state: &State, number: usize) -> Vec<Event<u32>> {
-        let server = &self.servers[state.places[number].server as usize].server;
-        let mut events = vec![Event::Timer, Event::Silence, Event::Propose, Event::Read, Event::Change];
-        events.extend(server.is_writing().then_some(Event::Synced));
-        events.extend(server.crash_points().map(Event::Restart));
+    /// The cues that the bounds still allow. A scripted model has none.
+    fn cues_within_bounds(&self, state: &State, number: usize) -> Vec<Cue> {
+        let server = self.server(state, number);
+        let mut cues = vec![Cue::Timer, Cue::LeaderTimeout, Cue::Propose, Cue::Read, Cue::Replace];
+        cues.extend(server.is_writing().then_some(Cue::Synced));
+        cues.extend(server.crash_points().map(Cue::Restart));
         if self.bounds.damages > 0 {
-            events.extend(server.sectors().flat_map(|sector| [Event::Damage(sector), Event::Blank(sector)]));
+            cues.extend(server.sectors().flat_map(|sector| [Cue::Damage(sector), Cue::Blank(sector)]));
         }
         let (spent, most) = (self.ledgers[state.ledger as usize].spent, self.bounds.budgets());
-        events.retain(|event| event.budget().is_none_or(|budget| spent[budget] < most[budget]));
-        events
+        cues.retain(|cue| cue.budget().is_none_or(|budget| spent[budget] < most[budget]));
+        cues
+    }
+
+    fn server(&self, state: &State, number: usize) -> &Server {
+        &self.servers[state.places[number].server as usize].server
+    }
+
+    /// Adds the state after an event, if the event has an effect.
+    fn take_event(
+        &mut self,
+        state: &State,
+        number: usize,
+        event: Event<u32>,
+        part: Option<usize>,
+    ) -> Result<(), Counterexample> {
+        let step = self
+            .step(state.places[number].server, event)
+            .map_err(|broken| self.found(broken, number, event))?;
+        step.map_or(Ok(()), |step| self.take(state, number, step, part))
     }
 
     /// What a server can do with its messages.
@@ -261,7 +298,7 @@ impl Search {
         if !self.options.contains_key(&place) {
             let mut options = Options::default();
             for message in self.inboxes[place.inbox as usize].clone() {
-                let step = match self.step(place.server, Act::Event(Event::Receive(message))) {
+                let step = match self.step(place.server, Event::Receive(message)) {
                     Ok(Some(step)) => step,
                     Ok(None) => continue,
                     Err(broken) => {
@@ -284,7 +321,7 @@ impl Search {
     }
 
     /// The step of a server at an event. None if the event has no effect, or leads out of the bounds.
-    fn step(&mut self, server: u32, event: Act<u32>) -> Result<Option<u32>, Broken> {
+    fn step(&mut self, server: u32, event: Event<u32>) -> Result<Option<u32>, Broken> {
         let key = (server, event);
         if !self.performed.contains_key(&key) {
             let step = self.perform(server, event);
@@ -294,7 +331,7 @@ impl Search {
     }
 
     /// Lets the core perform a step.
-    fn perform(&mut self, from: u32, event: Act<u32>) -> Result<Option<u32>, Broken> {
+    fn perform(&mut self, from: u32, event: Event<u32>) -> Result<Option<u32>, Broken> {
         let server = &self.servers[from as usize].server;
         let stepped = server.step(event.map(|message| self.bytes_of(message)), &self.bounds);
         let Some((server, effects)) = stepped? else { return Ok(None) };
@@ -307,11 +344,9 @@ impl Search {
         for envelope in &effects.sent {
             self.post(envelope, &mut sent);
         }
-        if matches!(event, Act::Event(_))
-            && to == from
-            && sent == [0; SERVERS_MAX]
-            && effects.facts.is_empty()
-        {
+        // A script must get past its cue, even if that changes nothing.
+        let is_scripted = self.hosting.script.is_some() && matches!(event, Event::Cue(_));
+        if !is_scripted && to == from && sent == [0; SERVERS_MAX] && effects.facts.is_empty() {
             return Ok(None);
         }
         self.steps.push(Step { event, from, to, sent, facts: effects.facts, reached: effects.reached });
@@ -365,7 +400,13 @@ impl Search {
     }
 
     /// Adds the state after a step of one server. `part` is the part of the script whose cue it is.
-    fn take(&mut self, state: &State, number: usize, step: u32, part: Option<usize>) -> Result<(), Found> {
+    fn take(
+        &mut self,
+        state: &State,
+        number: usize,
+        step: u32,
+        part: Option<usize>,
+    ) -> Result<(), Counterexample> {
         let event = self.steps[step as usize].event;
         let mut next = *state;
         next.places[number].server = self.steps[step as usize].to;
@@ -470,20 +511,20 @@ impl Search {
         let log = &self.servers[to as usize].log;
         let log_of = |number: usize| &*self.servers[next.places[number].server as usize].log;
         let is_log_new = *log != self.servers[from as usize].log;
-        let epoch_of = |number: usize| self.servers[next.places[number].server as usize].server.epoch();
+        let epoch_of = |number: usize| self.server(next, number).epoch();
         let epoch = epoch_of(number);
         if is_log_new {
             let mut others =
                 self.bounds.servers().filter(|other| *other != number && epoch_of(*other) == epoch);
             others.try_for_each(|other| check_logs(log, log_of(other)))?;
         }
-        let budget = if let Act::Event(event) = event { event.budget() } else { None };
         let mut ledger = Cow::Borrowed(&self.ledgers[next.ledger as usize]);
-        if let Some(budget) = budget {
-            ledger.to_mut().spent[budget] += 1;
-        }
         if let Some(part) = part {
             ledger.to_mut().cued[part] += 1;
+        } else if let Event::Cue(cue) = event
+            && let Some(budget) = cue.budget()
+        {
+            ledger.to_mut().spent[budget] += 1;
         }
         if event.is_start() {
             ledger.to_mut().restarted(number);
@@ -499,14 +540,14 @@ impl Search {
     }
 
     /// The steps from the beginning through this event, which breaks a rule.
-    fn found(&self, broken: Broken, server: usize, event: Act<u32>) -> Found {
+    fn found(&self, broken: Broken, server: usize, event: Event<u32>) -> Counterexample {
         let mut found = self.found_here(broken);
         found.steps.push((server, event.map(|message| self.bytes_of(message).to_vec())));
         found
     }
 
     /// The steps from the beginning to the state that is expanded now.
-    fn found_here(&self, broken: Broken) -> Found {
+    fn found_here(&self, broken: Broken) -> Counterexample {
         let bytes = |message: u32| self.bytes_of(message).to_vec();
         let mut steps = Vec::new();
         let mut at = self.expanded;
@@ -516,7 +557,7 @@ impl Search {
             at = state as usize;
         }
         steps.reverse();
-        Found { broken, steps }
+        Counterexample { broken, steps }
     }
 }
 

@@ -6,7 +6,6 @@ mod machine;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use bytes::Bytes;
 use raft_core::journal::{
     DiskOp, Files, Journal, JournalConfig, OnDamage, Recovery, SECTOR_BYTES, initialise, perform,
 };
@@ -21,11 +20,11 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::canonical::{Canonical, Matters};
 use super::script::{Script, Situation};
 use super::symmetry::{IDENTITY, Permutation};
-use super::{Act, Bounds, Broken, Event};
+use super::{Bounds, Broken, Event};
 
 /// An age that is measured in heartbeat intervals reaches the election timeout with this number.
 pub(super) const INTERVALS: u64 = 3;
-const HEARTBEAT: Span = Span::from_millis(100);
+pub(super) const HEARTBEAT: Span = Span::from_millis(100);
 /// Nothing is sent again, and nothing is given up: these spans never end.
 const ENDLESS: Span = Span::from_millis(1_000_000_000);
 /// The clocks begin late enough that everything may have an age.
@@ -74,15 +73,11 @@ impl Hosting {
         Arc::new(Hosting { config: Arc::new(config), matters, slow_disks: bounds.slow_disks, script })
     }
 
-    fn canonical(&self, now: u64, permutation: Permutation) -> Canonical {
-        Canonical::new(now, HEARTBEAT.0, INTERVALS, permutation, self.matters)
-    }
-
     /// A hash of a message whose members have changed places.
     pub(super) fn message_digest_at(&self, envelope: &Envelope, permutation: Permutation) -> u128 {
-        let mut bytes = self.canonical(0, permutation);
+        let mut bytes = Canonical::new(0, permutation, self.matters);
         bytes.add(envelope);
-        xxh3_128(bytes.bytes())
+        bytes.digest()
     }
 }
 
@@ -141,7 +136,7 @@ pub(super) enum Fact {
     Answered(ReadId, Index),
     /// A snapshot replaced the server's state by that of the commands with these hashes.
     Restored(Vec<u64>),
-    /// The server took a command at this index. Only scripts note that.
+    /// The server took a command at this index.
     Proposed(Index),
     /// A server of a later epoch has answered this one.
     Met,
@@ -173,15 +168,8 @@ impl Server {
     }
 
     fn start(mut files: Files, hosting: &Arc<Hosting>, seed: u64) -> Result<Server, Broken> {
-        let refused = |error: &dyn std::fmt::Display| {
-            Broken::new("recovery-refused", format!("it can't start: {error}"))
-        };
-        let recovery =
-            Recovery::start(JOURNAL, &files, OnDamage::Abstain).map_err(|error| refused(&error))?;
-        perform(&mut files, recovery.ops());
-        let (journal, restored) = recovery.finish();
-        let raft =
-            Raft::new(hosting.config.clone(), restored, START, seed).map_err(|error| refused(&error))?;
+        let (journal, restored) = recover(&mut files)?;
+        let raft = Raft::new(hosting.config.clone(), restored, START, seed).map_err(refused)?;
         Ok(Server {
             hosting: hosting.clone(),
             raft,
@@ -235,6 +223,13 @@ impl Server {
         std::iter::once(0).chain(syncs)
     }
 
+    /// Its files if it crashes after this many operations of the batch under way.
+    fn after_crash(&self, kept: u16) -> Files {
+        let mut files = self.disk.files.clone();
+        perform(&mut files, &self.disk.under_way[..usize::from(kept)]);
+        files
+    }
+
     /// The sectors of its disk while it rests, by number.
     pub(super) fn sectors(&self) -> impl Iterator<Item = u16> + use<> {
         let bytes: usize = self.disk.files.values().map(Vec::len).sum();
@@ -243,7 +238,7 @@ impl Server {
     }
 
     /// The file in which a sector is, and where it begins there.
-    pub(super) fn place_of(&self, sector: u16) -> Option<(&str, usize)> {
+    fn place_of(&self, sector: u16) -> Option<(&str, usize)> {
         let mut offset = usize::from(sector) * SECTOR_BYTES as usize;
         for (file, bytes) in &self.disk.files {
             if offset < bytes.len() {
@@ -267,37 +262,29 @@ impl Server {
         Some(files)
     }
 
-    /// What a crash takes after so many operations of the batch under way: sectors, and names of files.
-    pub(super) fn lost_by_crash(&self, kept: u16) -> (u64, u64) {
-        let lost = self.disk.under_way.iter().skip(kept.into());
-        lost.fold((0, 0), |(sectors, names), op| match op {
-            DiskOp::Write { bytes, .. } => (sectors + bytes.len() as u64 / SECTOR_BYTES, names),
-            DiskOp::Create { .. } | DiskOp::Remove { .. } => (sectors, names + 1),
-            DiskOp::Sync { .. } | DiskOp::SyncDirectory => (sectors, names),
-        })
-    }
-
     /// Performs an event. Returns the server after it, and what it did. None if the event has no effect here, as a proposal at a follower.
-    pub(super) fn step(&self, act: Act<&[u8]>, bounds: &Bounds) -> Result<Option<(Server, Effects)>, Broken> {
+    pub(super) fn step(
+        &self,
+        event: Event<&[u8]>,
+        bounds: &Bounds,
+    ) -> Result<Option<(Server, Effects)>, Broken> {
         if self.is_down {
             return Ok(None);
         }
-        let stepped = catch_unwind(AssertUnwindSafe(|| self.try_step(act, bounds)));
+        let stepped = catch_unwind(AssertUnwindSafe(|| self.try_step(event, bounds)));
         stepped.unwrap_or_else(|panic| Err(Broken::new("panic", panic_message(panic.as_ref()))))
     }
 
-    fn try_step(&self, act: Act<&[u8]>, bounds: &Bounds) -> Result<Option<(Server, Effects)>, Broken> {
+    fn try_step(&self, event: Event<&[u8]>, bounds: &Bounds) -> Result<Option<(Server, Effects)>, Broken> {
         let (mut next, mut effects) = (self.clone(), Effects::default());
-        let is_possible = match act {
-            Act::Event(event) => next.take_event(event, bounds, &mut effects)?,
-            Act::Cue(cue) => next.take_cue(cue, &mut effects)?,
-        };
-        if !is_possible {
-            return Ok(None);
+        match event {
+            Event::Receive(bytes) => next.receive_message(bytes, &mut effects)?,
+            Event::Cue(cue) if next.take_cue(cue, bounds, &mut effects)? => {}
+            Event::Cue(_) => return Ok(None),
         }
         next.run(&mut effects)?;
         let (before, after) = (self.raft.term(), next.raft.term());
-        if after < before && !act.is_start() {
+        if after < before && !event.is_start() {
             return Err(Broken::new("monotonic", format!("the term went back from {before} to {after}")));
         }
         next.note_progress(self, &mut effects);
@@ -305,76 +292,16 @@ impl Server {
         Ok(Some((next, effects)))
     }
 
-    /// Returns whether the event is possible now.
-    fn take_event(
-        &mut self,
-        event: Event<&[u8]>,
-        bounds: &Bounds,
-        effects: &mut Effects,
-    ) -> Result<bool, Broken> {
-        let now = self.now;
-        match event {
-            Event::Receive(bytes) => {
-                let envelope =
-                    wire::from_bytes(bytes).map_err(|error| Broken::new("violation", error.to_string()))?;
-                self.note_arrival(&envelope, effects);
-                if let Err(violation) = self.raft.handle_message(now, envelope)
-                    && violation.severity() == Severity::SafetyBroken
-                {
-                    return Err(Broken::new("violation", violation.to_string()));
-                }
+    fn receive_message(&mut self, bytes: &[u8], effects: &mut Effects) -> Result<(), Broken> {
+        let envelope =
+            wire::from_bytes(bytes).map_err(|error| Broken::new("violation", error.to_string()))?;
+        self.note_arrival(&envelope, effects);
+        match self.raft.handle_message(self.now, envelope) {
+            Err(violation) if violation.severity() == Severity::SafetyBroken => {
+                Err(Broken::new("violation", violation.to_string()))
             }
-            Event::Timer => return Ok(self.end_timer()),
-            Event::Silence => {
-                self.now = now.plus(self.hosting.config.election_timeout);
-                if self.raft.next_tick().is_some_and(|due| due <= self.now) {
-                    return Ok(false);
-                }
-                self.raft.tick(self.now);
-            }
-            Event::Propose => return Ok(self.propose().is_some()),
-            Event::Read => return Ok(self.read(effects)),
-            Event::Change => return Ok(self.raft.change_membership(now, bounds.target()).is_ok()),
-            Event::Synced if self.is_writing() => self.finish_batch(),
-            Event::Synced => return Ok(false),
-            Event::Restart(kept) => {
-                // A file of steps may name any number.
-                let Some(written) = self.disk.under_way.get(..usize::from(kept)) else { return Ok(false) };
-                let mut files = self.disk.files.clone();
-                perform(&mut files, written);
-                *self = self.restart(files)?;
-            }
-            Event::Damage(sector) => {
-                let Some(files) = self.damaged(sector, |byte| !byte) else { return Ok(false) };
-                *self = self.start_damaged(files)?;
-            }
-            Event::Blank(sector) => {
-                let Some(files) = self.damaged(sector, |_| 0) else { return Ok(false) };
-                *self = self.start_damaged(files)?;
-            }
+            Ok(()) | Err(_) => Ok(()),
         }
-        Ok(true)
-    }
-
-    /// Returns whether there is a timer.
-    fn end_timer(&mut self) -> bool {
-        let Some(due) = self.raft.next_tick() else { return false };
-        self.now = due.max(self.now);
-        self.raft.tick(self.now);
-        true
-    }
-
-    fn propose(&mut self) -> Option<LogId> {
-        // A term has one leader, and the same command at another place is another entry.
-        let command = Bytes::copy_from_slice(&self.raft.term().0.to_le_bytes());
-        self.raft.propose(self.now, command).ok()
-    }
-
-    /// Returns whether the core takes the read.
-    fn read(&mut self, effects: &mut Effects) -> bool {
-        let Ok(read) = self.raft.read(self.now) else { return false };
-        effects.facts.push(Fact::Asked(read));
-        true
     }
 
     /// Performs all actions that the core asks for.
@@ -461,7 +388,7 @@ impl Server {
 
     /// The [`digest`](Server::digest) that this server would have if all servers had changed places.
     pub(super) fn digest_at(&self, permutation: Permutation) -> u128 {
-        let mut bytes = self.hosting.canonical(self.now.0 - self.slept, permutation);
+        let mut bytes = Canonical::new(self.now.0 - self.slept, permutation, self.hosting.matters);
         if self.is_down {
             return xxh3_128(&self.raft.identity().member.id.0.to_le_bytes());
         }
@@ -472,14 +399,21 @@ impl Server {
         }
         add_disk(&mut bytes, &self.disk.files);
         if self.is_writing() {
-            for kept in self.crash_points().skip(1) {
-                let mut files = self.disk.files.clone();
-                perform(&mut files, &self.disk.under_way[..usize::from(kept)]);
-                add_disk(&mut bytes, &files);
-            }
+            self.crash_points().skip(1).for_each(|kept| add_disk(&mut bytes, &self.after_crash(kept)));
         }
-        xxh3_128(bytes.bytes())
+        bytes.digest()
     }
+}
+
+/// Runs recovery on these files.
+fn recover(files: &mut Files) -> Result<(Journal, Restored), Broken> {
+    let recovery = Recovery::start(JOURNAL, files, OnDamage::Abstain).map_err(refused)?;
+    perform(files, recovery.ops());
+    Ok(recovery.finish())
+}
+
+fn refused(error: impl std::fmt::Display) -> Broken {
+    Broken::new("recovery-refused", format!("it can't start: {error}"))
 }
 
 /// Adds what a start would find on a disk. How the journal arranged it does not matter.

@@ -1,10 +1,7 @@
-//! The flags and refusals of `bugs`, `regressions`, `mutants`, `shares`, `explore` and `replay`.
+//! The flags and refusals of `bugs`, `regressions`, `mutants`, `shares` and `explore`.
 
 use std::fs;
 use std::path::Path;
-
-use raft_sim_explore::explore;
-use serde_json::{Value, json};
 
 use crate::program::{folder, xtask};
 
@@ -28,7 +25,9 @@ fn wrong_usage_is_refused() {
             "can't run cargo",
         ),
         ("mutants --preset replica,nothing", "possible values: replica, lasting, groups"),
-        ("explore election nothing", "no world is called nothing"),
+        ("explore election nothing", "no model is called nothing"),
+        ("explore --terms 2", "--voters"),
+        ("explore election --voters 2", "cannot be used with"),
         ("shares nothing.jsonl", "can't read nothing.jsonl"),
     ] {
         xtask(&folder, line, 2, words);
@@ -75,28 +74,8 @@ fn explore_checks_a_model_unless_nothing_can_happen_in_it() {
     let folder = folder("explore");
     let bounds =
         "--terms 1 --timeouts 1 --proposals 0 --reads 0 --rounds 1 --restarts 0 --damages 0 --changes 0";
-    let line = format!("explore --voters 1 {bounds} --slow-disks --for 10m --memory 1 --out steps.json");
+    let line = format!("explore --voters 1 {bounds} --slow-disks --for 10m --memory 1");
     xtask(&folder, &line, 0, "every state keeps the rules");
     xtask(&folder, "explore --list", 0, "election ");
-    xtask(&folder, "explore --voters 3 --timeouts 0", 8, "nothing can happen");
-}
-
-#[test]
-fn the_steps_that_a_release_wrote_are_read_whole() {
-    let folder = folder("replay");
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/released/b0c71e6/steps.json");
-    let mut steps: Value = serde_json::from_slice(&fs::read(file).unwrap()).unwrap();
-    let path: explore::Path = serde_json::from_value(steps.clone()).unwrap();
-    assert_eq!(json!(path), steps);
-    let replay = |steps: &Value, code, words| {
-        fs::write(folder.join("steps.json"), steps.to_string()).unwrap();
-        xtask(&folder, "replay steps.json --html steps.html", code, words);
-    };
-    // Only a core with the planted bug sends the message of a late step.
-    replay(&steps, 2, "is not possible any more");
-    steps["steps"].as_array_mut().unwrap().truncate(3);
-    replay(&steps, 0, "2 servers, 3 steps");
-    assert!(fs::read_to_string(folder.join("steps.html")).unwrap().contains("Steps of a search"));
-    steps["version"] = 3.into();
-    replay(&steps, 2, "has version 3");
+    xtask(&folder, "explore --voters 3 --timeouts 0", 9, "nothing can happen");
 }

@@ -14,32 +14,19 @@
 //! | leases | `lease` | `lease-drift` |
 //! | snapshots | `snapshot` | `snapshot-rotten` |
 
-use super::{Must, Scripted};
-use crate::explore::script::Cue::*;
+use super::{Model, control, world};
+use crate::explore::Cue::*;
 use crate::explore::script::Opening::{Away, Do, Pass};
 use crate::explore::script::Script;
-use crate::explore::script::Situation::{self, *};
+use crate::explore::script::Situation::*;
 
-pub(super) fn all() -> Vec<Scripted> {
+pub(in crate::explore) fn all() -> Vec<Model> {
     [rollback(), epochs(), abstaining(), quiescence(), damaged_leader(), leases(), snapshots()].concat()
-}
-
-fn world(
-    name: &'static str,
-    about: &'static str,
-    script: &Script,
-    reaches: &'static [Situation],
-) -> Scripted {
-    Scripted { name, about, script: script.clone(), must: Must::Reach(reaches) }
-}
-
-fn control(name: &'static str, about: &'static str, script: Script, breaks: &'static str) -> Scripted {
-    Scripted { name, about, script, must: Must::Break(breaks) }
 }
 
 /// n1 and n2 commit a command that n3 lacks. One of them forgets it, and could then elect n3.
 #[rustfmt::skip]
-fn rollback() -> Vec<Scripted> {
+fn rollback() -> Vec<Model> {
     let of = |parts| Script { recalls: true, opening: vec![Away(3), Do(3, Silence)], parts, ..Script::default() };
     let follower = Script {
         cut: vec![(1, 3)],
@@ -64,7 +51,7 @@ fn rollback() -> Vec<Scripted> {
 
 /// n1 and n2 are taken for lost, but are well.
 #[rustfmt::skip]
-fn epochs() -> Vec<Scripted> {
+fn epochs() -> Vec<Model> {
     let script = Script {
         recalls: true,
         parts: vec![
@@ -90,7 +77,7 @@ fn epochs() -> Vec<Scripted> {
 
 /// n2 loses a command that the last server never had.
 #[rustfmt::skip]
-fn abstaining() -> Vec<Scripted> {
+fn abstaining() -> Vec<Model> {
     let odd = |loss| Script {
         opening: vec![Away(3), Do(2, Copy)],
         parts: vec![vec![(1, Propose)], vec![(2, loss), (2, Silence), (3, Timer)]],
@@ -122,13 +109,13 @@ fn abstaining() -> Vec<Scripted> {
 }
 
 #[rustfmt::skip]
-fn quiescence() -> Vec<Scripted> {
+fn quiescence() -> Vec<Model> {
     let of = |opening, parts| Script { quiesces: true, opening, parts, ..Script::default() };
     let falling = Script {
         voters: 2,
         ..of(vec![Pass(1)], vec![
             vec![(1, Timer), (1, Timer), (1, Silence), (1, Propose)],
-            vec![(2, Wake), (2, Restart)],
+            vec![(2, Wake), (2, Restart(0))],
         ])
     };
     let deposed = Script {
@@ -160,16 +147,16 @@ fn quiescence() -> Vec<Scripted> {
 
 /// The leader restarts, and a server without a state is elected.
 #[rustfmt::skip]
-fn damaged_leader() -> Vec<Scripted> {
+fn damaged_leader() -> Vec<Model> {
     let two = Script {
-        opening: vec![Do(1, Restart), Do(2, LoseState), Do(3, Silence)],
+        opening: vec![Do(1, Restart(0)), Do(2, LoseState), Do(3, Silence)],
         parts: vec![vec![(2, Timer)], vec![(3, LoseState)]],
         cut: vec![(1, 2), (1, 3)],
         ..Script::default()
     };
     let all = Script {
         voters: 2,
-        opening: vec![Do(1, Restart), Do(1, Silence)],
+        opening: vec![Do(1, Restart(0)), Do(1, Silence)],
         parts: vec![vec![(2, LoseState), (2, Timer)], vec![(1, LoseState)]],
         ..Script::default()
     };
@@ -185,11 +172,11 @@ fn damaged_leader() -> Vec<Scripted> {
 
 /// n3 has not heard n1 for an election timeout, so its clock does not matter. n2 stands between the two.
 #[rustfmt::skip]
-fn leases() -> Vec<Scripted> {
+fn leases() -> Vec<Model> {
     let with = |clocks| Script {
         has_leases: true,
         opening: vec![Away(3), Pass(3)],
-        parts: vec![clocks, vec![(1, Tick), (1, Read)], vec![(2, Restart)], vec![(3, Timer)]],
+        parts: vec![clocks, vec![(1, Tick), (1, Read)], vec![(2, Restart(0))], vec![(3, Timer)]],
         cut: vec![(1, 3)],
         ..Script::default()
     };
@@ -203,10 +190,10 @@ fn leases() -> Vec<Scripted> {
 
 /// n3 lacks a command that the leader discards.
 #[rustfmt::skip]
-fn snapshots() -> Vec<Scripted> {
+fn snapshots() -> Vec<Model> {
     let script = Script {
         opening: vec![Away(3), Do(1, Propose), Pass(4), Do(1, Snapshot)],
-        parts: vec![vec![(1, Timer)], vec![(1, Propose), (1, Snapshot)], vec![(3, Restart)]],
+        parts: vec![vec![(1, Timer)], vec![(1, Propose), (1, Snapshot)], vec![(3, Restart(0))]],
         cut: vec![(1, 2)],
         ..Script::default()
     };

@@ -2,26 +2,15 @@
 
 use std::sync::Arc;
 
-use super::{Found, Search, State};
+use super::{Counterexample, Search, State};
 use crate::explore::calm::Calm;
-use crate::explore::script::{Cue, Line, Script, Situation};
-use crate::explore::server::{Hosting, Server};
-use crate::explore::{Act, Bounds, Broken};
+use crate::explore::script::{Line, Script, Situation};
+use crate::explore::{Broken, Cue, Event};
 
 impl Search {
-    /// A search that begins after the opening of a script.
-    pub(in crate::explore) fn of_script(script: &Script) -> Result<Search, Broken> {
-        // Only cues let time pass, so the script bounds the terms and the rounds.
-        let bounds = Bounds { voters: script.voters, terms: u8::MAX, rounds: u8::MAX, ..Bounds::default() };
-        let script = Arc::new(script.clone());
-        let hosting = Hosting::new(&bounds, Some(script.clone()));
-        let Calm { servers, ledger, .. } = Calm::open(script, bounds, &hosting)?;
-        Ok(Search::beginning(bounds, hosting, servers, ledger))
-    }
-
     /// Takes the next cue of each part, and checks that the cluster can recover from this state. Returns whether time has passed on some
     /// clocks and not yet on the next one: then nothing else may happen.
-    pub(super) fn follow_script(&mut self, state: &State) -> Result<bool, Found> {
+    pub(super) fn follow_script(&mut self, state: &State) -> Result<bool, Counterexample> {
         let Some(script) = self.hosting.script.clone() else { return Ok(false) };
         let cued = self.ledgers[state.ledger as usize].cued.map(usize::from);
         let is_midway = |part: &usize| {
@@ -40,23 +29,15 @@ impl Search {
         Ok(midway.is_some())
     }
 
-    fn server(&self, state: &State, number: usize) -> &Server {
-        &self.servers[state.places[number].server as usize].server
-    }
-
-    fn take_cue(&mut self, state: &State, part: usize, (server, cue): Line) -> Result<(), Found> {
-        let (number, act) = (server - 1, Act::Cue(cue));
+    fn take_cue(&mut self, state: &State, part: usize, (server, cue): Line) -> Result<(), Counterexample> {
+        let number = server - 1;
         let commit = |number| self.server(state, number).raft().status().commit;
         let is_heard =
             || self.bounds.servers().any(|other| other != number && commit(other) >= commit(number));
         if cue == Cue::SetBackOnceHeard && !is_heard() {
             return Ok(());
         }
-        match self.step(state.places[number].server, act) {
-            Ok(Some(step)) => self.take(state, number, step, Some(part)),
-            Ok(None) => Ok(()),
-            Err(broken) => Err(self.found(broken, number, act)),
-        }
+        self.take_event(state, number, Event::Cue(cue), Some(part))
     }
 
     fn check_recovery(&mut self, state: &State, script: &Arc<Script>) -> Result<(), Broken> {

@@ -1,7 +1,7 @@
 //! The shortcuts of the search leave nothing out.
 
 use super::*;
-use crate::explore::{Model, Path};
+use crate::explore::Model;
 use crate::length::short_or_full;
 
 /// States with the same digest count as one, and answers are given without a step. So the way to each state must be possible, step by
@@ -10,7 +10,7 @@ use crate::length::short_or_full;
 fn long_the_way_to_a_state_leads_to_it() {
     for name in ["election", "restart", "read", "vote", "member"] {
         let bounds = Model::named(name).expect("it is in the list").bounds;
-        let mut search = Search::new(bounds).expect("the servers start");
+        let mut search = Search::new(bounds, None).expect("the servers start");
         while search.states.len() < short_or_full(4_000, 20_000)
             && search.advance().expect("no rule is broken")
         {}
@@ -18,8 +18,7 @@ fn long_the_way_to_a_state_leads_to_it() {
             let Origin { state, server, event } = search.origins[at];
             search.expanded = state as usize;
             let found = search.found(Broken::new("none", String::new()), server.into(), event);
-            let path = Path::to(&found, &bounds).expect("each step is possible");
-            let digests = path.digests().expect("each step is possible");
+            let digests = digests_after(&found, &bounds);
             let wanted = search.states[at].places;
             let wanted = bounds.servers().map(|number| {
                 *search.servers.get_index(wanted[number].server as usize).expect("it is known").0
@@ -27,6 +26,39 @@ fn long_the_way_to_a_state_leads_to_it() {
             assert_eq!(digests, wanted.collect::<Vec<u128>>(), "{name}, state {at}");
         }
     }
+}
+
+/// Takes the steps of a path without any cache, and checks that each message was sent before it is received.
+fn digests_after(path: &Counterexample, bounds: &Bounds) -> Vec<u128> {
+    let mut servers = Server::found_all(bounds, &Hosting::new(bounds, None)).expect("the servers start");
+    let encode = |envelope: &Envelope| Some((bounds.number_of(envelope.to)?, wire::to_bytes(envelope)));
+    let mut sent = BTreeSet::new();
+    for (number, event) in &path.steps {
+        let event = match event {
+            Event::Receive(bytes) => {
+                assert!(sent.contains(&(*number, bytes.clone())), "nobody sent this message");
+                Event::Receive(&**bytes)
+            }
+            Event::Cue(cue) => Event::Cue(*cue),
+        };
+        let stepped = servers[*number].step(event, bounds).expect("no rule is broken");
+        let (after, effects) = stepped.expect("the step is possible");
+        servers[*number] = after;
+        sent.extend(effects.sent.iter().filter_map(encode));
+        // A server whose state a message does not change answers it without a step.
+        let mut known = 0;
+        while std::mem::replace(&mut known, sent.len()) < known {
+            for (to, bytes) in sent.clone() {
+                if let Ok(Some((after, effects))) = servers[to].step(Event::Receive(&bytes), bounds)
+                    && effects.facts.is_empty()
+                    && after.digest() == servers[to].digest()
+                {
+                    sent.extend(effects.sent.iter().filter_map(encode));
+                }
+            }
+        }
+    }
+    servers.iter().map(Server::digest).collect()
 }
 
 /// The core may look at the numbers of servers, as long as it treats all alike. So if servers change places, whatever one of them does in
@@ -42,7 +74,7 @@ fn long_a_server_does_in_anothers_place_what_that_one_does() {
         Bounds { voters: 4, terms: 1, ..trio },
     ];
     for bounds in worlds.into_iter().take(short_or_full(2, usize::MAX)) {
-        let mut search = Search::new(bounds).expect("the servers start");
+        let mut search = Search::new(bounds, None).expect("the servers start");
         while search.states.len() < 5_000 && search.advance().expect("no rule is broken") {}
         let mut compared = 0;
         for step in 0..search.steps.len() {
@@ -71,7 +103,7 @@ impl Search {
             self.messages.values().position(|names| names[0] == name)
         };
         let event = event.map(same);
-        if event == Act::Event(Event::Receive(None)) {
+        if event == Event::Receive(None) {
             return false;
         }
         let event = event.map(|message| message.map_or(0, |message| message as u32));

@@ -1,14 +1,16 @@
-//! What the cues of a script do to a server, and which situations its steps reach.
+//! What the cues do to a server, and which situations its steps reach.
 
 use std::sync::Arc;
 
-use raft_core::journal::{Files, OnDamage, Recovery, SECTOR_BYTES, found_anew, perform};
+use bytes::Bytes;
+use raft_core::journal::{Files, SECTOR_BYTES, found_anew, perform};
 use raft_core::message::{Envelope, Message, VoteDecision};
 use raft_core::replica::StopReason;
 use raft_core::{Epoch, Span, Target, WaitsFor};
 
-use super::{Broken, Effects, Fact, HEARTBEAT, INTERVALS, JOURNAL, Server, member};
-use crate::explore::script::{Cue, Situation};
+use super::{Broken, Effects, Fact, HEARTBEAT, INTERVALS, Server, member, recover, refused};
+use crate::explore::script::Situation;
+use crate::explore::{Bounds, Cue};
 
 /// The first batch of a segment follows the two copies of its header.
 const FIRST_BATCH: usize = 2 * SECTOR_BYTES as usize;
@@ -23,22 +25,44 @@ impl Server {
     }
 
     /// Returns whether the cue is possible now.
-    pub(super) fn take_cue(&mut self, cue: Cue, effects: &mut Effects) -> Result<bool, Broken> {
+    pub(super) fn take_cue(
+        &mut self,
+        cue: Cue,
+        bounds: &Bounds,
+        effects: &mut Effects,
+    ) -> Result<bool, Broken> {
         let now = self.now;
         match cue {
             Cue::Timer | Cue::Silence if self.is_recalling() => return Ok(false),
             Cue::Impatience if !self.is_recalling() => return Ok(false),
-            Cue::Timer => return Ok(self.end_timer()),
+            Cue::Timer => {
+                let Some(due) = self.raft.next_tick() else { return Ok(false) };
+                self.now = due.max(now);
+                self.raft.tick(self.now);
+            }
+            Cue::LeaderTimeout => {
+                self.wait(INTERVALS);
+                if self.raft.next_tick().is_some_and(|due| due <= self.now) {
+                    return Ok(false);
+                }
+                self.raft.tick(self.now);
+            }
             Cue::Tick => self.raft.tick(now),
             Cue::Wait => self.wait(1),
             Cue::Silence => self.wait(INTERVALS),
             Cue::Impatience => self.wait(2 * INTERVALS),
             Cue::Propose => {
-                let Some(entry) = self.propose() else { return Ok(false) };
+                // A term has one leader, and the same command at another place is another entry.
+                let command = Bytes::copy_from_slice(&self.raft.term().0.to_le_bytes());
+                let Ok(entry) = self.raft.propose(now, command) else { return Ok(false) };
                 effects.facts.push(Fact::Proposed(entry.index));
             }
-            // A follower asks its leader, and each copy of that question would begin another round.
-            Cue::Read => return Ok(self.raft.is_leader() && self.read(effects)),
+            // A follower asks its leader, and each copy of that question begins another round. A script does not bound the rounds.
+            Cue::Read if self.hosting.script.is_some() && !self.raft.is_leader() => return Ok(false),
+            Cue::Read => {
+                let Ok(read) = self.raft.read(now) else { return Ok(false) };
+                effects.facts.push(Fact::Asked(read));
+            }
             Cue::Wake => self.raft.wake(now),
             Cue::Change(one, other) | Cue::Force(one, other) => {
                 let voters = Target::of_voters([member(one - 1), member(other - 1)]);
@@ -47,8 +71,15 @@ impl Server {
                     effects.reached.push(Situation::ChangeRefused);
                 }
             }
+            Cue::Replace => return Ok(self.raft.change_membership(now, bounds.target()).is_ok()),
             Cue::Snapshot => return self.take_snapshot(),
-            Cue::Restart => *self = self.restart(self.disk.files.clone())?,
+            Cue::Synced => self.finish_batch(),
+            Cue::Restart(kept) => *self = self.restart(self.after_crash(kept))?,
+            Cue::Damage(sector) | Cue::Blank(sector) => {
+                let damage = |byte: u8| if cue == Cue::Blank(sector) { 0 } else { !byte };
+                let Some(files) = self.damaged(sector, damage) else { return Ok(false) };
+                *self = self.start_damaged(files)?;
+            }
             Cue::Die => self.is_down = true,
             Cue::Copy => self.copy = Some(Arc::new(self.disk.files.clone())),
             Cue::SetBack | Cue::SetBackOnceHeard => {
@@ -90,13 +121,9 @@ impl Server {
     }
 
     fn founded_anew(&self) -> Result<Files, Broken> {
-        let refused = |what: String| Broken::new("recovery-refused", what);
         let mut files = self.disk.files.clone();
-        let recovery = Recovery::start(JOURNAL, &files, OnDamage::Abstain)
-            .map_err(|error| refused(error.to_string()))?;
-        perform(&mut files, recovery.ops());
-        let (journal, restored) = recovery.finish();
-        let founded = found_anew(journal, &restored, 0).map_err(|error| refused(error.to_string()))?;
+        let (journal, restored) = recover(&mut files)?;
+        let founded = found_anew(journal, &restored, 0).map_err(refused)?;
         perform(&mut files, &founded.ops);
         Ok(files)
     }
