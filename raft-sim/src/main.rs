@@ -15,15 +15,14 @@ fn main() -> ExitCode {
 }
 
 fn simulation_of(preset: Preset, detailed: Range<u64>) -> Simulation<'static> {
-    let kind = preset.into();
     match preset {
-        Preset::Replica => Simulation::new(kind, Walks::of_seed, run_built_in),
-        Preset::Lasting => Simulation::new(kind, |seed| LastingDraft::of_seed(seed).into(), run_built_in),
+        Preset::Replica => Simulation::new(preset, Walks::of_seed, run_built_in),
+        Preset::Lasting => Simulation::new(preset, |seed| LastingDraft::of_seed(seed).into(), run_built_in),
         Preset::Groups => {
             let run = move |plan: &Walks, options: &_| groups::run_built_in(plan, options, &detailed);
             Simulation {
                 validate: groups::validate,
-                ..Simulation::new(kind, |seed| groups::built_in(seed).into(), run)
+                ..Simulation::new(preset, |seed| groups::built_in(seed).into(), run)
             }
         }
     }

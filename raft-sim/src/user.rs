@@ -8,7 +8,7 @@
 //! leaks.rs      does a run depend on its seed alone?  sizes.rs             how long commands and states are
 //!
 //! application.rs          short faults, in walks      pool.rs              the clients of one group in these three
-//! lasting.rs              faults that persist
+//! lasting.rs              faults that persist         failed_run.rs        a failure of these two, as a value
 //! in_groups.rs            multi-Raft                  runs.rs              plans and performs the runs of a check
 //! ```
 
@@ -17,6 +17,8 @@ mod calls;
 mod clients;
 mod driver;
 mod failed;
+#[cfg(any(feature = "outside", feature = "groups"))]
+mod failed_run;
 mod history;
 mod hunt;
 #[cfg(feature = "groups")]
@@ -54,11 +56,13 @@ use raft_sim_world::workload::{AnswerOf, AskOf};
 use xxhash_rust::xxh3::xxh3_64;
 
 pub use clients::{Clients, Drawn, Mixed, Operation};
+#[cfg(any(feature = "outside", feature = "groups"))]
+pub use failed_run::FailedRun;
 pub use hunt::Hunt;
 #[cfg(feature = "groups")]
-pub use in_groups::{GroupsFailure, InGroups};
+pub use in_groups::InGroups;
 #[cfg(feature = "outside")]
-pub use lasting::{Hardship, Lasting, LastingFailure};
+pub use lasting::{Hardship, Lasting};
 pub use summary::Summary;
 
 use driver::Driver;

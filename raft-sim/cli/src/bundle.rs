@@ -9,20 +9,20 @@ use std::process::Command;
 use std::time::{Duration, Instant as WallClock};
 
 use raft_sim_inspect::page;
-use raft_sim_inspect::shrink::Shrunk;
+use raft_sim_inspect::shrink::shrink_walks;
 use raft_sim_inspect::story::Story;
 use raft_sim_world::run::RunReport;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::layout::with_spinner;
-use super::replay::{counters, headline, lines_of};
-use super::{Presets, hint, setup};
+use super::replay::{counters, lines_of};
+use super::{Presets, hint};
 
 /// A failing run is made small for so long at most.
 const SHRINK: Duration = Duration::from_mins(1);
 
-/// Writes the folder for a run of this seed or file.
-pub(super) fn write(presets: &Presets, folder: &Path, what: &str, report: &RunReport) -> Result<(), String> {
+/// Writes the folder for a run.
+pub(super) fn write(presets: &Presets, folder: &Path, report: &RunReport) -> Result<(), String> {
     let broken =
         |error: std::io::Error| format!("can't write to {}: {error}; name another folder", folder.display());
     fs::create_dir_all(folder).map_err(broken)?;
@@ -36,7 +36,12 @@ pub(super) fn write(presets: &Presets, folder: &Path, what: &str, report: &RunRe
     files.push(("setup.json", &again, report.plan().to_text()));
     let history = report.history.clone().filter(|history| !history.is_empty());
     files.extend(history.map(|it| ("history.jsonl", "the clients' operations, for `raft-sim check`", it)));
-    if let Some(small) = small(presets, what, report)? {
+    let (world, began) = (presets.world(report.trace.world.kind), WallClock::now());
+    let shrink =
+        || shrink_walks(report.plan().walks(), &*world.run, &|| began.elapsed() >= SHRINK, &mut |_| {});
+    if report.failure.is_some()
+        && let Some(small) = with_spinner("shrinking the run, for at most a minute", |_| shrink())
+    {
         let sentence = "the shrunk run: the smallest one found that fails in the same way";
         files.push(("shrunk.json", sentence, small.report.plan().to_text()));
     }
@@ -48,22 +53,9 @@ pub(super) fn write(presets: &Presets, folder: &Path, what: &str, report: &RunRe
         ));
     }
     let list: String = files.iter().map(|(name, sentence, _)| format!("{name:<14} {sentence}\n")).collect();
-    let about = format!("{}\n{list}\n{}{}\n{story}", about(report), headline(report), counters(report));
+    let about = format!("{}\n{list}\n{}{}\n{story}", about(report), report.headline(), counters(report));
     files.push(("README.txt", "", about));
     files.into_iter().try_for_each(|(name, _, text)| fs::write(folder.join(name), text)).map_err(broken)
-}
-
-/// A smaller run with the same failure, if this one fails.
-fn small(presets: &Presets, what: &str, report: &RunReport) -> Result<Option<Shrunk>, String> {
-    if report.failure.is_none() {
-        return Ok(None);
-    }
-    let began = WallClock::now();
-    with_spinner("shrinking the run, for at most a minute", |_| {
-        setup::with(Path::new(what), |source| {
-            presets.shrink(source, &|| began.elapsed() >= SHRINK, &mut |_| {})
-        })
-    })
 }
 
 /// What made the run.

@@ -3,7 +3,7 @@
 use clap::Args;
 use raft_sim_world::run::RunReport;
 
-use super::{EXIT_OK, Presets, out, replay};
+use super::{EXIT_OK, Presets, out};
 
 /// The runs to compare.
 #[derive(Args, Clone, Debug)]
@@ -49,9 +49,9 @@ pub(crate) fn main(presets: &Presets, arguments: &DiffArguments) -> Result<u8, S
 
 /// If `second` is a seed, it runs in the preset of `first`.
 fn run_both(presets: &Presets, first: &str, second: &str) -> Result<(RunReport, RunReport), String> {
-    let first = replay::run(presets, first)?;
-    let presets = Presets { chosen: first.trace.world.kind.into(), ..presets.clone() };
-    Ok((first, replay::run(&presets, second)?))
+    let first = presets.trace(first)?;
+    let presets = Presets { chosen: first.trace.world.kind, ..presets.clone() };
+    Ok((first, presets.trace(second)?))
 }
 
 fn print(report: &RunReport, from: usize, to: usize) {

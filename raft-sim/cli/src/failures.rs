@@ -1,7 +1,5 @@
 //! The seeds that failed, and which of them fail in the same way.
 
-use std::collections::BTreeMap;
-
 use raft_sim_oracles::failure::FailureKind;
 use raft_sim_world::run::RunReport;
 use serde::{Deserialize, Serialize};
@@ -33,33 +31,15 @@ impl FailedSeed {
     }
 }
 
-/// Seeds that fail in the same way: by the same rule.
-pub(crate) struct Alike<'a> {
-    pub(crate) cheapest: &'a FailedSeed,
-    others: u64,
-}
-
-/// Puts the seeds that fail in the same way together. The most serious failures come first, and among these the cheapest.
-pub(crate) fn alike(failures: &[FailedSeed]) -> Vec<Alike<'_>> {
-    let mut by_cost: Vec<&FailedSeed> = failures.iter().collect();
-    by_cost.sort_by_key(|failure| (failure.kind.exit_code(), failure.events, failure.seed));
-    let mut places = BTreeMap::new();
-    let mut ways: Vec<Alike<'_>> = Vec::new();
-    for failure in by_cost {
-        let place = *places.entry(&failure.oracle).or_insert(ways.len());
-        match ways.get_mut(place) {
-            Some(way) => way.others += 1,
-            None => ways.push(Alike { cheapest: failure, others: 0 }),
-        }
-    }
-    ways
-}
-
-impl Alike<'_> {
-    /// The others in words; none if there are no others.
-    pub(crate) fn others(&self) -> Option<String> {
-        (self.others > 0).then(|| format!("and {} more like it", self.others))
-    }
+/// For each violated rule, the failed seed with the fewest events, and the number of other seeds. The most serious failures come first.
+pub(crate) fn by_rule(failures: &[FailedSeed]) -> Vec<(&FailedSeed, usize)> {
+    let order = |failure: &FailedSeed| (failure.kind.exit_code(), failure.events, failure.seed);
+    let mut sorted = Vec::from_iter(failures);
+    sorted.sort_by_key(|failure| (&failure.oracle, order(failure)));
+    let seeds_of_rules = sorted.chunk_by(|one, next| one.oracle == next.oracle);
+    let mut rules = Vec::from_iter(seeds_of_rules.map(|seeds| (seeds[0], seeds.len() - 1)));
+    rules.sort_by_key(|(cheapest, _)| order(cheapest));
+    rules
 }
 
 #[cfg(test)]
@@ -80,9 +60,7 @@ mod tests {
             failed(4, invariant, "log-matching", 300),
             failed(5, invariant, "log-matching", 300),
         ];
-        let ways = alike(&failures);
-        let told: Vec<_> = ways.iter().map(|way| (way.cheapest.seed, way.others)).collect();
+        let told: Vec<_> = by_rule(&failures).iter().map(|(first, others)| (first.seed, *others)).collect();
         assert_eq!(told, [(4, 2), (3, 0), (1, 0)]);
-        assert_eq!((ways[0].others().as_deref(), ways[1].others()), (Some("and 2 more like it"), None));
     }
 }

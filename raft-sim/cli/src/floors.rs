@@ -4,6 +4,8 @@
 //! that silently disables a fault therefore fails the batch. A counter that the file does not list has no minimum.
 //! `cargo xtask shares` writes the file; see CONTRIBUTING.md.
 
+use super::Preset;
+
 /// Each line has a share in seeds per 1,000, a space and a name.
 const SHARES: &str = include_str!("shares.txt");
 
@@ -31,9 +33,10 @@ impl Share {
     }
 }
 
-/// The counters that were measured, each with the number of seeds in 1,000 that hit it.
-pub(crate) fn measured() -> impl Iterator<Item = (&'static str, u64)> {
-    let rows = SHARES.lines().filter_map(|line| line.split_once(' '));
+/// The counters that were measured, each with the number of seeds in 1,000 that hit it. Only the default preset has any.
+pub(crate) fn measured(preset: Preset) -> impl Iterator<Item = (&'static str, u64)> {
+    let rows =
+        SHARES.lines().filter(move |_| preset == Preset::Replica).filter_map(|line| line.split_once(' '));
     rows.filter_map(|(share, name)| Some((name, share.parse().ok()?)))
 }
 
@@ -59,7 +62,7 @@ mod tests {
 
     #[test]
     fn the_file_has_each_name_once_and_most_have_a_minimum_in_a_thousand_seeds() {
-        let shares: BTreeMap<&str, u64> = measured().collect();
+        let shares: BTreeMap<&str, u64> = measured(Preset::Replica).collect();
         assert_eq!(
             shares.len(),
             SHARES.lines().count(),

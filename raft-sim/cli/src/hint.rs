@@ -3,9 +3,8 @@
 use std::path::Path;
 use std::sync::Mutex;
 
-use raft_sim_world::run::WorldKind;
-
 use super::output::quoted;
+use super::presets::preset_name;
 use super::{Preset, checkout};
 
 /// The preset of the seeds that the output names.
@@ -15,7 +14,7 @@ pub(crate) fn choose(preset: Preset) {
     *PRESET.lock().expect("no holder of the lock panics") = preset;
 }
 
-pub(crate) fn preset() -> Preset {
+fn preset() -> Preset {
     *PRESET.lock().expect("no holder of the lock panics")
 }
 
@@ -32,25 +31,24 @@ pub(crate) fn program_for(full_speed: bool) -> String {
         }
         (true, false, _) => "cargo sim".to_owned(),
         (true, true, Preset::Replica) => "cargo sim-release".to_owned(),
-        (true, true, Preset::Lasting | Preset::Groups) => return alias().to_owned(),
+        (true, true, Preset::Lasting | Preset::Groups) => return preset().command().to_owned(),
     };
-    if preset() == Preset::Replica { program } else { format!("{program} --preset {}", preset()) }
-}
-
-/// The command of the preset in a checkout.
-fn alias() -> &'static str {
-    WorldKind::from(preset()).command()
+    if preset() == Preset::Replica {
+        program
+    } else {
+        format!("{program} --preset {}", preset_name(preset()))
+    }
 }
 
 /// A file as an argument.
-pub fn path(file: &Path) -> String {
+pub(crate) fn path(file: &Path) -> String {
     quoted(&file.to_string_lossy())
 }
 
 /// A `FAILED` line for the terminal. Scripts read it, so its command changes only where the alias would not
 /// run this program. In files, it never changes.
 pub(crate) fn failed_line(line: &str) -> String {
-    match line.rsplit_once(&format!(" | {} ", alias())) {
+    match line.rsplit_once(&format!(" | {} ", preset().command())) {
         Some((failure, rest)) if !checkout::has_alias() => format!("{failure} | {} {rest}", program()),
         Some(_) | None => line.to_owned(),
     }

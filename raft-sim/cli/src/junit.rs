@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, Seek as _, SeekFrom, Write as _};
+use std::path::Path;
 
 use raft_sim_world::run::RunReport;
 
@@ -18,7 +19,8 @@ pub(super) struct Junit {
 
 impl Junit {
     /// Begins the file.
-    pub(super) fn begin(file: File) -> io::Result<Junit> {
+    pub(super) fn begin(path: &Path) -> io::Result<Junit> {
+        let file = File::create(path)?;
         let next = file.metadata()?.is_file().then_some(0);
         let mut junit = Junit { file, next, tests: 0, failures: 0 };
         junit.write(&junit.head())?;
@@ -94,7 +96,7 @@ mod tests {
         let (kind, oracle, what) = (FailureKind::Invariant, "paper-log".to_owned(), "what".to_owned());
         report.failure = Some(FailureReport { kind, oracle, what, event: 602, time: 245_463 });
         let path = std::env::temp_dir().join(format!("raft-sim-junit-{}.xml", std::process::id()));
-        let mut junit = Junit::begin(File::create(&path).unwrap()).unwrap();
+        let mut junit = Junit::begin(&path).unwrap();
         junit.add(&report).unwrap();
         let killed = std::fs::read_to_string(&path).unwrap();
         assert!(killed.contains(" tests=\"1\" failures=\"1\" ") && killed.ends_with(END), "{killed}");

@@ -16,7 +16,7 @@ pub(crate) fn item(title: &str, text: &str) -> String {
 
 /// `text` after `prefix`, in at most `lines_max` lines. Further lines begin below the first word. Dots stand
 /// for what is left out.
-pub fn wrap(prefix: &str, text: &str, lines_max: usize) -> String {
+pub(crate) fn wrap(prefix: &str, text: &str, lines_max: usize) -> String {
     const DOTS: &str = " ...";
     let indent = prefix.chars().count();
     let room = COLUMNS.saturating_sub(indent).max(2 * DOTS.len());
@@ -42,11 +42,6 @@ pub fn with_spinner<T>(message: &str, work: impl FnOnce(&ProgressBar) -> T) -> T
     let result = work(&bar);
     bar.finish_and_clear();
     result
-}
-
-/// A range of numbers with both ends: `3-5`, or `3` if they are equal.
-pub fn range(&(first, last): &(u32, u32)) -> String {
-    if first == last { first.to_string() } else { format!("{first}-{last}") }
 }
 
 /// 1234567 as 1,234,567.

@@ -18,7 +18,6 @@ mod presets;
 mod replay;
 mod results;
 mod run;
-mod setup;
 mod shard;
 mod shrink;
 mod spread;
@@ -27,7 +26,7 @@ mod why;
 
 use std::io::Write as _;
 use std::ops::Range;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -37,21 +36,19 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use indexmap as _;
 
 use presets::Presets;
-pub use presets::{Preset, Worlds};
+pub use presets::Worlds;
+pub use raft_sim_world::run::WorldKind as Preset;
 
 /// What `cargo xtask` shares with this command line.
 #[doc(hidden)]
 pub mod shared {
-    pub use crate::hint::path as quoted;
-    pub use crate::layout::{group, range, with_spinner, wrap};
+    pub use crate::layout::{group, with_spinner};
     pub use crate::merge::shares;
-    pub use crate::output::{Output, check_distinct};
+    pub use crate::output::Output;
+    pub use crate::presets::{parse_preset, preset_name};
     pub use crate::shard::Shard;
     pub use crate::{EXIT_OK, exit, out, parse_duration, parse_seeds, read};
 }
-
-const ABOUT: &str =
-    "A deterministic simulator for raft-core and your state machine, with a linearizability checker.";
 
 /// No failure. The exit codes of failures are in `FailureKind`.
 #[doc(hidden)]
@@ -63,16 +60,17 @@ pub(crate) const EXIT_USAGE: u8 = 2;
 #[command(
     name = "raft-sim",
     version,
-    about = ABOUT,
+    about = "A deterministic simulator for raft-core and your state machine, with a linearizability checker.",
     after_help = "Exit codes: 0 ok, 1 two runs differ, 2 wrong usage or input, 3 invariant, 4 linearizability, 5 liveness,\n\
     6 a run or a recording is not reproducible, 7 panic, 8 coverage below its minimum, 9 undecided."
 )]
 struct Arguments {
     #[command(subcommand)]
     command: Option<Command>,
-    /// What a seed simulates; a file of a plan or of results has its own preset [default: replica]
-    #[arg(long, global = true)]
-    preset: Option<Preset>,
+    /// What a seed simulates. replica: one group under many short faults; lasting: one group under faults that persist; groups:
+    /// multi-Raft. A file of a plan or of results has its own preset
+    #[arg(long, global = true, value_parser = presets::parse_preset, default_value = "replica")]
+    preset: Preset,
 }
 
 #[derive(Subcommand, Debug)]
@@ -86,7 +84,11 @@ enum Command {
     /// Estimates which event made a failure almost certain.
     Why(why::WhyArguments),
     /// Prints the plan of a seed (its clusters and their faults) as JSON to edit and replay, or converts an old plan.
-    Setup(setup::SetupArguments),
+    Setup {
+        /// A seed, or the file of a plan
+        #[arg(value_name = "SEED|FILE")]
+        what: String,
+    },
     /// Shows the first event in which two runs differ.
     Diff(diff::DiffArguments),
     /// Adds up the results of `run --shard` into one report; exit code 2 if a shard is missing.
@@ -105,14 +107,16 @@ pub fn main(worlds: Worlds) -> ExitCode {
         complain(parser.render_help().to_string().trim_end());
         return ExitCode::from(EXIT_USAGE);
     };
-    let presets = &Presets { worlds, chosen: preset.unwrap_or_default(), detailed: 0..0 };
+    let presets = &Presets { worlds, chosen: preset, detailed: 0..0 };
     hint::choose(presets.chosen);
     exit(match command {
         Command::Run(arguments) => run::main(presets, &arguments),
         Command::Replay(arguments) => replay::main(presets, &arguments),
         Command::Shrink(arguments) => shrink::main(presets, &arguments),
         Command::Why(arguments) => why::main(presets, &arguments),
-        Command::Setup(arguments) => setup::main(presets, &arguments),
+        Command::Setup { what } => {
+            presets.plan(&what).map(|plan| out!("{}", plan.to_text().trim_end())).map(|()| EXIT_OK)
+        }
         Command::Diff(arguments) => diff::main(presets, &arguments),
         Command::Merge(arguments) => merge::main(&arguments),
         Command::Check(arguments) => check::main(&arguments),
@@ -185,14 +189,6 @@ pub fn print_line(line: std::fmt::Arguments<'_>) {
 #[doc(hidden)]
 pub fn read(path: &Path) -> Result<String, String> {
     raft_sim_world::text_file::read(path).map_err(|error| format!("can't read {}: {error}", path.display()))
-}
-
-/// Opens a file for writing, or returns a message with the reason.
-pub(crate) fn create(path: &PathBuf) -> Result<std::io::BufWriter<std::fs::File>, String> {
-    let file = std::fs::File::create(path).map_err(|error| {
-        format!("can't write {}: {error}; name a file in a folder that exists", path.display())
-    })?;
-    Ok(std::io::BufWriter::new(file))
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::layout::range;
+use super::presets::preset_name;
 use super::results::{self, Found, Header};
 use super::summary::{Occasion, Totals};
 use super::{Preset, hint};
@@ -35,6 +35,9 @@ pub(crate) fn main(arguments: &MergeArguments) -> Result<u8, String> {
     });
     let Some((first, _)) = missing.first() else { return Ok(code) };
     // As `sbatch --array` takes them: 0,3-5.
+    let range = |(first, last): &(u32, u32)| {
+        if first == last { first.to_string() } else { format!("{first}-{last}") }
+    };
     let missing: Vec<String> = missing.iter().map(range).collect();
     Err(format!(
         "this seed sweep is incomplete: of its {} shards, these are missing or were cut off: {}\n\
@@ -50,15 +53,11 @@ pub(crate) fn main(arguments: &MergeArguments) -> Result<u8, String> {
 
 /// The text of `shares.txt` for the seed sweep whose results are in these files.
 pub fn shares(files: &[PathBuf]) -> Result<String, String> {
-    let (shards, totals) = read_all(files)?;
-    match shards.iter().find(|shard| shard.header.preset != Preset::Replica) {
-        Some(Found { path, header, .. }) => Err(format!(
-            "{} is of the preset {}, which has no coverage minimums",
-            path.display(),
-            header.preset
-        )),
-        None => Ok(totals.shares()),
+    let (_, totals) = read_all(files)?;
+    if totals.preset != Preset::Replica {
+        return Err(format!("the preset {} has no coverage minimums", preset_name(totals.preset)));
     }
+    Ok(totals.shares())
 }
 
 /// The shards in order, and their sum.
@@ -67,6 +66,7 @@ fn read_all(files: &[PathBuf]) -> Result<(Vec<Found>, Totals), String> {
     let mut totals = Totals::default();
     for path in files {
         let (shard, more) = results::read(path)?;
+        totals.preset = shard.header.preset;
         shards.push(shard);
         totals.add_all(more);
     }
@@ -79,7 +79,8 @@ fn read_all(files: &[PathBuf]) -> Result<(Vec<Found>, Totals), String> {
 fn check_pair(one: &Found, other: &Found) -> Result<(), String> {
     let hunt = |found: &Found| {
         let Header { preset, build, seeds, shard, .. } = &found.header;
-        format!("seeds {seeds:?} of the preset {preset} in {} shards, run by build {build}", shard.count)
+        let (preset, count) = (preset_name(*preset), shard.count);
+        format!("seeds {seeds:?} of the preset {preset} in {count} shards, run by build {build}")
     };
     let (one_name, other_name) = (one.path.display(), other.path.display());
     if hunt(one) != hunt(other) {

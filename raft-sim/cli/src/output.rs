@@ -1,8 +1,10 @@
-//! Files that are written as a whole, at the end of a command.
+//! The files that commands write.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
+
+use serde::Serialize;
 
 /// A file to write later. Until then, an older file with this name stays as it is.
 pub struct Output {
@@ -22,7 +24,7 @@ impl Output {
         } else {
             File::create(output.beside()).and_then(|_| fs::remove_file(output.beside())).map(|()| None)
         };
-        output.stream = stream.map_err(|error| output.refused(&error))?;
+        output.stream = stream.map_err(|error| refused(&output.path, &error))?;
         Ok(output)
     }
 
@@ -40,7 +42,7 @@ impl Output {
             let renamed = written.and_then(|()| fs::rename(self.beside(), &self.path));
             renamed.inspect_err(|_| drop(fs::remove_file(self.beside())))
         };
-        written.map_err(|error| self.refused(&error))
+        written.map_err(|error| refused(&self.path, &error))
     }
 
     fn beside(&self) -> PathBuf {
@@ -48,13 +50,26 @@ impl Output {
         name.push(format!(".{}.new", std::process::id()));
         name.into()
     }
+}
 
-    fn refused(&self, error: &std::io::Error) -> String {
-        format!(
-            "can't write {}: {error}; name a file in a folder that exists and has free space",
-            self.path.display()
-        )
+/// A file that grows by one JSON value on each line. Each line is written at once, so an interrupted command leaves all earlier lines.
+pub(crate) struct JsonLines(File, PathBuf);
+
+impl JsonLines {
+    pub(crate) fn create(path: &Path) -> Result<JsonLines, String> {
+        Ok(JsonLines(File::create(path).map_err(|error| refused(path, &error))?, path.to_owned()))
     }
+
+    pub(crate) fn write(&mut self, line: &impl Serialize) -> Result<(), String> {
+        let text = serde_json::to_string(line).map_err(std::io::Error::from);
+        text.and_then(|text| self.0.write_all((text + "\n").as_bytes()))
+            .map_err(|error| refused(&self.1, &error))
+    }
+}
+
+/// The message for a file that cannot be written.
+pub(crate) fn refused(path: &Path, error: &std::io::Error) -> String {
+    format!("can't write {}: {error}; name a file in a folder that exists and has free space", path.display())
 }
 
 /// Whether this is no plain file. The standard output counts as none, even if the shell has sent it to one.
@@ -64,7 +79,7 @@ fn is_stream(path: &Path) -> bool {
 }
 
 /// Refuses names that would make one file overwrite another: the input, and all outputs.
-pub fn check_distinct<'a>(files: impl IntoIterator<Item = Option<&'a Path>>) -> Result<(), String> {
+pub(crate) fn check_distinct<'a>(files: impl IntoIterator<Item = Option<&'a Path>>) -> Result<(), String> {
     let mut seen: Vec<PathBuf> = Vec::new();
     for file in files.into_iter().flatten().filter(|file| !is_stream(file)) {
         let file =

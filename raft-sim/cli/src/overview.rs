@@ -9,19 +9,18 @@ const LINES: [(&str, &[&str]); 4] = [
     ("time", &["clock set back", "clock set ahead", "early ticks in walks"]),
 ];
 
-pub(crate) fn faults(counts: &[(&str, u64)]) -> Vec<String> {
-    let figure = |name: &&str| {
-        counts
-            .iter()
-            .find(|(counter, count)| counter == name && *count > 0)
-            .map(|(_, count)| format!("{name}: {}", amount(*count)))
-    };
-    let line = |(place, (topic, names)): (usize, &(&str, &[&str]))| {
-        let figures: Vec<String> = names.iter().filter_map(figure).collect();
-        let figures = if figures.is_empty() { "-".to_owned() } else { figures.join("; ") };
-        item(if place == 0 { "faults" } else { "" }, &format!("{topic:<9} {figures}"))
-    };
-    LINES.iter().enumerate().map(line).collect()
+/// A line for each topic of which a fault occurred. `times` says how often a counter was hit.
+pub(crate) fn faults(times: &dyn Fn(&str) -> u64) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (topic, names) in LINES {
+        let occurred = names.iter().filter(|name| times(name) > 0);
+        let figures =
+            Vec::from_iter(occurred.map(|name| format!("{name}: {}", amount(times(name))))).join("; ");
+        if !figures.is_empty() {
+            lines.push(item(if lines.is_empty() { "faults" } else { "" }, &format!("{topic:<9} {figures}")));
+        }
+    }
+    lines
 }
 
 #[cfg(test)]
@@ -31,8 +30,8 @@ mod tests {
 
     #[test]
     fn each_name_is_that_of_a_counter() {
-        let counts: Vec<_> = floors::measured().map(|(name, _)| (name, 1)).collect();
-        let text = faults(&counts).join("\n");
+        let times = |name: &str| floors::measured(crate::Preset::Replica).any(|it| it.0 == name).into();
+        let text = faults(&times).join("\n");
         for name in LINES.iter().flat_map(|(_, names)| *names) {
             assert!(text.contains(name), "{name}");
         }

@@ -17,9 +17,9 @@ use raft_sim_world::run::{RunReport, WorldKind};
 use raft_sim_world::trace::{Kind, Record};
 
 use super::output::{Output, check_distinct};
-use super::{EXIT_OK, EXIT_USAGE, Presets, bundle, checkout, hint, out, parse_seeds, setup};
+use super::{EXIT_OK, EXIT_USAGE, Presets, bundle, checkout, hint, out, parse_seeds};
 
-pub(super) use report::{counters, headline};
+pub(super) use report::counters;
 
 /// The program whose recordings this workspace can replay.
 const KV: &str = "raft-kv";
@@ -41,6 +41,9 @@ pub(crate) struct ReplayArguments {
     details: bool,
     #[command(flatten)]
     part: Part,
+    /// Write the result as one JSON object, like a line of `run --json`
+    #[arg(long, value_name = "FILE")]
+    json: Option<PathBuf>,
     /// Write what happened as JSON lines
     #[arg(long, value_name = "FILE")]
     jsonl: Option<PathBuf>,
@@ -84,29 +87,17 @@ pub(crate) fn main(presets: &Presets, arguments: &ReplayArguments) -> Result<u8,
         let head = head.map_err(|error| format!("{}: {error}", file.display()))?;
         return replay_node(file, &head, arguments);
     }
-    let ReplayArguments { html, jsonl, history, shiviz, .. } = arguments;
-    let files = [html, jsonl, history, shiviz].map(|file| file.as_deref());
-    check_distinct(files.into_iter().chain([Some(file)]))?;
+    let outputs = arguments.outputs();
+    check_distinct(outputs.iter().map(|(path, _)| Some(*path)).chain([Some(file)]))?;
     // A wrong path is reported at once, and not after a long run.
-    let open = |path: &Option<PathBuf>| path.as_deref().map(Output::at).transpose();
-    let (html, jsonl, shiviz) = (open(html)?, open(jsonl)?, open(shiviz)?);
-    let operations = open(history)?;
+    let files = outputs.iter().map(|(path, _)| Output::at(path)).collect::<Result<Vec<_>, _>>()?;
     let presets = &Presets { detailed: arguments.part.microseconds().unwrap_or(0..0), ..presets.clone() };
-    let report = run(presets, &arguments.what)?;
-    if let Some(file) = html {
-        file.write(&page::of_run(&report))?;
-    }
-    if let Some(file) = jsonl {
-        file.write(&lines_of(&report))?;
-    }
-    if let (Some(file), Some(path)) = (operations, history) {
-        file.write(&history_for(path, &report)?)?;
-    }
-    if let Some(file) = shiviz {
-        file.write(&report.trace.shiviz())?;
+    let report = presets.trace(&arguments.what)?;
+    for (file, (path, format)) in files.iter().zip(outputs) {
+        file.write(&format(&report, path)?)?;
     }
     if let Some(folder) = &arguments.bundle {
-        bundle::write(presets, folder, &arguments.what, &report)?;
+        bundle::write(presets, folder, &report)?;
     }
     report.trace.world.story.iter().for_each(|line| out!("{line}"));
     // The trace of multi-Raft is that of one group, so its story has the messages of all groups.
@@ -118,6 +109,23 @@ pub(crate) fn main(presets: &Presets, arguments: &ReplayArguments) -> Result<u8,
     Ok(report.failure.map_or(EXIT_OK, |failure| failure.kind.exit_code()))
 }
 
+/// Makes the text of a file about a run.
+type Format = fn(&RunReport, &Path) -> Result<String, String>;
+
+impl ReplayArguments {
+    /// The files to write.
+    fn outputs(&self) -> Vec<(&Path, Format)> {
+        let formats: [(_, Format); _] = [
+            (&self.html, |report, _| Ok(page::of_run(report))),
+            (&self.json, |report, _| Ok(format!("{}\n", report.to_json()))),
+            (&self.jsonl, |report, _| Ok(lines_of(report))),
+            (&self.history, history_for),
+            (&self.shiviz, |report, _| Ok(report.trace.shiviz())),
+        ];
+        formats.into_iter().filter_map(|(path, format)| Some((path.as_deref()?, format))).collect()
+    }
+}
+
 /// What happened, as lines of JSON.
 pub(super) fn lines_of(report: &RunReport) -> String {
     let records = report.trace.records.iter().map(|record| report.trace.json(record));
@@ -125,7 +133,7 @@ pub(super) fn lines_of(report: &RunReport) -> String {
 }
 
 /// The clients' operations, in the format of this file's name.
-fn history_for(file: &Path, report: &RunReport) -> Result<String, String> {
+fn history_for(report: &RunReport, file: &Path) -> Result<String, String> {
     let text = report.history.clone().unwrap_or_default();
     if text.is_empty() {
         return Err("this run has no history: only the clients of the key-value store keep one".to_owned());
@@ -135,14 +143,6 @@ fn history_for(file: &Path, report: &RunReport) -> Result<String, String> {
     }
     let (history, _) = read_history(&text).map_err(|error| error.to_string())?;
     Ok(export_edn(&history))
-}
-
-/// Runs a seed or the plan in a file, and records it.
-pub(crate) fn run(presets: &Presets, what: &str) -> Result<RunReport, String> {
-    setup::with(Path::new(what), |source| {
-        setup::tell_notes(source);
-        presets.trace(source)
-    })
 }
 
 fn parse_milliseconds(text: &str) -> Result<Range<u64>, String> {
@@ -182,9 +182,8 @@ impl Part {
 
 /// Replays the recording of a real node. That needs its state machine, which only its program has.
 fn replay_node(file: &Path, head: &Head, arguments: &ReplayArguments) -> Result<u8, String> {
-    let ReplayArguments { html, jsonl, history, shiviz, bundle, part, .. } = arguments;
-    let has_output = [html, jsonl, history, shiviz, bundle].iter().any(|file| file.is_some());
-    if has_output || part.is_wanted() || arguments.details {
+    let has_output = !arguments.outputs().is_empty() || arguments.bundle.is_some();
+    if has_output || arguments.part.is_wanted() || arguments.details {
         return Err("only --text works with a recording".to_owned());
     }
     if head.program != KV {

@@ -37,20 +37,19 @@
 //! `node` and `group` that violated it. `act` is what that node did, with the `other` node, the `term` and the `index` where they apply. `act` is
 //! `null` if no single action violated the rule, and `node` is `null` if the rule is about the whole cluster.
 
-use std::fs::{self, File};
-use std::io::{BufWriter, Write as _};
+use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use raft_sim_world::text_file;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::failures::FailedSeed;
+use super::output::JsonLines;
 use super::shard::Shard;
 use super::summary::Totals;
-use super::{Preset, create, hint};
+use super::{Preset, hint};
 
 const FORMAT: &str = "raft-sim-results";
 /// Grows when a reader of the version before would misunderstand a file.
@@ -72,56 +71,32 @@ pub(crate) struct Header {
 }
 
 /// All other lines.
-#[derive(Deserialize)]
+#[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Line {
+pub(crate) enum Line<T = Totals> {
     /// A seed that failed. The line is written when the run ends.
     Failure(FailedSeed),
-    /// The last line.
-    Totals(Totals),
+    /// The last line. Without it, the shard counts as cut off.
+    Totals(T),
 }
 
-/// The file of a shard that is being run.
-pub(crate) struct Writer {
-    file: BufWriter<File>,
-    path: PathBuf,
-}
-
-impl Writer {
-    /// Begins the file of a shard of `seeds`.
-    pub(crate) fn begin(
-        path: &PathBuf,
-        preset: Preset,
-        seeds: Range<u64>,
-        shard: Shard,
-    ) -> Result<Writer, String> {
-        let mut writer = Writer { file: create(path)?, path: path.clone() };
-        writer.write(&Header {
-            format: FORMAT.to_owned(),
-            version: VERSION,
-            preset,
-            build: build()?,
-            seeds,
-            shard,
-        })?;
-        Ok(writer)
-    }
-
-    /// Adds a seed that failed.
-    pub(crate) fn add(&mut self, failure: &FailedSeed) -> Result<(), String> {
-        self.write(&json!({ "failure": failure }))
-    }
-
-    /// Ends the file. Without this line, the shard counts as cut off.
-    pub(crate) fn end(mut self, totals: &Totals) -> Result<(), String> {
-        self.write(&json!({ "totals": totals }))
-    }
-
-    fn write(&mut self, line: &impl Serialize) -> Result<(), String> {
-        let text = serde_json::to_string(line).map_err(std::io::Error::from);
-        let written = text.and_then(|text| writeln!(self.file, "{text}")).and_then(|()| self.file.flush());
-        written.map_err(|error| format!("can't write {}: {error}", self.path.display()))
-    }
+/// Begins the file of a shard of `seeds`.
+pub(crate) fn begin(
+    path: &Path,
+    preset: Preset,
+    seeds: Range<u64>,
+    shard: Shard,
+) -> Result<JsonLines, String> {
+    let mut file = JsonLines::create(path)?;
+    file.write(&Header {
+        format: FORMAT.to_owned(),
+        version: VERSION,
+        preset,
+        build: build()?,
+        seeds,
+        shard,
+    })?;
+    Ok(file)
 }
 
 /// What tells two programs apart: each change of the source may give a seed another meaning.
@@ -161,7 +136,7 @@ pub(crate) fn read(path: &Path) -> Result<(Found, Totals), String> {
                 "{name}:{number}: something follows the last line; give each shard a file of its own"
             ));
         }
-        match serde_json::from_str(line) {
+        match serde_json::from_str::<Line>(line) {
             Ok(Line::Failure(failure)) => failures.push(failure),
             Ok(Line::Totals(totals)) => end = Some(totals),
             // The run ended in the middle of this line.

@@ -3,8 +3,6 @@
 // The hunt is timed for people; no run reads this clock.
 #![allow(clippy::disallowed_types)]
 
-use std::fs::File;
-use std::io::{BufWriter, Write as _};
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,17 +10,18 @@ use std::time::{Duration, Instant as WallClock};
 
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
+use raft_sim_inspect::simulation::Simulation;
 use raft_sim_oracles::failure::FailureKind;
-use raft_sim_world::run::RunReport;
+use raft_sim_world::run::{RunOptions, RunReport};
 use raft_sim_world::seeds::{cores, sweep};
 
 use super::failures::FailedSeed;
 use super::junit::Junit;
-use super::output::check_distinct;
-use super::results::Writer;
+use super::output::{JsonLines, check_distinct, refused};
+use super::results::{self, Line};
 use super::shard::Shard;
-use super::summary::{Occasion, Totals, verdict};
-use super::{EXIT_OK, Preset, Presets, complain, create, hint, out, parse_duration, parse_seeds};
+use super::summary::{Occasion, Totals};
+use super::{EXIT_OK, Preset, Presets, complain, hint, parse_duration, parse_seeds};
 
 /// Somebody pressed Ctrl-C, or the results can't be written. The runs under way end, and the report is printed.
 static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
@@ -45,7 +44,7 @@ pub(crate) struct RunArguments {
     /// Write the results to this file as JUnit XML, for CI servers
     #[arg(long, value_name = "FILE")]
     junit: Option<PathBuf>,
-    /// Stop at the first failure that is not a known issue; in the preset replica, panics of the core are only counted
+    /// Stop at the first failure that is not a known issue
     #[arg(long)]
     until_caught: bool,
     /// Run one part of the seeds: 0/8 is the first of eight, 7/8 the last. `merge` puts the results together
@@ -54,7 +53,7 @@ pub(crate) struct RunArguments {
     /// Write the results to this file for `merge`
     #[arg(long, value_name = "FILE", conflicts_with_all = ["time", "until_caught"])]
     results: Option<PathBuf>,
-    /// Print the full tables of fault effects, rare situations reached, and costs; multi-Raft always prints its counts
+    /// Print the full tables of fault effects, rare situations reached, and costs
     #[arg(long)]
     details: bool,
 }
@@ -80,34 +79,37 @@ pub(crate) fn main(presets: &Presets, arguments: &RunArguments) -> Result<u8, St
         }
     });
     handler.map_err(|error| format!("can't listen for Ctrl-C: {error}"))?;
-    let mut results = Results {
-        totals: Totals::default(),
-        json: arguments.json.as_ref().map(create).transpose()?,
-        junit: arguments.junit.as_ref().map(begin_junit).transpose()?,
-        shard: arguments
-            .results
-            .as_ref()
-            .map(|path| Writer::begin(path, presets.chosen, all_seeds, shard))
-            .transpose()?,
+    let mut json = arguments.json.as_deref().map(JsonLines::create).transpose()?;
+    let junit_error = |error| refused(&arguments.junit.clone().unwrap_or_default(), &error);
+    let mut junit = arguments.junit.as_deref().map(Junit::begin).transpose().map_err(junit_error)?;
+    let begin_results = |path| results::begin(path, presets.chosen, all_seeds, shard);
+    let mut results = arguments.results.as_deref().map(begin_results).transpose()?;
+    // Only the totals are kept of each run, because a sweep may take days.
+    let mut totals = Totals::new(presets.chosen);
+    let mut record = |report: &RunReport| {
+        totals.add(report);
+        json.as_mut().map_or(Ok(()), |file| file.write(&report.to_json()))?;
+        junit.as_mut().map_or(Ok(()), |file| file.add(report).map_err(junit_error))?;
+        let failure = FailedSeed::of(report).map(Line::<Totals>::Failure);
+        results.as_mut().zip(failure).map_or(Ok(()), |(file, line)| file.write(&line))
     };
+    let world = presets.world(presets.chosen);
     let (started, mut written) = (WallClock::now(), Ok(()));
     let is_last = |report: &RunReport| {
-        let is_catch = |kind| kind != FailureKind::Panic || presets.chosen != Preset::Replica;
-        (arguments.until_caught && report.failure.iter().any(|failure| is_catch(failure.kind)))
+        (arguments.until_caught && report.failure.is_some())
             || arguments.time.is_some_and(|time| started.elapsed() >= time)
             || IS_INTERRUPTED.load(Ordering::Relaxed)
     };
-    sweep(jobs, seeds.clone(), &|seed| run_seed(presets, seed, arguments, &bar), &is_last, &mut |report| {
-        written = written.clone().and_then(|()| results.add(&report));
+    sweep(jobs, seeds.clone(), &|seed| run_seed(&world, seed, &bar), &is_last, &mut |report| {
+        written = written.clone().and_then(|()| record(&report));
         IS_INTERRUPTED.fetch_or(written.is_err(), Ordering::Relaxed);
     });
     bar.finish_and_clear();
     written?;
-    let mut totals = results.totals;
     totals.milliseconds = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
     let is_interrupted = IS_INTERRUPTED.load(Ordering::Relaxed);
-    if let Some(file) = results.shard.filter(|_| !is_interrupted) {
-        file.end(&totals)?;
+    if let Some(mut file) = results.filter(|_| !is_interrupted) {
+        file.write(&Line::Totals(&totals))?;
     }
     let how = if is_interrupted { ", until Ctrl-C" } else { "" };
     let exit = totals.conclude(&Occasion {
@@ -116,10 +118,8 @@ pub(crate) fn main(presets: &Presets, arguments: &RunArguments) -> Result<u8, St
         other_build: None,
         details: arguments.details,
     });
-    if let Some(junit) = results.junit {
-        let lacks_coverage = exit == FailureKind::Gate.exit_code();
-        junit.end(lacks_coverage).map_err(|error| format!("can't write the JUnit file: {error}"))?;
-    }
+    let lacks_coverage = exit == FailureKind::Gate.exit_code();
+    junit.map_or(Ok(()), |file| file.end(lacks_coverage).map_err(junit_error))?;
     Ok(if is_interrupted && exit == EXIT_OK { EXIT_INTERRUPTED } else { exit })
 }
 
@@ -128,50 +128,18 @@ const EXIT_INTERRUPTED: u8 = 130;
 /// Each seed that is a multiple of this runs twice, to find code that does not do the same each time.
 const REPEATED_EVERY: u64 = 64;
 
-/// Runs a seed, and tells its failure at once. A known defect is only counted.
-fn run_seed(presets: &Presets, seed: u64, arguments: &RunArguments, bar: &ProgressBar) -> RunReport {
-    let mut report = presets.run_seed(seed);
+/// Runs a seed, and prints its failure at once. A known defect is only counted.
+fn run_seed(world: &Simulation<'_>, seed: u64, bar: &ProgressBar) -> RunReport {
+    let mut report = world.run_seed(seed, &RunOptions::default());
     if seed.is_multiple_of(REPEATED_EVERY) {
-        report.compare(&presets.run_seed(seed));
+        report.compare(&world.run_seed(seed, &RunOptions::default()));
     }
-    let is_known = report.trace.world.known_defect.is_some();
-    if let Some(line) = report.failure_line().filter(|_| !is_known || arguments.details) {
-        match presets.chosen {
-            Preset::Replica if arguments.until_caught => {}
-            Preset::Replica => bar.suspend(|| complain(&hint::failed_line(&line))),
-            Preset::Lasting | Preset::Groups => bar.suspend(|| out!("{}", verdict(&report))),
-        }
+    report.failure.take_if(|_| report.trace.world.known_defect.is_some());
+    if let Some(line) = report.failure_line() {
+        bar.suspend(|| complain(&hint::failed_line(&line)));
     }
-    report.failure.take_if(|_| is_known);
     bar.inc(1);
     report
-}
-
-/// The results so far. Only the totals are kept of each run, because a hunt may take days.
-struct Results {
-    totals: Totals,
-    json: Option<BufWriter<File>>,
-    junit: Option<Junit>,
-    /// The file for `merge`.
-    shard: Option<Writer>,
-}
-
-impl Results {
-    fn add(&mut self, report: &RunReport) -> Result<(), String> {
-        self.totals.add(report);
-        if let Some(file) = &mut self.json {
-            let written = writeln!(file, "{}", report.to_json()).and_then(|()| file.flush());
-            written.map_err(|error| format!("can't write the JSON file: {error}"))?;
-        }
-        if let Some(junit) = &mut self.junit {
-            junit.add(report).map_err(|error| format!("can't write the JUnit file: {error}"))?;
-        }
-        self.shard.as_mut().zip(FailedSeed::of(report)).map_or(Ok(()), |(file, failure)| file.add(&failure))
-    }
-}
-
-fn begin_junit(path: &PathBuf) -> Result<Junit, String> {
-    Junit::begin(create(path)?.into_parts().0).map_err(|error| format!("can't write the JUnit file: {error}"))
 }
 
 fn progress_bar(seeds: &Range<u64>, time: Option<Duration>) -> ProgressBar {

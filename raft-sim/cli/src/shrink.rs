@@ -7,14 +7,11 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant as WallClock};
 
 use clap::Args;
-use indicatif::ProgressBar;
-use raft_sim_inspect::shrink::{Shrunk, place};
-use raft_sim_inspect::simulation::IsOver;
-use raft_sim_world::run::RunReport;
+use raft_sim_inspect::shrink::{place, shrink_walks};
 
 use super::layout::with_spinner;
 use super::output::Output;
-use super::{EXIT_OK, EXIT_USAGE, Presets, hint, out, parse_duration, setup};
+use super::{EXIT_OK, EXIT_USAGE, Presets, hint, out, parse_duration};
 
 /// The run to make small, and the output.
 #[derive(Args, Clone, Debug)]
@@ -33,12 +30,23 @@ pub(crate) struct ShrinkArguments {
 pub(crate) fn main(presets: &Presets, arguments: &ShrinkArguments) -> Result<u8, String> {
     let file = arguments.out.clone().unwrap_or_else(|| default_output(&arguments.what));
     let output = Output::at(&file)?;
-    let began = WallClock::now();
+    let plan = presets.plan(&arguments.what)?;
+    let (world, began) = (presets.world(plan.preset()), WallClock::now());
     let is_over = || began.elapsed() >= arguments.time;
-    let Some(shrunk) = shrink_plan(presets, &arguments.what, &is_over, &output)? else {
+    let shrunk = with_spinner("", |bar| {
+        shrink_walks(&plan, &*world.run, &is_over, &mut |smaller| {
+            bar.set_message(format!("nodes: {}, events: {}", smaller.trace.nodes, smaller.events));
+            // An interrupted command leaves its smallest plan. If this write fails, the last one reports the reason.
+            if !output.is_stream() {
+                let _ = output.write(&smaller.plan().to_text());
+            }
+        })
+    });
+    let Some(shrunk) = shrunk else {
         out!("the run does not fail: there is nothing to shrink");
         return Ok(EXIT_USAGE);
     };
+    output.write(&shrunk.report.plan().to_text())?;
     out!("{}\nwhere:  {}", shrunk.paragraph(), place(&shrunk.report));
     out!("seconds: {}", began.elapsed().as_secs());
     let (program, name) = (hint::program(), hint::path(&file));
@@ -47,31 +55,6 @@ pub(crate) fn main(presets: &Presets, arguments: &ShrinkArguments) -> Result<u8,
     }
     out!("see it: {program} replay {name} --html {}", hint::path(&file.with_extension("html")));
     Ok(EXIT_OK)
-}
-
-/// Writes each smaller plan, and returns the smallest run. None if the run does not fail.
-fn shrink_plan(
-    presets: &Presets,
-    what: &str,
-    is_over: IsOver<'_>,
-    output: &Output,
-) -> Result<Option<Shrunk>, String> {
-    let on_progress = |bar: &ProgressBar, report: &RunReport| {
-        bar.set_message(format!("nodes: {}, events: {}", report.trace.nodes, report.events));
-        // If the reason lasts, the last write tells it.
-        if !output.is_stream() {
-            let _ = output.write(&report.plan().to_text());
-        }
-    };
-    let shrunk = with_spinner("", |bar| {
-        setup::with(Path::new(what), |source| {
-            bar.suspend(|| setup::tell_notes(source));
-            presets.shrink(source, is_over, &mut |it| on_progress(bar, it))
-        })
-    });
-    let Some(shrunk) = shrunk? else { return Ok(None) };
-    output.write(&shrunk.report.plan().to_text())?;
-    Ok(Some(shrunk))
 }
 
 /// The file for what is left. A file that `shrink` wrote is replaced by a smaller one; any other file stays.

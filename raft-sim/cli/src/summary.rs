@@ -1,6 +1,5 @@
 //! The summary at the end of `run` and `merge`, and the gates that decide whether a hunt proved anything.
 
-mod counted;
 mod early;
 mod report;
 mod tables;
@@ -9,15 +8,15 @@ use std::collections::BTreeMap;
 
 use raft_sim_oracles::failure::FailureKind;
 use raft_sim_world::counts::OPERATIONS_ANSWERED;
-use raft_sim_world::run::{RunReport, WorldKind};
+use raft_sim_world::run::RunReport;
 use serde::{Deserialize, Serialize};
 
+use super::Preset;
 use super::failures::FailedSeed;
 use super::floors::{self, Share};
 use super::layout::group;
 use super::spread::Spread;
 
-pub(crate) use counted::verdict;
 use early::Early;
 pub(crate) use report::Occasion;
 
@@ -26,9 +25,17 @@ const GATED_SEEDS_MIN: u64 = 500;
 /// The fewest answered operations in the median seed: two thirds of the measured number.
 const OPERATIONS_MEDIAN_MIN: u64 = 600;
 
+/// The counter of a known defect has this prefix.
+const KNOWN: &str = "runs with the known defect ";
+/// The counter of the runs whose pass is no evidence.
+const INCONCLUSIVE: &str = "runs that were exempt from a rule, or ended by a known defect";
+
 /// The totals of all seeds. Totals of the shards of a hunt, added up, are the totals of the hunt.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Totals {
+    /// In files, the header has it.
+    #[serde(skip)]
+    pub(crate) preset: Preset,
     seeds: u64,
     /// The time that the runs took, as a person's clock shows it.
     pub(crate) milliseconds: u64,
@@ -66,16 +73,21 @@ impl Total {
 }
 
 impl Totals {
+    pub(crate) fn new(preset: Preset) -> Totals {
+        let counters =
+            floors::measured(preset).map(|(name, _)| (name.to_owned(), Total::default())).collect();
+        Totals { preset, counters, ..Totals::default() }
+    }
+
     pub(crate) fn add(&mut self, report: &RunReport) {
         self.seeds += 1;
         self.events.add(report.events);
         self.operations.add(report.counts.get(OPERATIONS_ANSWERED));
         self.virtual_seconds += report.virtual_time / 1_000_000;
-        if self.counters.is_empty() && report.trace.world.kind == WorldKind::Replica {
-            self.counters.extend(floors::measured().map(|(name, _)| (name.to_owned(), Total::default())));
-        }
+        let known = report.trace.world.known_defect.map(|name| (format!("{KNOWN}{name}"), 1));
+        let inconclusive = (!report.trace.world.is_conclusive()).then(|| (INCONCLUSIVE.to_owned(), 1));
         let counts = report.counts.to_map().into_iter().map(|(name, times)| (name.to_owned(), times));
-        for (name, times) in counts.chain(counted::excuses(report).map(|name| (name, 1))) {
+        for (name, times) in counts.chain(known).chain(inconclusive) {
             let of_seed = Total { times, seeds: 1, first_seed: Some(report.seed) };
             self.counters.entry(name).or_default().add_all(of_seed);
         }
@@ -123,7 +135,7 @@ impl Totals {
     /// The coverage targets: each counter with its name, the seeds that hit it, and the measured share. Those without a measured
     /// share come last.
     fn targets(&self) -> impl Iterator<Item = (&str, Share, u64)> {
-        let mut targets: Vec<(&str, u64)> = floors::measured().collect();
+        let mut targets: Vec<(&str, u64)> = floors::measured(self.preset).collect();
         for (name, total) in &self.counters {
             if total.seeds > 0 && targets.iter().all(|(own, _)| own != name) {
                 targets.push((name, 0));
@@ -139,6 +151,11 @@ impl Totals {
 
     /// Effects, situations and figures without which the run proves nothing, and which this run missed.
     fn gates(&self) -> Vec<String> {
+        if self.preset != Preset::Replica {
+            let is_vacuous = self.failures.is_empty() && self.counter(INCONCLUSIVE).seeds >= self.seeds;
+            let gate = "every run was exempt from a rule or ended by a known defect; run more seeds";
+            return Vec::from_iter(is_vacuous.then(|| gate.to_owned()));
+        }
         let mut closed: Vec<String> =
             self.targets().filter_map(|(name, share, per_mille)| too_few(name, share, per_mille)).collect();
         if self.seeds < GATED_SEEDS_MIN {
@@ -154,15 +171,10 @@ impl Totals {
     }
 }
 
-/// How many seeds reached something, in words.
-fn words(share: Share) -> String {
-    format!("in {} of {} seeds", group(share.reached), group(share.possible))
-}
-
 /// The message of a gate if too few seeds reached something.
 fn too_few(name: &str, share: Share, per_mille: u64) -> Option<String> {
-    let floor = share.floor(per_mille);
-    (share.reached < floor).then(|| format!("{name}: {}, fewer than {floor}", words(share)))
+    let (floor, [reached, possible]) = (share.floor(per_mille), [share.reached, share.possible].map(group));
+    (share.reached < floor).then(|| format!("{name}: in {reached} of {possible} seeds, fewer than {floor}"))
 }
 
 #[cfg(test)]
@@ -180,7 +192,7 @@ mod tests {
 
     fn gates_of(reached: u64) -> Vec<String> {
         let total = Total { seeds: reached, ..Total::default() };
-        let counters = floors::measured().map(|(name, _)| (name.to_owned(), total)).collect();
+        let counters = floors::measured(Preset::Replica).map(|(name, _)| (name.to_owned(), total)).collect();
         Totals { counters, ..short_hunt() }.gates()
     }
 
@@ -188,6 +200,15 @@ mod tests {
     fn a_hunt_without_faults_proves_nothing() {
         assert!(gates_of(0).iter().any(|gate| gate.starts_with("power losses: in 0 of 500 seeds")));
         assert_eq!(gates_of(GATED_SEEDS_MIN), Vec::<String>::new());
+    }
+
+    #[test]
+    fn another_preset_has_no_minimums_but_needs_one_conclusive_run() {
+        let gates = |exempt| {
+            let counters = [(INCONCLUSIVE.to_owned(), Total { seeds: exempt, ..Total::default() })].into();
+            Totals { preset: Preset::Groups, seeds: 1_000, counters, ..Totals::default() }.gates().len()
+        };
+        assert_eq!([999, 1_000].map(gates), [0, 1]);
     }
 
     #[test]

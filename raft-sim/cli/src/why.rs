@@ -15,7 +15,7 @@ use raft_sim_world::trace::plain;
 
 use super::layout::with_spinner;
 use super::output::{Output, check_distinct, quoted};
-use super::{EXIT_OK, EXIT_USAGE, Presets, hint, out, parse_duration, replay};
+use super::{EXIT_OK, EXIT_USAGE, Presets, hint, out, parse_duration};
 
 /// The run, and how closely to look.
 #[derive(Args, Clone, Debug)]
@@ -42,10 +42,10 @@ const LINES: (usize, usize) = (6, 10);
 pub(crate) fn main(presets: &Presets, arguments: &WhyArguments) -> Result<u8, String> {
     check_distinct([arguments.html.as_deref(), Some(Path::new(&arguments.what))])?;
     let html = arguments.html.as_deref().map(Output::at).transpose()?;
-    let report = replay::run(presets, &arguments.what)?;
+    let report = presets.trace(&arguments.what)?;
     let began = WallClock::now();
     let is_over = || began.elapsed() >= arguments.time;
-    let simulation = presets.world(report.trace.world.kind.into());
+    let simulation = presets.world(report.trace.world.kind);
     let search = || why(&report, arguments.futures, &*simulation.run, &is_over);
     let found = match with_spinner("trying random continuations", |_| search()) {
         Ok(found) => found,

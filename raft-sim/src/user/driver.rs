@@ -8,9 +8,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use raft_sim_inspect::shrink::{failure_line, place};
-use raft_sim_inspect::simulation::{Simulation, Source, kind_of, notes_on};
+use raft_sim_inspect::simulation::{Simulation, notes_on};
 use raft_sim_oracles::failure::FailureKind;
-use raft_sim_world::plan::Wishes;
+use raft_sim_world::Plan;
+use raft_sim_world::plan::{Walks, Wishes};
 use raft_sim_world::run::{RunOptions, RunReport};
 use raft_sim_world::seeds::{cores, sweep};
 
@@ -80,20 +81,18 @@ impl Driver {
             swept.failed = Some(report).filter(|report| report.failure.is_some());
         }
         let depends =
-            |plan: &str| self.machine.and_then(|machine| leaks::advice(machine, world, plan, check));
+            |plan: &Walks| self.machine.and_then(|machine| leaks::advice(machine, world, plan, check));
         let off = self.off.join(", ");
         if let Some(report) = &swept.failed {
             let is_undetermined = report.failure.iter().any(|it| it.kind == FailureKind::Nondeterminism);
-            let advice = is_undetermined.then(|| depends(&report.plan().to_text())).flatten();
+            let advice = is_undetermined.then(|| depends(report.plan().walks())).flatten();
             let text = Small::of(world, report, shrinking).describe(world, advice, check);
             panic!("{text}{}", if off.is_empty() { off } else { format!("\noff:    {off}") });
         }
         self.assert_conclusive(&swept);
         // A short run will do. It comes last, when much has run before, and has a seed that has not run yet.
         let short = worlds(Wishes { events: Some(REPEATED_EVENTS), ..self.wishes.clone() });
-        if let Some(advice) =
-            depends(&(short.draw)(seeds.end).to_text()).filter(|_| !self.is_off("repeatable-run"))
-        {
+        if let Some(advice) = depends(&(short.draw)(seeds.end)).filter(|_| !self.is_off("repeatable-run")) {
             panic!("[nondeterminism] repeatable-run: {advice}");
         }
         println!("{}", self.line_of_success(&swept, mode));
@@ -107,20 +106,10 @@ impl Driver {
         swept.failed
     }
 
-    /// The same, shrunk. The seed is that of the run that was found.
-    #[cfg(any(feature = "outside", feature = "groups"))]
-    pub(super) fn first_small_failure(&self, world: &Simulation<'_>) -> Option<RunReport> {
-        let found = self.first_failure(world)?;
-        let small = Small::of(world, &found, settings::shrinking(self.shrinking)).recorded;
-        Some(if small.failure.is_some() { RunReport { seed: found.seed, ..small } } else { found })
-    }
-
-    /// Runs the text of a plan, and records the run.
-    #[cfg(any(feature = "outside", feature = "groups"))]
-    pub(super) fn replay(&self, world: &Simulation<'_>, text: &str) -> Result<RunReport, String> {
-        let source = Source::File(Path::new("the plan"), text);
-        notes_on(Path::new("the plan"), text).iter().for_each(|note| println!("{note}"));
-        world.run(source, &RunOptions::traced()).map(|report| self.excused(report))
+    /// Runs the plan of a file with a trace, and prints the notes on that plan.
+    pub(super) fn replay(world: &Simulation<'_>, file: &Path, plan: &Plan) -> Result<RunReport, String> {
+        notes_on(plan).iter().for_each(|note| println!("{note}"));
+        world.check(file, plan.walks()).map(|()| (world.run)(plan.walks(), &RunOptions::traced()))
     }
 
     /// Removes a failure that fails no test.
@@ -185,14 +174,14 @@ impl Driver {
         mode: &str,
     ) -> Summary {
         let mut swept = Swept::default();
+        let plan = Plan::parse(file, text).unwrap_or_else(|error| panic!("{}={error}", settings::REPLAY));
         // The first check of this test has accepted the file, so it was meant for that one.
-        if check > 1 && !process::is_check_named() && kind_of(text).is_some_and(|kind| kind != world.kind) {
+        if check > 1 && !process::is_check_named() && plan.walks().preset() != world.kind {
             println!("check {check} of this test is skipped: the replayed file is from another mode");
             return swept.summary;
         }
-        notes_on(file, text).iter().for_each(|note| println!("{note}"));
-        let report = world.run(Source::File(file, text), &RunOptions::traced());
-        let report = report.unwrap_or_else(|error| panic!("{}={error}", settings::REPLAY));
+        let report =
+            Driver::replay(world, file, &plan).unwrap_or_else(|error| panic!("{}={error}", settings::REPLAY));
         process::answer_if_asked(self.machine, &report);
         let page = failed::write_page(file, &report, None);
         let page = page.map_or_else(|error| error, |page| format!("page:   {}", page.display()));

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant as WallClock};
 use std::{env, fs};
 
 use raft_sim_inspect::page;
-use raft_sim_inspect::shrink::{failure_line, place};
-use raft_sim_inspect::simulation::{Simulation, Source, with_command};
+use raft_sim_inspect::shrink::{failure_line, place, shrink_walks};
+use raft_sim_inspect::simulation::{Simulation, with_command};
 use raft_sim_inspect::why::{Why, why};
 use raft_sim_oracles::failure::FailureKind;
 use raft_sim_world::run::{RunOptions, RunReport, WorldKind};
@@ -40,8 +40,7 @@ impl Small {
     /// Shrinks the failed run of a seed, for so long at most.
     pub(super) fn of(world: &Simulation<'_>, found: &RunReport, time: Duration) -> Small {
         let (seed, began) = (found.seed, WallClock::now());
-        let shrunk =
-            world.shrink(Source::Seed(seed), &|| began.elapsed() >= time, &mut |_| {}).ok().flatten();
+        let shrunk = shrink_walks(&(world.draw)(seed), &*world.run, &|| began.elapsed() >= time, &mut |_| {});
         let lines = match &shrunk {
             Some(shrunk) => format!("{}\nwhere:  {}", shrunk.paragraph(), place(&shrunk.report)),
             None => format!("{}\nwhere:  {}", failure_line(found), place(found)),
@@ -134,11 +133,4 @@ fn command(file: &Path, check: u32) -> String {
     // The quotes are for folders with spaces in their names.
     let file = file.display().to_string().replace('\'', "'\\''");
     format!("{REPLAY}='{file}'{check} cargo test{release}{package}{test}")
-}
-
-/// The text of a failure that a test has asked for. `broken` is the rule, and what was wrong.
-#[cfg(any(feature = "outside", feature = "groups"))]
-pub(super) fn tell(seed: u64, broken: (&str, &str), story: &[String], plan: &str) -> String {
-    let ((rule, what), story) = (broken, story.join("\n"));
-    format!("seed {seed} breaks the rule {rule}: {what}\n\n{story}\n\nThe plan, for `replay`:\n{plan}")
 }

@@ -13,16 +13,15 @@ use raft_sim_world::dice::Dice;
 use raft_sim_world::draw::Draw;
 use raft_sim_world::machine::Machine;
 use raft_sim_world::plan::{Walks, Wishes};
-use raft_sim_world::run::{RunOptions, RunReport, WorldKind, WorldReport, run_walks};
+use raft_sim_world::run::{RunOptions, RunReport, WorldKind, run_walks};
 use raft_sim_world::store::Disk;
 use raft_sim_world::workload::{Answer, AnswerOf, Ask};
 
 use super::driver::Driver;
-use super::failed::tell;
 use super::panics::quietly;
 use super::pool::{Pool, STORE_NEVER_FAILS};
 use super::watched::Watched;
-use super::{Check, Clients};
+use super::{Check, Clients, FailedRun};
 
 /// The clients that take turns while the lengths of commands and states are measured, unless the user gives a number.
 const CLIENTS: u32 = 48;
@@ -74,26 +73,6 @@ pub struct InGroups<'c> {
     run: Box<Runner<'c>>,
 }
 
-/// A failed run of [`InGroups`]. `Display` prints all its fields.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct GroupsFailure {
-    /// The seed of the run.
-    pub seed: u64,
-    /// The name of the rule.
-    pub rule: String,
-    /// What was wrong.
-    pub what: String,
-    /// The node at which the rule was broken, counted from 1. None if the rule is about a whole group.
-    pub node: Option<u8>,
-    /// The group in which the rule was broken, counted from 0. None if the rule is about a node as a whole.
-    pub group: Option<usize>,
-    /// The smallest plan that was found to break this rule, as JSON for [`InGroups::replay`].
-    pub plan: String,
-    /// The faults, moves and leaders of that plan's run, each with its time.
-    pub story: Vec<String>,
-}
-
 impl<S: Machine, C: Clients<S>> Check<S, C> {
     /// Moves this check into multi-Raft, with 3 to 48 groups: `check.in_groups().run()`. It needs the feature `groups`.
     ///
@@ -140,16 +119,16 @@ impl InGroups<'_> {
 
     /// Returns the shrunk failure of the first seed that fails, or `None` if all seeds pass. Use it in a test that expects a failure.
     #[must_use]
-    pub fn first_failure(&self) -> Option<GroupsFailure> {
-        self.driver.first_small_failure(&self.world(self.driver.wishes.clone())).and_then(failure_of)
+    pub fn first_failure(&self) -> Option<FailedRun> {
+        FailedRun::first(&self.driver, &self.world(self.driver.wishes.clone()))
     }
 
     /// Runs a plan, given as the JSON text from a failure. Returns `None` if the run passes.
     ///
     /// # Errors
     /// If the text is not a valid plan. The message says what is wrong, and where.
-    pub fn replay(&self, plan: &str) -> Result<Option<GroupsFailure>, String> {
-        self.driver.replay(&self.world(self.driver.wishes.clone()), plan).map(failure_of)
+    pub fn replay(&self, plan: &str) -> Result<Option<FailedRun>, String> {
+        FailedRun::of_plan(&self.driver, &self.world(self.driver.wishes.clone()), plan)
     }
 
     fn world(&self, wishes: Wishes) -> Simulation<'_> {
@@ -161,21 +140,9 @@ impl InGroups<'_> {
     }
 }
 
-fn failure_of(report: RunReport) -> Option<GroupsFailure> {
-    let (seed, node, plan) = (report.seed, report.culprit().map(|it| it.node), report.plan().to_text());
-    let (failure, WorldReport { group, story, .. }) = (report.failure?, report.trace.world);
-    Some(GroupsFailure { seed, rule: failure.oracle, what: failure.what, node, group, plan, story })
-}
-
 impl fmt::Debug for InGroups<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("InGroups").field("seeds", &self.driver.seeds).finish_non_exhaustive()
-    }
-}
-
-impl fmt::Display for GroupsFailure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&tell(self.seed, (&self.rule, &self.what), &self.story, &self.plan))
     }
 }
 

@@ -7,14 +7,13 @@ use raft_sim_world::machine::Machine;
 pub use raft_sim_world::plan::Hardship;
 use raft_sim_world::plan::LastingDraft;
 use raft_sim_world::plan::{Walks, Wishes};
-use raft_sim_world::run::{RunOptions, RunReport, WorldKind, run_subject};
+use raft_sim_world::run::{RunOptions, WorldKind, run_subject};
 use raft_sim_world::subject::{Capabilities, Start};
 
 use super::driver::Driver;
-use super::failed::tell;
 use super::panics::quietly;
 use super::pool::STORE_NEVER_FAILS;
-use super::{Check, Clients};
+use super::{Check, Clients, FailedRun};
 
 /// The plan of a seed, without some hardships.
 type Planner<'s> = dyn Fn(u64, &Wishes, &[Hardship]) -> Walks + Sync + 's;
@@ -53,24 +52,6 @@ pub struct Lasting<'s> {
     plan: Box<Planner<'s>>,
     run: Box<Runner<'s>>,
     without: Vec<Hardship>,
-}
-
-/// A failed run of [`Lasting`]. `Display` prints all its fields.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct LastingFailure {
-    /// The seed of the run.
-    pub seed: u64,
-    /// The name of the rule, such as `availability`.
-    pub rule: String,
-    /// What was wrong.
-    pub what: String,
-    /// The node at which the rule was broken, counted from 1. None if the rule is about the whole cluster.
-    pub node: Option<u8>,
-    /// The smallest plan that was found to break this rule, as JSON for [`Lasting::replay`].
-    pub plan: String,
-    /// The faults, tasks and leaders of that plan's run, each with its time.
-    pub story: Vec<String>,
 }
 
 impl<S: Machine, C: Clients<S>> Check<S, C> {
@@ -137,32 +118,20 @@ impl<'s> Lasting<'s> {
 
     /// Returns the shrunk failure of the first seed that fails, or `None` if all seeds pass. Use it in a test that expects a failure.
     #[must_use]
-    pub fn first_failure(&self) -> Option<LastingFailure> {
-        self.driver.first_small_failure(&self.world(self.driver.wishes.clone())).and_then(failure_of)
+    pub fn first_failure(&self) -> Option<FailedRun> {
+        FailedRun::first(&self.driver, &self.world(self.driver.wishes.clone()))
     }
 
     /// Runs a plan, given as the JSON text from a failure. Returns `None` if the run passes.
     ///
     /// # Errors
     /// If the text is not a valid plan. The message says what is wrong, and where.
-    pub fn replay(&self, plan: &str) -> Result<Option<LastingFailure>, String> {
-        self.driver.replay(&self.world(self.driver.wishes.clone()), plan).map(failure_of)
+    pub fn replay(&self, plan: &str) -> Result<Option<FailedRun>, String> {
+        FailedRun::of_plan(&self.driver, &self.world(self.driver.wishes.clone()), plan)
     }
 
     fn world(&self, wishes: Wishes) -> Simulation<'_> {
         Simulation::new(WorldKind::Lasting, move |seed| (self.plan)(seed, &wishes, &self.without), &*self.run)
-    }
-}
-
-fn failure_of(report: RunReport) -> Option<LastingFailure> {
-    let (seed, node) = (report.seed, report.culprit().map(|it| it.node));
-    let (plan, failure, story) = (report.plan().to_text(), report.failure?, report.trace.world.story);
-    Some(LastingFailure { seed, rule: failure.oracle, what: failure.what, node, plan, story })
-}
-
-impl fmt::Display for LastingFailure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&tell(self.seed, (&self.rule, &self.what), &self.story, &self.plan))
     }
 }
 

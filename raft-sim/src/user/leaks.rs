@@ -1,6 +1,7 @@
 //! Whether a run depends on nothing but its seed. If it does not, failures can't be repeated, and replicas in processes of their own may differ.
 
-use raft_sim_inspect::simulation::{Simulation, Source};
+use raft_sim_inspect::simulation::Simulation;
+use raft_sim_world::plan::Walks;
 use raft_sim_world::run::RunOptions;
 
 use super::failed::{file_of, write_plan};
@@ -15,10 +16,10 @@ const CHANCE: &str = "the same seed gives a different run in each new process: y
 
 /// Repeats a plan here and in new processes, and says what to do if the runs differ. `machine` is the hash of the empty state machine, and
 /// `check` the number of the check in its test.
-pub(super) fn advice(machine: u64, world: &Simulation<'_>, plan: &str, check: u32) -> Option<&'static str> {
+pub(super) fn advice(machine: u64, world: &Simulation<'_>, plan: &Walks, check: u32) -> Option<&'static str> {
     let file = file_of(&format!("process-{}", std::process::id()));
-    let here = identity(&world.run(Source::File(&file, plan), &RunOptions::traced()).ok()?);
-    write_plan(&file, plan, check).ok()?;
+    let here = identity(&(world.run)(plan, &RunOptions::traced()));
+    write_plan(&file, &plan.to_text(), check).ok()?;
     // Another state machine at the beginning: it is not the same check.
     let elsewhere = || identity_in_new_process(&file, check).filter(|there| there.0 == machine);
     let first = elsewhere().filter(|there| there.1 != here);

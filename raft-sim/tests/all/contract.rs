@@ -119,7 +119,8 @@ fn a_replay_takes_its_flags_and_writes_its_fields() {
     }
 
     failing_run(&folder);
-    run_in(&folder, "replay failing.json --jsonl failed.jsonl").exits(5);
+    run_in(&folder, "replay failing.json --jsonl failed.jsonl --json failed.json").exits(5);
+    assert_eq!(json(&folder.read("failed.json"))["failure"]["kind"], "liveness");
     let new: Vec<Value> = (folder.read("a.jsonl") + &folder.read("failed.jsonl")).lines().map(json).collect();
     let old: Vec<Value> = released_text("contract/trace.jsonl").lines().map(json).collect();
     let mut header = old[0].clone();

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use raft_sim_inspect::simulation::kind_of;
+use raft_sim::Plan;
 use raft_sim_world::run::WorldKind;
 
 use crate::program::{Ended, Folder, json, raft_sim, released};
@@ -26,7 +26,7 @@ fn each_saved_plan_shows_the_preset_of_its_folder() {
         plans.retain(|path| path.extension().is_some_and(|extension| extension == "json"));
         assert!(!plans.is_empty(), "{folder}");
         for plan in plans {
-            assert_eq!(kind_of(&fs::read_to_string(&plan).unwrap()), Some(kind), "{}", plan.display());
+            assert_eq!(Plan::read(&plan).unwrap().walks().preset(), kind, "{}", plan.display());
         }
     }
 }
@@ -39,8 +39,8 @@ fn a_file_runs_in_its_own_preset_whichever_is_chosen() {
     of_seed.assert_says(&["operator: founds a group", "syncs log-", "cargo sim --preset groups replay 0 "]);
     for preset in ["replica", "lasting"] {
         assert_eq!(
-            raft_sim(&["replay", &file, "--preset", preset]).exits(0).last_line(),
-            of_seed.last_line()
+            raft_sim(&["replay", &file, "--preset", preset]).exits(0).line("fingerprint"),
+            of_seed.line("fingerprint")
         );
     }
     raft_sim(&["diff", "0", &file]).exits(0);
@@ -49,7 +49,7 @@ fn a_file_runs_in_its_own_preset_whichever_is_chosen() {
 
     let in_process =
         raft_sim_groups::run_built_in(&raft_sim_groups::built_in(0).into(), &Default::default(), &(0..0));
-    assert_eq!(of_seed.last_line(), format!("fingerprint {:016x}", in_process.fingerprint));
+    of_seed.assert_says(&[&format!("fingerprint {:016x}, ", in_process.fingerprint)]);
 }
 
 #[test]
@@ -68,8 +68,7 @@ fn a_shrunk_plan_of_lasting_faults_fails_alike_and_has_a_page() {
     let shrunk = raft_sim(&["shrink", SLOW_LEADER, "--for", "2s", "--out", &plan]).exits(0);
     shrunk.assert_says(&["now: ", "[liveness] availability"]);
     let replayed = raft_sim(&["replay", &plan, "--html", &page]).exits(5);
-    replayed.assert_says(&[" has the known defect slow-leader at "]);
-    assert!(replayed.last_line().starts_with("fingerprint "), "{}", replayed.out);
+    replayed.assert_says(&["  known: the defect slow-leader\n", "\nfingerprint "]);
     assert!(folder.read("small.html").contains("</html>"));
 }
 
@@ -85,11 +84,12 @@ fn a_passing_plan_of_lasting_faults_shows_its_messages_and_is_not_shrunk() {
 fn shards_are_merged_in_their_own_preset_and_only_with_each_other() {
     let folder = Folder::new("presets-shards");
     let [all, first, second, other] = ["all", "0", "1", "other"].map(|name| folder.path(name));
-    // The first line has the time that the run took.
-    let report =
-        |ended: Ended| ended.exits(0).out.split_once('\n').expect("there are more lines").1.to_owned();
+    // The first line and that of the speed depend on the time that the run took.
+    let report = |ended: Ended| -> Vec<String> {
+        ended.exits(0).out.lines().skip(1).filter(|line| !line.contains(" speed ")).map(Into::into).collect()
+    };
     let whole = report(groups(&["run", "--seeds", "1..3", "--jobs", "2", "--json", &all]));
-    assert!(whole.ends_with(" 0 fail\n") && whole.contains("\n2 seeds: "), "{whole}");
+    assert_eq!(whole.last().unwrap(), "no violation in 2 seeds");
     for (shard, file) in [("0/2", &first), ("1/2", &second)] {
         groups(&["run", "--seeds", "1..3", "--jobs", "1", "--shard", shard, "--results", file]).exits(0);
     }

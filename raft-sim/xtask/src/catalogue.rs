@@ -11,9 +11,9 @@ use raft_sim_cli::shared::read;
 use raft_sim_inspect::story::rule_of;
 use serde::Deserialize;
 
-use crate::checkout::source_root;
+use crate::checkout::in_bugs;
 use crate::edits::Edit;
-use crate::workspace::{Build, Program, Rejected, Workspace};
+use crate::workspace::{Build, Program, Workspace};
 
 /// The records of a file, sorted by name.
 pub(crate) struct Catalogue(Vec<Bug>);
@@ -28,14 +28,16 @@ pub(crate) struct Bug {
     #[serde(skip)]
     pub(crate) name: String,
     pub(crate) title: String,
-    pub(crate) harm: String,
+    #[allow(dead_code, reason = "it is for the readers of the file")]
+    harm: String,
     #[serde(default)]
     pub(crate) simulator: Simulator,
     /// The rules that may be the first to catch it. They were chosen before its first hunt.
     #[serde(default, rename = "expect")]
-    pub(crate) expected: Vec<String>,
+    expected: Vec<String>,
     /// Where the mistake was first made or described.
-    pub(crate) source: Option<String>,
+    #[allow(dead_code, reason = "it is for the readers of the file")]
+    source: Option<String>,
     /// The arguments of `explore` for a model in which the bug violates a rule.
     #[serde(rename = "explore")]
     pub(crate) model: Option<String>,
@@ -60,7 +62,7 @@ pub(crate) enum Simulator {
 impl Catalogue {
     /// The planted bugs.
     pub(crate) fn of_checkout() -> Result<Catalogue, String> {
-        Catalogue::read(&source_root().join("raft-sim/bugs/planted.toml"))
+        Catalogue::read(&in_bugs("planted.toml"))
     }
 
     pub(crate) fn read(file: &Path) -> Result<Catalogue, String> {
@@ -81,34 +83,34 @@ impl Catalogue {
         Ok(Catalogue(bugs))
     }
 
+    pub(crate) fn named(&self, name: &str) -> Result<&Bug, String> {
+        self.0.iter().find(|bug| bug.name == name).ok_or_else(|| {
+            let known: Vec<&str> = self.0.iter().map(|bug| bug.name.as_str()).collect();
+            format!("no bug is called {name}; there are {}", known.join(", "))
+        })
+    }
+
     /// The bugs with these names, and those of the simulators with these names. No names select all bugs.
     pub(crate) fn select(&self, names: &[String]) -> Result<Vec<&Bug>, String> {
-        let is_known =
-            |name: &str| Simulator::named(name).is_some() || self.0.iter().any(|bug| bug.name == name);
-        if let Some(unknown) = names.iter().find(|name| !is_known(name)) {
-            let known: Vec<&str> = self.0.iter().map(|bug| bug.name.as_str()).collect();
-            return Err(format!("no bug is called {unknown}; there are {}", known.join(", ")));
+        for name in names.iter().filter(|name| Simulator::named(name).is_none()) {
+            self.named(name)?;
         }
         let is_named = |bug: &Bug| names.contains(&bug.name) || names.contains(&bug.simulator.to_string());
         Ok(self.0.iter().filter(|bug| names.is_empty() || is_named(bug)).collect())
     }
 
-    /// Builds the programs with all bugs behind switches, so that a later command for other bugs can use the same build.
+    /// Builds the `wanted` programs with all bugs behind switches, so that a later command for other bugs can use the same build.
     pub(crate) fn build<'a>(
         &self,
         workspace: &'a Workspace,
-        programs: &[Program],
+        wanted: &[(usize, Program)],
     ) -> Result<Build<'a>, String> {
-        let sources = workspace.sources()?;
-        workspace
-            .build(self.0.iter().map(|bug| sources.apply(&bug.edits).map_err(Rejected)).collect(), programs)
+        let (sources, programs) = (workspace.sources()?, Vec::from_iter(wanted.iter().map(|(_, it)| *it)));
+        workspace.build(self.0.iter().map(|bug| sources.apply(&bug.edits)).collect(), &programs)
     }
 }
 
 impl Simulator {
-    pub(crate) const ALL: [Simulator; 4] =
-        [Simulator::Sim, Simulator::Speed, Simulator::Outside, Simulator::Groups];
-
     pub(crate) fn named(name: &str) -> Option<Simulator> {
         Simulator::from_str(name, false).ok()
     }
@@ -139,6 +141,7 @@ impl fmt::Display for Simulator {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::checkout::source_root;
     use crate::edits::Sources;
 
     /// The commands build and hunt them, which takes too long for a test.

@@ -7,6 +7,11 @@ pub(crate) fn source_root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("this crate is in raft-sim/xtask")
 }
 
+/// The path of a file in `raft-sim/bugs`.
+pub(crate) fn in_bugs(name: &str) -> PathBuf {
+    source_root().join("raft-sim/bugs").join(name)
+}
+
 /// Cargo's build directory, which also holds the changed copies of the source.
 pub(crate) fn target_directory() -> Result<PathBuf, String> {
     let target =

@@ -5,12 +5,10 @@
 //! catch. Its limit is processor time, so that a busy machine gives the same results.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use raft_sim_cli::shared::out;
-use raft_sim_oracles::failure::FailureKind;
+use raft_sim_cli::shared::{out, preset_name};
 use serde_json::Value;
 
 use crate::catalogue::Simulator;
@@ -31,7 +29,7 @@ pub(crate) const ENDLESS: &str = "endless-run";
 pub(crate) struct Catch {
     /// The seed, the file name of a fixed plan of `speed`, or the path of another plan from `raft-sim/bugs`.
     pub(crate) run: String,
-    /// `timed` or `walk`. A run that does not end reports neither, and has `-`.
+    /// `timed` or `shuffled`. A run that does not end reports neither, and has `-`.
     pub(crate) schedule: String,
     pub(crate) rule: String,
 }
@@ -55,31 +53,14 @@ impl<'a> Hunter<'a> {
         Hunter { control, passes: Mutex::default() }
     }
 
-    /// The first of a simulator's own runs that catches a bug.
+    /// The first of these runs that catches a bug.
     pub(crate) fn first_catch(
         &self,
         planted: &Planted<'_>,
         simulator: Simulator,
+        runs: &[String],
     ) -> Result<Option<Catch>, String> {
-        self.first_among(planted, simulator, runs_of(planted, simulator)?, None, 0..SEEDS_MAX)
-    }
-
-    /// The `known` run comes first, and then all other `runs` in order. Tries those at these `positions`.
-    pub(crate) fn first_among(
-        &self,
-        planted: &Planted<'_>,
-        simulator: Simulator,
-        runs: Vec<String>,
-        known: Option<&str>,
-        positions: Range<usize>,
-    ) -> Result<Option<Catch>, String> {
-        first_confirmed(
-            runs,
-            known,
-            positions,
-            |run| outcome(planted, simulator, run),
-            |run| self.passes(simulator, run),
-        )
+        first_confirmed(runs, |run| outcome(planted, simulator, run), |run| self.passes(simulator, run))
     }
 
     /// Whether a run passes without a bug.
@@ -107,16 +88,13 @@ pub(crate) fn runs_of(planted: &Planted<'_>, simulator: Simulator) -> Result<Vec
 }
 
 fn first_confirmed(
-    mut runs: Vec<String>,
-    known: Option<&str>,
-    positions: Range<usize>,
+    runs: &[String],
     with_bug: impl Fn(&str) -> Result<Outcome, String>,
     passes_without_bug: impl Fn(&str) -> Result<bool, String>,
 ) -> Result<Option<Catch>, String> {
-    runs.sort_by_key(|run| Some(run.as_str()) != known);
-    for run in runs.into_iter().take(positions.end).skip(positions.start) {
-        if let Outcome::Failed(catch) = with_bug(&run)?
-            && passes_without_bug(&run)?
+    for run in runs {
+        if let Outcome::Failed(catch) = with_bug(run)?
+            && passes_without_bug(run)?
         {
             return Ok(Some(catch));
         }
@@ -129,11 +107,13 @@ pub(crate) fn outcome(planted: &Planted<'_>, simulator: Simulator, run: &str) ->
     let mut command = planted.program(simulator.program());
     match run.parse::<u64>() {
         Ok(seed) => {
-            command.arg(format!("--preset={}", simulator.preset()));
+            command.args(["--preset", &preset_name(simulator.preset())]);
             command.args(["run", "--json", "/dev/stdout", "--seeds", &format!("{seed}..{}", seed + 1)])
         }
         Err(_) if simulator == Simulator::Speed => command.args(["speed", "--plan", run]),
-        Err(_) => command.arg("replay").arg(planted.source_root().join("raft-sim/bugs").join(run)),
+        Err(_) => command
+            .args(["replay", "--json", "/dev/stdout"])
+            .arg(planted.source_root().join("raft-sim/bugs").join(run)),
     };
     let failed = |schedule: &str, rule: &str| {
         Outcome::Failed(Catch { run: run.to_owned(), schedule: schedule.to_owned(), rule: rule.to_owned() })
@@ -147,37 +127,15 @@ pub(crate) fn outcome(planted: &Planted<'_>, simulator: Simulator, run: &str) ->
     if simulator == Simulator::Speed {
         return Ok(if output.status.success() { Outcome::Passed } else { failed("timed", "speed") });
     }
-    let (schedule, rule, is_panic) = if run.parse::<u64>().is_ok() {
-        let report = text.lines().find_map(|line| serde_json::from_str(line).ok().filter(Value::is_object));
-        let report = report.ok_or_else(|| format!("{command:?} printed no report"))?;
-        let text = |value: &Value| value.as_str().map(str::to_owned);
-        (text(&report["schedule"]), text(&report["failure"]["oracle"]), report["failure"]["kind"] == "panic")
-    } else if output.status.success() {
-        return Ok(Outcome::Passed);
-    } else {
-        let (schedule, rule) =
-            replayed(&text).ok_or_else(|| format!("{command:?} failed, but named no rule"))?;
-        let is_panic = output.status.code() == Some(FailureKind::Panic.exit_code().into());
-        (Some(schedule.to_owned()), Some(rule.to_owned()), is_panic)
-    };
-    let schedule = schedule.as_deref().unwrap_or("-");
-    Ok(match (rule.as_deref(), is_panic) {
+    let report = text.lines().find_map(|line| serde_json::from_str(line).ok().filter(Value::is_object));
+    let report = report.ok_or_else(|| format!("{command:?} printed no report"))?;
+    let (failure, schedule) = (&report["failure"], report["schedule"].as_str().unwrap_or("-"));
+    Ok(match (failure["oracle"].as_str(), failure["kind"] == "panic") {
         (None, _) => Outcome::Passed,
         (Some(rule), false) => failed(schedule, rule),
         (Some(_), true) if simulator == Simulator::Sim => Outcome::Crashed,
         (Some(_), true) => failed(schedule, "panic"),
     })
-}
-
-/// The schedule and the violated rule in the output of `replay`, which has no JSON report. A heading ends with the rule in brackets.
-fn replayed(text: &str) -> Option<(&str, &str)> {
-    let mut bracketed = text.lines().filter_map(|line| Some(line.strip_suffix(']')?.rsplit_once(" [")?.1));
-    let is_name =
-        |rule: &&str| !rule.is_empty() && rule.chars().all(|it| it.is_ascii_lowercase() || it == '-');
-    Some((
-        if text.contains(": a shuffled walk of ") { "shuffled" } else { "timed" },
-        bracketed.find(is_name)?,
-    ))
 }
 
 #[cfg(test)]
@@ -187,7 +145,7 @@ mod tests {
     use super::*;
 
     /// With the bug, run 1 crashes and runs 2, 3 and 5 fail. Run 2 also fails without it. Returns the catch and the runs tried.
-    fn hunt(positions: Range<usize>, known: Option<&str>) -> (Option<String>, String) {
+    fn hunt(seeds: u64) -> (Option<String>, String) {
         let tried = RefCell::new(String::new());
         let with_bug = |run: &str| {
             tried.borrow_mut().push_str(run);
@@ -199,33 +157,14 @@ mod tests {
                 _ => Outcome::Passed,
             })
         };
-        let runs = (0..6).map(|seed| seed.to_string()).collect();
-        let catch = first_confirmed(runs, known, positions, with_bug, |run| Ok(run != "2")).unwrap();
+        let runs = Vec::from_iter((0..seeds).map(|seed| seed.to_string()));
+        let catch = first_confirmed(&runs, with_bug, |run| Ok(run != "2")).unwrap();
         (catch.map(|catch| catch.run), tried.into_inner())
     }
 
     #[test]
     fn a_crash_or_a_failure_of_the_control_is_no_catch() {
-        assert_eq!(hunt(0..400, None), (Some("3".to_owned()), "0123".to_owned()));
-        assert_eq!(hunt(0..3, None), (None, "012".to_owned()));
-    }
-
-    #[test]
-    fn a_replay_names_its_schedule_and_its_rule() {
-        let walk =
-            "seed 13: a shuffled walk of 83 steps\nvoters [1, 2]\n\nCluster does not recover [liveness]\n";
-        assert_eq!(replayed(walk), Some(("shuffled", "liveness")));
-        assert_eq!(
-            replayed("seed 1: a timed walk of 9 steps\nEarly answer [ack-durable]"),
-            Some(("timed", "ack-durable"))
-        );
-        assert_eq!(replayed("seed 1: 3 voters\nok"), None);
-    }
-
-    #[test]
-    fn the_known_run_is_tried_first_and_only_once() {
-        assert_eq!(hunt(0..400, Some("5")), (Some("5".to_owned()), "5".to_owned()));
-        assert_eq!(hunt(0..400, Some("1")), (Some("3".to_owned()), "1023".to_owned()));
-        assert_eq!(hunt(2..400, Some("4")), (Some("3".to_owned()), "123".to_owned()));
+        assert_eq!(hunt(6), (Some("3".to_owned()), "0123".to_owned()));
+        assert_eq!(hunt(3), (None, "012".to_owned()));
     }
 }

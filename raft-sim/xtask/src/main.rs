@@ -1,7 +1,6 @@
 //! `cargo xtask`: the commands that test this repository rather than a user's code. Most of them measure how well the simulator
 //! finds bugs, by building it from a changed copy of the source.
 
-mod bugs;
 mod catalogue;
 mod checkout;
 mod coverage;
@@ -14,6 +13,7 @@ mod process;
 mod regressions;
 mod shares;
 mod speed;
+mod table;
 mod watchdog;
 mod with;
 mod workspace;
@@ -33,12 +33,7 @@ enum Command {
     Matrix(matrix::MatrixArguments),
     /// Checks that each regression plan fails with its planted bug, or renews the plans that no longer do.
     Regressions(regressions::RegressionsArguments),
-    /// Searches the variants of a plan, for `regressions --renew`.
-    #[command(hide = true)]
-    Vary(regressions::renewal::VaryArguments),
-    /// Plants bugs one by one and hunts for each; can also shrink the failing run.
-    Bugs(bugs::BugsArguments),
-    /// Runs a command of the simulator with one planted bug, or with small limits in the core.
+    /// Runs a command of the simulator, or `explore`, with one planted bug, or with small limits in the core.
     With(with::WithArguments),
     /// Mutation testing: measures how many of the changes that cargo-mutants makes to the core are caught.
     Mutants(mutants::MutantsArguments),
@@ -56,8 +51,6 @@ fn main() -> ExitCode {
     raft_sim_cli::shared::exit(match Command::parse() {
         Command::Matrix(arguments) => matrix::main(&arguments),
         Command::Regressions(arguments) => regressions::main(&arguments),
-        Command::Vary(arguments) => regressions::renewal::vary(&arguments),
-        Command::Bugs(arguments) => bugs::main(&arguments),
         Command::With(arguments) => with::main(&arguments),
         Command::Mutants(arguments) => mutants::main(&arguments),
         Command::Coverage(arguments) => coverage::main(&arguments),

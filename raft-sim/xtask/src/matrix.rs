@@ -6,28 +6,27 @@
 //! Each row is written as soon as it is known. An interrupted recording therefore resumes with the bugs that have no row, and a
 //! repeated check needs only one run for each bug that the first check has reached.
 
-mod table;
-
-use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
-use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Mutex;
 
-use clap::Args;
+use clap::{Args, ValueEnum as _};
 use raft_sim_cli::shared::{EXIT_OK, out};
 use raft_sim_oracles::failure::FailureKind;
 use raft_sim_world::seeds::cores;
 
 use crate::catalogue::{Bug, Catalogue, Simulator};
-use crate::checkout::source_root;
+use crate::checkout::in_bugs;
 use crate::hunt::{Catch, Hunter, SEEDS_MAX, runs_of};
 use crate::regressions::records::Records;
-use crate::workspace::{Rejected, Workspace};
-use table::{Row, Table};
+use crate::table::Table;
+use crate::workspace::Workspace;
 
-/// All bugs get the runs of one round before any gets those of the next, so that a few long hunts do not delay most results.
-const ROUNDS: [Range<usize>; 4] = [0..5, 5..25, 25..100, 100..usize::MAX];
+const HEADER: [&str; 5] = ["bug", "simulator", "run", "schedule", "rule"];
+/// The run and the schedule in the row of a bug that is missed.
+const NONE: &str = "-";
+
+type Matrix = Table<{ HEADER.len() }>;
 
 /// Which rows to record or check.
 #[derive(Args, Clone, Debug)]
@@ -52,40 +51,32 @@ pub(crate) struct MatrixArguments {
     jobs: Option<NonZeroUsize>,
 }
 
-/// The results so far.
-struct Progress<'a> {
-    table: &'a mut Table,
-    /// The numbers of the bugs that need no further runs.
-    finished: BTreeSet<usize>,
-    problems: Vec<String>,
-}
-
 pub(crate) fn main(arguments: &MatrixArguments) -> Result<u8, String> {
+    let MatrixArguments { names, check, fresh, .. } = arguments;
     let catalogue = Catalogue::of_checkout()?;
-    let selected = catalogue.select(&arguments.names)?;
-    let path = arguments.table.clone().unwrap_or_else(|| source_root().join("raft-sim/bugs/matrix.tsv"));
-    let mut table = Table::open(&path)?;
-    let mut problems = Vec::new();
-    for name in arguments.orphans(&table, &catalogue)? {
-        if arguments.check {
+    let selected = catalogue.select(names)?;
+    let path = arguments.table.clone().unwrap_or_else(|| in_bugs("matrix.tsv"));
+    let (mut table, mut problems) = (Matrix::open(&path, HEADER)?, Vec::new());
+    for [name, simulator, ..] in table.rows().to_vec() {
+        let is_orphan = catalogue.named(&name).is_err() && (names.is_empty() || names.contains(&simulator));
+        if is_orphan && *check {
             problems
                 .push(format!("{name} has a row but no record; delete the row if the bug's code is gone"));
-        } else {
+        } else if is_orphan {
             out!("{name} has no record any more, so its row is deleted");
             table.remove(&name)?;
         }
     }
-    if arguments.fresh {
+    if *fresh {
         selected.iter().try_for_each(|bug| table.remove(&bug.name))?;
     }
-    let is_due = |bug: &&Bug| match table.row(&bug.name) {
-        Some(row) => arguments.check && row.catch.is_some(),
-        None => !arguments.check,
+    let is_due = |bug: &&Bug| {
+        if *check { catching_run(&table, bug).is_some() } else { table.row(&bug.name).is_none() }
     };
     let due: Vec<&Bug> = selected.iter().copied().filter(is_due).collect();
     if !due.is_empty() {
         problems.extend(arguments.hunt_all(&catalogue, &due, &mut table)?);
-    } else if arguments.check && problems.is_empty() {
+    } else if *check && problems.is_empty() {
         return Err(format!(
             "{} records no catch of these bugs, so nothing would be checked; record them without --check",
             path.display()
@@ -101,110 +92,73 @@ pub(crate) fn main(arguments: &MatrixArguments) -> Result<u8, String> {
 }
 
 impl MatrixArguments {
-    /// The rows whose record is gone, unless the names restrict the command to other rows.
-    fn orphans(&self, table: &Table, catalogue: &Catalogue) -> Result<Vec<String>, String> {
-        let bugs = catalogue.select(&[])?;
-        let is_selected =
-            |row: &Row| self.names.is_empty() || self.names.contains(&row.simulator.to_string());
-        let rows =
-            table.rows().filter(|(name, row)| is_selected(row) && bugs.iter().all(|bug| bug.name != *name));
-        Ok(rows.map(|(name, _)| name.to_owned()).collect())
-    }
-
     /// Returns a sentence for each bug that is lost or cannot be planted.
     fn hunt_all(
         &self,
         catalogue: &Catalogue,
         bugs: &[&Bug],
-        table: &mut Table,
+        table: &mut Matrix,
     ) -> Result<Vec<String>, String> {
-        let records = Records::of_checkout(catalogue)?;
-        let workspace = Workspace::new("bugs")?;
-        let programs: Vec<_> = bugs.iter().map(|bug| bug.simulator.program()).collect();
-        let build = catalogue.build(&workspace, &programs)?;
-        let hunter = Hunter::new(build.control());
-        let jobs = self.jobs.map_or_else(cores, NonZeroUsize::get);
-        let progress = Mutex::new(Progress { table, finished: BTreeSet::new(), problems: Vec::new() });
-        let lock = || progress.lock().expect("no hunt panics");
-        for round in ROUNDS {
-            // A bug with a build of its own gets all its runs in the last round.
-            let is_last = round.end == usize::MAX;
-            let is_due = |bug: &&Bug| {
-                !lock().finished.contains(&bug.number) && (is_last || build.is_switched(bug.number))
-            };
-            let due: Vec<&Bug> = bugs.iter().copied().filter(is_due).collect();
-            let wanted: Vec<_> = due.iter().map(|bug| (bug.number, vec![bug.simulator.program()])).collect();
-            build.for_each(&wanted, jobs, &|place, planted| {
-                let bug = due[place];
+        let (records, workspace) = (Records::of_checkout(catalogue)?, Workspace::new("bugs")?);
+        let wanted = Vec::from_iter(bugs.iter().map(|bug| (bug.number, bug.simulator.program())));
+        let build = catalogue.build(&workspace, &wanted)?;
+        let (hunter, table) = (Hunter::new(build.control()), Mutex::new(table));
+        let table = || table.lock().expect("no hunt panics");
+        let problems =
+            build.map(&wanted, self.jobs.map_or_else(cores, NonZeroUsize::get), &|place, planted| {
+                let bug = bugs[place];
                 let planted = match planted {
                     Ok(planted) => planted,
-                    Err(rejected) => {
-                        lock().reject(bug, rejected);
-                        return Ok(());
-                    }
+                    Err(reason) => return Ok(Some(format!("{} cannot be planted: {reason}", bug.name))),
                 };
-                let known = lock().table.row(&bug.name).and_then(|row| Some(row.catch.as_ref()?.run.clone()));
                 let mut runs = runs_of(planted, bug.simulator)?;
                 let at = self.plans_after.min(runs.len());
                 runs.splice(at..at, records.runs(&bug.name, bug.simulator));
-                let positions = if planted.is_switched() { round.clone() } else { 0..usize::MAX };
-                let catch = hunter.first_among(planted, bug.simulator, runs, known.as_deref(), positions)?;
-                if catch.is_some() || is_last { lock().finish(bug, catch) } else { Ok(()) }
+                let known = catching_run(&table(), bug).map(str::to_owned);
+                runs.sort_by_key(|run| Some(run) != known.as_ref());
+                let catch = hunter.first_catch(planted, bug.simulator, &runs)?;
+                record(&mut table(), bug, catch)
             })?;
-        }
-        Ok(progress.into_inner().expect("no hunt panics").problems)
+        Ok(problems.into_iter().flatten().collect())
     }
 }
 
-impl Progress<'_> {
-    fn reject(&mut self, bug: &Bug, Rejected(reason): &Rejected) {
-        self.finished.insert(bug.number);
-        self.problems.push(format!("{} cannot be planted: {}", bug.name, reason.trim_end()));
-    }
-
-    fn finish(&mut self, bug: &Bug, catch: Option<Catch>) -> Result<(), String> {
-        let row = Row { simulator: bug.simulator, catch };
-        out!("{}", row.line(&bug.name));
-        self.finished.insert(bug.number);
-        self.problems.extend(record(self.table, &bug.name, row)?);
-        Ok(())
-    }
+/// The recorded run that catches a bug.
+fn catching_run<'a>(table: &'a Matrix, bug: &Bug) -> Option<&'a str> {
+    table.row(&bug.name).map(|[_, _, run, ..]| run.as_str()).filter(|run| *run != NONE)
 }
 
 /// Writes the result of a hunt. A miss never replaces a catch, so that the next check fails too; it is returned as a sentence.
-fn record(table: &mut Table, name: &str, row: Row) -> Result<Option<String>, String> {
-    match (table.row(name).and_then(|old| old.catch.as_ref()), &row.catch) {
-        (Some(Catch { run, rule, .. }), None) => {
-            Ok(Some(format!("{name} is no longer caught; the rule {rule} caught it in run {run}")))
+fn record(table: &mut Matrix, bug: &Bug, catch: Option<Catch>) -> Result<Option<String>, String> {
+    let (name, simulator) = (bug.name.clone(), bug.simulator.to_string());
+    let row = match (catch, table.row(&name)) {
+        (Some(Catch { run, schedule, rule }), _) => [name, simulator, run, schedule, rule],
+        (None, Some([_, _, run, _, rule])) if run != NONE => {
+            return Ok(Some(format!("{name} is no longer caught; the rule {rule} caught it in run {run}")));
         }
-        (Some(_), Some(_)) | (None, _) => table.put(name, row).map(|()| None),
-    }
+        (None, _) => [name, simulator, NONE.to_owned(), NONE.to_owned(), "missed".to_owned()],
+    };
+    out!("{}", row.join("\t"));
+    table.put(row).map(|()| None)
 }
 
-fn print_summary(bugs: &[&Bug], table: &Table) {
-    for simulator in Simulator::ALL {
-        let (mut caught, mut by_plan, mut missed, mut unrecorded) = (0, Vec::new(), Vec::new(), Vec::new());
-        for bug in bugs.iter().filter(|bug| bug.simulator == simulator) {
-            match table.row(&bug.name) {
-                Some(Row { catch: Some(Catch { run, .. }), .. }) => {
-                    caught += 1;
-                    by_plan.extend(run.starts_with("regressions/").then_some(&*bug.name));
-                }
-                Some(Row { catch: None, .. }) => missed.push(&*bug.name),
-                None => unrecorded.push(&*bug.name),
-            }
-        }
-        let list = |title: &str, names: &[&str]| {
-            if names.is_empty() { String::new() } else { format!("; {title}: {}", names.join(" ")) }
+fn print_summary(bugs: &[&Bug], table: &Matrix) {
+    for simulator in Simulator::value_variants() {
+        let bugs = Vec::from_iter(bugs.iter().filter(|bug| bug.simulator == *simulator));
+        // Lists the bugs by the run in their row, which is None without a row.
+        let list = |title: &str, is_listed: fn(Option<&str>) -> bool| {
+            let listed =
+                bugs.iter().filter(|bug| is_listed(table.row(&bug.name).map(|[_, _, run, ..]| &**run)));
+            let names = Vec::from_iter(listed.map(|bug| &*bug.name)).join(" ");
+            if names.is_empty() { names } else { format!("; {title}: {names}") }
         };
-        let all = caught + missed.len() + unrecorded.len();
-        if all > 0 {
-            out!(
-                "{simulator}: {caught} of {all} caught{}{}{}",
-                list("by a regression plan", &by_plan),
-                list("missed", &missed),
-                list("no row", &unrecorded)
-            );
+        let by_plan =
+            list("by a regression plan", |run| run.is_some_and(|run| run.starts_with("regressions/")));
+        let (missed, unrecorded) =
+            (list("missed", |run| run == Some(NONE)), list("no row", |run| run.is_none()));
+        let caught = bugs.iter().filter_map(|bug| catching_run(table, bug)).count();
+        if !bugs.is_empty() {
+            out!("{simulator}: {caught} of {} caught{by_plan}{missed}{unrecorded}", bugs.len());
         }
     }
 }
@@ -216,18 +170,18 @@ mod tests {
     #[test]
     fn another_catch_replaces_a_catch_but_a_miss_does_not() {
         let path = std::env::temp_dir().join(format!("xtask-matrix-{}.tsv", std::process::id()));
-        let mut table = Table::open(&path).unwrap();
-        let row = |run: Option<&str>| Row {
-            simulator: Simulator::Sim,
-            catch: run.map(|run| Catch { run: run.into(), schedule: "walk".into(), rule: "seal".into() }),
-        };
+        let (mut table, catalogue) =
+            (Matrix::open(&path, HEADER).unwrap(), Catalogue::of_checkout().unwrap());
+        let bug = catalogue.named("B01").unwrap();
+        let catch = |run: &str| Catch { run: run.into(), schedule: "timed".into(), rule: "seal".into() };
+        let stored = || Matrix::open(&path, HEADER).unwrap().row("B01").unwrap()[2].clone();
         for run in [None, Some("3"), Some("7")] {
-            assert_eq!(record(&mut table, "B01", row(run)), Ok(None));
-            assert_eq!(Table::open(&path).unwrap().row("B01"), Some(&row(run)));
+            assert_eq!(record(&mut table, bug, run.map(catch)), Ok(None));
+            assert_eq!(stored(), run.unwrap_or(NONE));
         }
-        let lost = record(&mut table, "B01", row(None)).unwrap();
+        let lost = record(&mut table, bug, None).unwrap();
         assert_eq!(lost.unwrap(), "B01 is no longer caught; the rule seal caught it in run 7");
-        assert_eq!(Table::open(&path).unwrap().row("B01"), Some(&row(Some("7"))));
+        assert_eq!(stored(), "7");
         std::fs::remove_file(path).unwrap();
     }
 }

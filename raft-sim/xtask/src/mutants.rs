@@ -4,21 +4,20 @@
 //! cargo-mutants makes the changes, as `.cargo/mutants.toml` says. A short hunt judges each one, and then the tests of the core judge what
 //! the hunt missed. `--sample` judges a sample of mistakes in the same way.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 use std::time::Duration;
 
 use clap::Args;
 use raft_sim_cli::Preset;
-use raft_sim_cli::shared::{EXIT_OK, Shard, out, parse_duration, parse_seeds};
+use raft_sim_cli::shared::{EXIT_OK, Shard, out, parse_duration, parse_preset, parse_seeds, preset_name};
 use raft_sim_oracles::failure::FailureKind;
 use serde::Deserialize;
 use serde_json::Value;
 
 use crate::catalogue::{Bug, Catalogue};
 use crate::checkout::source_root;
+use crate::process::run;
 use crate::watchdog::{End, watch};
 use crate::workspace::{Change, Planted, Program, Workspace, cargo};
 
@@ -41,7 +40,7 @@ pub(crate) struct MutantsArguments {
     #[arg(long, value_parser = parse_seeds, value_name = "A..B", default_value = "0..60")]
     seeds: Range<u64>,
     /// The presets in which those seeds run, in this order, as in replica,groups,lasting
-    #[arg(long = "preset", value_name = "PRESET", value_delimiter = ',', default_value = "replica")]
+    #[arg(long = "preset", value_name = "PRESET", value_parser = parse_preset, value_delimiter = ',', default_value = "replica")]
     presets: Vec<Preset>,
     /// Do not run the core's tests on mutants that the seeds missed
     #[arg(long)]
@@ -98,30 +97,29 @@ pub(crate) fn main(arguments: &MutantsArguments) -> Result<u8, String> {
     if let Some((_, how)) = arguments.judge(&build.control(), &mut clean)? {
         return Err(format!("the core fails without a mutant ({how}); fix that first, or raise --timeout"));
     }
-    let fates = Mutex::new(BTreeMap::new());
-    let wanted: Vec<_> = (0..names.len()).map(|number| (number, vec![Program::Sim])).collect();
+    let wanted: Vec<_> = (0..names.len()).map(|number| (number, Program::Sim)).collect();
     // One mutant at a time, because its seeds and tests use all cores.
-    build.for_each(&wanted, 1, &|number, planted| {
-        let Ok(planted) = planted else { return Ok(()) };
+    let fates = build.map(&wanted, 1, &|number, planted| {
+        let Ok(planted) = planted else { return Ok(None) };
         let mut runs = Vec::new();
         let (fate, how) = arguments.judge(planted, &mut runs)?.unwrap_or_else(|| {
             let changed = runs.iter().zip(&clean).filter(|(run, clean)| run != clean).count();
             (Fate::Missed, format!("changes {changed} of {} runs", clean.len()))
         });
         out!("{:<7} {}  [{how}]", fate.words().0, names[number]);
-        *fates.lock().expect("no hunt panics").entry(fate).or_insert(0) += 1;
-        Ok(())
+        Ok(Some(fate))
     })?;
-    let fates = fates.into_inner().expect("no hunt panics");
-    let judged: usize = fates.values().sum();
+    let mut fates = Vec::from_iter(fates.into_iter().flatten());
+    let judged = fates.len();
     if judged == 0 {
         return Err("none of these mutants compiles; take more of them".to_owned());
     }
     out!("\n{judged} of {} mutants compile. Of these:", names.len());
-    for (fate, count) in &fates {
+    fates.sort_unstable();
+    for (fate, count) in fates.chunk_by(Fate::eq).map(|same| (same[0], same.len())) {
         out!("{count:>7} {:>4} %  {}", (count * 100 + judged / 2) / judged, fate.words().1);
     }
-    Ok(if fates.contains_key(&Fate::Missed) { FailureKind::Gate.exit_code() } else { EXIT_OK })
+    Ok(if fates.contains(&Fate::Missed) { FailureKind::Gate.exit_code() } else { EXIT_OK })
 }
 
 impl MutantsArguments {
@@ -143,12 +141,9 @@ impl MutantsArguments {
     }
 
     fn list(&self) -> Result<Vec<Mutant>, String> {
-        let output = cargo()
-            .current_dir(source_root())
-            .args(["mutants", "--workspace", "--list", "--json", "--sharding", "round-robin"])
-            .arg(format!("--shard={}", self.shard))
-            .output()
-            .map_err(|error| format!("can't run cargo: {error}"))?;
+        let mut list = cargo();
+        list.current_dir(source_root()).args(["mutants", "--workspace", "--list", "--json"]);
+        let output = run(list.args(["--sharding", "round-robin", "--shard", &self.shard.to_string()]))?;
         let mut mutants: Vec<Mutant> = serde_json::from_slice(&output.stdout).map_err(|_| {
             format!(
                 "cargo-mutants gave no list; if it is missing or older than version 27, run `cargo install cargo-mutants --locked`\n{}",
@@ -166,8 +161,8 @@ impl MutantsArguments {
 
     /// Runs the seeds of each preset, and then the tests. Adds the fingerprint of each run that passes.
     fn judge(&self, planted: &Planted<'_>, fingerprints: &mut Vec<Value>) -> Result<Option<Catch>, String> {
-        for preset in &self.presets {
-            if let Some((fate, how)) = self.hunt(planted, *preset, fingerprints)? {
+        for preset in self.presets.iter().copied().map(preset_name) {
+            if let Some((fate, how)) = self.hunt(planted, &preset, fingerprints)? {
                 return Ok(Some((fate, format!("{preset}: {how}"))));
             }
         }
@@ -177,7 +172,7 @@ impl MutantsArguments {
     fn hunt(
         &self,
         planted: &Planted<'_>,
-        preset: Preset,
+        preset: &str,
         fingerprints: &mut Vec<Value>,
     ) -> Result<Option<Catch>, String> {
         let mut hunt = planted.program(Program::Sim);

@@ -6,12 +6,7 @@ pub(crate) fn run(command: &mut Command) -> Result<Output, String> {
     command.output().map_err(|error| format!("can't run {}: {error}", command.get_program().display()))
 }
 
-/// What a simulator printed, whether its runs passed or failed.
-pub(crate) fn verdict(command: &mut Command) -> Result<String, String> {
-    verdict_of(&run(command)?)
-}
-
-/// The same for a simulator that has ended. One that was killed, or refused its work, has proved nothing.
+/// What a simulator printed, whether its runs passed or failed. One that was killed, or refused its work, has proved nothing.
 pub(crate) fn verdict_of(Output { status, stdout, stderr }: &Output) -> Result<String, String> {
     if !matches!(status.code(), Some(0 | 3..=9)) {
         return Err(format!("the simulator gave no verdict ({status}) {}", String::from_utf8_lossy(stderr)));

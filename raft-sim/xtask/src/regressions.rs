@@ -4,7 +4,7 @@
 //! reaches its defect.
 
 pub(crate) mod records;
-pub(crate) mod renewal;
+mod renewal;
 
 use std::num::NonZeroUsize;
 use std::sync::Mutex;
@@ -15,9 +15,9 @@ use raft_sim_cli::shared::{EXIT_OK, out, parse_duration};
 use raft_sim_oracles::failure::FailureKind;
 use raft_sim_world::seeds::cores;
 
-use crate::catalogue::{Catalogue, Simulator};
+use crate::catalogue::Catalogue;
 use crate::hunt::{Hunter, Outcome, outcome};
-use crate::workspace::{Planted, Program, Rejected, Workspace};
+use crate::workspace::{Planted, Workspace};
 use records::{Record, Records};
 
 /// Which plans to check or renew.
@@ -41,44 +41,35 @@ pub(crate) fn main(arguments: &RegressionsArguments) -> Result<u8, String> {
     let catalogue = Catalogue::of_checkout()?;
     let records = Records::of_checkout(&catalogue)?;
     let selected = records.select(&arguments.names)?;
-    let (mut due, mut wanted) = (Vec::new(), Vec::new());
-    for record in &selected {
-        let Some(bug) = &record.bug else { continue };
-        let mut programs = vec![record.simulator().program()];
-        programs.extend((arguments.renew && record.simulator() == Simulator::Sim).then_some(Program::Xtask));
-        wanted.push((catalogue.select(std::slice::from_ref(bug))?[0].number, programs));
-        due.push((record, bug));
-    }
+    let due = Vec::from_iter(
+        selected.iter().filter_map(|record| Some((record, catalogue.named(&record.bug).ok()?))),
+    );
     if due.is_empty() {
         return Err("none of these plans has a bug, so nothing would be checked".to_owned());
     }
     let workspace = Workspace::new("bugs")?;
-    let programs: Vec<_> = wanted.iter().flat_map(|(_, programs)| programs.clone()).collect();
-    let build = catalogue.build(&workspace, &programs)?;
-    let (hunter, progress) = (Hunter::new(build.control()), Mutex::new((records, 0)));
-    build.for_each(&wanted, arguments.jobs.map_or_else(cores, NonZeroUsize::get), &|place, planted| {
-        let (record, bug) = due[place];
-        let verdict = match planted {
-            Ok(planted) => arguments.examine(record, planted, &hunter)?,
-            Err(Rejected(reason)) => Err(format!("cannot be planted: {}", reason.trim_end())),
-        };
-        let (records, failed) = &mut *progress.lock().expect("no hunt panics");
-        match verdict {
-            Ok(rule) => {
-                out!("{}\t{bug}\t{rule}", record.plan);
-                records.set_rule(&record.plan, rule)?;
+    let wanted = Vec::from_iter(due.iter().map(|(record, bug)| (bug.number, record.simulator().program())));
+    let build = catalogue.build(&workspace, &wanted)?;
+    let (hunter, records) = (Hunter::new(build.control()), Mutex::new(records));
+    let catches =
+        build.map(&wanted, arguments.jobs.map_or_else(cores, NonZeroUsize::get), &|place, planted| {
+            let (record @ Record { plan, bug }, _) = due[place];
+            let verdict = match planted {
+                Ok(planted) => arguments.examine(record, planted, &hunter)?,
+                Err(reason) => Err(format!("cannot be planted: {reason}")),
+            };
+            match &verdict {
+                Ok(rule) => {
+                    out!("{plan}\t{bug}\t{rule}");
+                    records.lock().expect("no hunt panics").set_rule(record, rule)?;
+                }
+                Err(problem) => out!("FAILED {plan}, {bug}: {problem}"),
             }
-            Err(problem) => {
-                out!("FAILED {}, {bug}: {problem}", record.plan);
-                *failed += 1;
-            }
-        }
-        Ok(())
-    })?;
-    let (_, failed) = progress.into_inner().expect("no hunt panics");
-    let (all, without_bug) = (due.len(), selected.len() - due.len());
-    out!("{} of {all} plans catch their bug; {without_bug} more have none", all - failed);
-    Ok(if failed == 0 { EXIT_OK } else { FailureKind::Gate.exit_code() })
+            Ok(verdict.is_ok())
+        })?;
+    let (caught, all) = (catches.iter().filter(|is_caught| **is_caught).count(), due.len());
+    out!("{caught} of {all} plans catch their bug; {} more have none", selected.len() - all);
+    Ok(if caught == all { EXIT_OK } else { FailureKind::Gate.exit_code() })
 }
 
 impl RegressionsArguments {

@@ -5,6 +5,8 @@ use std::process::{Command, ExitStatus, Output, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
+use raft_sim_world::seeds::cores;
+
 /// The address space of the program, in KiB for each core. A hunt needs a tenth of it.
 const MEMORY_KIB_MAX: usize = 2 << 20;
 
@@ -74,9 +76,8 @@ pub(super) fn run_limited(command: &Command, time_max: Duration) -> Result<Limit
 
 /// A shell with a limit on its memory, whose script gets the command as its arguments.
 fn limited(command: &Command, script: &str) -> Command {
-    let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     let mut shell = Command::new("sh");
-    shell.arg("-c").arg(format!("ulimit -c 0; ulimit -v {}; {script}", MEMORY_KIB_MAX * cores));
+    shell.arg("-c").arg(format!("ulimit -c 0; ulimit -v {}; {script}", MEMORY_KIB_MAX * cores()));
     shell.arg(command.get_program()).args(command.get_args());
     shell.envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))));
     if let Some(folder) = command.get_current_dir() {

@@ -1,4 +1,4 @@
-//! `with`: runs any command of the simulator on a core that one record has changed.
+//! `with`: runs any command of the simulator, or the model checker, on a core that one record has changed.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -8,7 +8,7 @@ use clap::Args;
 use raft_sim_oracles::failure::FailureKind;
 
 use crate::catalogue::Catalogue;
-use crate::workspace::Workspace;
+use crate::workspace::{Program, Workspace};
 
 /// The record, and the command.
 #[derive(Args, Clone, Debug)]
@@ -18,19 +18,22 @@ pub(crate) struct WithArguments {
     from: Option<PathBuf>,
     /// The name of the record, as in B27
     name: String,
-    /// The arguments of `cargo sim`, as in: replay 0
+    /// The arguments of `cargo sim`, as in `replay 0`, or `explore` and its arguments; `explore` alone checks the model that the record names
     #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
     command: Vec<OsString>,
 }
 
 pub(crate) fn main(WithArguments { from, name, command }: &WithArguments) -> Result<u8, String> {
     let catalogue = from.as_deref().map_or_else(Catalogue::of_checkout, Catalogue::read)?;
-    let mut selected = catalogue.select(std::slice::from_ref(name))?.into_iter();
-    let bug =
-        selected.find(|bug| bug.name == *name).ok_or(format!("{name} is a simulator; name one record"))?;
+    let bug = catalogue.named(name)?;
+    let (program, mut command) =
+        (if command[0] == "explore" { Program::Xtask } else { Program::Sim }, command.clone());
+    if command == ["explore"] {
+        command.extend(bug.model.iter().flat_map(|model| model.split(' ')).map(OsString::from));
+    }
     let workspace = Workspace::new("with")?;
     let change = workspace.sources()?.apply(&bug.edits).map_err(|error| format!("{name}: {error}"))?;
-    let status = Command::new(workspace.build_simulator(&change)?).args(command).status();
+    let status = Command::new(workspace.build_alone(&change, program)?).args(command).status();
     let code = status.map_err(|error| format!("can't run the simulator: {error}"))?.code();
     Ok(code.and_then(|code| code.try_into().ok()).unwrap_or(FailureKind::Panic.exit_code()))
 }

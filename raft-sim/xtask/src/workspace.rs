@@ -1,9 +1,8 @@
-//! A copy of the source in which the core is changed on purpose, and the programs that are built from it. `matrix`, `bugs`,
-//! `mutants` and `coverage` use it.
+//! A copy of the source in which the core is changed on purpose, and the programs that are built from it.
 
 mod switches;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -35,10 +34,6 @@ pub(super) const CRATES: [&str; 3] = ["raft-core/src", "raft-core/groups/src", "
 /// A change of the source: the new texts of files, by their paths from the root.
 pub(super) type Change = BTreeMap<String, String>;
 
-/// Why a change does not apply or does not compile.
-#[derive(Clone)]
-pub(super) struct Rejected(pub(super) String);
-
 /// A program that can be built from the copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Program {
@@ -46,8 +41,8 @@ pub(super) enum Program {
     Xtask,
 }
 
-/// Receives the position of a change in the list of wanted ones, and its programs.
-type Visit<'a> = &'a (dyn Fn(usize, Result<&Planted<'_>, &Rejected>) -> Result<(), String> + Sync);
+/// Receives the position of a change in the list of wanted ones, and its programs or the reason why it does not apply or compile.
+type Visit<'a, T> = &'a (dyn Fn(usize, Result<&Planted<'_>, &str>) -> Result<T, String> + Sync);
 
 /// The copy of the source, and its builds.
 pub(super) struct Workspace {
@@ -61,10 +56,10 @@ pub(super) struct Workspace {
 /// The one build that has all changes which can be behind a switch.
 pub(super) struct Build<'a> {
     workspace: &'a Workspace,
-    /// By their numbers. A change that does not apply is empty.
-    changes: Vec<Change>,
-    /// By number of the change. The changes that are not here need a build of their own.
-    switches: BTreeMap<usize, Result<(), Rejected>>,
+    /// By their numbers. A change that does not apply, or does not compile behind its switch, has the reason instead.
+    changes: Vec<Result<Change, String>>,
+    /// The numbers of the changes that cannot be behind a switch, and so need a build of their own.
+    unswitched: BTreeSet<usize>,
 }
 
 /// The programs with one change, or with none.
@@ -131,22 +126,16 @@ impl Workspace {
     /// Builds the programs with as many of the changes as possible.
     pub(super) fn build(
         &self,
-        changes: Vec<Result<Change, Rejected>>,
+        changes: Vec<Result<Change, String>>,
         programs: &[Program],
     ) -> Result<Build<'_>, String> {
         let fits = |(file, text): (&String, &String)| {
             CRATES.iter().any(|folder| file.starts_with(folder))
                 && self.read(file).is_ok_and(|original| switches::is_switchable(&original, text))
         };
-        let mut build = Build { workspace: self, changes: Vec::new(), switches: BTreeMap::new() };
-        for (number, change) in changes.into_iter().enumerate() {
-            let switch = match &change {
-                Ok(change) => change.iter().all(fits).then_some(Ok(())),
-                Err(rejected) => Some(Err(rejected.clone())),
-            };
-            build.switches.extend(switch.map(|switch| (number, switch)));
-            build.changes.push(change.unwrap_or_default());
-        }
+        let needs_build = |number: &usize| changes[*number].iter().any(|change| !change.iter().all(fits));
+        let unswitched = (0..changes.len()).filter(needs_build).collect();
+        let mut build = Build { workspace: self, changes, unswitched };
         // Each further round has fewer changes.
         while !build.try_it(programs)? {}
         Ok(build)
@@ -155,15 +144,13 @@ impl Workspace {
     /// Builds the unchanged simulator with a counter for each region of its source.
     pub(super) fn build_counting(&mut self) -> Result<PathBuf, String> {
         self.flags = "--cap-lints allow -C instrument-coverage";
-        self.build_simulator(&Change::new())
+        self.build_alone(&Change::new(), Program::Sim)
     }
 
-    /// Builds the simulator with one change, and without switches.
-    pub(super) fn build_simulator(&self, change: &Change) -> Result<PathBuf, String> {
-        let built = self.build_programs(change, &[Program::Sim])?;
-        built
-            .map(|folder| Program::Sim.path(&folder))
-            .map_err(|errors| format!("the source does not compile:\n{}", Rejected::by(&errors[0]).0))
+    /// Builds a program with one change, and without switches.
+    pub(super) fn build_alone(&self, change: &Change, program: Program) -> Result<PathBuf, String> {
+        let folder = self.build_programs(change, &[program])?.map_err(|errors| does_not_compile(&errors))?;
+        Ok(program.path(&folder))
     }
 
     fn read(&self, file: &str) -> Result<String, String> {
@@ -190,12 +177,7 @@ impl Workspace {
                 arguments.extend(["--bin", program.name()]);
             }
         }
-        Ok(match self.compile(&arguments)? {
-            Ok(built) => {
-                Ok(built.first().and_then(|it| it.parent()).ok_or("cargo built no program")?.to_owned())
-            }
-            Err(errors) => Err(errors),
-        })
+        Ok(self.compile(&arguments)?.map(|built| built[0].with_file_name("")))
     }
 
     /// Runs cargo in the copy. Returns the programs that it built, or the errors of the compiler, of which there is one at least.
@@ -233,48 +215,41 @@ impl<'a> Build<'a> {
         Planted { workspace: self.workspace, programs: self.workspace.folder.clone(), switch: None }
     }
 
-    /// Whether a change needs no build of its own.
-    pub(super) fn is_switched(&self, number: usize) -> bool {
-        self.switches.contains_key(&number)
-    }
-
-    /// Visits the `wanted` changes, each given by its number and the programs that it needs. Those behind a switch come first, `jobs`
-    /// at a time. Each of the others is then built and visited alone.
-    pub(super) fn for_each(
+    /// Visits the `wanted` changes, each given by its number and the program that it needs, and collects the results. The changes behind
+    /// a switch come first, `jobs` at a time. Each of the others is then built and visited alone.
+    pub(super) fn map<T: Send>(
         &self,
-        wanted: &[(usize, Vec<Program>)],
+        wanted: &[(usize, Program)],
         jobs: usize,
-        visit: Visit<'_>,
-    ) -> Result<(), String> {
-        let visit_switched = |place: u64| {
-            let number = wanted[place as usize].0;
-            let planted = Planted { switch: Some(number), ..self.control() };
-            self.switches
-                .get(&number)
-                .map_or(Ok(()), |built| visit(place as usize, built.as_ref().map(|()| &planted)))
+        visit: Visit<'_, T>,
+    ) -> Result<Vec<T>, String> {
+        let (alone, switched): (Vec<usize>, Vec<usize>) =
+            (0..wanted.len()).partition(|place| self.unswitched.contains(&wanted[*place].0));
+        let visit_place = |place: usize| {
+            let (number, program) = wanted[place];
+            match &self.changes[number] {
+                Err(reason) => visit(place, Err(reason)),
+                Ok(change) if self.unswitched.contains(&number) => {
+                    match self.workspace.build_programs(change, &[program])? {
+                        Ok(programs) => visit(place, Ok(&Planted { programs, ..self.control() })),
+                        Err(errors) => visit(place, Err(rendered(&errors[0]))),
+                    }
+                }
+                Ok(_) => visit(place, Ok(&Planted { switch: Some(number), ..self.control() })),
+            }
         };
-        let mut visited = Ok(());
-        sweep(jobs, 0..wanted.len() as u64, &visit_switched, &Result::is_err, &mut |result| visited = result);
-        visited?;
-        for (place, (number, programs)) in wanted.iter().enumerate() {
-            if self.is_switched(*number) {
-                continue;
-            }
-            match self.workspace.build_programs(&self.changes[*number], programs)? {
-                Ok(programs) => visit(place, Ok(&Planted { programs, ..self.control() }))?,
-                Err(errors) => visit(place, Err(&Rejected::by(&errors[0])))?,
-            }
-        }
-        Ok(())
+        let (visit_switched, mut results) = (|at: u64| visit_place(switched[at as usize]), Vec::new());
+        sweep(jobs, 0..switched.len() as u64, &visit_switched, &Result::is_err, &mut |it| results.push(it));
+        results.into_iter().chain(alone.into_iter().map(visit_place)).collect()
     }
 
     /// Builds with all switches that are left. Returns false if the compiler rejected some more of them.
     fn try_it(&mut self, programs: &[Program]) -> Result<bool, String> {
         let roots = CRATES.map(|folder| format!("{folder}/lib.rs"));
         let mut versions = BTreeMap::from(roots.each_ref().map(|root| (root, BTreeMap::new())));
-        for (number, _) in self.switches.iter().filter(|(_, built)| built.is_ok()) {
-            for (file, text) in &self.changes[*number] {
-                versions.entry(file).or_default().insert(*number, text.as_str());
+        for (number, change) in self.changes.iter().enumerate() {
+            for (file, text) in change.iter().flatten().filter(|_| !self.unswitched.contains(&number)) {
+                versions.entry(file).or_default().insert(number, text.as_str());
             }
         }
         let (mut files, mut all) = (BTreeMap::new(), Change::new());
@@ -303,21 +278,27 @@ impl<'a> Build<'a> {
         };
         let blame = |error: &Value| {
             let spans = error["spans"].as_array()?.iter();
-            Some((spans.filter(|span| span["is_primary"] == true).find_map(owner)?, Err(Rejected::by(error))))
+            Some((
+                spans.filter(|span| span["is_primary"] == true).find_map(owner)?,
+                rendered(error).to_owned(),
+            ))
         };
         let blamed: Vec<_> = errors.iter().filter_map(blame).collect();
         if blamed.is_empty() {
-            return Err(format!("the source does not compile:\n{}", Rejected::by(&errors[0]).0));
+            return Err(does_not_compile(&errors));
         }
-        self.switches.extend(blamed);
+        blamed.into_iter().for_each(|(number, reason)| self.changes[number] = Err(reason));
         Ok(false)
     }
 }
 
-impl Rejected {
-    fn by(error: &Value) -> Rejected {
-        Rejected(error["rendered"].as_str().unwrap_or_default().to_owned())
-    }
+fn does_not_compile(errors: &[Value]) -> String {
+    format!("the source does not compile:\n{}", rendered(&errors[0]))
+}
+
+/// An error of the compiler, as it prints it.
+fn rendered(error: &Value) -> &str {
+    error["rendered"].as_str().unwrap_or_default().trim_end()
 }
 
 impl Planted<'_> {
@@ -331,17 +312,11 @@ impl Planted<'_> {
         self.workspace.tree()
     }
 
-    /// Whether it is the same program as the control.
-    pub(super) fn is_switched(&self) -> bool {
-        self.switch.is_some()
-    }
-
     /// The test programs of the core. They are built when they are first asked for.
     pub(super) fn core_tests(&self) -> Result<Vec<Command>, String> {
         let built =
             self.workspace.compile(&["test", "-p", "raft-core", "--tests", "--test", "types", "--no-run"])?;
-        let mut programs =
-            built.map_err(|errors| format!("the tests do not compile:\n{}", Rejected::by(&errors[0]).0))?;
+        let mut programs = built.map_err(|errors| does_not_compile(&errors))?;
         programs.sort();
         Ok(programs.iter().map(|program| self.command(program)).collect())
     }

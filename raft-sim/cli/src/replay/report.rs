@@ -5,49 +5,30 @@ use std::path::Path;
 
 use raft_sim_inspect::shrink::place;
 use raft_sim_inspect::story::{Fact, Story};
-use raft_sim_world::run::{RunReport, WorldKind};
+use raft_sim_world::run::RunReport;
 use raft_sim_world::trace::plain;
 
 use super::ReplayArguments;
-use crate::layout::{group, item, wrap};
+use crate::layout::{group, wrap};
 use crate::output::quoted;
-use crate::summary::verdict;
-use crate::{floors, hint, out, overview};
+use crate::{hint, out, overview};
 
 pub(super) fn print(report: &RunReport, arguments: &ReplayArguments) {
-    out!("{}", headline(report));
+    out!("{}", report.headline());
     if arguments.details {
         out!("{}", counters(report));
     }
-    let is_of_walks = report.trace.world.kind == WorldKind::Replica;
     let next = next_steps(report, arguments).join("\n");
     match Story::of(report) {
         Some(story) if arguments.details => out!("{story}\n{next}"),
         Some(story) => out!("{}\n\n{next}", evidence(report, &story).join("\n")),
-        None if !is_of_walks => out!("{next}"),
         None => {
             let counts = report.counts.to_map();
-            let reached = floors::measured().filter(|(name, _)| counts.contains_key(name)).count();
-            let coverage =
-                format!("{reached} of {} effects and situations reached", floors::measured().count());
-            out!("{}", overview::faults(&Vec::from_iter(counts)).join("\n"));
-            out!("{}\n", item("coverage", &coverage));
+            let faults = overview::faults(&|name| counts.get(name).copied().unwrap_or(0));
             let verdict = report.failure_line().map_or("ok".to_owned(), |line| hint::failed_line(&line));
-            out!("{next}\n\n{verdict}");
+            out!("{}\n\n{next}\n\n{verdict}", faults.join("\n"));
         }
     }
-    if !is_of_walks {
-        out!("\n{}\nfingerprint {:016x}", verdict(report), report.fingerprint);
-    }
-}
-
-/// The size of the run.
-pub(crate) fn headline(report: &RunReport) -> String {
-    if report.trace.world.kind == WorldKind::Replica {
-        return report.headline().to_string();
-    }
-    let (done, refused, unknown) = report.operations();
-    format!("requests: {done} done, {refused} refused, {unknown} with an unknown outcome\n")
 }
 
 /// A line for each counter that is not zero.

@@ -6,10 +6,10 @@ use std::ops::Range;
 use raft_sim_oracles::failure::FailureKind;
 use raft_sim_world::counts;
 
-use super::Totals;
-use crate::failures::alike;
-use crate::layout::{LINES_MAX, amount, group, item, span, wrap};
-use crate::{EXIT_OK, Preset, hint, out, overview};
+use super::{KNOWN, Total, Totals};
+use crate::failures::by_rule;
+use crate::layout::{LINES_MAX, amount, group, item, span};
+use crate::{EXIT_OK, hint, out, overview};
 
 /// Ways of failing that are printed in full; the others are only counted.
 const FAILURES_SHOWN: usize = 5;
@@ -31,14 +31,6 @@ impl Totals {
     pub(crate) fn conclude(&self, occasion: &Occasion) -> u8 {
         let (seconds, tenths) = (self.milliseconds / 1_000, self.milliseconds % 1_000 / 100);
         out!("{} seeds in {seconds}.{tenths} s, {}", group(self.seeds), occasion.how);
-        if hint::preset() != Preset::Replica {
-            self.print_counted(occasion.details);
-            if self.failures.is_empty() && occasion.seeds.is_some() && !self.is_conclusive() {
-                out!("gate: every run was exempt from a rule or ended by a known defect; run more seeds");
-                return FailureKind::Gate.exit_code();
-            }
-            return self.worst().map_or(EXIT_OK, FailureKind::exit_code);
-        }
         if occasion.details {
             self.print_tables();
         }
@@ -65,7 +57,7 @@ impl Totals {
 
     fn overview(&self, occasion: &Occasion, missed: usize) -> Vec<String> {
         let rate = |count: u64| amount(count.saturating_mul(1_000) / self.milliseconds.max(1));
-        let times = |name| self.counter(name).times;
+        let times = |name: &str| self.counter(name).times;
         let size = format!(
             "{} events, {} elections, {} client operations, {} of simulated time",
             amount(self.events.sum()),
@@ -76,10 +68,13 @@ impl Totals {
         let (events, faster) = (rate(self.events.sum()), rate(self.virtual_seconds));
         let speed = format!("{events} events a second, {faster} times as fast as real time");
         let mut lines = vec![item("size", &size), item("speed", &speed)];
-        let counts = self.counters.iter().map(|(name, total)| (name.as_str(), total.times));
-        lines.extend(overview::faults(&Vec::from_iter(counts)));
+        lines.extend(overview::faults(&times));
         lines.push(item("coverage", &self.coverage(occasion, missed)));
-        lines.extend(self.known_defects().map(|defects| item("known", &defects)));
+        for (name, Total { seeds, first_seed, .. }) in &self.counters {
+            if let Some((defect, first)) = name.strip_prefix(KNOWN).zip(*first_seed) {
+                lines.push(item("known", &format!("{defect} ({seeds} of the seeds, first {first})")));
+            }
+        }
         lines.extend(occasion.other_build.iter().map(|build| {
             item(
                 "build",
@@ -94,22 +89,22 @@ impl Totals {
         let due = self.targets().filter(|(_, share, per_mille)| share.floor(*per_mille) > 0).count();
         let verdict = match (&occasion.seeds, missed, due) {
             (None, ..) => "minimums apply once all shards are merged".to_owned(),
-            (Some(_), 0, 0) => "too few seeds for a minimum".to_owned(),
+            (Some(_), 0, 0) => "no minimum applies to these seeds".to_owned(),
             (Some(_), 0, _) => format!("all {due} minimums for this many seeds are met"),
             (Some(_), ..) => format!("BELOW THE MINIMUM in {missed} (--details lists all)"),
         };
         format!("{reached} of {} effects and situations reached; {verdict}", self.targets().count())
     }
 
-    pub(super) fn failed(&self, details: bool) -> Vec<String> {
-        let ways = alike(&self.failures);
+    fn failed(&self, details: bool) -> Vec<String> {
+        let ways = by_rule(&self.failures);
         let failed = group(self.failures.len() as u64);
         let number = if ways.len() == 1 { "one way".to_owned() } else { format!("{} ways", ways.len()) };
         let mut lines = vec![format!("{failed} of {} seeds failed, in {number}", group(self.seeds))];
-        let (shown, lines_each) = if details { (ways.len(), usize::MAX) } else { (FAILURES_SHOWN, 1) };
-        for way in ways.iter().take(shown) {
-            lines.push(format!("  {}", hint::failed_line(&way.cheapest.line)));
-            lines.extend(way.others().map(|others| wrap("    ", &others, lines_each)));
+        let shown = if details { ways.len() } else { FAILURES_SHOWN };
+        for (cheapest, others) in ways.iter().take(shown) {
+            lines.push(format!("  {}", hint::failed_line(&cheapest.line)));
+            lines.extend((*others > 0).then(|| format!("    and {others} more like it")));
         }
         if ways.len() > shown {
             lines.push(format!("  and {} more ways", ways.len() - shown));

@@ -5,13 +5,19 @@ use std::process::Command;
 
 use serde::Deserialize;
 
-use crate::process::{printed, verdict};
+use crate::process::{printed, run, verdict_of};
 
 /// The line and the column at which a region begins.
 pub(super) type Place = (u32, u32);
 
-/// For each file, its regions and whether they were executed.
-type Files = Vec<(String, Vec<(Place, bool)>)>;
+/// A region of the source in one run.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Region {
+    /// Its path from the folder of the sources.
+    pub(super) file: String,
+    pub(super) place: Place,
+    pub(super) is_executed: bool,
+}
 
 /// The folder of the programs. They must be those of the compiler: the format of counters changes with LLVM.
 pub(super) struct Tools(PathBuf);
@@ -39,52 +45,43 @@ impl Tools {
         let rustc = std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());
         let libraries = printed(Command::new(rustc).args(["--print", "target-libdir"]))?;
         let tools = Tools(Path::new(libraries.trim()).with_file_name("bin"));
-        printed(tools.command("llvm-cov").arg("--version"))
+        printed(Command::new(tools.0.join("llvm-cov")).arg("--version"))
             .map_err(|_| "llvm-cov is missing; run `rustup component add llvm-tools`".to_owned())?;
         Ok(tools)
     }
 
-    fn command(&self, name: &str) -> Command {
-        Command::new(self.0.join(name))
-    }
-
-    /// Runs a seed, which may fail. `counts` is the stem of the files that this needs.
-    pub(super) fn run(
-        &self,
-        program: &Path,
-        seed: u64,
-        sources: &Path,
-        counts: &Path,
-    ) -> Result<Files, String> {
-        let (raw, indexed) = (counts.with_extension("profraw"), counts.with_extension("profdata"));
-        let mut run = Command::new(program);
-        run.args(["run", "--jobs", "1", "--seeds", &format!("{seed}..{}", seed + 1)]);
-        verdict(run.env("LLVM_PROFILE_FILE", &raw))?;
-        printed(
-            self.command("llvm-profdata").args(["merge", "--sparse", "--output"]).args([&indexed, &raw]),
-        )?;
-        let mut export = self.command("llvm-cov");
-        export.args([
-            "export",
-            "--skip-functions",
-            "--skip-expansions",
-            "--num-threads=1",
-            "--instr-profile",
-        ]);
-        regions(printed(export.args([&indexed, program, sources]))?.as_bytes(), sources)
+    /// Runs a seed, which may fail. It has a process of its own, because a process has only one counter for each region.
+    pub(super) fn run(&self, program: &Path, seed: u64, sources: &Path) -> Result<Vec<Region>, String> {
+        let [raw, indexed] =
+            ["profraw", "profdata"].map(|kind| program.with_file_name(format!("{seed}.{kind}")));
+        let [mut merge, mut export] =
+            ["llvm-profdata", "llvm-cov"].map(|name| Command::new(self.0.join(name)));
+        let mut simulator = Command::new(program);
+        simulator.args(["run", "--jobs", "1", "--seeds", &format!("{seed}..{}", seed + 1)]);
+        verdict_of(&run(simulator.env("LLVM_PROFILE_FILE", &raw))?)?;
+        printed(merge.args(["merge", "--sparse", "--output"]).args([&indexed, &raw]))?;
+        export.args(["export", "--skip-functions", "--skip-expansions", "--num-threads=1"]);
+        let exported = printed(export.arg("--instr-profile").args([&indexed, program, sources]));
+        // A file that stays only takes space.
+        let _ = [raw, indexed].map(std::fs::remove_file);
+        regions(exported?.as_bytes(), sources)
     }
 }
 
-fn regions(export: &[u8], sources: &Path) -> Result<Files, String> {
+fn regions(export: &[u8], sources: &Path) -> Result<Vec<Region>, String> {
     let Export { data: [data] } = serde_json::from_slice(export)
         .map_err(|error| format!("llvm-cov has printed something else: {error}"))?;
-    let of_file = |File { filename, segments }| {
-        let name = filename.strip_prefix(sources).ok()?.to_string_lossy().replace('\\', "/");
-        let starts =
-            segments.into_iter().filter(|(.., counts, begins, is_gap)| *counts && *begins && !is_gap);
-        Some((name, starts.map(|(line, column, count, ..)| ((line, column), count > 0)).collect()))
-    };
-    Ok(data.files.into_iter().filter_map(of_file).collect())
+    let mut regions = Vec::new();
+    for File { filename, segments } in data.files {
+        let Ok(file) = filename.strip_prefix(sources) else { continue };
+        for (line, column, count, has_count, begins, is_gap) in segments {
+            if has_count && begins && !is_gap {
+                let file = file.to_string_lossy().replace('\\', "/");
+                regions.push(Region { file, place: (line, column), is_executed: count > 0 });
+            }
+        }
+    }
+    Ok(regions)
 }
 
 #[cfg(test)]
@@ -96,7 +93,10 @@ mod tests {
         let export = br#"{"data":[{"files":[
             {"filename":"/core/raft/log.rs","segments":[[1,5,3,true,true,false],[2,9,0,true,true,false],[2,20,3,true,false,false],[4,1,0,false,false,false]]},
             {"filename":"/other.rs","segments":[[1,5,3,true,true,false]]}]}]}"#;
-        let files = regions(export, Path::new("/core")).unwrap();
-        assert_eq!(files, [("raft/log.rs".to_owned(), vec![((1, 5), true), ((2, 9), false)])]);
+        let region = |place, is_executed| Region { file: "raft/log.rs".to_owned(), place, is_executed };
+        assert_eq!(
+            regions(export, Path::new("/core")).unwrap(),
+            [region((1, 5), true), region((2, 9), false)]
+        );
     }
 }

@@ -7,32 +7,25 @@
 //! - `unverified:` The plan passes even with its defect put back, and a short search found no replacement.
 
 use std::fs;
-use std::path::{Path, PathBuf};
-
-use raft_sim_cli::shared::{Output, read};
+use std::path::Path;
 
 use crate::catalogue::{Catalogue, Simulator};
-use crate::checkout::source_root;
+use crate::checkout::in_bugs;
+use crate::table::Table;
 
-const HEADER: &str = "plan\tbug\trule or reason";
+const HEADER: [&str; 3] = ["plan", "bug", "rule or reason"];
 
 /// What makes one plan fail.
 #[derive(Clone, Debug)]
 pub(crate) struct Record {
     /// Its path below `regressions/`.
     pub(crate) plan: String,
-    pub(crate) bug: Option<String>,
-    /// The rule that the plan violates with its bug, or the reason why it has no bug.
-    note: String,
+    /// The name of its bug, or `-`.
+    pub(crate) bug: String,
 }
 
 /// One record for each plan.
-pub(crate) struct Records(Vec<Record>);
-
-/// The path of a file in `raft-sim/bugs` of the checkout.
-pub(super) fn in_checkout(name: &str) -> PathBuf {
-    source_root().join("raft-sim/bugs").join(name)
-}
+pub(crate) struct Records(Table<{ HEADER.len() }>);
 
 impl Record {
     pub(crate) fn simulator(&self) -> Simulator {
@@ -47,64 +40,55 @@ impl Record {
 
 impl Records {
     pub(crate) fn of_checkout(catalogue: &Catalogue) -> Result<Records, String> {
-        let (path, bugs) = (in_checkout("regressions.tsv"), catalogue.select(&[])?);
-        let is_bug = |name: &str| bugs.iter().any(|bug| bug.name == name);
-        Records::parse(&read(&path)?, plans_in(&in_checkout("regressions"))?, &is_bug)
-            .map_err(|error| format!("{}: {error}", path.display()))
+        let path = in_bugs("regressions.tsv");
+        let records = Records(Table::open(&path, HEADER)?);
+        let checked = records.check(plans_in(&in_bugs("regressions"))?, catalogue);
+        checked.map(|()| records).map_err(|error| format!("{}: {error}", path.display()))
     }
 
-    /// Also checks that the rows and the `plans` correspond one to one, and that each bug exists.
-    fn parse(text: &str, mut plans: Vec<String>, is_bug: &dyn Fn(&str) -> bool) -> Result<Records, String> {
-        let mut records = Vec::new();
-        for line in text.lines().map(str::trim).filter(|line| !line.is_empty() && *line != HEADER) {
-            let [plan, bug, note] = line.split('\t').collect::<Vec<_>>()[..] else {
-                return Err(format!("`{line}` needs three cells with tabs between them: {HEADER}"));
-            };
-            if plans.extract_if(.., |other| other == plan).count() == 0 {
-                return Err(format!("{plan} does not exist, or has a second row; delete the row"));
+    /// Checks that the rows and the `plans` correspond one to one, and that each bug exists.
+    fn check(&self, mut plans: Vec<String>, catalogue: &Catalogue) -> Result<(), String> {
+        for Record { plan, bug } in self.all() {
+            if plans.extract_if(.., |other| *other == plan).count() == 0 {
+                return Err(format!("{plan} does not exist; delete its row"));
             }
-            if bug != "-" && !is_bug(bug) {
+            if bug != "-" && catalogue.named(&bug).is_err() {
                 return Err(format!("{plan} names the bug {bug}, which planted.toml lacks"));
             }
-            let bug = (bug != "-").then(|| bug.to_owned());
-            records.push(Record { plan: plan.to_owned(), bug, note: note.to_owned() });
         }
-        if !plans.is_empty() {
-            return Err(format!("add a row for {}; see README.md beside this file", plans.join(", ")));
-        }
-        Ok(Records(records))
+        plans
+            .first()
+            .map_or(Ok(()), |plan| Err(format!("add a row for {plan}; see README.md beside this file")))
+    }
+
+    fn all(&self) -> impl Iterator<Item = Record> {
+        self.0.rows().iter().cloned().map(|[plan, bug, _]| Record { plan, bug })
     }
 
     /// The records that these file names, bugs or simulators name. No names select all records.
     pub(crate) fn select(&self, names: &[String]) -> Result<Vec<Record>, String> {
         let is_named = |record: &Record, name: &String| {
             Path::new(&record.plan).file_stem() == Path::new(name).file_stem()
-                || record.bug.as_ref() == Some(name)
+                || record.bug == *name
                 || Simulator::named(name) == Some(record.simulator())
         };
-        if let Some(unknown) = names.iter().find(|name| !self.0.iter().any(|record| is_named(record, name))) {
+        if let Some(unknown) = names.iter().find(|name| !self.all().any(|record| is_named(&record, name))) {
             return Err(format!("no row of regressions.tsv has the plan, bug or simulator {unknown}"));
         }
-        let is_selected = |record: &&Record| names.is_empty() || names.iter().any(|it| is_named(record, it));
-        Ok(self.0.iter().filter(is_selected).cloned().collect())
+        Ok(self
+            .all()
+            .filter(|record| names.is_empty() || names.iter().any(|it| is_named(record, it)))
+            .collect())
     }
 
     /// The plans of this simulator that fail with this bug, named as by [`Record::run`].
     pub(crate) fn runs(&self, bug: &str, simulator: Simulator) -> impl Iterator<Item = String> {
-        let is_for_bug = move |it: &&Record| it.bug.as_deref() == Some(bug) && it.simulator() == simulator;
-        self.0.iter().filter(is_for_bug).map(Record::run)
+        self.all().filter(move |it| it.bug == bug && it.simulator() == simulator).map(|it| it.run())
     }
 
-    /// Rewrites the file, unless it already has this rule.
-    pub(super) fn set_rule(&mut self, plan: &str, rule: String) -> Result<(), String> {
-        let Some(record) = self.0.iter_mut().find(|it| it.plan == plan && it.note != rule) else {
-            return Ok(());
-        };
-        record.note = rule;
-        let text = self.0.iter().fold(format!("{HEADER}\n"), |text, Record { plan, bug, note }| {
-            format!("{text}{plan}\t{}\t{note}\n", bug.as_deref().unwrap_or("-"))
-        });
-        Output::at(&in_checkout("regressions.tsv"))?.write(&text)
+    /// Records the rule that a plan violates with its bug.
+    pub(super) fn set_rule(&mut self, record: &Record, rule: &str) -> Result<(), String> {
+        self.0.put([&record.plan, &record.bug, rule].map(str::to_owned))
     }
 }
 
@@ -130,9 +114,14 @@ mod tests {
 
     const ROWS: &str = "a.json\tB01\tseal\r\n\noutside/b.json\tB01\tfeed\nc.json\t-\ta false alarm\n";
 
-    fn parse(text: &str) -> Result<Records, String> {
-        let plans = ["a.json", "outside/b.json", "c.json"].map(str::to_owned);
-        Records::parse(text, plans.to_vec(), &|bug| bug == "B01")
+    /// Each test has a file of its own, with this name.
+    fn parse(name: &str, text: &str) -> Result<Records, String> {
+        let path = std::env::temp_dir().join(format!("xtask-{name}-{}.tsv", std::process::id()));
+        fs::write(&path, text).unwrap();
+        let records = Table::open(&path, HEADER).map(Records);
+        fs::remove_file(path).unwrap();
+        let plans = ["a.json", "outside/b.json", "c.json"].map(str::to_owned).to_vec();
+        records.and_then(|records| records.check(plans, &Catalogue::of_checkout()?).map(|()| records))
     }
 
     #[test]
@@ -145,18 +134,18 @@ mod tests {
         for (text, words) in [
             (ROWS.replace("a.json\tB01\tseal", ""), "add a row for a.json"),
             (ROWS.replace("a.json", "d.json"), "d.json does not exist"),
-            (ROWS.repeat(2), "a.json does not exist, or has a second row"),
-            (ROWS.replace("B01", "B02"), "B02, which planted.toml lacks"),
-            (ROWS.replace("a false alarm", ""), "needs three cells"),
+            (ROWS.repeat(2), "a.json has a second row"),
+            (ROWS.replace("B01", "B00"), "B00, which planted.toml lacks"),
+            (ROWS.replace("a false alarm", ""), "this is not a row"),
         ] {
-            let error = parse(&text).err().unwrap();
+            let error = parse("refused", &text).err().unwrap();
             assert!(error.contains(words), "{error}");
         }
     }
 
     #[test]
     fn plans_are_selected_by_file_name_bug_or_simulator() {
-        let records = parse(ROWS).unwrap();
+        let records = parse("selected", ROWS).unwrap();
         let select = |name: &str| -> Vec<String> {
             records.select(&[name.to_owned()]).unwrap().into_iter().map(|record| record.plan).collect()
         };

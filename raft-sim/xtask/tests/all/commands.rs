@@ -1,4 +1,4 @@
-//! The flags and refusals of `bugs`, `regressions`, `mutants`, `shares` and `explore`.
+//! The flags and refusals of `with`, `regressions`, `mutants`, `shares` and `explore`.
 
 use std::fs;
 use std::path::Path;
@@ -9,10 +9,9 @@ use crate::program::{folder, xtask};
 fn wrong_usage_is_refused() {
     let folder = folder("usage");
     for (line, words) in [
-        ("bugs NOPE", "no bug is called NOPE; there are A"),
-        ("bugs B01 nothing --explore --shrink 1s", "no bug is called nothing"),
-        ("bugs D09 --explore", "none of these bugs names a model"),
-        ("with groups replay 0", "groups is a simulator"),
+        ("matrix NOPE", "no bug is called NOPE; there are A"),
+        ("with groups replay 0", "no bug is called groups"),
+        ("with B27 explore", "can't run cargo"),
         ("with B27 replay 0 --html x.html", "can't run cargo"),
         ("with --from nothing.toml B27 replay 0", "can't read nothing.toml"),
         ("regressions nothing", "no row of regressions.tsv has the plan, bug or simulator nothing"),
@@ -24,7 +23,7 @@ fn wrong_usage_is_refused() {
             "mutants raft.rs --shard 0/25 --seeds 0..9 --preset replica,groups --no-tests --timeout 60s",
             "can't run cargo",
         ),
-        ("mutants --preset replica,nothing", "possible values: replica, lasting, groups"),
+        ("mutants --preset replica,nothing", "the presets are replica, lasting, groups"),
         ("explore election nothing", "no model is called nothing"),
         ("explore --terms 2", "--voters"),
         ("explore election --voters 2", "cannot be used with"),
@@ -32,15 +31,6 @@ fn wrong_usage_is_refused() {
     ] {
         xtask(&folder, line, 2, words);
     }
-}
-
-#[test]
-fn bugs_lists_the_catalogue() {
-    let folder = folder("list");
-    assert!(xtask(&folder, "bugs --list", 0, "").lines().count() >= 80);
-    assert_eq!(xtask(&folder, "bugs --list B01", 0, "B01  ").lines().count(), 1);
-    assert!(xtask(&folder, "bugs --list speed", 0, "[speed]").lines().all(|line| line.ends_with("[speed]")));
-    assert!(xtask(&folder, "bugs --list groups", 0, "M82  ").lines().all(|line| line.starts_with('M')));
 }
 
 #[test]
