@@ -1,5 +1,6 @@
 //! A counterexample, in words and as a drawing.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use super::history::{OperationId, ProcessId, Stamp};
@@ -46,7 +47,7 @@ impl Counterexample {
     }
 }
 
-/// More lanes than this do not help a reader.
+/// More operations than this do not help a reader.
 const SHOWN_MAX: usize = 16;
 
 impl fmt::Display for Counterexample {
@@ -61,17 +62,10 @@ impl fmt::Display for Counterexample {
         if skipped > 0 {
             writeln!(f, "  ({skipped} earlier operations not drawn)")?;
         }
-        for line in lanes(&self.operations[skipped..]) {
-            writeln!(f, "  {line}")?;
-        }
-        writeln!(f)?;
-        for shown in &self.operations[skipped..] {
-            let returned = shown.returned.map_or_else(|| "never".to_owned(), |at| at.to_string());
-            writeln!(
-                f,
-                "  {} process {}: {} (called {}, returned {returned})",
-                shown.id, shown.process, shown.text, shown.call
-            )?;
+        let drawn = &self.operations[skipped..];
+        for (ShownOperation { id, process, call, returned, text, .. }, bar) in drawn.iter().zip(bars(drawn)) {
+            let returned = returned.map_or_else(|| "never".to_owned(), |at| at.to_string());
+            writeln!(f, "  {bar} {id} process {process}: {text} (called {call}, returned {returned})")?;
         }
         if self.others > 0 {
             writeln!(
@@ -84,55 +78,19 @@ impl fmt::Display for Counterexample {
     }
 }
 
-/// One lane for each process, with time from left to right. Only the order of the events is to scale.
-fn lanes(operations: &[ShownOperation]) -> Vec<String> {
-    let mut events: Vec<(u32, usize)> = Vec::new();
-    for (index, shown) in operations.iter().enumerate() {
-        events.push((shown.positions.0, index));
-        if shown.positions.1 != NEVER {
-            events.push((shown.positions.1, index));
-        }
-    }
-    events.sort_unstable();
-    let mut columns = vec![(0usize, None); operations.len()];
-    let mut column = 0;
-    for (position, index) in events {
-        let shown = &operations[index];
-        if position == shown.positions.0 {
-            columns[index].0 = column;
-        } else {
-            column = column.max(columns[index].0 + shown.text.chars().count() + 3);
-            columns[index].1 = Some(column);
-        }
-        column += 2;
-    }
-    let mut processes: Vec<ProcessId> = operations.iter().map(|shown| shown.process).collect();
-    processes.sort_unstable();
-    processes.dedup();
-    let width = processes.iter().map(|process| process.to_string().len()).max().unwrap_or(0);
-    let lane = |process: &ProcessId| {
-        let mut line = format!("process {:>width$}  ", process.to_string());
-        let start = line.chars().count();
-        for (shown, (from, to)) in operations.iter().zip(&columns) {
-            if shown.process != *process {
-                continue;
-            }
-            let padding = (start + from).saturating_sub(line.chars().count());
-            line.push_str(&" ".repeat(padding));
-            line.push_str("|-");
-            line.push_str(&shown.text);
-            let drawn = shown.text.chars().count() + 2;
-            match to {
-                Some(to) => {
-                    line.push_str(&"-".repeat((to - from).saturating_sub(drawn)));
-                    line.push('|');
-                }
-                None => line.push_str("-->"),
-            }
-        }
-        line
-    };
-    processes.iter().map(lane).collect()
+/// A bar for each operation, with time from left to right. Only the order of the calls and returns is to scale.
+fn bars(operations: &[ShownOperation]) -> impl Iterator<Item = String> {
+    let events = BTreeSet::from_iter(operations.iter().flat_map(|shown| <[u32; 2]>::from(shown.positions)));
+    operations.iter().map(move |&ShownOperation { positions: (call, ret), .. }| {
+        let cell = |&event: &u32| match event {
+            _ if event == call => "|-",
+            NEVER if ret == NEVER => "> ",
+            _ if event == ret => "| ",
+            _ if (call..ret).contains(&event) => "--",
+            _ => "  ",
+        };
+        events.iter().map(cell).collect()
+    })
 }
 
 /// Describes the error as exactly as the operations allow.

@@ -59,7 +59,7 @@ pub use counterexample::{Counterexample, ShownOperation};
 pub use files::{HistoryFile, HistoryModel, InputError, InputProblem, export, export_edn, read_history};
 pub use history::{Event, EventKind, History, HistoryError, OperationId, Outcome, ProcessId, Record, Stamp};
 pub use model::{Access, Call, Model, Register, Seen};
-pub use report::{HistoryStats, Method, PartReport, Report, Verdict, Witness};
+pub use report::{HistoryStats, Report, Verdict, Witness};
 
 use explain::explain;
 use part::{Part, parts};
@@ -97,10 +97,11 @@ pub fn check<M: Model>(mut model: M, history: &History<M::Operation, M::Answer>,
     model.prepare(&calls);
     drop(calls);
     let mut parts = parts(&model, history);
+    let searched = parts.iter().filter(|part| matches!(part.decision, Decision::Open)).count();
     let spent = decide_all(&model, &mut parts, budget);
-    let reports = parts.iter().map(Part::report).collect();
     let verdict = verdict(&model, history, &parts, spent);
-    Report { verdict, parts: reports, stats: HistoryStats::of(history), spent }
+    let parts = parts.into_iter().map(|part| part.name).collect();
+    Report { verdict, parts, searched, stats: HistoryStats::of(history), spent }
 }
 
 /// Decides the parts, or spends the budget. Stops after the round that finds a violation.

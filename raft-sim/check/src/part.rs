@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use super::history::{EventKind, History, OperationId, Outcome, Record, Stamp};
 use super::model::{Call, Model};
 use super::problem::{Decision, NEVER, Op, Problem};
-use super::report::{Method, PartReport};
 use super::search::{Machine, Search, States};
 use super::zones;
 
@@ -14,7 +13,6 @@ pub(crate) struct Part<'a, M: Model> {
     pub(crate) name: String,
     pub(crate) problem: Problem,
     pub(crate) decision: Decision,
-    method: Method,
     calls: Vec<Call<'a, M::Operation, M::Answer>>,
     records: Vec<u32>,
     search: Option<Search>,
@@ -38,14 +36,11 @@ impl<'a, M: Model> Part<'a, M> {
             Op { call, ret, source, read_only, class: 0, access: None }
         });
         let mut problem = Problem::new(ops.collect(), model.register(&calls));
-        let (decision, method) = match zones::decide(&problem) {
-            Some(decision) => (decision, Method::Zones),
-            None => {
-                assign_classes(&mut problem.ops, &calls);
-                (Decision::Open, Method::Search)
-            }
-        };
-        Part { name, problem, decision, method, calls, records, search: None, states: States::default() }
+        let decision = zones::decide(&problem).unwrap_or_else(|| {
+            assign_classes(&mut problem.ops, &calls);
+            Decision::Open
+        });
+        Part { name, problem, decision, calls, records, search: None, states: States::default() }
     }
 
     /// The operation of the history behind the `source` of an operation of the problem.
@@ -93,15 +88,6 @@ impl<'a, M: Model> Part<'a, M> {
         }
         let complete = self.problem.ops.iter().zip(taken).all(|(op, taken)| taken || op.optional());
         assert!(complete, "a witness has every operation that returned");
-    }
-
-    pub(crate) fn report(&self) -> PartReport {
-        PartReport {
-            name: self.name.clone(),
-            operations: self.records.len() as u64,
-            method: self.method,
-            spent: self.spent(),
-        }
     }
 
     /// The configurations that the search saw.

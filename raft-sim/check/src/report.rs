@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::counterexample::Counterexample;
-use super::history::{EventKind, History, OperationId, Outcome, Stamp};
+use super::history::{EventKind, History, OperationId, Outcome};
 
 /// Whether a history is linearizable.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -58,28 +58,6 @@ pub struct Witness {
     pub parts: Vec<(String, Vec<OperationId>)>,
 }
 
-/// The algorithm that checked a part.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Method {
-    /// The fast path for unique values.
-    Zones,
-    /// The general search.
-    Search,
-}
-
-/// The statistics of one independent part of the object, such as a key.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct PartReport {
-    /// Its name, such as the key.
-    pub name: String,
-    /// Its operations, without those that certainly failed.
-    pub operations: u64,
-    /// How it was decided.
-    pub method: Method,
-    /// The configurations that the search saw.
-    pub spent: u64,
-}
-
 /// Statistics that show how much a history can prove. A history without concurrency or without answers passes any
 /// check.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -92,7 +70,7 @@ pub struct HistoryStats {
     pub failed: u64,
     /// Operations of unknown outcome, or still open.
     pub pending: u64,
-    /// The most operations open at one time. An operation of unknown outcome counts until its client gave up.
+    /// The most operations open at one time, in the order of recording. An operation of unknown outcome counts until its client gave up.
     pub concurrency_max: u64,
 }
 
@@ -100,23 +78,9 @@ impl HistoryStats {
     /// Computes the statistics of a history.
     pub fn of<O, A>(history: &History<O, A>) -> HistoryStats {
         let mut stats = HistoryStats { operations: history.len() as u64, ..HistoryStats::default() };
-        let mut last = Stamp::default();
-        let mut events: Vec<(Stamp, EventKind)> = Vec::with_capacity(history.len() * 2);
+        let mut open = 0;
         for event in history.events() {
-            let record = &history.records()[event.id.index()];
-            // The end of a failed or abandoned operation has no stamp. It gets the stamp of the event before it.
-            let at = match (event.kind, &record.outcome) {
-                (EventKind::Invoke, _) => record.call,
-                (EventKind::End, Outcome::Ok { at, .. }) => *at,
-                (EventKind::End, Outcome::Open | Outcome::Failed | Outcome::Unknown) => last.max(record.call),
-            };
-            last = at;
-            events.push((at, event.kind));
-        }
-        events.sort_unstable();
-        let mut open = 0u64;
-        for (_, kind) in events {
-            match kind {
+            match event.kind {
                 EventKind::Invoke => open += 1,
                 EventKind::End => open -= 1,
             }
@@ -148,8 +112,10 @@ impl fmt::Display for HistoryStats {
 pub struct Report {
     /// The verdict.
     pub verdict: Verdict,
-    /// The parts, by name.
-    pub parts: Vec<PartReport>,
+    /// The names of the independent parts of the object, such as its keys.
+    pub parts: Vec<String>,
+    /// How many of the parts needed the general search. The fast path for unique values decided the others.
+    pub searched: usize,
     /// How much the history can prove.
     pub stats: HistoryStats,
     /// The configurations that all searches saw.
@@ -159,14 +125,9 @@ pub struct Report {
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{}", self.stats)?;
-        let zones = self.parts.iter().filter(|part| part.method == Method::Zones).count();
-        let searched = self.parts.len() - zones;
-        writeln!(
-            f,
-            "{} parts: {zones} by zones, {searched} by search ({} configurations)",
-            self.parts.len(),
-            self.spent
-        )?;
+        let (all, Report { searched, spent, .. }) = (self.parts.len(), self);
+        let zones = all.saturating_sub(*searched);
+        writeln!(f, "{all} parts: {zones} by zones, {searched} by search ({spent} configurations)")?;
         match &self.verdict {
             Verdict::Linearizable { .. } => writeln!(f, "linearizable"),
             Verdict::Violation(counterexample) => {

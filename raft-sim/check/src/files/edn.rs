@@ -177,7 +177,7 @@ impl<'a> Reader<'a> {
             };
         }
         if self.rest.starts_with('"') {
-            return self.pattern();
+            return Ok(Edn::Atom(format!("#{}", self.quoted()?)));
         }
         match self.token() {
             var if var.len() > 1 && var.starts_with('\'') => Ok(Edn::Atom(format!("#{var}"))),
@@ -196,16 +196,15 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// A regular expression, whose escapes stay as they are.
-    fn pattern(&mut self) -> Result<Edn, String> {
+    /// A string or a regular expression, with its quotes and its escapes as they are.
+    fn quoted(&mut self) -> Result<&'a str, String> {
         let mut is_escaped = true;
         let end = self.rest.find(|letter| {
             let is_end = letter == '"' && !is_escaped;
             is_escaped = letter == '\\' && !is_escaped;
             is_end
         });
-        let end = end.ok_or("a pattern has no closing quote")?;
-        Ok(Edn::Atom(format!("#{}", self.take(end + 1))))
+        Ok(self.take(end.ok_or("a string has no closing quote")? + 1))
     }
 
     fn elements(&mut self, closing: char, depth: u32) -> Result<Vec<Edn>, String> {
@@ -241,42 +240,19 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// A string has the escapes of JSON. Unlike in JSON, it may also contain control characters, such as line breaks.
     fn text(&mut self) -> Result<Edn, String> {
-        let line = self.line;
-        self.take(1);
-        let mut text = String::new();
-        loop {
-            text += self.take_until(|letter| letter == '"' || letter == '\\');
-            if self.rest.starts_with('"') {
-                self.take(1);
-                return Ok(Edn::Text(text));
+        let mut json = String::new();
+        for letter in self.quoted()?.chars() {
+            if letter < ' ' && json.chars().rev().take_while(|it| *it == '\\').count() % 2 == 0 {
+                json += &format!("\\u{:04x}", u32::from(letter));
+            } else {
+                json.push(letter);
             }
-            let Some(escape) = self.rest.chars().nth(1) else {
-                self.line = line;
-                return Err("a string has no closing quote".to_owned());
-            };
-            text.push(self.escaped(escape)?);
         }
-    }
-
-    /// Reads an escape in a string, of which this is the character after the backslash.
-    fn escaped(&mut self, escape: char) -> Result<char, String> {
-        if escape == 'u' {
-            // A character beyond 16 bits is two escapes.
-            let mut units = std::iter::from_fn(|| {
-                let unit = unit(self.rest.strip_prefix("\\u")?.get(..4)?)?;
-                self.take(6);
-                Some(unit)
-            });
-            let letter = char::decode_utf16(&mut units).next().and_then(Result::ok);
-            return letter.ok_or_else(|| "a `\\u` in a string is no character".to_owned());
-        }
-        let known =
-            [('n', '\n'), ('t', '\t'), ('r', '\r'), ('b', '\u{8}'), ('f', '\u{c}'), ('"', '"'), ('\\', '\\')];
-        let unknown = || format!("a string has the unknown escape `\\{escape}`; write a backslash as `\\\\`");
-        let (_, letter) = known.into_iter().find(|(name, _)| *name == escape).ok_or_else(unknown)?;
-        self.take(2);
-        Ok(letter)
+        let wrong =
+            |_| format!("the string {} has a wrong escape; write a backslash as `\\\\`", short(&json));
+        serde_json::from_str(&json).map(Edn::Text).map_err(wrong)
     }
 
     fn character(&mut self) -> Result<Edn, String> {
@@ -465,6 +441,7 @@ mod tests {
             "#{1 1}",
             "\"a",
             "\"\\q\"",
+            "\"\\\n\"",
             "\"\\ud83d\"",
             "\\name",
             "01",

@@ -5,7 +5,7 @@ use std::assert_matches;
 
 use raft_check::kv::{Answer, KvHistory, KvModel, Operation, Value};
 use raft_check::{
-    Budget, Call, History, HistoryError, HistoryFile, HistoryModel, HistoryStats, Method, Model, OperationId,
+    Budget, Call, History, HistoryError, HistoryFile, HistoryModel, HistoryStats, Model, OperationId,
     ProcessId, Stamp, Verdict, check, export, read_history,
 };
 
@@ -242,10 +242,10 @@ fn unique_values_are_decided_by_zones_and_repeated_ones_are_not() {
     let mut history = KvHistory::new();
     put(&mut history, 0, "a");
     put(&mut history, 0, "b");
-    let method = |history: &KvHistory| check(KvModel::new(), history, Budget::default()).parts[0].method;
-    assert_eq!(method(&history), Method::Zones);
+    let searched = |history: &KvHistory| check(KvModel::new(), history, Budget::default()).searched;
+    assert_eq!(searched(&history), 0);
     put(&mut history, 0, "a");
-    assert_eq!(method(&history), Method::Search);
+    assert_eq!(searched(&history), 1);
 }
 
 #[test]
@@ -258,7 +258,7 @@ fn versions_tell_equal_values_apart() {
     done(&mut history, 1, Operation::get("k"), versioned("a", 3));
     let report = check(KvModel::new(), &history, Budget::default());
     assert!(report.verdict.is_linearizable());
-    assert_eq!(report.parts[0].method, Method::Zones);
+    assert_eq!(report.searched, 0);
     done(&mut history, 1, Operation::get("k"), versioned("a", 1));
     assert!(!legal(&history));
 }
@@ -324,8 +324,7 @@ fn a_model_with_operations_on_several_parts_is_checked_by_connected_components()
     step(&mut history, ('a', 'b', 0), Some((7, 13)));
     let report = check(Bank, &history, Budget::default());
     assert!(report.verdict.is_linearizable());
-    let names: Vec<&str> = report.parts.iter().map(|part| part.name.as_str()).collect();
-    assert_eq!(names, ["a, b", "c, d"]);
+    assert_eq!(report.parts, ["a, b", "c, d"]);
     step(&mut history, ('d', 'c', 0), Some((10, 10)));
     let report = check(Bank, &history, Budget::default());
     assert_eq!(report.verdict.violation().map(|found| found.part.as_str()), Some("c, d"));
@@ -477,13 +476,9 @@ fn a_counterexample_reads_well() {
     process 3's get -> "old" of key k is stale: process 1's put "slow" had already replaced that value.
     Key k: no order exists from 10 on, when #4 returned.
 
-      process 0  |-put "old"-|
-      process 1                |-put "slow"-|
-      process 3                               |-get -> "old"-|
-
-      #0 process 0: put "old" (called 1, returned 2)
-      #1 process 1: put "slow" (called 3, returned 8)
-      #4 process 3: get -> "old" (called 9, returned 10)
+      |-|          #0 process 0: put "old" (called 1, returned 2)
+          |-|      #1 process 1: put "slow" (called 3, returned 8)
+              |-|  #4 process 3: get -> "old" (called 9, returned 10)
     Also called by then: 2 more, which could happen at any time or never without helping.
     "#);
 }
