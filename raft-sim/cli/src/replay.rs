@@ -14,7 +14,6 @@ use raft_sim_inspect::page;
 use raft_sim_oracles::recording;
 use raft_sim_world::header::header;
 use raft_sim_world::run::{RunReport, WorldKind};
-use raft_sim_world::trace::{Kind, Record};
 
 use super::output::{Output, check_distinct};
 use super::{EXIT_OK, EXIT_USAGE, Presets, bundle, checkout, hint, out, parse_seeds};
@@ -36,11 +35,12 @@ pub(crate) struct ReplayArguments {
     /// Print the whole trace, a sentence for each event
     #[arg(long)]
     text: bool,
-    /// Print all counters; after a failure also the state of each node, and the events before it
+    /// Print all counters; after a failure also the events before it
     #[arg(long)]
     details: bool,
-    #[command(flatten)]
-    part: Part,
+    /// Print the trace of only these milliseconds, as in 2000..2100; for multi-Raft, with the messages of all groups
+    #[arg(long, value_name = "A..B", value_parser = parse_milliseconds)]
+    messages: Option<Range<u64>>,
     /// Write the result as one JSON object, like a line of `run --json`
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
@@ -58,29 +58,6 @@ pub(crate) struct ReplayArguments {
     bundle: Option<PathBuf>,
 }
 
-/// The part of the text to print. Each of these prints the text without `--text` too.
-#[derive(Args, Clone, Debug)]
-pub(crate) struct Part {
-    /// Only these nodes, as in 1,3
-    #[arg(long, value_name = "N", value_delimiter = ',', value_parser = clap::value_parser!(u8).range(1..))]
-    node: Vec<u8>,
-    /// Only these kinds: messages, raft, disk, clients, faults
-    #[arg(long, value_name = "KIND", value_delimiter = ',')]
-    kind: Vec<Kind>,
-    /// From this event on
-    #[arg(long, value_name = "EVENT")]
-    from: Option<u64>,
-    /// Up to this event
-    #[arg(long, value_name = "EVENT")]
-    to: Option<u64>,
-    /// Only these milliseconds, as in 2000..2100; for multi-Raft, with the messages of all groups
-    #[arg(long, value_name = "A..B", value_parser = parse_milliseconds)]
-    messages: Option<Range<u64>>,
-    /// Only this many lines from the end of the filtered trace
-    #[arg(long, value_name = "LINES")]
-    last: Option<usize>,
-}
-
 pub(crate) fn main(presets: &Presets, arguments: &ReplayArguments) -> Result<u8, String> {
     let file = Path::new(&arguments.what);
     if let Some(head) = recording::head(file) {
@@ -91,7 +68,7 @@ pub(crate) fn main(presets: &Presets, arguments: &ReplayArguments) -> Result<u8,
     check_distinct(outputs.iter().map(|(path, _)| Some(*path)).chain([Some(file)]))?;
     // A wrong path is reported at once, and not after a long run.
     let files = outputs.iter().map(|(path, _)| Output::at(path)).collect::<Result<Vec<_>, _>>()?;
-    let presets = &Presets { detailed: arguments.part.microseconds().unwrap_or(0..0), ..presets.clone() };
+    let presets = &Presets { detailed: arguments.messages.clone().unwrap_or(0..0), ..presets.clone() };
     let report = presets.trace(&arguments.what)?;
     for (file, (path, format)) in files.iter().zip(outputs) {
         file.write(&format(&report, path)?)?;
@@ -101,9 +78,10 @@ pub(crate) fn main(presets: &Presets, arguments: &ReplayArguments) -> Result<u8,
     }
     report.trace.world.story.iter().for_each(|line| out!("{line}"));
     // The trace of multi-Raft is that of one group, so its story has the messages of all groups.
-    let is_in_story = report.trace.world.kind == WorldKind::Groups && arguments.part.messages.is_some();
-    if arguments.text || (arguments.part.is_wanted() && !is_in_story) {
-        arguments.part.print(&report);
+    if arguments.text || (arguments.messages.is_some() && report.trace.world.kind != WorldKind::Groups) {
+        let times = arguments.messages.clone().unwrap_or(0..u64::MAX);
+        let records = report.trace.records.iter().filter(|record| times.contains(&record.time));
+        records.for_each(|record| out!("{}", report.trace.line(record)));
     }
     report::print(&report, arguments);
     Ok(report.failure.map_or(EXIT_OK, |failure| failure.kind.exit_code()))
@@ -145,45 +123,17 @@ fn history_for(report: &RunReport, file: &Path) -> Result<String, String> {
     Ok(export_edn(&history))
 }
 
+/// Returns the range in microseconds.
 fn parse_milliseconds(text: &str) -> Result<Range<u64>, String> {
-    parse_seeds(text).map_err(|_| "give a range like 2000..2100, whose end is above its start".to_owned())
-}
-
-impl Part {
-    fn is_wanted(&self) -> bool {
-        let Part { node, kind, from, to, messages, last } = self;
-        !node.is_empty() || !kind.is_empty() || from.or(*to).is_some() || messages.is_some() || last.is_some()
-    }
-
-    fn microseconds(&self) -> Option<Range<u64>> {
-        self.messages.as_ref().map(|it| it.start.saturating_mul(1_000)..it.end.saturating_mul(1_000))
-    }
-
-    fn print(&self, report: &RunReport) {
-        let is_part = |record: &&Record| {
-            let is_of_node = record.node.is_some_and(|node| self.node.contains(&node));
-            (self.node.is_empty() || is_of_node)
-                && (self.kind.is_empty() || self.kind.contains(&record.what.kind()))
-                && self.from.is_none_or(|from| record.event >= from)
-                && self.to.is_none_or(|to| record.event <= to)
-                && self.microseconds().is_none_or(|times| times.contains(&record.time))
-        };
-        let shown: Vec<&Record> = report.trace.records.iter().filter(is_part).collect();
-        let skipped = self.last.map_or(0, |last| shown.len().saturating_sub(last));
-        for record in &shown[skipped..] {
-            out!("{}", report.trace.line(record));
-        }
-        if shown.is_empty() {
-            let last = report.trace.records.last().map_or(0, |record| record.event);
-            out!("none of the {last} events matches these filters");
-        }
-    }
+    let range =
+        parse_seeds(text).map_err(|_| "give a range like 2000..2100, whose end is above its start")?;
+    Ok(range.start.saturating_mul(1_000)..range.end.saturating_mul(1_000))
 }
 
 /// Replays the recording of a real node. That needs its state machine, which only its program has.
 fn replay_node(file: &Path, head: &Head, arguments: &ReplayArguments) -> Result<u8, String> {
     let has_output = !arguments.outputs().is_empty() || arguments.bundle.is_some();
-    if has_output || arguments.part.is_wanted() || arguments.details {
+    if has_output || arguments.messages.is_some() || arguments.details {
         return Err("only --text works with a recording".to_owned());
     }
     if head.program != KV {

@@ -1,8 +1,7 @@
-//! Explains why a run failed: the violated rule, the two facts that contradict each other, the state of the nodes at
-//! that moment, and the events that led there.
+//! Explains why a run failed: the violated rule, the two facts that contradict each other, and the events that led
+//! there.
 
 mod evidence;
-mod nodes;
 mod page;
 mod rules;
 
@@ -15,8 +14,6 @@ use raft_sim_world::run::{FailureReport, RunReport};
 use raft_sim_world::trace::{Trace, What, plain};
 
 pub use evidence::Fact;
-pub use nodes::NodeState;
-use nodes::nodes_at;
 pub(crate) use page::StoryOfPage;
 pub use rules::{RULES, Rule, rule_of};
 
@@ -123,10 +120,6 @@ impl fmt::Display for Story<'_> {
         }
         // What is found at the end of a run may have happened long before.
         let end = facts.last().map_or(trace.records.len(), |fact| fact.place + 1);
-        writeln!(f, "\n  node  role           term  vote  last entry  on disk  committed")?;
-        for (number, node) in (1..).zip(nodes_at(trace, end - 1)) {
-            writeln!(f, "  n{number:<4} {node}")?;
-        }
         let members = self.members();
         let is_near = |place: &usize| {
             let record = &trace.records[*place];

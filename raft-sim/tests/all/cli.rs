@@ -61,33 +61,6 @@ fn replay_shows_what_happened_and_always_the_same() {
 }
 
 #[test]
-fn replay_prints_the_part_that_is_asked_for() {
-    let folder = Folder::new("part");
-    let run = short_run(&folder);
-    let plain = raft_sim(&["replay", &run]).out;
-    let part = |arguments: &[&str]| {
-        let ended = raft_sim(&[&["replay", &run], arguments].concat());
-        assert_eq!(ended.code, Some(0), "{}", ended.err);
-        let lines = ended.out.strip_suffix(&plain).expect("the report follows").lines();
-        lines.map(str::to_owned).collect::<Vec<_>>()
-    };
-    let votes = part(&["--kind", "raft", "--node", "1,2", "--from", "10", "--to", "5000"]);
-    assert!(votes.len() > 5, "{votes:?}");
-    for line in &votes {
-        let mut words = line.split_whitespace();
-        let event: u64 = words.next().and_then(|event| event.parse().ok()).expect("the event comes first");
-        assert!((10..=5_000).contains(&event), "{line}");
-        assert!(words.nth(1).is_some_and(|node| ["n1", "n2"].contains(&node)), "{line}");
-        assert!(!line.contains("sends"), "{line}");
-    }
-    assert_eq!(
-        part(&["--kind", "raft", "--node", "1,2", "--to", "5000", "--last", "3"]),
-        votes[votes.len() - 3..]
-    );
-    raft_sim(&["replay", "2", "--kind", "votes"]).assert_refused(&["votes", "messages, raft, disk"]);
-}
-
-#[test]
 fn replay_writes_what_check_and_shiviz_read() {
     let (history, log) = (scratch("history.jsonl", ""), scratch("shiviz.log", ""));
     let folder = Folder::new("written");

@@ -105,9 +105,8 @@ fn a_hunt_takes_its_flags_and_writes_its_fields() {
 fn a_replay_takes_its_flags_and_writes_its_fields() {
     let folder = Folder::new("contract-replay");
     short_run(&folder);
-    let part = "--text --node 1,2 --kind messages,raft,disk,clients,faults --from 1 --to 900 --last 3";
     let files = "--html a.html --jsonl a.jsonl --history h.jsonl --shiviz a.log --bundle bundle";
-    let ended = run_in(&folder, &format!("replay short.json {part} {files}")).exits(0);
+    let ended = run_in(&folder, &format!("replay short.json --text {files}")).exits(0);
     let fingerprint = ended.out.lines().find(|line| line.starts_with("fingerprint"));
     assert_like(fingerprint.expect("it is not indented"), "fingerprint %, configuration %");
     assert_eq!(ended.last_line(), "ok");

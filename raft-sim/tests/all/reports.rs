@@ -67,7 +67,7 @@ fn a_replay_fits_and_keeps_the_rule_and_the_evidence() {
     let failed = raft_sim(&["replay", &file]).exits(5);
     assert_fits(&failed);
     failed.assert_says(&["  rule:  ", "  found: ", "  the last progress:", "  and still:"]);
-    raft_sim(&["replay", &file, "--details"]).exits(5).assert_says(&["  node  role ", "  what happened"]);
+    raft_sim(&["replay", &file, "--details"]).exits(5).assert_says(&["  what happened"]);
 }
 
 /// A root into which the program is installed. A link, unlike a copy, is never open for writing.
