@@ -60,7 +60,7 @@ pub(super) fn write(presets: &Presets, folder: &Path, report: &RunReport) -> Res
 
 /// What made the run.
 fn about(report: &RunReport) -> String {
-    let source = crate::checkout::package().join("..");
+    let source = hint::package().join("..");
     let git = ["describe", "--always", "--dirty", "--abbrev=40"];
     let revision = Command::new("git").current_dir(&source).args(git).output();
     let revision = revision.ok().filter(|output| output.status.success());

@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::sync::Mutex;
 
+use super::Preset;
 use super::output::quoted;
 use super::presets::preset_name;
-use super::{Preset, checkout};
 
 /// The preset of the seeds that the output names.
 static PRESET: Mutex<Preset> = Mutex::new(Preset::Replica);
@@ -18,6 +18,16 @@ fn preset() -> Preset {
     *PRESET.lock().expect("no holder of the lock panics")
 }
 
+/// The folder of the package `raft-sim`, if this program was built from a checkout.
+pub(crate) fn package() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap_or(Path::new(""))
+}
+
+/// Whether cargo started this program in its checkout, as the aliases do. Under another project's cargo, the variable names that project.
+pub(crate) fn is_started_by_cargo() -> bool {
+    std::env::var_os("CARGO_MANIFEST_DIR").is_some_and(|started| started == package())
+}
+
 /// This program with its preset, as the user called it. Of the aliases, only `cargo sim` turns on the feature.
 pub(crate) fn program() -> String {
     program_for(!cfg!(feature = "as-in-tests"))
@@ -25,7 +35,7 @@ pub(crate) fn program() -> String {
 
 /// This program with its preset. In a checkout, `full_speed` selects an alias of the release build, which long runs should use.
 pub(crate) fn program_for(full_speed: bool) -> String {
-    let program = match (checkout::is_started_by_cargo() && checkout::has_alias(), full_speed, preset()) {
+    let program = match (is_started_by_cargo(), full_speed, preset()) {
         (false, ..) => {
             std::env::args_os().next().map_or_else(|| "raft-sim".to_owned(), |name| path(Path::new(&name)))
         }
@@ -45,11 +55,11 @@ pub(crate) fn path(file: &Path) -> String {
     quoted(&file.to_string_lossy())
 }
 
-/// A `FAILED` line for the terminal. Scripts read it, so its command changes only where the alias would not
-/// run this program. In files, it never changes.
+/// A `FAILED` line for the terminal. Scripts read it, so its command changes only if cargo did not
+/// start this program. In files, it never changes.
 pub(crate) fn failed_line(line: &str) -> String {
     match line.rsplit_once(&format!(" | {} ", preset().command())) {
-        Some((failure, rest)) if !checkout::has_alias() => format!("{failure} | {} {rest}", program()),
+        Some((failure, rest)) if !is_started_by_cargo() => format!("{failure} | {} {rest}", program()),
         Some(_) | None => line.to_owned(),
     }
 }

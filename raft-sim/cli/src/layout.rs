@@ -58,13 +58,6 @@ pub(crate) fn amount(number: u64) -> String {
     }
 }
 
-/// Seconds in the largest unit of which there are two.
-pub(crate) fn span(seconds: u64) -> String {
-    let units = [(86_400, "days"), (3_600, "hours"), (60, "minutes")];
-    let (unit, name) = units.into_iter().find(|(unit, _)| seconds >= 2 * unit).unwrap_or((1, "s"));
-    format!("{} {name}", amount(seconds / unit))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -77,7 +70,6 @@ mod tests {
     #[test]
     fn large_numbers_get_a_unit() {
         assert_eq!([999_999, 1_290_000, 38_000_000_000].map(amount), ["999,999", "1.2 M", "38.0 G"]);
-        assert_eq!([119, 7_199, 7_200, 864_000].map(span), ["119 s", "119 minutes", "2 hours", "10 days"]);
     }
 
     #[test]

@@ -4,7 +4,6 @@
 
 mod bundle;
 mod check;
-mod checkout;
 mod diff;
 mod failures;
 mod floors;

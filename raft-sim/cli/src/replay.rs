@@ -16,7 +16,7 @@ use raft_sim_world::header::header;
 use raft_sim_world::run::{RunReport, WorldKind};
 
 use super::output::{Output, check_distinct};
-use super::{EXIT_OK, EXIT_USAGE, Presets, bundle, checkout, hint, out, parse_seeds};
+use super::{EXIT_OK, EXIT_USAGE, Presets, bundle, hint, out, parse_seeds};
 
 pub(super) use report::counters;
 
@@ -157,13 +157,13 @@ fn replay_node(file: &Path, head: &Head, arguments: &ReplayArguments) -> Result<
 
 /// The service: that of the same checkout, or the installed one.
 fn kv_program() -> Command {
-    let Some(root) = checkout::own() else {
+    if !hint::is_started_by_cargo() {
         let name = format!("{KV}{}", std::env::consts::EXE_SUFFIX);
         let beside = std::env::current_exe().map(|own| own.with_file_name(name));
         return Command::new(beside.ok().filter(|program| program.exists()).unwrap_or_else(|| KV.into()));
-    };
+    }
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     command.args(["run", "--release", "--quiet", "-p", "raft-net", "--bin", KV, "--manifest-path"]);
-    command.arg(root.join("Cargo.toml")).arg("--");
+    command.arg(hint::package().with_file_name("Cargo.toml")).arg("--");
     command
 }

@@ -43,6 +43,7 @@ use std::path::{Path, PathBuf};
 
 use raft_sim_world::text_file;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::failures::FailedSeed;
@@ -53,13 +54,13 @@ use super::{Preset, hint};
 
 const FORMAT: &str = "raft-sim-results";
 /// Grows when a reader of the version before would misunderstand a file.
-const VERSION: u32 = 3;
+const VERSION: u64 = 3;
 
 /// The first line: which hunt this is, and which part of it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Header {
     format: String,
-    version: u32,
+    version: u64,
     /// Older files lack it, and are all of the default preset.
     #[serde(default, rename = "world")]
     pub(crate) preset: Preset,
@@ -156,22 +157,17 @@ pub(crate) fn read(path: &Path) -> Result<(Found, Totals), String> {
 }
 
 fn read_header(line: &str) -> Result<Header, String> {
-    /// What every version has.
-    #[derive(Deserialize)]
-    struct Begin {
-        format: String,
-        version: u32,
-    }
-    let foreign =
-        format!("these are not the results of a shard; `{} run --results FILE` writes them", hint::program());
-    let begin: Begin = serde_json::from_str(line).map_err(|error| format!("{foreign} ({error})"))?;
-    if begin.format != FORMAT {
-        return Err(foreign);
-    }
-    if !(1..=VERSION).contains(&begin.version) {
+    // Another version may have other fields.
+    let begin: Value = serde_json::from_str(line).unwrap_or_default();
+    let Some(version) = begin["version"].as_u64().filter(|_| begin["format"] == FORMAT) else {
+        let program = hint::program();
         return Err(format!(
-            "these results have version {}, and this program reads version 1 to {VERSION}; merge with the program that ran the shards",
-            begin.version
+            "these are not the results of a shard; `{program} run --results FILE` writes them"
+        ));
+    };
+    if !(1..=VERSION).contains(&version) {
+        return Err(format!(
+            "these results have version {version}, and this program reads version 1 to {VERSION}; merge with the program that ran the shards"
         ));
     }
     serde_json::from_str(line).map_err(|error| format!("this line is damaged: {error}"))

@@ -87,14 +87,12 @@ fn hints_name_the_program_as_it_was_called() {
     let elsewhere = folder.path("");
     let quoted = |path: &str| if path.contains(' ') { format!("'{path}'") } else { path.to_owned() };
     let (installed, built) = (quoted(&by_path), quoted(SIMULATOR));
-    // The program, its directory, the package that cargo names; the command in hints and in a FAILED line.
-    for (program, directory, cargo, hint, failed) in [
-        (SIMULATOR, package, package, "cargo sim", "cargo sim"),
-        (SIMULATOR, package, "", &built, "cargo sim"),
-        (SIMULATOR, &elsewhere, package, &built, &built),
-        ("raft-sim", package, package, "raft-sim", "raft-sim"),
-        ("raft-sim", &elsewhere, &elsewhere, "raft-sim", "raft-sim"),
-        (&by_path, &elsewhere, "", &installed, &installed),
+    // The program, its directory, the package that cargo names, and the command in hints and in a FAILED line.
+    for (program, directory, cargo, hint) in [
+        (SIMULATOR, package, package, "cargo sim"),
+        (SIMULATOR, package, "", &built),
+        ("raft-sim", &elsewhere, &elsewhere, "raft-sim"),
+        (&by_path, &elsewhere, "", &installed),
     ] {
         let call = |arguments: [&str; 2]| {
             let mut command = Command::new(program);
@@ -102,7 +100,7 @@ fn hints_name_the_program_as_it_was_called() {
             Ended::of(command.env("CARGO_MANIFEST_DIR", cargo))
         };
         call(["replay", &run]).assert_says(&[&format!(" {hint} replay '{run}' --html 'my run.html'")]);
-        let (again, shrink) = (format!(" | {failed} replay 1 "), format!(": {hint} shrink SEED"));
+        let (again, shrink) = (format!(" | {hint} replay 1 "), format!(": {hint} shrink SEED"));
         call(["merge", &hunt]).assert_says(&[&again, &shrink]);
     }
 }

@@ -2,13 +2,15 @@
 //! line, so these keep their words.
 
 use std::ops::Range;
+use std::time::Duration;
 
+use indicatif::HumanDuration;
 use raft_sim_oracles::failure::FailureKind;
 use raft_sim_world::counts;
 
 use super::{KNOWN, Total, Totals};
 use crate::failures::by_rule;
-use crate::layout::{LINES_MAX, amount, group, item, span};
+use crate::layout::{LINES_MAX, amount, group, item};
 use crate::{EXIT_OK, hint, out, overview};
 
 /// Ways of failing that are printed in full; the others are only counted.
@@ -63,7 +65,7 @@ impl Totals {
             amount(self.events.sum()),
             amount(times(counts::ELECTIONS)),
             amount(times(counts::OPERATIONS_ANSWERED)),
-            span(self.virtual_seconds)
+            HumanDuration(Duration::from_secs(self.virtual_seconds))
         );
         let (events, faster) = (rate(self.events.sum()), rate(self.virtual_seconds));
         let speed = format!("{events} events a second, {faster} times as fast as real time");
