@@ -3,12 +3,13 @@
 //! An edit names no file and no line, and its match ignores white space and comment lines. So it still applies after its function has
 //! moved, or has been indented or wrapped anew.
 
-use std::fs;
 use std::ops::Range;
 use std::path::Path;
 
+use raft_sim_cli::shared::read;
 use serde::Deserialize;
 
+use crate::checkout::files;
 use crate::workspace::{CRATES, Change};
 
 /// Replaces the only place where a text occurs.
@@ -35,17 +36,12 @@ struct Source {
 
 impl Sources {
     pub(crate) fn read(root: &Path) -> Result<Sources, String> {
-        let (mut paths, mut sources) = (Vec::from(CRATES.map(str::to_owned)), Vec::new());
-        while let Some(path) = paths.pop() {
-            let failed = |error| format!("can't read {path}: {error}");
-            if root.join(&path).is_dir() {
-                let names =
-                    fs::read_dir(root.join(&path)).map_err(failed)?.flatten().map(|it| it.file_name());
-                let code = names.filter(|name| name != "tests" && name != "tests.rs");
-                paths.extend(code.map(|name| format!("{path}/{}", name.display())));
-            } else if path.ends_with(".rs") {
-                let text = fs::read_to_string(root.join(&path)).map_err(failed)?;
-                sources.push(Source::new(path, text));
+        let mut sources = Vec::new();
+        for folder in CRATES {
+            for path in
+                files(root, folder, &["tests", "tests.rs"])?.into_iter().filter(|it| it.ends_with(".rs"))
+            {
+                sources.push(Source::new(read(&root.join(&path))?, path));
             }
         }
         Ok(Sources(sources))
@@ -85,7 +81,7 @@ impl Sources {
 }
 
 impl Source {
-    fn new(path: String, text: String) -> Source {
+    fn new(text: String, path: String) -> Source {
         let code = code_of(&text).map(|(_, it)| it).collect();
         let offsets = code_of(&text).flat_map(|(at, it)| at..at + it.len_utf8()).collect();
         Source { path, text, code, offsets }
@@ -144,7 +140,7 @@ impl Log {
             find: find.to_owned(),
             replace: replace.to_owned(),
         };
-        let sources = Sources(vec![Source::new("log.rs".to_owned(), SOURCE.to_owned())]);
+        let sources = Sources(vec![Source::new(SOURCE.to_owned(), "log.rs".to_owned())]);
         Ok(sources.apply(&Vec::from_iter(edits.iter().map(edit)))?["log.rs"].clone())
     }
 

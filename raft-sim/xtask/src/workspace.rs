@@ -11,7 +11,7 @@ use raft_sim_cli::shared::with_spinner;
 use raft_sim_world::seeds::sweep;
 use serde_json::Value;
 
-use super::checkout::{source_root, target_directory};
+use super::checkout::{files, source_root, target_directory};
 use crate::edits::Sources;
 use switches::Switched;
 
@@ -336,34 +336,22 @@ impl Planted<'_> {
 
 /// Makes a folder a copy of the source with a change. Equal files stay untouched, so that a build compiles only what has changed.
 fn copy_sources(from: &Path, to: &Path, change: &Change) -> Result<(), String> {
-    let change = change.iter().map(|(file, text)| (to.join(file), text.as_bytes())).collect();
-    SOURCES.iter().try_for_each(|source| {
-        let copied =
-            fs::create_dir_all(to).and_then(|()| copy(&from.join(source), &to.join(source), &change));
-        copied.map_err(|error| {
-            format!("can't copy {} to {}: {error}", from.join(source).display(), to.display())
-        })
-    })
-}
-
-fn copy(from: &Path, to: &Path, change: &BTreeMap<PathBuf, &[u8]>) -> std::io::Result<()> {
-    if !from.is_dir() {
-        let bytes = change.get(to).map_or_else(|| fs::read(from), |bytes| Ok(bytes.to_vec()))?;
-        return if fs::read(to).is_ok_and(|old| old == bytes) { Ok(()) } else { fs::write(to, bytes) };
-    }
-    fs::create_dir_all(to)?;
-    // A test that was removed from the source must not go on catching mutants.
-    for old in fs::read_dir(to)? {
-        let old = old?;
-        if old.file_type()?.is_file() && !from.join(old.file_name()).exists() {
-            fs::remove_file(old.path())?;
+    for source in SOURCES {
+        // A test that was removed from the source must not go on catching mutants.
+        for old in files(to, source, &[]).unwrap_or_default().iter().filter(|old| !from.join(old).exists()) {
+            fs::remove_file(to.join(old))
+                .map_err(|error| format!("can't remove the copy of {old}: {error}"))?;
         }
-    }
-    for entry in fs::read_dir(from)? {
-        let name = entry?.file_name();
-        if name != "target" {
-            copy(&from.join(&name), &to.join(&name), change)?;
+        for file in files(from, source, &["target"])? {
+            let copied = copy(&from.join(&file), &to.join(&file), change.get(&file));
+            copied.map_err(|error| format!("can't copy {file} to {}: {error}", to.display()))?;
         }
     }
     Ok(())
+}
+
+fn copy(from: &Path, to: &Path, changed: Option<&String>) -> std::io::Result<()> {
+    let bytes = changed.map_or_else(|| fs::read(from), |text| Ok(text.clone().into_bytes()))?;
+    to.parent().map_or(Ok(()), fs::create_dir_all)?;
+    if fs::read(to).is_ok_and(|old| old == bytes) { Ok(()) } else { fs::write(to, bytes) }
 }

@@ -6,11 +6,10 @@
 //! - `documented limit:` The run shows a limit that the manual lists, and that the rules therefore excuse.
 //! - `unverified:` The plan passes even with its defect put back, and a short search found no replacement.
 
-use std::fs;
 use std::path::Path;
 
 use crate::catalogue::{Catalogue, Simulator};
-use crate::checkout::in_bugs;
+use crate::checkout::{files, in_bugs};
 use crate::table::Table;
 
 const HEADER: [&str; 3] = ["plan", "bug", "rule or reason"];
@@ -42,7 +41,9 @@ impl Records {
     pub(crate) fn of_checkout(catalogue: &Catalogue) -> Result<Records, String> {
         let path = in_bugs("regressions.tsv");
         let records = Records(Table::open(&path, HEADER)?);
-        let checked = records.check(plans_in(&in_bugs("regressions"))?, catalogue);
+        let mut plans = files(&in_bugs("regressions"), "", &[])?;
+        plans.retain(|plan| plan.ends_with(".json"));
+        let checked = records.check(plans, catalogue);
         checked.map(|()| records).map_err(|error| format!("{}: {error}", path.display()))
     }
 
@@ -92,24 +93,10 @@ impl Records {
     }
 }
 
-/// The paths of all plans below a folder.
-fn plans_in(folder: &Path) -> Result<Vec<String>, String> {
-    let failed = |error| format!("can't read {}: {error}", folder.display());
-    let mut plans = Vec::new();
-    for entry in fs::read_dir(folder).map_err(failed)? {
-        let path = entry.map_err(failed)?.path();
-        let name = path.file_name().unwrap_or_default().display();
-        if path.is_dir() {
-            plans.extend(plans_in(&path)?.iter().map(|plan| format!("{name}/{plan}")));
-        } else if path.extension().is_some_and(|extension| extension == "json") {
-            plans.push(name.to_string());
-        }
-    }
-    Ok(plans)
-}
-
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     const ROWS: &str = "a.json\tB01\tseal\r\n\noutside/b.json\tB01\tfeed\nc.json\t-\ta false alarm\n";
