@@ -36,7 +36,7 @@ mod tests;
 use std::ops::Range;
 
 use clap::Args;
-use raft_core::{Configuration, Member, Target};
+use raft_core::{Member, Target};
 
 pub use model::{Model, Verdict};
 pub use search::{Counterexample, Progress};
@@ -118,10 +118,6 @@ impl Bounds {
 
     fn number_of(&self, wanted: Member) -> Option<usize> {
         self.servers().find(|number| member(*number) == wanted)
-    }
-
-    fn founding(&self) -> Configuration {
-        Configuration::of_voters((0..usize::from(self.voters)).map(member))
     }
 
     fn target(&self) -> Target {

@@ -20,9 +20,8 @@ const ELECTIONS_MAX: u32 = 8;
 const MESSAGES_MAX: usize = 1_000;
 
 /// The servers of a run.
-#[derive(Default)]
-pub(super) struct Calm {
-    script: Arc<Script>,
+pub(super) struct Calm<'a> {
+    script: &'a Script,
     bounds: Bounds,
     pub(super) servers: Vec<Server>,
     pub(super) ledger: Ledger,
@@ -35,15 +34,27 @@ pub(super) struct Calm {
     commands: Vec<(Epoch, LogId)>,
 }
 
-impl Calm {
-    pub(super) fn new(script: Arc<Script>, bounds: Bounds, servers: Vec<Server>, ledger: Ledger) -> Calm {
-        Calm { script, bounds, servers, ledger, ..Calm::default() }
+impl<'a> Calm<'a> {
+    pub(super) fn new(script: &'a Script, bounds: Bounds, servers: Vec<Server>, ledger: Ledger) -> Calm<'a> {
+        let (reached, network, away, commands) = Default::default();
+        Calm {
+            script,
+            bounds,
+            servers,
+            ledger,
+            reached,
+            network,
+            away,
+            is_cut: false,
+            elections: 0,
+            commands,
+        }
     }
 
     /// Founds the cluster, elects n1, and plays the opening.
-    pub(super) fn open(script: Arc<Script>, bounds: Bounds, hosting: &Arc<Hosting>) -> Result<Calm, Broken> {
-        let servers = Server::found_all(&bounds, hosting)?;
-        let mut calm = Calm::new(script.clone(), bounds, servers, Ledger::default());
+    pub(super) fn open(script: &'a Script, hosting: &Arc<Hosting>) -> Result<Calm<'a>, Broken> {
+        let bounds = hosting.bounds;
+        let mut calm = Calm::new(script, bounds, Server::found_all(hosting)?, Ledger::default());
         let starts = bounds.servers().map(|number| Opening::Do(number + 1, Cue::Tick));
         for step in starts.chain([Opening::Do(1, Cue::Timer)]).chain(script.opening.iter().copied()) {
             match step {
@@ -66,7 +77,7 @@ impl Calm {
         }
         for _ in 0..TIMEOUTS_MAX * INTERVALS {
             for number in self.bounds.servers() {
-                let raft = self.servers[number].raft();
+                let raft = &self.servers[number].raft;
                 let is_own =
                     |(epoch, id): &(Epoch, LogId)| (*epoch, id.term) == (raft.identity().epoch, raft.term());
                 // The client does not know the leader: it must be woken by its followers.
@@ -86,14 +97,14 @@ impl Calm {
         }
         let waits = self
             .up()
-            .map(|number| format!("n{} waits for {}", number + 1, self.servers[number].raft().waits_for()));
+            .map(|number| format!("n{} waits for {}", number + 1, self.servers[number].raft.waits_for()));
         let waits = waits.collect::<Vec<_>>().join(", ");
         let what = format!("the cluster has not recovered after {TIMEOUTS_MAX} election timeouts: {waits}");
         Err(Broken::new("liveness", what))
     }
 
     fn up(&self) -> impl Iterator<Item = usize> {
-        self.bounds.servers().filter(|number| !self.servers[*number].is_down())
+        self.bounds.servers().filter(|number| !self.servers[*number].is_down)
     }
 
     fn has_command(&self, number: usize) -> bool {
@@ -107,14 +118,14 @@ impl Calm {
     }
 
     fn has_recovered(&self) -> bool {
-        let mut up = self.up().map(|number| self.servers[number].raft());
+        let mut up = self.up().map(|number| &self.servers[number].raft);
         let Some(leader) = up.find(|raft| raft.is_leader()) else { return false };
         let members = leader.configuration();
         // A member that is down keeps its cluster awake.
-        let is_up = |member| self.up().any(|number| self.servers[number].raft().identity().member == member);
+        let is_up = |member| self.up().any(|number| self.servers[number].raft.identity().member == member);
         let must_sleep = self.script.quiesces && members.members().all(is_up);
         let is_whole = |number: usize| {
-            let raft = self.servers[number].raft();
+            let raft = &self.servers[number].raft;
             let is_removed = !members.names(raft.identity().member);
             let is_done =
                 self.has_command(number) && !raft.status().abstaining && (raft.is_quiet() || !must_sleep);
@@ -150,7 +161,7 @@ impl Calm {
     }
 
     fn step(&mut self, number: usize, event: Event<&[u8]>) -> Result<bool, Broken> {
-        let Some((server, effects)) = self.servers[number].step(event, &self.bounds)? else {
+        let Some((server, effects)) = self.servers[number].step(event)? else {
             return Ok(false);
         };
         let log = if effects.facts.is_empty() { Vec::new() } else { server.log() };
@@ -158,7 +169,7 @@ impl Calm {
             self.ledger.note_in(server.epoch(), number, &log, fact)?;
             self.elections += u32::from(matches!(fact, Fact::Elected(_)));
             if let Fact::Proposed(index) = *fact {
-                self.commands.push((server.epoch(), LogId { term: server.raft().term(), index }));
+                self.commands.push((server.epoch(), LogId { term: server.raft.term(), index }));
             }
         }
         if self.elections > ELECTIONS_MAX {

@@ -123,9 +123,8 @@ pub(super) struct Search {
     options: Map<Place, Options>,
     /// In the order in which they were found.
     states: Vec<State>,
-    shapes: Set<Shape>,
     /// For each shape, the messages in each of its states.
-    same: Vec<Vec<[NamedInbox; SERVERS_MAX]>>,
+    shapes: Map<Shape, Vec<[NamedInbox; SERVERS_MAX]>>,
     /// The ways in which the servers may change places.
     permutations: Vec<Permutation>,
     /// The digests of servers and messages, which do not depend on the places of servers. A name is a number in this set.
@@ -188,18 +187,17 @@ pub struct Progress {
 /// Bytes for each state of the cluster, each state of a server, and each step of the core, as measured.
 const BYTES: (usize, usize, usize) = (110, 2_500, 400);
 
-/// How often a search says how far it is, in states. A state of a script takes longer, since a calm run begins there.
-const REPORT_EVERY: usize = 4_096;
-const REPORT_SCRIPT_EVERY: usize = 256;
+/// How often a search says how far it is, in states.
+const REPORT_EVERY: usize = 256;
 
 impl Search {
     /// A search that begins with new servers, or after the opening of a script.
     pub(super) fn new(bounds: Bounds, script: Option<Script>) -> Result<Search, Broken> {
-        let hosting = Hosting::new(&bounds, script.map(Arc::new));
-        let (servers, ledger, permutations) = match hosting.script.clone() {
-            None => (Server::found_all(&bounds, &hosting)?, Ledger::default(), permutations(&bounds)),
+        let hosting = Hosting::new(bounds, script);
+        let (servers, ledger, permutations) = match &hosting.script {
+            None => (Server::found_all(&hosting)?, Ledger::default(), permutations(&bounds)),
             Some(script) => {
-                let Calm { servers, ledger, .. } = Calm::open(script, bounds, &hosting)?;
+                let Calm { servers, ledger, .. } = Calm::open(script, &hosting)?;
                 // A script gives each server a part of its own, so there is no symmetry.
                 (servers, ledger, vec![IDENTITY])
             }
@@ -217,9 +215,8 @@ impl Search {
 
     /// Expands all states. Returns false if `goes_on` has stopped that.
     pub(super) fn run(&mut self, goes_on: &mut dyn FnMut(&Progress) -> bool) -> Result<bool, Counterexample> {
-        let every = if self.hosting.script.is_some() { REPORT_SCRIPT_EVERY } else { REPORT_EVERY };
         while self.advance()? {
-            if self.expanded.is_multiple_of(every) && !goes_on(&self.progress()) {
+            if self.expanded.is_multiple_of(REPORT_EVERY) && !goes_on(&self.progress()) {
                 return Ok(false);
             }
         }
@@ -333,10 +330,10 @@ impl Search {
     /// Lets the core perform a step.
     fn perform(&mut self, from: u32, event: Event<u32>) -> Result<Option<u32>, Broken> {
         let server = &self.servers[from as usize].server;
-        let stepped = server.step(event.map(|message| self.bytes_of(message)), &self.bounds);
+        let stepped = server.step(event.map(|message| self.bytes_of(message)));
         let Some((server, effects)) = stepped? else { return Ok(None) };
         let is_beyond = |envelope: &Envelope| matches!(&envelope.message, Message::Heartbeat(m) if m.round.0 > self.bounds.rounds.into());
-        if server.raft().term().0 > self.bounds.terms.into() || effects.sent.iter().any(is_beyond) {
+        if server.raft.term().0 > self.bounds.terms.into() || effects.sent.iter().any(is_beyond) {
             return Ok(None);
         }
         let to = self.know(server);
@@ -355,7 +352,7 @@ impl Search {
 
     /// The number of a server's state.
     fn know(&mut self, server: Server) -> u32 {
-        let entry = self.servers.entry(server.digest());
+        let entry = self.servers.entry(server.digest_at(IDENTITY));
         let number = entry.index();
         entry.or_insert_with(|| {
             let digests = self.permutations.iter().map(|permutation| server.digest_at(*permutation));
@@ -422,22 +419,17 @@ impl Search {
     /// Adds a state, unless a known one can do all that it can. The known one needs no more steps for it, because it was found earlier.
     fn add(&mut self, state: State, origin: Origin) {
         let (shape, inboxes) = self.view(&state);
-        let (place, _) = self.shapes.insert_full(shape);
-        if place == self.same.len() {
-            self.same.push(Vec::new());
-        }
-        let same = std::mem::take(&mut self.same[place]);
+        let mut same = std::mem::take(self.shapes.entry(shape).or_default());
         let is_known = same.iter().any(|known| {
             let mut pairs = known.iter().zip(inboxes);
             pairs.all(|(known, new)| self.union(*known, new) == *known)
         });
-        self.same[place] = same;
-        if is_known {
-            return;
+        if !is_known {
+            same.push(inboxes);
+            self.states.push(state);
+            self.origins.push(origin);
         }
-        self.same[place].push(inboxes);
-        self.states.push(state);
-        self.origins.push(origin);
+        self.shapes[&shape] = same;
     }
 
     /// How a state looks from the place that makes it smallest. So two states in which the servers only have other places look alike.

@@ -19,7 +19,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::canonical::{Canonical, Matters};
 use super::script::{Script, Situation};
-use super::symmetry::{IDENTITY, Permutation};
+use super::symmetry::Permutation;
 use super::{Bounds, Broken, Event};
 
 /// An age that is measured in heartbeat intervals reaches the election timeout with this number.
@@ -37,13 +37,13 @@ const JOURNAL: JournalConfig =
 pub(super) struct Hosting {
     config: Arc<Config>,
     matters: Matters,
-    slow_disks: bool,
+    pub(super) bounds: Bounds,
     /// None in a world without a script, where no server may stop.
-    pub(super) script: Option<Arc<Script>>,
+    pub(super) script: Option<Script>,
 }
 
 impl Hosting {
-    pub(super) fn new(bounds: &Bounds, script: Option<Arc<Script>>) -> Arc<Hosting> {
+    pub(super) fn new(bounds: Bounds, script: Option<Script>) -> Arc<Hosting> {
         let mut config = Config {
             election_timeout: Span(HEARTBEAT.0 * INTERVALS),
             heartbeat_interval: HEARTBEAT,
@@ -70,7 +70,7 @@ impl Hosting {
             };
             matters = Matters { promises: true, links: true, rest: true };
         }
-        Arc::new(Hosting { config: Arc::new(config), matters, slow_disks: bounds.slow_disks, script })
+        Arc::new(Hosting { config: Arc::new(config), matters, bounds, script })
     }
 
     /// A hash of a message whose members have changed places.
@@ -85,7 +85,7 @@ impl Hosting {
 #[derive(Clone, Debug)]
 pub(super) struct Server {
     hosting: Arc<Hosting>,
-    raft: Raft,
+    pub(super) raft: Raft,
     disk: Arc<Disk>,
     now: Instant,
     /// For so long it was quiet, and the time of its core stood still.
@@ -99,7 +99,7 @@ pub(super) struct Server {
     /// It has started from that copy.
     is_set_back: bool,
     /// Its machine is gone, or it has stopped for good.
-    is_down: bool,
+    pub(super) is_down: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -149,17 +149,21 @@ pub(super) fn member(number: usize) -> Member {
 
 impl Server {
     /// The servers of a world, by number.
-    pub(super) fn found_all(bounds: &Bounds, hosting: &Arc<Hosting>) -> Result<Vec<Server>, Broken> {
-        bounds.servers().map(|number| Server::found(number, &bounds.founding(), hosting)).collect()
+    pub(super) fn found_all(hosting: &Arc<Hosting>) -> Result<Vec<Server>, Broken> {
+        hosting.bounds.servers().map(|number| Server::found(number, hosting)).collect()
     }
 
-    /// A server an election timeout after its first start: it may vote, and its own timer has not ended yet. One that `founding` does not
-    /// name waits to be added.
-    fn found(number: usize, founding: &Configuration, hosting: &Arc<Hosting>) -> Result<Server, Broken> {
+    /// A server an election timeout after its first start: it may vote, and its own timer has not ended yet. One that is not a voter
+    /// yet waits to be added.
+    fn found(number: usize, hosting: &Arc<Hosting>) -> Result<Server, Broken> {
         let identity = Identity { cluster: ClusterId(1), epoch: Epoch(0), member: member(number) };
         let mut files = Files::new();
-        let is_founder = founding.is_voter(identity.member);
-        let founding = if is_founder { founding.clone() } else { Configuration::default() };
+        let voters = 0..usize::from(hosting.bounds.voters);
+        let founding = if voters.contains(&number) {
+            Configuration::of_voters(voters.map(member))
+        } else {
+            Configuration::default()
+        };
         perform(&mut files, &initialise(identity, &founding));
         let mut server = Server::start(files, hosting, 1)?;
         server.now = server.now.plus(hosting.config.election_timeout);
@@ -202,10 +206,6 @@ impl Server {
             return Err(Broken::new("committed-never-lost", what));
         }
         Ok(next)
-    }
-
-    pub(super) fn raft(&self) -> &Raft {
-        &self.raft
     }
 
     /// Whether a batch is under way on the disk.
@@ -263,23 +263,19 @@ impl Server {
     }
 
     /// Performs an event. Returns the server after it, and what it did. None if the event has no effect here, as a proposal at a follower.
-    pub(super) fn step(
-        &self,
-        event: Event<&[u8]>,
-        bounds: &Bounds,
-    ) -> Result<Option<(Server, Effects)>, Broken> {
+    pub(super) fn step(&self, event: Event<&[u8]>) -> Result<Option<(Server, Effects)>, Broken> {
         if self.is_down {
             return Ok(None);
         }
-        let stepped = catch_unwind(AssertUnwindSafe(|| self.try_step(event, bounds)));
+        let stepped = catch_unwind(AssertUnwindSafe(|| self.try_step(event)));
         stepped.unwrap_or_else(|panic| Err(Broken::new("panic", panic_message(panic.as_ref()))))
     }
 
-    fn try_step(&self, event: Event<&[u8]>, bounds: &Bounds) -> Result<Option<(Server, Effects)>, Broken> {
+    fn try_step(&self, event: Event<&[u8]>) -> Result<Option<(Server, Effects)>, Broken> {
         let (mut next, mut effects) = (self.clone(), Effects::default());
         match event {
             Event::Receive(bytes) => next.receive_message(bytes, &mut effects)?,
-            Event::Cue(cue) if next.take_cue(cue, bounds, &mut effects)? => {}
+            Event::Cue(cue) if next.take_cue(cue, &mut effects)? => {}
             Event::Cue(_) => return Ok(None),
         }
         next.run(&mut effects)?;
@@ -321,7 +317,7 @@ impl Server {
             let disk = Arc::make_mut(&mut self.disk);
             let Some(batch) = disk.journal.poll_batch() else { break };
             disk.under_way = batch.ops;
-            if !self.hosting.slow_disks {
+            if !self.hosting.bounds.slow_disks {
                 self.finish_batch();
             }
         }
@@ -381,12 +377,7 @@ impl Server {
         (1..=last).filter_map(|index| logged(index).or_else(|| applied(index))).collect()
     }
 
-    /// A hash that is equal for servers that behave alike.
-    pub(super) fn digest(&self) -> u128 {
-        self.digest_at(IDENTITY)
-    }
-
-    /// The [`digest`](Server::digest) that this server would have if all servers had changed places.
+    /// A hash that is equal for servers that behave alike, after all servers have changed places in this way.
     pub(super) fn digest_at(&self, permutation: Permutation) -> u128 {
         let mut bytes = Canonical::new(self.now.0 - self.slept, permutation, self.hosting.matters);
         if self.is_down {

@@ -30,7 +30,7 @@ fn long_the_way_to_a_state_leads_to_it() {
 
 /// Takes the steps of a path without any cache, and checks that each message was sent before it is received.
 fn digests_after(path: &Counterexample, bounds: &Bounds) -> Vec<u128> {
-    let mut servers = Server::found_all(bounds, &Hosting::new(bounds, None)).expect("the servers start");
+    let mut servers = Server::found_all(&Hosting::new(*bounds, None)).expect("the servers start");
     let encode = |envelope: &Envelope| Some((bounds.number_of(envelope.to)?, wire::to_bytes(envelope)));
     let mut sent = BTreeSet::new();
     for (number, event) in &path.steps {
@@ -41,7 +41,7 @@ fn digests_after(path: &Counterexample, bounds: &Bounds) -> Vec<u128> {
             }
             Event::Cue(cue) => Event::Cue(*cue),
         };
-        let stepped = servers[*number].step(event, bounds).expect("no rule is broken");
+        let stepped = servers[*number].step(event).expect("no rule is broken");
         let (after, effects) = stepped.expect("the step is possible");
         servers[*number] = after;
         sent.extend(effects.sent.iter().filter_map(encode));
@@ -49,16 +49,16 @@ fn digests_after(path: &Counterexample, bounds: &Bounds) -> Vec<u128> {
         let mut known = 0;
         while std::mem::replace(&mut known, sent.len()) < known {
             for (to, bytes) in sent.clone() {
-                if let Ok(Some((after, effects))) = servers[to].step(Event::Receive(&bytes), bounds)
+                if let Ok(Some((after, effects))) = servers[to].step(Event::Receive(&bytes))
                     && effects.facts.is_empty()
-                    && after.digest() == servers[to].digest()
+                    && after.digest_at(IDENTITY) == servers[to].digest_at(IDENTITY)
                 {
                     sent.extend(effects.sent.iter().filter_map(encode));
                 }
             }
         }
     }
-    servers.iter().map(Server::digest).collect()
+    servers.iter().map(|server| server.digest_at(IDENTITY)).collect()
 }
 
 /// The core may look at the numbers of servers, as long as it treats all alike. So if servers change places, whatever one of them does in

@@ -9,8 +9,8 @@ use raft_core::replica::StopReason;
 use raft_core::{Epoch, Span, Target, WaitsFor};
 
 use super::{Broken, Effects, Fact, HEARTBEAT, INTERVALS, Server, member, recover, refused};
+use crate::explore::Cue;
 use crate::explore::script::Situation;
-use crate::explore::{Bounds, Cue};
 
 /// The first batch of a segment follows the two copies of its header.
 const FIRST_BATCH: usize = 2 * SECTOR_BYTES as usize;
@@ -20,17 +20,8 @@ impl Server {
         self.raft.identity().epoch
     }
 
-    pub(in crate::explore) fn is_down(&self) -> bool {
-        self.is_down
-    }
-
     /// Returns whether the cue is possible now.
-    pub(super) fn take_cue(
-        &mut self,
-        cue: Cue,
-        bounds: &Bounds,
-        effects: &mut Effects,
-    ) -> Result<bool, Broken> {
+    pub(super) fn take_cue(&mut self, cue: Cue, effects: &mut Effects) -> Result<bool, Broken> {
         let now = self.now;
         match cue {
             Cue::Timer | Cue::Silence if self.is_recalling() => return Ok(false),
@@ -71,7 +62,9 @@ impl Server {
                     effects.reached.push(Situation::ChangeRefused);
                 }
             }
-            Cue::Replace => return Ok(self.raft.change_membership(now, bounds.target()).is_ok()),
+            Cue::Replace => {
+                return Ok(self.raft.change_membership(now, self.hosting.bounds.target()).is_ok());
+            }
             Cue::Snapshot => return self.take_snapshot(),
             Cue::Synced => self.finish_batch(),
             Cue::Restart(kept) => *self = self.restart(self.after_crash(kept))?,
