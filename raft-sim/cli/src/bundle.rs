@@ -12,7 +12,6 @@ use raft_sim_inspect::page;
 use raft_sim_inspect::shrink::shrink_walks;
 use raft_sim_inspect::story::Story;
 use raft_sim_world::run::RunReport;
-use xxhash_rust::xxh3::xxh3_64;
 
 use super::layout::with_spinner;
 use super::replay::{counters, lines_of};
@@ -53,23 +52,19 @@ pub(super) fn write(presets: &Presets, folder: &Path, report: &RunReport) -> Res
         ));
     }
     let list: String = files.iter().map(|(name, sentence, _)| format!("{name:<14} {sentence}\n")).collect();
-    let about = format!("{}\n{list}\n{}{}\n{story}", about(report), report.headline(), counters(report));
+    let (seed, revision) = (report.seed, revision().unwrap_or_else(|| "unknown".to_owned()));
+    let about = format!(
+        "seed {seed}, revision {revision}\n\n{list}\n{}{}\n{story}",
+        report.headline(),
+        counters(report)
+    );
     files.push(("README.txt", "", about));
     files.into_iter().try_for_each(|(name, _, text)| fs::write(folder.join(name), text)).map_err(broken)
 }
 
-/// What made the run.
-fn about(report: &RunReport) -> String {
-    let source = hint::package().join("..");
-    let git = ["describe", "--always", "--dirty", "--abbrev=40"];
-    let revision = Command::new("git").current_dir(&source).args(git).output();
-    let revision = revision.ok().filter(|output| output.status.success());
-    let revision = revision.map(|output| String::from_utf8_lossy(&output.stdout).trim().to_owned());
-    let lock = fs::read(source.join("Cargo.lock")).map(|bytes| format!("{:016x}", xxh3_64(&bytes)));
-    format!(
-        "seed {}, revision {}, Cargo.lock {}\n",
-        report.seed,
-        revision.as_deref().unwrap_or("unknown"),
-        lock.as_deref().unwrap_or("unknown"),
-    )
+/// The commit from which this program was built, if its checkout is still there.
+fn revision() -> Option<String> {
+    let describe = ["describe", "--always", "--dirty", "--abbrev=40"];
+    let output = Command::new("git").current_dir(hint::package()).args(describe).output().ok()?;
+    output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }

@@ -15,7 +15,7 @@ pub(crate) struct MergeArguments {
     /// The files that `run --shard I/N --results FILE` wrote, one for each shard
     #[arg(required = true, value_name = "FILES")]
     files: Vec<PathBuf>,
-    /// Print the full tables of fault effects, rare situations reached, and costs
+    /// Print the full table of fault effects and rare situations
     #[arg(long)]
     details: bool,
 }

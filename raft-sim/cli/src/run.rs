@@ -53,7 +53,7 @@ pub(crate) struct RunArguments {
     /// Write the results to this file for `merge`
     #[arg(long, value_name = "FILE", conflicts_with_all = ["time", "until_caught"])]
     results: Option<PathBuf>,
-    /// Print the full tables of fault effects, rare situations reached, and costs
+    /// Print the full table of fault effects and rare situations
     #[arg(long)]
     details: bool,
 }
@@ -114,7 +114,7 @@ pub(crate) fn main(presets: &Presets, arguments: &RunArguments) -> Result<u8, St
     let how = if is_interrupted { ", until Ctrl-C" } else { "" };
     let exit = totals.conclude(&Occasion {
         how: format!("{jobs} at a time{how}"),
-        seeds: (shard == Shard::WHOLE).then(|| seeds.start..seeds.start + totals.seeds()),
+        seeds: (shard == Shard::WHOLE).then(|| seeds.start..seeds.start + totals.seeds),
         other_build: None,
         details: arguments.details,
     });

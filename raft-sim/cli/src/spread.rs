@@ -1,4 +1,4 @@
-//! A figure of many runs: what half of them had at most, and what the worst one had.
+//! A histogram of one metric over many runs.
 
 use std::collections::BTreeMap;
 
@@ -23,30 +23,20 @@ impl Spread {
         }
     }
 
-    /// The number of runs.
-    pub(crate) fn runs(&self) -> u64 {
-        self.0.values().fold(0, |sum, runs| sum.saturating_add(*runs))
-    }
-
     /// The values of all runs together.
     pub(crate) fn sum(&self) -> u64 {
         self.0.iter().fold(0, |sum, (value, runs)| sum.saturating_add(value.saturating_mul(*runs)))
     }
 
-    /// `part` of `of` runs have less than this value, or the same; 0 without a run.
-    pub(crate) fn at(&self, part: u64, of: u64) -> u64 {
-        let place = self.runs().saturating_mul(part) / of;
+    /// The median, or 0 without a run.
+    pub(crate) fn median(&self) -> u64 {
+        let place = self.0.values().copied().fold(0, u64::saturating_add) / 2;
         let mut through = 0_u64;
         let value = self.0.iter().find(|(_, runs)| {
             through = through.saturating_add(**runs);
             through > place
         });
         value.map_or(0, |(value, _)| *value)
-    }
-
-    /// The highest value; 0 without a run.
-    pub(crate) fn most(&self) -> u64 {
-        self.0.last_key_value().map_or(0, |(value, _)| *value)
     }
 }
 
@@ -64,16 +54,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parts_are_those_of_the_sorted_values() {
-        let values = [5, 1, 9, 5, 5, 2, 7, 1];
-        let mut sorted = values;
-        sorted.sort_unstable();
-        let mut spread: Spread = values[..3].iter().copied().collect();
-        spread.add_all(&values[3..].iter().copied().collect());
-        for part in 0..8 {
-            assert_eq!(spread.at(part, 8), sorted[part as usize]);
-        }
-        assert_eq!((spread.runs(), spread.sum(), spread.most()), (8, 35, 9));
-        assert_eq!((Spread::default().at(1, 2), Spread::default().most()), (0, 0));
+    fn the_median_and_the_sum_are_those_of_all_values() {
+        let mut spread = Spread::from_iter([4, 1, 9]);
+        spread.add_all(&Spread::from_iter([4, 5, 2, 7, 1, 8]));
+        assert_eq!((spread.median(), spread.sum()), (4, 41));
+        assert_eq!(Spread::default().median(), 0);
     }
 }

@@ -2,7 +2,6 @@
 
 mod early;
 mod report;
-mod tables;
 
 use std::collections::BTreeMap;
 
@@ -36,7 +35,7 @@ pub(crate) struct Totals {
     /// In files, the header has it.
     #[serde(skip)]
     pub(crate) preset: Preset,
-    seeds: u64,
+    pub(crate) seeds: u64,
     /// The time that the runs took, as a person's clock shows it.
     pub(crate) milliseconds: u64,
     virtual_seconds: u64,
@@ -92,10 +91,6 @@ impl Totals {
             self.counters.entry(name).or_default().add_all(of_seed);
         }
         self.failures.extend(FailedSeed::of(report));
-    }
-
-    pub(crate) fn seeds(&self) -> u64 {
-        self.seeds
     }
 
     /// The totals of a shard that was cut off: of its seeds, only those that failed are known.
@@ -161,7 +156,7 @@ impl Totals {
         if self.seeds < GATED_SEEDS_MIN {
             return closed;
         }
-        let operations = self.operations.at(1, 2);
+        let operations = self.operations.median();
         if operations < OPERATIONS_MEDIAN_MIN {
             closed.push(format!(
                 "{operations} operations answered in the median seed, fewer than {OPERATIONS_MEDIAN_MIN}"

@@ -27,7 +27,7 @@ fn a_hunt_fits_on_a_screen_and_has_its_tables_on_request() {
     ended.assert_says(&[" cargo sim replay 1 ", " cargo sim-release run --seeds 2..1002"]);
 
     let tables = raft_sim(&["merge", &released("shard-0.jsonl"), &released("shard-1.jsonl"), "--details"]);
-    tables.assert_says(&["p50", "p99", "power losses", "an election ended without a leader"]);
+    tables.assert_says(&["power losses", "an election ended without a leader"]);
     assert!(tables.out.lines().count() > measured_counters().count());
     assert!(tables.out.lines().all(|line| line.len() <= 110), "{}", tables.out);
     assert_eq!(tables.last_line(), "no violation in 4 seeds");

@@ -10,7 +10,7 @@ use raft_sim_world::counts;
 
 use super::{KNOWN, Total, Totals};
 use crate::failures::by_rule;
-use crate::layout::{LINES_MAX, amount, group, item};
+use crate::layout::{LINES_MAX, amount, group, item, wrap};
 use crate::{EXIT_OK, hint, out, overview};
 
 /// Ways of failing that are printed in full; the others are only counted.
@@ -24,7 +24,7 @@ pub(crate) struct Occasion {
     pub(crate) seeds: Option<Range<u64>>,
     /// The build that ran the seeds, if it is not this one.
     pub(crate) other_build: Option<String>,
-    /// Whether the tables are wanted.
+    /// Whether the table of all counters is wanted.
     pub(crate) details: bool,
 }
 
@@ -34,7 +34,7 @@ impl Totals {
         let (seconds, tenths) = (self.milliseconds / 1_000, self.milliseconds % 1_000 / 100);
         out!("{} seeds in {seconds}.{tenths} s, {}", group(self.seeds), occasion.how);
         if occasion.details {
-            self.print_tables();
+            self.print_counters();
         }
         let gates = if occasion.seeds.is_some() { self.gates() } else { Vec::new() };
         let mut lines = self.overview(occasion, gates.len());
@@ -54,6 +54,15 @@ impl Totals {
             Some(kind) => kind.exit_code(),
             None if gates.is_empty() => EXIT_OK,
             None => FailureKind::Gate.exit_code(),
+        }
+    }
+
+    fn print_counters(&self) {
+        out!("\n{:>15} {:>15} {:>8}  effects and situations", "times", "in seeds", "minimum");
+        for (name, share, per_mille) in self.targets() {
+            let (times, minimum) = (group(self.counter(name).times), group(share.floor(per_mille)));
+            let seeds = format!("{} / {}", group(share.reached), group(share.possible));
+            out!("{}", wrap(&format!("{times:>15} {seeds:>15} {minimum:>8}  "), name, usize::MAX));
         }
     }
 
