@@ -16,10 +16,10 @@ use raft_text::NotText;
 pub use export::export_edn;
 pub use jsonl::export;
 
-use super::history::{HistoryError, Outcome};
+use super::history::HistoryError;
 use super::kv::{KvHistory, KvModel};
 use super::multi_register::{MultiRegister, TransactionHistory};
-use super::report::Report;
+use super::report::{HistoryStats, Report};
 use super::{Budget, check};
 
 /// The kind of object that the clients of a recorded history used.
@@ -149,15 +149,11 @@ impl HistoryFile {
     /// Returns the total number of operations, and the number that were answered.
     #[must_use]
     pub fn operations(&self) -> (usize, usize) {
-        fn count<O, A>(history: &super::History<O, A>) -> (usize, usize) {
-            let answered =
-                history.records().iter().filter(|record| matches!(record.outcome, Outcome::Ok { .. }));
-            (history.len(), answered.count())
-        }
-        match &self.0 {
-            Content::Keys(history, _) => count(history),
-            Content::Transactions(history) => count(history),
-        }
+        let stats = match &self.0 {
+            Content::Keys(history, _) => HistoryStats::of(history),
+            Content::Transactions(history) => HistoryStats::of(history),
+        };
+        (stats.operations as usize, stats.ok as usize)
     }
 
     /// Checks the history, with the default budget.

@@ -8,7 +8,7 @@ mod rules;
 use std::collections::BTreeSet;
 use std::fmt;
 
-use raft_check::{Budget, Verdict, check, read_history};
+use raft_check::{Budget, Counterexample, check, read_history};
 use raft_sim_oracles::failure::FailureKind;
 use raft_sim_world::run::{FailureReport, RunReport};
 use raft_sim_world::trace::{Trace, What, plain};
@@ -80,21 +80,20 @@ impl<'a> Story<'a> {
     }
 }
 
-/// The operations that have no order, the one that shows it first.
+/// The operations of a run's history that have no order.
 fn contradiction(history: &str) -> Vec<u64> {
     let Ok((history, model)) = read_history(history) else { return Vec::new() };
-    let Verdict::Violation(found) = check(model, &history, Budget::default()).verdict else {
-        return Vec::new();
-    };
-    let mut operations: Vec<u64> = found.operations.iter().map(|shown| shown.id.index() as u64).collect();
-    if found.last < operations.len() {
-        operations.swap(0, found.last);
-    }
-    operations
+    check(model, &history, Budget::default()).verdict.violation().map(operations_of).unwrap_or_default()
+}
+
+/// The operations of a counterexample. The one that shows the contradiction comes first.
+fn operations_of(found: &Counterexample) -> Vec<u64> {
+    let others = found.operations.iter().filter(|shown| Some(*shown) != found.earliest());
+    found.earliest().into_iter().chain(others).map(|shown| shown.id.index() as u64).collect()
 }
 
 /// The end of the operation that has no place, which is the first one, and of the last one before it that contradicts it.
-pub(crate) fn ends_of(trace: &Trace, operations: &[u64]) -> Vec<Fact> {
+fn ends_of(trace: &Trace, operations: &[u64]) -> Vec<Fact> {
     let end = |wanted: &u64| {
         let is_it = |what: &What| matches!(what, What::Ended { operation, .. } if operation == wanted);
         trace.records.iter().position(|record| is_it(&record.what))

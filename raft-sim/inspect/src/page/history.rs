@@ -3,13 +3,12 @@
 use std::collections::BTreeMap;
 
 use raft_check::{
-    Call, Content, Counterexample, EventKind, History, HistoryFile, Model, MultiRegister, Outcome, ProcessId,
-    Report, Verdict,
+    Call, Content, EventKind, History, HistoryFile, Model, MultiRegister, Outcome, ProcessId, Report, Verdict,
 };
 use raft_sim_world::header::header_of_history;
 use raft_sim_world::trace::{OperationEnd, Record, Trace, What};
 
-use crate::story::{StoryOfPage, ends_of};
+use crate::story::StoryOfPage;
 
 /// Renders a history and the result of its check as an HTML page.
 #[must_use]
@@ -34,19 +33,11 @@ fn of_operations<M: Model>(
 ) -> String {
     let trace = records(history, model, key);
     let story = match &report.verdict {
-        Verdict::Violation(found) => Some(contradiction(&trace, found)),
+        Verdict::Violation(found) => Some(StoryOfPage::of_history(found, &trace)),
         Verdict::Linearizable { .. } => None,
         Verdict::Unknown { .. } => Some(StoryOfPage::undecided()),
     };
     super::page(name, &header_of_history(), &trace, story.as_ref(), None)
-}
-
-fn contradiction(trace: &Trace, found: &Counterexample) -> StoryOfPage {
-    let last = found.earliest().map(|last| last.id);
-    let mut operations: Vec<u64> = found.operations.iter().map(|shown| shown.id.index() as u64).collect();
-    // The operation that shows the contradiction comes first.
-    operations.sort_by_key(|operation| Some(*operation) != last.map(|last| last.index() as u64));
-    StoryOfPage::of_history(found, ends_of(trace, &operations), operations)
 }
 
 /// Calls and ends as records. A client that has a new name after an unknown outcome keeps its place.

@@ -1,10 +1,10 @@
 //! A failure, as the page shows it.
 
 use raft_check::Counterexample;
-use raft_sim_world::trace::plain;
+use raft_sim_world::trace::{Trace, plain};
 use serde::Serialize;
 
-use super::{Fact, Rule, Story, rule_of};
+use super::{Fact, Rule, Story, ends_of, operations_of, rule_of};
 
 /// Title, rule and facts.
 #[derive(Clone, Debug, Serialize)]
@@ -38,11 +38,16 @@ impl StoryOfPage {
     }
 
     /// A history that has no order.
-    pub(crate) fn of_history(found: &Counterexample, facts: Vec<Fact>, operations: Vec<u64>) -> StoryOfPage {
+    pub(crate) fn of_history(found: &Counterexample, trace: &Trace) -> StoryOfPage {
+        let operations = operations_of(found);
         let sentence = format!("Key {}: {}", found.part, found.sentence);
         let rule = rule_of("linearizability");
         let title = rule.map_or("", |rule| rule.broken);
-        StoryOfPage { facts, operations, ..StoryOfPage::new(title, sentence, rule) }
+        StoryOfPage {
+            facts: ends_of(trace, &operations),
+            operations,
+            ..StoryOfPage::new(title, sentence, rule)
+        }
     }
 
     /// A history that is too hard to check.
