@@ -1,5 +1,7 @@
 //! Reduces a history without an order to the few operations that show it.
 
+use std::iter::successors;
+
 use super::counterexample::{Counterexample, ShownOperation, sentence};
 use super::history::History;
 use super::model::Model;
@@ -132,34 +134,24 @@ fn shrink<M: Model>(cut: &Problem, judge: &mut Judge<'_, '_, M>, hinted: &[u32])
     }
     // Readers become optional first. Then the writes that only these readers saw can become optional as well.
     for readers in [true, false] {
-        let mut size = bound(&best, readers).len().div_ceil(2).max(1);
-        loop {
+        let half = bound(&best, readers).count().div_ceil(2).max(1);
+        for size in successors(Some(half), |size| (*size > 1).then(|| size.div_ceil(2))) {
             let mut position = 0;
-            loop {
-                let sources = bound(&best, readers);
-                if position >= sources.len() || judge.left == 0 {
-                    break;
-                }
-                let end = (position + size).min(sources.len());
-                let freed = &sources[position..end];
+            while judge.left > 0 && position < bound(&best, readers).count() {
+                let freed = Vec::from_iter(bound(&best, readers).skip(position).take(size));
                 let weak = best.weakened(|op| freed.binary_search(&op.source).is_err());
                 if judge.illegal(&weak) {
                     best = weak;
                 } else {
-                    position = end;
+                    position += size;
                 }
             }
-            if size == 1 {
-                break;
-            }
-            size = size.div_ceil(2);
         }
     }
     best
 }
 
 /// The operations that must happen, by source, which is also the order of their calls.
-fn bound(problem: &Problem, readers: bool) -> Vec<u32> {
-    let bound = problem.ops.iter().filter(|op| !op.optional() && op.read_only == readers);
-    bound.map(|op| op.source).collect()
+fn bound(problem: &Problem, readers: bool) -> impl Iterator<Item = u32> {
+    problem.ops.iter().filter(move |op| !op.optional() && op.read_only == readers).map(|op| op.source)
 }

@@ -164,7 +164,7 @@ impl Search {
         }
         for index in 0..plan.optional.len() as u32 {
             let op = plan.optional[index as usize];
-            if here.optional(index) || op.call >= first_return || plan.class_seen(op.class) {
+            if here.optional(index) || op.call >= first_return || plan.first_of_class(op.class).is_some() {
                 continue;
             }
             plan.note_class(op.class, NEVER);

@@ -51,7 +51,7 @@ impl<M: Model> Machine<'_, M> {
     /// The state after the operation, or `None` if it is illegal in this one.
     pub(crate) fn step(&mut self, state: u32, op: &Op) -> Option<u32> {
         let (Some(kinds), Some(access)) = (self.kinds, op.access) else {
-            return self.run_once(state, op.source);
+            return self.run(state, op.source);
         };
         let legal = match access.seen {
             Seen::Anything => true,
@@ -63,23 +63,15 @@ impl<M: Model> Machine<'_, M> {
         legal.then(|| access.left.unwrap_or(state))
     }
 
+    /// Steps the model, unless the result is already known.
     fn run(&mut self, state: u32, source: u32) -> Option<u32> {
-        let mut next = self.known.states[state as usize].clone();
-        if !self.model.step(&mut next, self.calls[source as usize]) {
-            return None;
-        }
-        if next == self.known.states[state as usize] {
-            return Some(state);
-        }
-        Some(self.known.number(next))
-    }
-
-    /// Like `run`, but remembers each result.
-    fn run_once(&mut self, state: u32, source: u32) -> Option<u32> {
         if let Some(result) = self.known.results.get(&(state, source)) {
             return *result;
         }
-        let result = self.run(state, source);
+        let mut next = self.known.states[state as usize].clone();
+        let is_legal = self.model.step(&mut next, self.calls[source as usize]);
+        let is_changed = is_legal && next != self.known.states[state as usize];
+        let result = if is_changed { Some(self.known.number(next)) } else { is_legal.then_some(state) };
         self.known.results.insert((state, source), result);
         result
     }

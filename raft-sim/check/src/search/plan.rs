@@ -84,10 +84,6 @@ impl Plan {
         }
     }
 
-    pub(super) fn class_seen(&self, class: u32) -> bool {
-        self.classes[class as usize].0 == self.epoch
-    }
-
     pub(super) fn first_of_class(&self, class: u32) -> Option<u32> {
         let slot = self.classes[class as usize];
         (slot.0 == self.epoch).then_some(slot.1)
