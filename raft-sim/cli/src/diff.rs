@@ -22,12 +22,13 @@ const LINES: (usize, usize) = (8, 12);
 const EXIT_DIFFERENT: u8 = 1;
 
 pub(crate) fn main(presets: &Presets, arguments: &DiffArguments) -> Result<u8, String> {
-    let (one, other) = if arguments.one.parse::<u64>().is_ok() {
-        let (other, one) = run_both(presets, &arguments.other, &arguments.one)?;
-        (one, other)
-    } else {
-        run_both(presets, &arguments.one, &arguments.other)?
-    };
+    let is_seed = arguments.one.parse::<u64>().is_ok();
+    let (first, second) =
+        if is_seed { (&arguments.other, &arguments.one) } else { (&arguments.one, &arguments.other) };
+    // A file runs first, so that a seed can run in its preset.
+    let first = presets.trace(first)?;
+    let second = Presets { chosen: first.trace.world.kind, ..presets.clone() }.trace(second)?;
+    let (one, other) = if is_seed { (second, first) } else { (first, second) };
     let pairs = one.trace.records.iter().zip(&other.trace.records);
     let same = pairs.take_while(|(one, other)| one == other).count();
     if same == one.trace.records.len() && same == other.trace.records.len() {
@@ -45,13 +46,6 @@ pub(crate) fn main(presets: &Presets, arguments: &DiffArguments) -> Result<u8, S
     out!("\n{}:", arguments.other);
     print(&other, same, same + LINES.1);
     Ok(EXIT_DIFFERENT)
-}
-
-/// If `second` is a seed, it runs in the preset of `first`.
-fn run_both(presets: &Presets, first: &str, second: &str) -> Result<(RunReport, RunReport), String> {
-    let first = presets.trace(first)?;
-    let presets = Presets { chosen: first.trace.world.kind, ..presets.clone() };
-    Ok((first, presets.trace(second)?))
 }
 
 fn print(report: &RunReport, from: usize, to: usize) {

@@ -14,7 +14,7 @@ use serde_json::Value;
 use crate::catalogue::Simulator;
 use crate::process::verdict_of;
 use crate::speed;
-use crate::watchdog::{Limited, run_limited};
+use crate::watchdog::{ABORTED, OUT_OF_TIME, run_limited};
 use crate::workspace::Planted;
 
 /// A hunt tries the seeds below this number.
@@ -118,12 +118,12 @@ pub(crate) fn outcome(planted: &Planted<'_>, simulator: Simulator, run: &str) ->
     let failed = |schedule: &str, rule: &str| {
         Outcome::Failed(Catch { run: run.to_owned(), schedule: schedule.to_owned(), rule: rule.to_owned() })
     };
-    let output = match run_limited(&command, RUN_TIME_MAX)? {
-        Limited::Ended(output) => output,
-        Limited::OutOfTime => return Ok(failed("-", ENDLESS)),
-        Limited::Aborted => return Ok(Outcome::Crashed),
+    let output = run_limited(&command, RUN_TIME_MAX)?;
+    let text = match output.status.code() {
+        Some(OUT_OF_TIME) => return Ok(failed("-", ENDLESS)),
+        Some(ABORTED) => return Ok(Outcome::Crashed),
+        Some(_) | None => verdict_of(&output)?,
     };
-    let text = verdict_of(&output)?;
     if simulator == Simulator::Speed {
         return Ok(if output.status.success() { Outcome::Passed } else { failed("timed", "speed") });
     }

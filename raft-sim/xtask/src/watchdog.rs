@@ -51,27 +51,15 @@ pub(super) fn watch<T>(
     Ok(end)
 }
 
-/// How a program with a limit on its processor time ended.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum Limited {
-    Ended(Output),
-    OutOfTime,
-    /// It ran out of memory or overflowed its stack.
-    Aborted,
-}
+/// The exit code of [`run_limited`] if the program ran out of memory or overflowed its stack. The shell adds 128 to SIGABRT.
+pub(super) const ABORTED: i32 = 128 + 6;
+/// The exit code if it used up its processor time, and so got SIGXCPU.
+pub(super) const OUT_OF_TIME: i32 = 128 + 24;
 
 /// Runs a command to its end, or until it has used `time_max` of processor time.
-pub(super) fn run_limited(command: &Command, time_max: Duration) -> Result<Limited, String> {
-    // The shell reports a signal as 128 plus its number.
-    const SIGABRT: i32 = 128 + 6;
-    const SIGXCPU: i32 = 128 + 24;
+pub(super) fn run_limited(command: &Command, time_max: Duration) -> Result<Output, String> {
     let script = format!(r#"ulimit -S -t {}; "$0" "$@"; exit $?"#, time_max.as_secs());
-    let output = crate::process::run(&mut limited(command, &script))?;
-    Ok(match output.status.code() {
-        Some(SIGABRT) => Limited::Aborted,
-        Some(SIGXCPU) => Limited::OutOfTime,
-        Some(_) | None => Limited::Ended(output),
-    })
+    crate::process::run(&mut limited(command, &script))
 }
 
 /// A shell with a limit on its memory, whose script gets the command as its arguments.
@@ -97,11 +85,10 @@ mod tests {
 
     #[test]
     fn only_processor_time_counts_against_the_limit() {
-        let run =
-            |script| run_limited(Command::new("sh").args(["-c", script]), Duration::from_secs(1)).unwrap();
-        assert_eq!(run("while :; do :; done"), Limited::OutOfTime);
-        assert_eq!(run("kill -ABRT $$"), Limited::Aborted);
-        assert!(matches!(run("sleep 2; exit 3"), Limited::Ended(output) if output.status.code() == Some(3)));
+        let run = |script| run_limited(Command::new("sh").args(["-c", script]), Duration::from_secs(1));
+        let codes = ["while :; do :; done", "kill -ABRT $$", "sleep 2; exit 3"]
+            .map(|it| run(it).unwrap().status.code());
+        assert_eq!(codes, [OUT_OF_TIME, ABORTED, 3].map(Some));
     }
 
     #[test]

@@ -7,12 +7,13 @@ use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use raft_sim_cli::shared::with_spinner;
+use raft_sim_cli::shared::{read, with_spinner};
 use raft_sim_world::seeds::sweep;
 use serde_json::Value;
 
 use super::checkout::{files, source_root, target_directory};
 use crate::edits::Sources;
+use crate::process::run;
 use switches::Switched;
 
 /// The copied files: all crates that the workspace names, and everything else that the build and the tests of the core read.
@@ -120,7 +121,8 @@ impl Workspace {
         let hunks = diff.find("\n@@ ").map(|at| &diff[at + 1..]).ok_or("the patch changes nothing")?;
         let patch =
             diffy::Patch::from_str(hunks).map_err(|error| format!("the patch can't be read: {error}"))?;
-        diffy::apply(&self.read(file)?, &patch).map_err(|error| format!("it does not fit {file}: {error}"))
+        diffy::apply(&read(&self.root.join(file))?, &patch)
+            .map_err(|error| format!("it does not fit {file}: {error}"))
     }
 
     /// Builds the programs with as many of the changes as possible.
@@ -131,7 +133,7 @@ impl Workspace {
     ) -> Result<Build<'_>, String> {
         let fits = |(file, text): (&String, &String)| {
             CRATES.iter().any(|folder| file.starts_with(folder))
-                && self.read(file).is_ok_and(|original| switches::is_switchable(&original, text))
+                && read(&self.root.join(file)).is_ok_and(|original| switches::is_switchable(&original, text))
         };
         let needs_build = |number: &usize| changes[*number].iter().any(|change| !change.iter().all(fits));
         let unswitched = (0..changes.len()).filter(needs_build).collect();
@@ -151,10 +153,6 @@ impl Workspace {
     pub(super) fn build_alone(&self, change: &Change, program: Program) -> Result<PathBuf, String> {
         let folder = self.build_programs(change, &[program])?.map_err(|errors| does_not_compile(&errors))?;
         Ok(program.path(&folder))
-    }
-
-    fn read(&self, file: &str) -> Result<String, String> {
-        fs::read_to_string(self.root.join(file)).map_err(|error| format!("can't read {file}: {error}"))
     }
 
     /// The source that is built.
@@ -191,8 +189,7 @@ impl Workspace {
             .env("RUSTFLAGS", self.flags)
             // Build scripts and macros count too.
             .env("LLVM_PROFILE_FILE", self.folder.join("build.profraw"));
-        let output = with_spinner("building the changed source", |_| cargo.output());
-        let output = output.map_err(|error| format!("can't run cargo: {error}"))?;
+        let output = with_spinner("building the changed source", |_| run(&mut cargo))?;
         let text = String::from_utf8_lossy(&output.stdout);
         let lines = text.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
         if output.status.success() {
@@ -254,7 +251,7 @@ impl<'a> Build<'a> {
         }
         let (mut files, mut all) = (BTreeMap::new(), Change::new());
         for (file, versions) in versions {
-            let switched = Switched::join(&self.workspace.read(file)?, &versions);
+            let switched = Switched::join(&read(&self.workspace.root.join(file))?, &versions);
             let end = if roots.contains(file) { switches::selector() } else { String::new() };
             all.insert(file.to_owned(), switched.text.clone() + &end);
             files.insert(Path::new(file), switched);

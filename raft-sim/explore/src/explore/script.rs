@@ -13,7 +13,7 @@ pub(super) const PARTS_MAX: usize = 6;
 pub(super) type Line = (usize, Cue);
 
 /// The settings of a world, and all that happens there beside messages.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Script {
     pub(super) voters: u8,
     /// A server that starts asks what the others have heard of it.
@@ -34,24 +34,12 @@ pub(super) struct Script {
     pub(super) has_client: bool,
 }
 
-impl Default for Script {
-    fn default() -> Script {
-        Script {
-            voters: 3,
-            recalls: false,
-            quiesces: false,
-            has_leases: false,
-            restarts: true,
-            opening: Vec::new(),
-            parts: Vec::new(),
-            cut: Vec::new(),
-            stays_cut: false,
-            has_client: true,
-        }
-    }
-}
-
 impl Script {
+    /// Three voters, which are restarted if they stop, and a client. Nothing happens to them.
+    pub(super) fn trio() -> Script {
+        Script { voters: 3, restarts: true, has_client: true, ..Script::default() }
+    }
+
     /// Whether a message would have to cross a link that is cut.
     pub(super) fn cuts(&self, envelope: &Envelope) -> bool {
         let (from, to) = (envelope.from.id.0 as usize, envelope.to.id.0 as usize);

@@ -35,7 +35,7 @@ mod tests {
 
     #[test]
     fn a_model_that_misses_its_situation_or_its_violation_proves_nothing() {
-        let idle = Script::default();
+        let idle = Script::trio();
         for (model, words) in [
             (world("idle", "", &idle, &[Situation::LeaseRead]), "LeaseRead"),
             (control("idle", "", idle, "stale-read"), "does not break stale-read"),

@@ -1,4 +1,4 @@
-//! What `matrix` does with its table before it builds anything. A command that gets as far as the build says "can't run cargo".
+//! What `matrix` does with its table before it builds anything. A command that gets as far as the build says "can't run no-such-cargo".
 
 use std::fs;
 
@@ -11,10 +11,10 @@ fn a_recording_resumes_with_the_bugs_that_have_no_row() {
     let folder = folder("resume");
     fs::write(folder.join("t.tsv"), TABLE).unwrap();
     xtask(&folder, "matrix B01 D09 --table t.tsv", 0, "sim: 1 of 2 caught; missed: D09");
-    xtask(&folder, "matrix B01 B26 --table t.tsv", 2, "can't run cargo");
+    xtask(&folder, "matrix B01 B26 --table t.tsv", 2, "can't run no-such-cargo");
     assert_eq!(fs::read_to_string(folder.join("t.tsv")).unwrap(), TABLE);
 
-    xtask(&folder, "matrix B01 --fresh --table t.tsv", 2, "can't run cargo");
+    xtask(&folder, "matrix B01 --fresh --table t.tsv", 2, "can't run no-such-cargo");
     assert_eq!(
         fs::read_to_string(folder.join("t.tsv")).unwrap(),
         TABLE.replace("B01\tsim\t4\twalk\tseal\n", "")
@@ -32,7 +32,7 @@ fn the_summary_names_the_bugs_that_a_plan_caught() {
 fn a_check_takes_only_the_bugs_that_were_caught() {
     let folder = folder("check");
     fs::write(folder.join("t.tsv"), TABLE).unwrap();
-    xtask(&folder, "matrix --check B01 --table t.tsv", 2, "can't run cargo");
+    xtask(&folder, "matrix --check B01 --table t.tsv", 2, "can't run no-such-cargo");
     xtask(&folder, "matrix --check B26 D09 groups --table t.tsv", 2, "nothing would be checked");
 }
 

@@ -27,7 +27,7 @@ pub(in crate::explore) fn all() -> Vec<Model> {
 /// n1 and n2 commit a command that n3 lacks. One of them forgets it, and could then elect n3.
 #[rustfmt::skip]
 fn rollback() -> Vec<Model> {
-    let of = |parts| Script { recalls: true, opening: vec![Away(3), Do(3, Silence)], parts, ..Script::default() };
+    let of = |parts| Script { recalls: true, opening: vec![Away(3), Do(3, Silence)], parts, ..Script::trio() };
     let follower = Script {
         cut: vec![(1, 3)],
         ..of(vec![vec![(2, Copy), (1, Propose), (2, SetBack), (2, Silence), (3, Timer)]])
@@ -58,14 +58,14 @@ fn epochs() -> Vec<Model> {
             vec![(3, FoundAnew), (3, Impatience), (3, Tick)],
             vec![(1, Propose), (1, Propose)],
         ],
-        ..Script::default()
+        ..Script::trio()
     };
     let apart = Script {
         recalls: true,
         opening: vec![Away(3), Do(3, FoundAnew)],
         cut: vec![(1, 3), (2, 3)],
         stays_cut: true,
-        ..Script::default()
+        ..Script::trio()
     };
     vec![
         world("epoch", "a bootstrap is forced from one server, while the other two go on",
@@ -82,19 +82,19 @@ fn abstaining() -> Vec<Model> {
         opening: vec![Away(3), Do(2, Copy)],
         parts: vec![vec![(1, Propose)], vec![(2, loss), (2, Silence), (3, Timer)]],
         cut: vec![(1, 3)],
-        ..Script::default()
+        ..Script::trio()
     };
     let even = Script {
         voters: 4,
         opening: vec![Away(4), Do(1, Propose), Do(1, Die), Do(2, LoseLog), Do(2, Silence), Do(3, Silence),
             Do(4, Silence)],
         parts: vec![vec![(4, Timer), (3, Timer)]],
-        ..Script::default()
+        ..Script::trio()
     };
     let change = Script {
         voters: 2,
         parts: vec![vec![(2, LoseLog), (1, Change(2, 2))], vec![(1, Timer)]],
-        ..Script::default()
+        ..Script::trio()
     };
     vec![
         world("abstain", "one of three servers loses its log, and a server that is behind campaigns",
@@ -110,7 +110,7 @@ fn abstaining() -> Vec<Model> {
 
 #[rustfmt::skip]
 fn quiescence() -> Vec<Model> {
-    let of = |opening, parts| Script { quiesces: true, opening, parts, ..Script::default() };
+    let of = |opening, parts| Script { quiesces: true, opening, parts, ..Script::trio() };
     let falling = Script {
         voters: 2,
         ..of(vec![Pass(1)], vec![
@@ -152,13 +152,13 @@ fn damaged_leader() -> Vec<Model> {
         opening: vec![Do(1, Restart(0)), Do(2, LoseState), Do(3, Silence)],
         parts: vec![vec![(2, Timer)], vec![(3, LoseState)]],
         cut: vec![(1, 2), (1, 3)],
-        ..Script::default()
+        ..Script::trio()
     };
     let all = Script {
         voters: 2,
         opening: vec![Do(1, Restart(0)), Do(1, Silence)],
         parts: vec![vec![(2, LoseState), (2, Timer)], vec![(1, LoseState)]],
-        ..Script::default()
+        ..Script::trio()
     };
     vec![
         world("handover", "two of three servers lose their states, and one of them is elected",
@@ -178,7 +178,7 @@ fn leases() -> Vec<Model> {
         opening: vec![Away(3), Pass(3)],
         parts: vec![clocks, vec![(1, Tick), (1, Read)], vec![(2, Restart(0))], vec![(3, Timer)]],
         cut: vec![(1, 3)],
-        ..Script::default()
+        ..Script::trio()
     };
     vec![
         world("lease", "a client reads from a leader with a lease, while time passes and another one is elected",
@@ -195,7 +195,7 @@ fn snapshots() -> Vec<Model> {
         opening: vec![Away(3), Do(1, Propose), Pass(4), Do(1, Snapshot)],
         parts: vec![vec![(1, Timer)], vec![(1, Propose), (1, Snapshot)], vec![(3, Restart(0))]],
         cut: vec![(1, 2)],
-        ..Script::default()
+        ..Script::trio()
     };
     let rotten = Script { opening: vec![Away(3), Do(1, Propose), Pass(4), Do(1, Rot), Do(1, Snapshot)], ..script.clone() };
     vec![
