@@ -90,6 +90,7 @@ fn shards_are_merged_in_their_own_preset_and_only_with_each_other() {
     };
     let whole = report(groups(&["run", "--seeds", "1..3", "--jobs", "2", "--json", &all]));
     assert_eq!(whole.last().unwrap(), "no violation in 2 seeds");
+    assert!(whole.iter().all(|line| !line.contains("coverage") && !line.contains("elections")), "{whole:?}");
     for (shard, file) in [("0/2", &first), ("1/2", &second)] {
         groups(&["run", "--seeds", "1..3", "--jobs", "1", "--shard", shard, "--results", file]).exits(0);
     }

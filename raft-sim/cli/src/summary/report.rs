@@ -11,7 +11,7 @@ use raft_sim_world::counts;
 use super::{KNOWN, Total, Totals};
 use crate::failures::by_rule;
 use crate::layout::{LINES_MAX, amount, group, item, wrap};
-use crate::{EXIT_OK, hint, out, overview};
+use crate::{EXIT_OK, Preset, hint, out, overview};
 
 /// Ways of failing that are printed in full; the others are only counted.
 const FAILURES_SHOWN: usize = 5;
@@ -69,10 +69,12 @@ impl Totals {
     fn overview(&self, occasion: &Occasion, missed: usize) -> Vec<String> {
         let rate = |count: u64| amount(count.saturating_mul(1_000) / self.milliseconds.max(1));
         let times = |name: &str| self.counter(name).times;
+        // Multi-Raft does not have this counter.
+        let elections = (self.preset != Preset::Groups).then_some(times(counts::ELECTIONS));
         let size = format!(
-            "{} events, {} elections, {} client operations, {} of simulated time",
+            "{} events, {}{} client operations, {} of simulated time",
             amount(self.events.sum()),
-            amount(times(counts::ELECTIONS)),
+            elections.map_or_else(String::new, |count| format!("{} elections, ", amount(count))),
             amount(times(counts::OPERATIONS_ANSWERED)),
             HumanDuration(Duration::from_secs(self.virtual_seconds))
         );
@@ -80,7 +82,9 @@ impl Totals {
         let speed = format!("{events} events a second, {faster} times as fast as real time");
         let mut lines = vec![item("size", &size), item("speed", &speed)];
         lines.extend(overview::faults(&times));
-        lines.push(item("coverage", &self.coverage(occasion, missed)));
+        if self.preset == Preset::Replica {
+            lines.push(item("coverage", &self.coverage(occasion, missed)));
+        }
         for (name, Total { seeds, first_seed, .. }) in &self.counters {
             if let Some((defect, first)) = name.strip_prefix(KNOWN).zip(*first_seed) {
                 lines.push(item("known", &format!("{defect} ({seeds} of the seeds, first {first})")));
@@ -100,7 +104,7 @@ impl Totals {
         let due = self.targets().filter(|(_, share, per_mille)| share.floor(*per_mille) > 0).count();
         let verdict = match (&occasion.seeds, missed, due) {
             (None, ..) => "minimums apply once all shards are merged".to_owned(),
-            (Some(_), 0, 0) => "no minimum applies to these seeds".to_owned(),
+            (Some(_), 0, 0) => "too few seeds for a minimum".to_owned(),
             (Some(_), 0, _) => format!("all {due} minimums for this many seeds are met"),
             (Some(_), ..) => format!("BELOW THE MINIMUM in {missed} (--details lists all)"),
         };
