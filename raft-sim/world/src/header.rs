@@ -15,9 +15,7 @@ const VERSION: u32 = 2;
 struct Header {
     format: &'static str,
     version: u32,
-    /// None for the steps that `explore` found.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    seed: Option<u64>,
+    seed: u64,
     /// The number of nodes; members and spares.
     nodes: u8,
     /// The first so many nodes are the voters at the beginning.
@@ -43,7 +41,7 @@ pub fn header(report: &RunReport) -> String {
     to_json(&Header {
         format: FORMAT,
         version: VERSION,
-        seed: (!report.is_explored).then_some(report.seed),
+        seed: report.seed,
         nodes: trace.nodes,
         voters: trace.voters,
         clients: trace.clients,

@@ -44,14 +44,10 @@ impl RunOptions {
 pub struct RunReport {
     /// The seed.
     pub seed: u64,
-    /// None for a path of the model checker.
     #[doc(hidden)]
-    pub plan: Option<Plan>,
+    pub plan: Plan,
     /// Whether `cargo sim` would generate another plan from the seed.
     pub is_edited: bool,
-    /// Whether this is a path that the model checker found. Then there is no seed.
-    #[doc(hidden)]
-    pub is_explored: bool,
     /// A hash of the entire plan. If two versions of the simulator generate different plans for a seed, the hashes
     /// differ.
     pub configuration_hash: u64,
@@ -167,55 +163,26 @@ pub fn run_application<A: Application>(plan: &Walks, options: &RunOptions, new: 
 
 impl RunReport {
     /// The report of a run in which nothing has happened yet.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn new(seed: u64, trace: Trace) -> RunReport {
+    fn of_plan(plan: &Walks) -> RunReport {
         RunReport {
-            seed,
-            plan: None,
-            is_edited: false,
-            is_explored: false,
-            configuration_hash: 0,
+            seed: plan.seed,
+            plan: plan.clone().into(),
+            is_edited: true,
+            configuration_hash: xxh3_64(to_json(plan).as_bytes()),
             fingerprint: Fingerprint::default().0,
             events: 0,
             virtual_time: 0,
             counts: Counts::default(),
             failure: None,
-            trace,
+            trace: Trace::default(),
             history: None,
-        }
-    }
-
-    /// The same for the run of a plan.
-    fn of_plan(seed: u64, plan: &Walks) -> RunReport {
-        RunReport {
-            plan: Some(plan.clone().into()),
-            is_edited: true,
-            configuration_hash: xxh3_64(to_json(plan).as_bytes()),
-            ..RunReport::new(seed, Trace::default())
-        }
-    }
-
-    /// The report of steps that `explore` found. `nodes` has the numbers of voters and of further servers.
-    #[doc(hidden)]
-    pub fn of_steps((voters, spares): (u8, u8), mut trace: Trace, failure: Option<Failure>) -> RunReport {
-        (trace.nodes, trace.voters) = (voters + spares, voters);
-        let (event, time) = trace.records.last().map_or((0, 0), |last| (last.event, last.time));
-        let failure = failure.map(|failure| FailureReport::of(failure, event, time));
-        RunReport {
-            events: event,
-            virtual_time: time,
-            failure,
-            is_explored: true,
-            ..RunReport::new(0, trace)
         }
     }
 
     /// The plan that repeats this run. If a walk has failed, the plan has only that walk.
     #[must_use]
-    #[allow(clippy::missing_panics_doc, reason = "no public function returns a report without a plan")]
     pub fn plan(&self) -> Plan {
-        self.plan.clone().expect("each run of walks has a plan")
+        self.plan.clone()
     }
 
     /// The node at which the run failed, and what that node did. Returns `None` if the run passed, or if the violated
@@ -247,7 +214,6 @@ impl RunReport {
         let failure = self.failure.as_ref()?;
         let (world, program) = (self.trace.world.kind, self.trace.world.kind.command());
         let again = match self.is_edited {
-            _ if self.is_explored => "cargo xtask replay FILE, with these steps".to_owned(),
             _ if self.trace.is_of_subject && world == WorldKind::Replica => {
                 "Hunt::replay, with the plan of this report".to_owned()
             }
@@ -322,9 +288,6 @@ impl fmt::Display for Headline<'_> {
         let report = self.0;
         let (ok, failed, unknown) = report.operations();
         let RunReport { seed, events, virtual_time, fingerprint, configuration_hash, trace, .. } = report;
-        if report.is_explored {
-            return writeln!(f, "{} servers, {events} steps of a search", trace.nodes);
-        }
         let nodes = counted(trace.nodes.into(), "node");
         match &trace.walk {
             Some(walk) => {

@@ -1,15 +1,11 @@
-//! Reads the files that people edit and pass on, however they were saved: plans, steps of a search, results of shards, histories.
+//! Reads the files that people edit and pass on, however they were saved: plans, results of shards, histories.
 
 use std::io;
 use std::path::Path;
 
-use serde::Deserialize;
-use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-/// The layout of the steps of a search. A file without the key `version` has this one.
-const VERSION: u64 = 1;
-/// The longest plan, list of steps, or result of a shard.
+/// The longest plan, or result of a shard.
 const FILE_BYTES_MAX: u64 = 256 << 20;
 
 /// The text of a file in UTF-8, or in UTF-16 with a byte order mark, as `>` of Windows PowerShell writes it.
@@ -18,27 +14,6 @@ const FILE_BYTES_MAX: u64 = 256 << 20;
 /// The file can't be read, is no such text, or has more than 256 MiB.
 pub fn read(path: &Path) -> io::Result<String> {
     raft_text::read(path, FILE_BYTES_MAX)
-}
-
-/// Parses the text of `file`. `what` names what it should be, as in "a list of steps".
-///
-/// # Errors
-/// A message with the file, the place and the reason. A file of another version is refused as such.
-pub fn parse<T: DeserializeOwned>(file: &Path, text: &str, what: &str) -> Result<T, String> {
-    #[derive(Deserialize)]
-    struct Versioned {
-        version: Value,
-        #[serde(flatten)]
-        rest: Value,
-    }
-    let parsed = match serde_json::from_str(text) {
-        Ok(Versioned { version, rest }) if version == VERSION => serde_json::from_value(rest),
-        Ok(Versioned { version, .. }) => {
-            return Err(other_version(file, &version, &format!("{what} of version {VERSION}")));
-        }
-        Err(_) => serde_json::from_str(text),
-    };
-    parsed.map_err(|error| malformed(file, what, &error))
 }
 
 pub(crate) fn other_version(file: &Path, version: &Value, known: &str) -> String {

@@ -240,8 +240,6 @@ pub const RULES: &[Rule] = &[
     rule("liveness", "Cluster or member does not recover",
         "Once the faults are over, a majority elects a leader and answers its clients in time, and each member catches up.",
         "Raft §5.6", "walk/calm.rs"),
-    rule("idle", "Idle cluster does not converge",
-        "When no work is left, all logs become equal.", OWN, "explore/explore/scripted.rs"),
     rule("busy-loop", "Busy loop",
         "A replica does not produce actions or take inputs endlessly while no time passes, and no timer is still due after two consecutive ticks.", OWN, "walk/pair.rs"),
     rule("needless-election", "Needless election",
@@ -402,18 +400,21 @@ mod tests {
     }
 
     #[test]
-    fn each_oracle_that_names_itself_is_declared() {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../oracles/src/oracle");
-        let paths = std::fs::read_dir(folder)
-            .expect("the folder is part of the source")
-            .flatten()
-            .map(|it| it.path());
-        let text: String = paths.filter_map(|path| std::fs::read_to_string(path).ok()).collect();
-        let named = text.lines().filter_map(|line| line.trim().strip_prefix("const NAME: &str = \""));
-        let names: Vec<&str> = named.filter_map(|rest| rest.strip_suffix("\";")).collect();
-        assert!(names.len() >= 10, "the oracles name themselves otherwise now: {names:?}");
-        for name in names {
-            assert!(rule_of(name).is_some(), "{name} is not among the rules");
+    fn each_rule_that_the_source_reports_is_declared() {
+        let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+        let mut paths =
+            Vec::from(["oracles/src/oracle", "world/src", "groups/src"].map(|it| crates.join(it)));
+        let mut names = BTreeSet::new();
+        while let Some(path) = paths.pop() {
+            paths.extend(path.read_dir().into_iter().flatten().flatten().map(|entry| entry.path()));
+            let text: String = std::fs::read_to_string(path).unwrap_or_default().split_whitespace().collect();
+            for report in ["constNAME:&str=\"", "broken(\"", "breach(\"", "fail(\""] {
+                let rests = text.split(report).skip(1);
+                names.extend(rests.filter_map(|rest| Some(rest.split_once('"')?.0.to_owned())));
+            }
         }
+        assert!(names.len() >= 70, "the source reports failures in another way now: {names:?}");
+        names.retain(|name| rule_of(name).is_none());
+        assert!(names.is_empty(), "these are not among the rules: {names:?}");
     }
 }

@@ -9,7 +9,7 @@ use crate::world::Walked;
 /// Runs a plan, with `run` for each of its walks. The report has the totals of all walks, and shows the walk that failed, or else
 /// the first one.
 pub fn run_walks(plan: &Walks, is_traced: bool, run: &dyn Fn(&Walk, bool) -> Walked) -> RunReport {
-    let mut report = RunReport::of_plan(plan.seed, plan);
+    let mut report = RunReport::of_plan(plan);
     let mut fingerprint = Fingerprint::default();
     for (number, walk) in plan.walks.iter().enumerate() {
         let mut walked = run(walk, is_traced && number == 0);
@@ -32,7 +32,7 @@ pub fn run_walks(plan: &Walks, is_traced: bool, run: &dyn Fn(&Walk, bool) -> Wal
             show(walk, walked, &mut report);
         }
         if report.failure.is_some() {
-            report.plan = Some(plan.with_only(walk.clone()).into());
+            report.plan = plan.with_only(walk.clone()).into();
             break;
         }
     }

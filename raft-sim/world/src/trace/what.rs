@@ -1,7 +1,5 @@
 //! The kinds of things that happen in a run.
 
-use std::str::FromStr;
-
 use raft_core::RoleName;
 use raft_sim_oracles::failure::FailureKind;
 use serde::Serialize;
@@ -140,13 +138,7 @@ pub enum What {
         names: u64,
     },
     /// The process started, and reads its disk.
-    Started {
-        /// Batches at the end of the log that were torn.
-        torn: u64,
-        /// Where the disk is damaged.
-        #[serde(skip_serializing_if = "Option::is_none")]
-        damaged: Option<String>,
-    },
+    Started,
     /// The process runs, with what it found on its disk.
     Recovered {
         /// The number of this start.
@@ -191,13 +183,6 @@ pub enum What {
         outcome: OperationEnd,
         /// The operation and its answer, in words.
         #[serde(skip_serializing_if = "String::is_empty")]
-        answer: String,
-    },
-    /// A node's answer reached a client, and does not end its operation.
-    Answered {
-        /// The client.
-        client: u32,
-        /// The answer.
         answer: String,
     },
 
@@ -249,21 +234,6 @@ pub enum Kind {
     Faults,
 }
 
-impl FromStr for Kind {
-    type Err = String;
-
-    fn from_str(name: &str) -> Result<Kind, String> {
-        match name {
-            "messages" => Ok(Kind::Messages),
-            "raft" => Ok(Kind::Raft),
-            "disk" => Ok(Kind::Disk),
-            "clients" => Ok(Kind::Clients),
-            "faults" => Ok(Kind::Faults),
-            other => Err(format!("no kind is called {other:?}; use messages, raft, disk, clients or faults")),
-        }
-    }
-}
-
 impl What {
     /// Its kind.
     #[must_use]
@@ -282,12 +252,10 @@ impl What {
             | What::Note { about: "host", .. }
             | What::Abstains { .. } => Kind::Raft,
             What::Disk { .. } => Kind::Disk,
-            What::Called { .. } | What::Requested { .. } | What::Ended { .. } | What::Answered { .. } => {
-                Kind::Clients
-            }
+            What::Called { .. } | What::Requested { .. } | What::Ended { .. } => Kind::Clients,
             What::Killed
             | What::PowerLost { .. }
-            | What::Started { .. }
+            | What::Started
             | What::Recovered { .. }
             | What::Paused { .. }
             | What::Fault { .. }

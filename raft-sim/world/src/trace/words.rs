@@ -91,16 +91,7 @@ impl Trace {
                     lost.iter().map(String::as_str).filter(|lost| !lost.starts_with("0 ")).collect();
                 format!("{who} loses power, and with it {}", lost.join(" and "))
             }
-            What::Started { torn, damaged } => {
-                let mut text = format!("{who} starts and reads its disk");
-                if *torn > 0 {
-                    let _ = write!(text, "; it cuts off {}", counted(*torn, "torn write"));
-                }
-                if let Some(place) = damaged {
-                    let _ = write!(text, "; {place} is damaged");
-                }
-                text
-            }
+            What::Started => format!("{who} starts and reads its disk"),
             What::Recovered { boot, term, last } => {
                 format!("{who} runs again, start {boot}: term {term}, last entry {last}")
             }
@@ -113,7 +104,6 @@ impl Trace {
                 OperationEnd::Failed => format!("client {client} gives up: {answer} had no effect"),
                 OperationEnd::Unknown => format!("client {client} gives up: {answer} may still happen"),
             },
-            What::Answered { client, answer } => format!("client {client} hears from {who}: {answer}"),
             What::Fault { name, nodes, until, operator } => {
                 let kind = if *operator { "operator" } else { "fault" };
                 let whom = if nodes.is_empty() { String::new() } else { format!(" at {}", names(nodes)) };

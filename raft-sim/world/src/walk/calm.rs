@@ -176,7 +176,7 @@ impl Cluster<'_> {
         let committed = self.rules.committed();
         for beats in 0.. {
             let Some((node, lack)) = self.unsettled(committed) else { break };
-            if beats == BEATS_MAX {
+            if beats == self.recovery_beats() {
                 self.rules.check_survivable()?;
                 self.world.log.trace.world.known_defect = self.known_defect_at(node);
                 return broken("liveness", node, &format!("{lack}, long after the faults have ended"));

@@ -1,12 +1,13 @@
 //! The core has bounds that no setting lowers: rings, windows and queues of 32 to 4,096 places. A flood makes one move so often that
 //! they overflow.
 
+use super::calm::BEATS_MAX;
 use super::host::Cluster;
 use super::rules::Verdict;
 use crate::counts;
 use crate::dice::Dice;
 use crate::steps::Move::{self, *};
-use crate::world::Host;
+use crate::world::{HEARTBEAT, Host};
 
 /// Each with the octaves of its count. The more a move costs, the fewer it has.
 const MOVES: [(Move, u64); 14] = [
@@ -26,7 +27,9 @@ const MOVES: [(Move, u64); 14] = [
     (Crash, 2),
 ];
 
-/// A move has up to four commands, and each may need its own messages, batch, work and digests at five nodes.
+/// A move has up to this many commands.
+const COMMANDS_EACH: u64 = 4;
+/// The inputs of a move, if each of its commands needs its own messages, batch, work and digests at five nodes.
 const INPUTS_EACH: u64 = 200;
 /// The number of repeated steps at which the expensive checks begin to be sampled instead of always run.
 const CHECKED_MOVES: u64 = 48;
@@ -43,6 +46,13 @@ impl Cluster<'_> {
         INPUTS_EACH * self.flooded
     }
 
+    /// The heartbeat intervals that the cluster gets to recover. Under the timed schedule, it may first have to commit the commands of
+    /// a flood, and its limits may allow only one command in each replication cycle.
+    pub(super) fn recovery_beats(&self) -> u64 {
+        let cycle = self.settings.timing.map_or(0, |timing| timing.cycle());
+        BEATS_MAX + COMMANDS_EACH * self.flood_length * cycle / HEARTBEAT
+    }
+
     /// Whether to make a check that reads a whole disk or replica. A flood multiplies both the cost of such checks and their occasions, so
     /// they become rarer in proportion to it. A wrong state ends them, because its node marks its disk.
     pub(super) fn can_afford_check(&self) -> bool {
@@ -55,7 +65,9 @@ impl Cluster<'_> {
         let (what, octaves) = d.pick(&MOVES);
         let (at_once, follows_leader) = (d.octaves(octaves), matches!(what, Members | Transfer | Depose));
         self.world.log.counts.hit(counts::WALK_FLOODS);
-        for made in 1..=count(octaves, d) {
+        let length = count(octaves, d);
+        self.flood_length += length;
+        for made in 1..=length {
             let node = self.leader().filter(|_| follows_leader).unwrap_or(first);
             self.flooded += 1;
             self.world.log.step(node, what);

@@ -51,6 +51,8 @@ pub(super) struct Cluster<'l> {
     pub(super) embedded: Option<Box<Embedded>>,
     /// The moves that floods have made, and the operations of an application.
     pub(super) flooded: u64,
+    /// Only the moves of floods.
+    pub(super) flood_length: u64,
     /// The kinds of batch whose crash points were tried, each as a hash.
     pub(super) audited_batches: Vec<u64>,
     /// A user's state machine and clients. Without them, the nodes run the ledger.
@@ -242,6 +244,7 @@ impl<'l> Cluster<'l> {
             forgery: None,
             embedded: None,
             flooded: 0,
+            flood_length: 0,
             audited_batches: Vec::new(),
             application,
         }

@@ -5,7 +5,6 @@
 
 use raft_core::Raft;
 
-use super::calm::BEATS_MAX;
 use super::host::Cluster;
 use super::inputs::Aimed;
 use super::rules::{End, Verdict, broken};
@@ -144,7 +143,7 @@ impl Cluster<'_> {
         // A vote waits behind the entries that a disk has yet to write, and a batch may hold only one of them.
         let writing = if outage.has_slow_disks { 2 * SLOW_DISK_BEATS * self.longest_log() } else { 0 };
         let (elections, term) = (self.rules.elections() as usize, self.highest_term());
-        for beat in 1..=BEATS_MAX + writing {
+        for beat in 1..=self.recovery_beats() + writing {
             if !self.rules.has_quorum_without(outage.minority()) || is_reached(self)? {
                 return Ok(());
             }

@@ -42,6 +42,7 @@ pub(in crate::walk) fn contact(member: Member) -> Contact {
 impl Cluster<'_> {
     pub(super) fn start(&mut self, node: usize) -> Verdict {
         self.world.notify(|| Notice::Started(node));
+        self.world.log.record(Some(node), &|| What::Started);
         let mut settings = match self.settings.deployment {
             Some(deployment) => self.deployed_settings(deployment, node),
             None => self.settings.for_start(node, &mut self.world.dice),
