@@ -1,5 +1,8 @@
 //! The most common faults of a run or a seed sweep, in a few lines. `--details` lists all counters.
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
 use super::layout::{amount, item};
 
 const LINES: [(&str, &[&str]); 4] = [
@@ -9,16 +12,27 @@ const LINES: [(&str, &[&str]); 4] = [
     ("time", &["clock set back", "clock set ahead", "early ticks in walks"]),
 ];
 
-/// A line for each topic of which a fault occurred. `times` says how often a counter was hit.
-pub(crate) fn faults(times: &dyn Fn(&str) -> u64) -> Vec<String> {
+/// The counters of the faults that last begin with this.
+const LASTING: &str = "faults: ";
+/// Only this many of them are shown.
+const LASTING_SHOWN: usize = 6;
+
+/// A line for each topic of which a fault occurred. `counters` says how often each counter was hit.
+pub(crate) fn faults(counters: &BTreeMap<&str, u64>) -> Vec<String> {
+    let hit = |name: &&'static str| Some((*name, *counters.get(name).filter(|times| **times > 0)?));
+    let usual = LINES.map(|(topic, names)| (topic, Vec::from_iter(names.iter().filter_map(hit))));
+    let mut lasting = Vec::from_iter(
+        counters.iter().filter_map(|(name, times)| Some((name.strip_prefix(LASTING)?, *times))),
+    );
+    lasting.sort_by_key(|(_, times)| Reverse(*times));
+    let hidden = lasting.drain(LASTING_SHOWN.min(lasting.len())..).map(|(_, times)| times).sum();
+    lasting.extend((hidden > 0).then_some(("others", hidden)));
     let mut lines = Vec::new();
-    for (topic, names) in LINES {
-        let occurred = names.iter().filter(|name| times(name) > 0);
+    for (topic, faults) in usual.into_iter().chain([("lasting", lasting)]).filter(|(_, it)| !it.is_empty()) {
         let figures =
-            Vec::from_iter(occurred.map(|name| format!("{name}: {}", amount(times(name))))).join("; ");
-        if !figures.is_empty() {
-            lines.push(item(if lines.is_empty() { "faults" } else { "" }, &format!("{topic:<9} {figures}")));
-        }
+            Vec::from_iter(faults.iter().map(|(name, times)| format!("{name}: {}", amount(*times))));
+        let line = format!("{topic:<9} {}", figures.join("; "));
+        lines.push(item(if lines.is_empty() { "faults" } else { "" }, &line));
     }
     lines
 }
@@ -30,11 +44,16 @@ mod tests {
 
     #[test]
     fn each_name_is_that_of_a_counter() {
-        let times = |name: &str| floors::measured(crate::Preset::Replica).any(|it| it.0 == name).into();
-        let text = faults(&times).join("\n");
+        let text = faults(&floors::measured(crate::Preset::Replica).map(|it| (it.0, 1)).collect()).join("\n");
         for name in LINES.iter().flat_map(|(_, names)| *names) {
             assert!(text.contains(name), "{name}");
         }
         assert!(text.contains("processes killed: 1;"), "{text}");
+    }
+
+    #[test]
+    fn the_most_common_lasting_faults_are_shown() {
+        let lines = faults(&[("faults: pause", 1), ("faults: cut links", 2), ("leaders", 3)].into());
+        assert_eq!(lines, [item("faults", "lasting   cut links: 2; pause: 1")]);
     }
 }

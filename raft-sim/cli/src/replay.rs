@@ -53,7 +53,7 @@ pub(crate) struct ReplayArguments {
     /// Write a log for ShiViz, with vector clocks
     #[arg(long, value_name = "FILE")]
     shiviz: Option<PathBuf>,
-    /// Write a folder with all of these outputs, to attach to a bug report
+    /// Write a folder with the plan, the page and the trace, to attach to a bug report
     #[arg(long, value_name = "FOLDER")]
     bundle: Option<PathBuf>,
 }

@@ -131,7 +131,7 @@ pub(crate) fn read(path: &Path) -> Result<(Found, Totals), String> {
     let header = read_header(header).map_err(|error| format!("{name}:1: {error}"))?;
     let mut failures = Vec::new();
     let mut end = None;
-    for (number, line) in lines {
+    for (number, line) in lines.filter(|(_, line)| !line.trim().is_empty()) {
         if end.is_some() {
             return Err(format!(
                 "{name}:{number}: something follows the last line; give each shard a file of its own"

@@ -54,8 +54,8 @@ pub(crate) fn main(presets: &Presets, arguments: &WhyArguments) -> Result<u8, St
             return Ok(EXIT_USAGE);
         }
         Err(NoAnswer::NoTime) => {
-            let what = "the time was up before anything was found: raise `--for`, or `shrink` the run first";
-            return Err(what.to_owned());
+            out!("The time was up before anything was found: raise `--for`, or `shrink` the run first.");
+            return Ok(FailureKind::Undecided.exit_code());
         }
     };
     out!("[{}] {}: {}\n", found.failure.kind.name(), found.failure.oracle, plain(&found.failure.what));

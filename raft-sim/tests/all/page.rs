@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use raft_sim::check::{HistoryFile, HistoryModel};
-use raft_sim::page;
-use raft_sim::run::{RunOptions, run_seed};
+use raft_sim::run::{RunOptions, run_plan, run_seed};
+use raft_sim::trace::{Record, What};
+use raft_sim::{Plan, page};
 
 /// The browser's switches: no window, and no network.
 const SWITCHES: [&str; 11] = [
@@ -102,6 +103,19 @@ fn an_address_names_an_event_and_the_filters() {
     let dom = dump(browser, &file.url(&format!("#event={event}&kinds=messages")));
     assert!(dom.contains(&format!("<span>event {event}</span>")), "it opens at the event");
     assert!(dom.contains("class=\"row messages") && !dom.contains("class=\"row disk"), "it obeys the filter");
+}
+
+#[test]
+fn log_indexes_that_exceed_a_number_of_javascript_are_drawn_exactly() {
+    let Some(browser) = browser() else { return };
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("bugs/defects/slow-disks-split-the-vote.json");
+    let run = run_plan(&Plan::read(&file).expect("it is a plan"), &RunOptions::traced());
+    let committed = |record: &Record| if let What::Committed { through } = record.what { through } else { 0 };
+    let index = run.trace.records.iter().map(committed).max().unwrap_or(0);
+    assert!(index > 1 << 53, "the plan restores its cluster");
+    let file = Scratch::new("indexes", &page::of_run(&run).replace("<head>", &format!("<head>{WATCH}")));
+    let dom = dump(browser, &file.url(&format!("#event={}", run.events)));
+    assert!(dom.contains(&format!("title=\"Entry {index} of term")), "the last committed entry has its box");
 }
 
 #[test]

@@ -242,7 +242,7 @@ impl<'a> Reader<'a> {
 
     /// A string has the escapes of JSON. Unlike in JSON, it may also contain control characters, such as line breaks.
     fn text(&mut self) -> Result<Edn, String> {
-        let mut json = String::new();
+        let (mut json, line) = (String::new(), self.line);
         for letter in self.quoted()?.chars() {
             if letter < ' ' && json.chars().rev().take_while(|it| *it == '\\').count() % 2 == 0 {
                 json += &format!("\\u{:04x}", u32::from(letter));
@@ -250,9 +250,12 @@ impl<'a> Reader<'a> {
                 json.push(letter);
             }
         }
-        let wrong =
-            |_| format!("the string {} has a wrong escape; write a backslash as `\\\\`", short(&json));
-        serde_json::from_str(&json).map(Edn::Text).map_err(wrong)
+        serde_json::from_str(&json).map(Edn::Text).map_err(|error| {
+            self.line = line;
+            let read = &json[..json.ceil_char_boundary(error.column())];
+            let escape = read.rfind('\\').map_or("\\", |at| &read[at..]);
+            format!("a string has the wrong escape `{}`; write a backslash as `\\\\`", short(escape))
+        })
     }
 
     fn character(&mut self) -> Result<Edn, String> {

@@ -24,7 +24,7 @@ pub(super) fn print(report: &RunReport, arguments: &ReplayArguments) {
         Some(story) => out!("{}\n\n{next}", evidence(report, &story).join("\n")),
         None => {
             let counts = report.counts.to_map();
-            let faults = overview::faults(&|name| counts.get(name).copied().unwrap_or(0));
+            let faults = overview::faults(&counts.iter().map(|(name, times)| (&**name, *times)).collect());
             let verdict = report.failure_line().map_or("ok".to_owned(), |line| hint::failed_line(&line));
             out!("{}\n\n{next}\n\n{verdict}", faults.join("\n"));
         }

@@ -81,7 +81,7 @@ impl Totals {
         let (events, faster) = (rate(self.events.sum()), rate(self.virtual_seconds));
         let speed = format!("{events} events a second, {faster} times as fast as real time");
         let mut lines = vec![item("size", &size), item("speed", &speed)];
-        lines.extend(overview::faults(&times));
+        lines.extend(overview::faults(&self.counters.iter().map(|(name, it)| (&**name, it.times)).collect()));
         if self.preset == Preset::Replica {
             lines.push(item("coverage", &self.coverage(occasion, missed)));
         }

@@ -15,7 +15,9 @@ async function unpack() {
   for (let place = 0; place < text.length; place++) bytes[place] = text.charCodeAt(place);
   const stream = new Blob([bytes]).stream().pipeThrough(new DecompressionStream('gzip'));
   $('data').remove();
-  return new Response(stream).json();
+  // After a forced bootstrap, log indexes exceed 2^53, and a number would round them. Such indexes are read as strings.
+  const json = await new Response(stream).text();
+  return JSON.parse(json.replace(/"(from|through|index|last|log_start)":(\d{16,})/g, '"$1":"$2"'));
 }
 
 const run = await unpack();

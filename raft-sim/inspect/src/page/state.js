@@ -5,10 +5,13 @@ const checkpoints = [];
 
 const newNode = () => ({
   up: false, role: 'follower', term: 0, leader: null, vote: null, boot: 0,
-  // Where each run of entries of one term begins: [index, term].
-  runs: [], last: 0, durable: 0, commit: 0, applied: 0, snapshot: 0, logStart: 1,
+  // Log indexes are BigInts. `runs` says where each run of entries of one term begins: [index, term].
+  runs: [], last: 0n, durable: 0n, commit: 0n, applied: 0n, snapshot: 0n, logStart: 1n,
   abstains: false, pausedUntil: 0, members: null,
 });
+
+const highest = (...indexes) => indexes.reduce((one, other) => (one > other ? one : other));
+const lowest = (...indexes) => indexes.reduce((one, other) => (one < other ? one : other));
 
 const copyOf = (nodes) => nodes.map((node) => ({ ...node, runs: node.runs.slice() }));
 
@@ -27,19 +30,19 @@ function change(nodes, record) {
       Object.assign(node, { term: record.term, vote: record.candidate });
       break;
     case 'appended':
-      if (node.runs.at(-1)?.[1] !== record.term) node.runs.push([record.from, record.term]);
-      node.last = record.through;
+      if (node.runs.at(-1)?.[1] !== record.term) node.runs.push([BigInt(record.from), record.term]);
+      node.last = BigInt(record.through);
       break;
     case 'truncated':
-      node.runs = node.runs.filter(([from]) => from < record.from);
-      node.last = record.from - 1;
+      node.runs = node.runs.filter(([from]) => from < BigInt(record.from));
+      node.last = BigInt(record.from) - 1n;
       break;
-    case 'durable': node.durable = record.through; break;
-    case 'committed': node.commit = record.through; break;
-    case 'applied': node.applied = record.index; break;
+    case 'durable': node.durable = BigInt(record.through); break;
+    case 'committed': node.commit = BigInt(record.through); break;
+    case 'applied': node.applied = BigInt(record.index); break;
     case 'snapshot':
-      Object.assign(node, { snapshot: record.through, logStart: record.log_start });
-      node.last = Math.max(node.last, record.log_start - 1);
+      Object.assign(node, { snapshot: BigInt(record.through), logStart: BigInt(record.log_start) });
+      node.last = highest(node.last, BigInt(record.log_start) - 1n);
       break;
     case 'members': node.members = record; break;
     case 'abstains': node.abstains = record.on; break;
@@ -48,7 +51,7 @@ function change(nodes, record) {
     case 'killed':
     case 'power_lost':
       // What is only in memory is gone.
-      Object.assign(node, { up: false, starting: false, pausedUntil: 0, last: Math.min(node.last, node.durable) });
+      Object.assign(node, { up: false, starting: false, pausedUntil: 0, last: lowest(node.last, node.durable) });
       break;
     case 'recovered':
       // Its log follows, entry by entry.

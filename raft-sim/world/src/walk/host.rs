@@ -285,7 +285,7 @@ impl<'l> Cluster<'l> {
         }
         if let Input::Message(envelope) = &input {
             self.world.log.received(node, envelope)
-        } else if self.settings.deployment.is_none() {
+        } else if self.settings.deployment.is_none() && !matches!(input, Input::Start) {
             self.world.log.note(node, &|| input.words())
         }
         if input.is_rare() {
