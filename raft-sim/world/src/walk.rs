@@ -94,7 +94,8 @@ fn run_cluster<'l>(
     let (walk, d) = (&*walk.in_real_bytes(), &mut world.dice);
     let mut settings = Settings::draw(walk.voters, d);
     if application.is_some() {
-        settings = settings.for_application(scale, d);
+        let is_of_user = !walk.is_of_store && walk.lasting.is_none();
+        settings = settings.for_application(scale, is_of_user, d);
     }
     if let Some(timing) = walk.timing {
         settings = settings.timed(timing, d);

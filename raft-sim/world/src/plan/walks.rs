@@ -19,7 +19,7 @@ const USUAL_EVENTS: u64 = 24_000;
 /// A `Check` gets one walk under each schedule for this many of its `events`. With fewer events, the walks make fewer calls.
 const EVENTS_PER_PAIR: u64 = 12_000;
 /// A step of a `Check` makes at most this many calls.
-const CHECK_CALLS_MAX: u64 = 40;
+const CHECK_CALLS_MAX: u64 = 80;
 /// The same for a `Hunt`, whose time goes to the protocol and not to the state machine.
 const HUNT_CALLS_MAX: u64 = 24;
 /// The initial numbers of voters, each as often as it should occur.

@@ -17,6 +17,8 @@ pub(super) use crate::world::{ELECTION_TIMEOUT, HEARTBEAT, MACHINES_MAX};
 pub(super) const SET_BACK: u64 = 1 << 32;
 /// Virtual files are in memory, so segments do not grow beyond this.
 const SEGMENT_BYTES_MAX: u64 = 4 << 20;
+/// Each member sends each digest to all others, so the nodes of a user compare their states at most every this many entries.
+const USER_DIGEST_EVERY_MIN: u64 = 64;
 
 pub(super) struct Settings {
     /// The first machines found the cluster: voters, and then learners.
@@ -58,6 +60,8 @@ pub(super) struct Settings {
     /// Under the preset `lasting`, these decide the settings of each process instead.
     pub(super) deployment: Option<Deployment>,
     pub(super) seed: u64,
+    /// The nodes run a user's state machine under short faults, so the settings that it cannot notice are cheap ones.
+    pub(super) is_of_user: bool,
 }
 
 /// What one process starts with.
@@ -109,19 +113,21 @@ impl Settings {
             drift: Drift::default(),
             deployment: None,
             seed: 0,
+            is_of_user: false,
         }
     }
 
     /// These settings for a user's state machine, whose commands and states are `scale` times as long as usual. The checks that
     /// concern only this library are off, so that the time goes to the user's code.
-    pub(super) fn for_application(self, scale: u64, d: &mut Dice) -> Settings {
+    pub(super) fn for_application(self, scale: u64, is_of_user: bool, d: &mut Dice) -> Settings {
         let ballast = 1 << 10;
         Settings {
             learners: 0,
             level: FeatureLevel::LATEST,
             replica: draw_replica(ballast, scale, d),
             journal: draw_journal(scale, d),
-            has_wires: self.has_wires && scale == 1,
+            has_wires: self.has_wires && scale == 1 && !is_of_user,
+            is_of_user,
             ballast,
             scale,
             store: None,
@@ -141,7 +147,7 @@ impl Settings {
         Settings {
             timing: Some(timing),
             drift: Drift::draw(timing.drift_ppm, d),
-            has_wires: self.padding == 0 && self.scale == 1 && d.one_in(2),
+            has_wires: self.padding == 0 && self.scale == 1 && !self.is_of_user && d.one_in(2),
             ..self
         }
     }
@@ -161,6 +167,11 @@ impl Settings {
             raft.retransmit_min = Span(HEARTBEAT / d.pick(&[1, 20, 20]));
             raft.recall_timeout = Span(HEARTBEAT * d.pick(&[1, 1, 2]));
             replica.snapshot_after_percent = d.pick(&[0, 50, 50, 200]);
+        }
+        if self.is_of_user {
+            replica.raft = self.with_usual_replication(replica.raft);
+            replica.digest_every = replica.digest_every.max(USER_DIGEST_EVERY_MIN);
+            journal.batch_bytes_max = self.scale * JournalConfig::default().batch_bytes_max;
         }
         replica.raft.lease_drift_ppm = replica.raft.lease_drift_ppm.map(|_| self.drift.bound_ppm());
         let usual = Limits::default();
@@ -188,7 +199,19 @@ impl Settings {
 
     /// Draws the limits that an operator may change while a node runs.
     pub(super) fn with_limits(&self, config: Config, d: &mut Dice) -> Config {
-        with_limits(config, self.scale, d)
+        let config = with_limits(config, self.scale, d);
+        if self.is_of_user { self.with_usual_replication(config) } else { config }
+    }
+
+    /// Small limits on appends and on the entry cache multiply the messages and the disk reads, and change nothing for a state machine.
+    fn with_usual_replication(&self, config: Config) -> Config {
+        let usual = Config::default();
+        Config {
+            append_bytes_max: self.scale * usual.append_bytes_max,
+            window_bytes_max: self.scale * usual.window_bytes_max,
+            cache_bytes_max: self.scale * usual.cache_bytes_max,
+            ..config
+        }
     }
 }
 
