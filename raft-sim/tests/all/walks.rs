@@ -143,8 +143,8 @@ fn a_step_that_is_repeated_too_often_and_too_many_voters_are_refused() {
         error[error.find("must").unwrap()..error.find(';').unwrap()].to_owned()
     };
     assert_eq!(
-        rule_against(&|walk| walk["steps"][0]["times"] = json!(65)),
-        "must have no step with `times` above 64"
+        rule_against(&|walk| walk["steps"][0]["times"] = json!(129)),
+        "must have no step with `times` above 128"
     );
     let repeats_calm =
         |walk: &mut Value| walk["steps"][0] = json!({ "what": "Calm", "at": "Any", "times": 2, "dice": 0 });

@@ -29,7 +29,7 @@ use crate::dice::Dice;
 /// A walk has at most this many steps.
 pub(crate) const STEPS_MAX: usize = 1_000;
 /// A step makes at most this many calls.
-pub(crate) const TIMES_MAX: u64 = 64;
+pub(crate) const TIMES_MAX: u64 = 128;
 /// The most voters of a walk, and of a `Check`.
 pub(crate) const VOTERS_MAX: u8 = 7;
 

@@ -29,7 +29,7 @@ pub(crate) fn changed(ghost: &Ghost, model: &MemberModel, before: &Log) -> Resul
         term >= committing && (has_led || now.is_none_or(|now| now.term >= committing))
     });
     if is_loss && before.get(lost) == ghost.committed.get(lost) {
-        return fail(NAME, format!("{member} no longer has the committed entry {lost} on its medium"));
+        return fail(NAME, format!("{member} no longer has the committed {lost} on its medium"));
     }
     if model.image.log.get(lost).is_some_and(|now| ghost.committed.get(lost) == Some(now)) {
         // The committed entry replaced another one.
@@ -138,7 +138,7 @@ pub(crate) fn survey(ghost: &Ghost, models: &[MemberModel], stride: u64) -> Resu
     let mut index = end;
     while let Some(held) = ghost.committed.get(index) {
         holds(is_held(&ghost.committed_by, models, index, &[held]), NAME, || {
-            format!("the committed entry {index} is no longer with a quorum (committed: {end})")
+            format!("the committed {index} is no longer with a quorum (committed: {end})")
         })?;
         index = Index(index.0.saturating_sub(stride));
     }

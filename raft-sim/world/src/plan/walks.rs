@@ -195,7 +195,10 @@ mod tests {
 
     #[test]
     fn the_text_has_a_line_for_each_step_and_is_read_as_the_same_plan() {
-        for walks in (0..8).map(Walks::of_seed).chain([Walks::of_check(1, &Wishes::default(), 4)]) {
+        for walks in (0..8)
+            .map(Walks::of_seed)
+            .chain([1, 4].map(|scale| Walks::of_check(1, &Wishes::default(), scale)))
+        {
             let text = walks.to_text();
             let steps = text.lines().filter(|line| line.trim_start().starts_with("{\"what\":")).count();
             assert_eq!(steps, walks.walks.iter().map(Walk::length).sum::<usize>());

@@ -20,7 +20,7 @@ impl Walk {
         let presets = [self.is_of_pair, self.is_of_store, self.lasting.is_some(), self.groups.is_some()];
         let mistakes = [
             (self.steps.len() > STEPS_MAX, "must have at most 1,000 steps"),
-            (has(|step| step.times > TIMES_MAX), "must have no step with `times` above 64"),
+            (has(|step| step.times > TIMES_MAX), "must have no step with `times` above 128"),
             (
                 has(|step| step.times != 1 && step.what != Move::Call),
                 "must have `times` only in steps of the kind `Call`",

@@ -132,7 +132,7 @@ impl<'a, 's> Subjects<'a, 's> {
 
     fn launch(&mut self, node: usize) -> Verdict {
         self.world.notify(|| Notice::Started(node));
-        self.world.log.record(Some(node), &|| What::Started);
+        self.world.log.record(Some(node), &|| What::Started { torn: 0, damaged: None });
         self.world.log.counts.sometimes("restarts", self.machines[node].starts > 0);
         self.machines[node].starts += 1;
         let port = Port::new(self.world.dice.roll());

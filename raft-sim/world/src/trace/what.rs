@@ -138,7 +138,13 @@ pub enum What {
         names: u64,
     },
     /// The process started, and reads its disk.
-    Started,
+    Started {
+        /// Batches at the end of the log that were torn.
+        torn: u64,
+        /// Where the disk is damaged.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        damaged: Option<String>,
+    },
     /// The process runs, with what it found on its disk.
     Recovered {
         /// The number of this start.
@@ -255,7 +261,7 @@ impl What {
             What::Called { .. } | What::Requested { .. } | What::Ended { .. } => Kind::Clients,
             What::Killed
             | What::PowerLost { .. }
-            | What::Started
+            | What::Started { .. }
             | What::Recovered { .. }
             | What::Paused { .. }
             | What::Fault { .. }

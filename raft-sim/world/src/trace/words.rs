@@ -91,7 +91,16 @@ impl Trace {
                     lost.iter().map(String::as_str).filter(|lost| !lost.starts_with("0 ")).collect();
                 format!("{who} loses power, and with it {}", lost.join(" and "))
             }
-            What::Started => format!("{who} starts and reads its disk"),
+            What::Started { torn, damaged } => {
+                let mut text = format!("{who} starts and reads its disk");
+                if *torn > 0 {
+                    let _ = write!(text, "; it cuts off {}", counted(*torn, "torn write"));
+                }
+                if let Some(place) = damaged {
+                    let _ = write!(text, "; {place} is damaged");
+                }
+                text
+            }
             What::Recovered { boot, term, last } => {
                 format!("{who} runs again, start {boot}: term {term}, last entry {last}")
             }

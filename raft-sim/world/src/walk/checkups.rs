@@ -22,9 +22,8 @@ use crate::world::Host;
 
 /// After so many heartbeat intervals, no fault counts against a member any more.
 const FORGIVEN: u64 = 2 * ELECTION_TIMEOUT / HEARTBEAT;
-/// How long a low disk has an effect after it was freed, in microseconds. A member does not revoke its report, and its leader believes
-/// that for 1.5 seconds. The leader notices the expiry at its next tick, and counts itself as fit from the heartbeat after that.
-const LOW_REPORT_LASTS: u64 = 1_500_000 + 2 * HEARTBEAT;
+/// A member does not revoke the report that its disk is low. Its leader believes it for this many microseconds.
+const LOW_REPORT_LASTS: u64 = 1_500_000;
 
 /// How long a disk stays full, in heartbeat intervals. The follower then gets half as long to catch up, which is four times the
 /// leader's longest back-off.
@@ -348,6 +347,10 @@ impl Cluster<'_> {
         };
         self.rules.change_began(leader, id, Goal::Members(target), term, self.elapsed(leader));
         self.carry_out(leader)?;
+        // A leader that has refused commands for a lack of space counts itself as unfit until its next heartbeat.
+        if self.space_changed_at.is_some() && self.rules.members().names(member) {
+            self.wait(1)?;
+        }
         let is_removed = !self.rules.members().names(member);
         demand(is_removed, "membership-change", leader, "needs a timer to remove a follower")?;
         self.wait(2)?;

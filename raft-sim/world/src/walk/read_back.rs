@@ -32,7 +32,7 @@ pub(super) fn check_work(
     if is_true {
         return Ok(());
     }
-    let what = format!("reports other entries than it has applied, from index {from} to {to}");
+    let what = format!("reports other entries than it has applied, from {from} to {to}");
     broken("stored-log", node, &what)
 }
 

@@ -142,7 +142,7 @@ impl Cluster<'_> {
         let logged = logged.filter(|(term, _)| !is_committed || last.term <= *term).map(|(_, end)| end);
         let intact = covered.map(|snapshot| snapshot.last.index).max(logged).unwrap_or_default().max(stored);
         if last.index < intact {
-            let what = format!("keeps its log through {last}, although index {intact} is intact");
+            let what = format!("keeps its log through {last}, although {intact} is intact");
             return broken("restore", node, &what);
         }
         self.world.log.counts.hit("drills that forced a bootstrap from a copy of a disk");
@@ -253,7 +253,7 @@ impl Cluster<'_> {
             .or_else(|| Some(in_memory()?.state.0));
         let found = self.read(&disk).ok().filter(|found| found.base().index >= ahead);
         let Some((found, ledger)) = found.zip(ledger) else {
-            return broken("restore", node, &format!("has no new log after index {ahead}"));
+            return broken("restore", node, &format!("has no new log after {ahead}"));
         };
         // An attempt that is repeated may add the lost time again.
         let is_due = |(balance, time): (Balance, Option<Time>)| {

@@ -247,6 +247,10 @@ impl Rules {
         self.leaders.iter().map(|(_, node)| *node)
     }
 
+    pub(super) fn has_led(&self, node: usize, term: Term) -> bool {
+        self.leaders.contains(&(term, node))
+    }
+
     pub(super) fn elections(&self) -> u64 {
         self.leaders.len() as u64
     }
@@ -285,7 +289,7 @@ impl Rules {
             return broken("monotonic", node, &format!("lowers its commit index from {known} to {commit}"));
         }
         for id in (self.base.0.max(known.0 + 1)..=commit.0).filter_map(|index| raft.id_at(Index(index))) {
-            if id.index == self.committed().next() && self.leaders.contains(&(raft.term(), node)) {
+            if id.index == self.committed().next() && self.has_led(node, raft.term()) {
                 self.committed.push(id.term);
                 self.commits.insert(raft.term(), id);
                 self.configurations.extend(self.proposed.iter().find(|(of, _)| *of == id).cloned());
@@ -319,7 +323,7 @@ impl Rules {
             Some((_, leader)) if *leader == node => Ok(()),
             Some(_) => broken("election-safety", node, &format!("is the second leader of term {}", term.0)),
             None if self.commits.range(term..).next().is_none() && !holds(raft, last) => {
-                broken("leader-completeness", node, &format!("leads without the committed entry {last}"))
+                broken("leader-completeness", node, &format!("leads without the committed {last}"))
             }
             None => {
                 self.check_votes(node, raft)?;
@@ -395,7 +399,7 @@ impl Rules {
         let due = self.configurations.iter().rfind(|(id, _)| id.index <= status.commit);
         let due = due.filter(|(id, _)| id.index > Index(0));
         if due.is_some_and(|(_, due)| raft.configuration_at(status.commit) != Some(due)) {
-            let what = format!("has other members at index {} than the log", status.commit);
+            let what = format!("has other members at {} than the log", status.commit);
             return broken("configuration", node, &what);
         }
         replica

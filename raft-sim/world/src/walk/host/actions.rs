@@ -13,7 +13,7 @@ use crate::trace::Role;
 use crate::walk::deployment::Purpose;
 use crate::walk::inputs::Input;
 use crate::walk::ledger::Store;
-use crate::walk::rules::{Verdict, broken, limits, opened};
+use crate::walk::rules::{Rules, Verdict, broken, limits, opened};
 use crate::world;
 use crate::world::Host;
 
@@ -242,7 +242,7 @@ impl Cluster<'_> {
             return broken("feature-level", node, &what);
         }
         limits::check_message(node, &envelope.message, process)?;
-        check_digest_of_copy(node, &envelope.message, process)?;
+        check_digest_of_copy(node, &envelope.message, process, &self.rules)?;
         let is_promise = self.rules.sent(node, envelope, replica.raft())?;
         let ends_repair = self.rules.ends_repair(node, envelope);
         // A crash hardly ever comes right after a promise.
@@ -255,8 +255,9 @@ impl Cluster<'_> {
     }
 }
 
-/// A copy of a leader's state is no second opinion. So it must be compared a few times before it tells a digest, except to a new member.
-fn check_digest_of_copy(node: usize, message: &Message, process: &Process) -> Verdict {
+/// A copy of a leader's state is no second opinion. So it must be compared a few times before it tells a digest. Only a
+/// leader tells it earlier, to a new member.
+fn check_digest_of_copy(node: usize, message: &Message, process: &Process, rules: &Rules) -> Verdict {
     let (Message::StateDigest(digest), Some(copied)) = (message, process.copied_through) else {
         return Ok(());
     };
@@ -265,12 +266,12 @@ fn check_digest_of_copy(node: usize, message: &Message, process: &Process) -> Ve
     let compared =
         || (copied.0..=replica.applied().0).filter(|it| replica.digest_at(Index(*it)).is_some()).count();
     // A replica that asks for a new state forgets its digests, so they no longer show how often it was compared.
-    let is_exempt = replica.raft().is_leader() || replica.is_damaged();
+    // A late poll may come after the end of the leadership in which the digest was queued.
+    let is_exempt =
+        replica.is_damaged() || replica.raft().is_leader() || rules.has_led(node, digest.last.term);
     if digest.last.index > copied && is_recent && !is_exempt && compared() < 3 {
-        let what = format!(
-            "has copied a state at index {copied}, and already sends its digest for {}",
-            digest.last.index
-        );
+        let what =
+            format!("has copied a state at {copied}, and already sends its digest for {}", digest.last.index);
         return broken("divergence", node, &what);
     }
     Ok(())

@@ -128,7 +128,7 @@ impl Cluster<'_> {
         }
         let is_repair = process.node.replica().is_damaged();
         if applier.applied() < from && !is_repair {
-            return broken("apply-order", node, &format!("takes its state back from index {from}"));
+            return broken("apply-order", node, &format!("takes its state back from {from}"));
         }
         if worked.restored().is_some_and(|last| is_repair || last > process.started_from) {
             process.copied_through = worked.restored();

@@ -42,7 +42,6 @@ pub(in crate::walk) fn contact(member: Member) -> Contact {
 impl Cluster<'_> {
     pub(super) fn start(&mut self, node: usize) -> Verdict {
         self.world.notify(|| Notice::Started(node));
-        self.world.log.record(Some(node), &|| What::Started);
         let mut settings = match self.settings.deployment {
             Some(deployment) => self.deployed_settings(deployment, node),
             None => self.settings.for_start(node, &mut self.world.dice),
@@ -129,6 +128,11 @@ impl Cluster<'_> {
             Ok(recovery) => recovery,
             Err(error) => return self.rules.refused(node, &DetachError::Restore(error)).map(|()| None),
         };
+        let report = recovery.report().clone();
+        self.world.log.record(Some(node), &|| What::Started {
+            torn: report.torn,
+            damaged: report.damaged_at.as_ref().map(|(file, offset)| format!("{file} at byte {offset}")),
+        });
         if !self.world.inputs.is_calm() && self.world.dice.one_in(RECOVERY_CRASH_ODDS) {
             let performed = self.world.dice.place(recovery.ops().len());
             self.perform_ops(node, &recovery.ops()[..performed])?;
@@ -141,7 +145,6 @@ impl Cluster<'_> {
         self.try_other_starts(node, &recovery)?;
         self.perform_ops(node, recovery.ops())?;
         self.try_false_start(node, &recovery)?;
-        let report = recovery.report().clone();
         let (journal, restored) = recovery.finish();
         self.oracles
             .ask(node, |oracles| oracles.recovered(node, &restored, &report, &self.nodes[node].disk))?;

@@ -48,7 +48,7 @@ impl Rules {
             (Called::Read { index, commands }, Ok(Answer::Read(answer, at))) => {
                 let seen: Balance = answer.open();
                 let is_of_index = self.requests.state_at(at).is_none_or(|(due, _)| due == seen);
-                let other = (!is_of_index).then(|| format!("a state that is not that of index {at}"));
+                let other = (!is_of_index).then(|| format!("a state that is not that of {at}"));
                 ("freshness", other.or_else(|| self.mistake_in_read(seen, at, (index, commands))))
             }
             (Called::Feed(from), Ok(Answer::Page(page))) => ("feed", self.mistake_in_page(from, &page)),
@@ -72,7 +72,7 @@ impl Rules {
     /// A read has seen a state that had the entries through `at`.
     fn mistake_in_read(&self, seen: Balance, at: Index, (index, commands): (Index, usize)) -> Option<String> {
         let is_right = at >= index && seen.commands >= commands && self.requests.was_state(seen);
-        (!is_right).then(|| format!("the state after {} commands, at index {at}", seen.commands))
+        (!is_right).then(|| format!("the state after {} commands, at {at}", seen.commands))
     }
 
     /// A page has exactly the commands that the states have applied between its indexes, in their order.

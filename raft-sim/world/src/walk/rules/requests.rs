@@ -305,7 +305,7 @@ impl Requests {
         let Some(index) = index.filter(|_| !ledger.is_damaged) else { return Ok(()) };
         let state = (ledger.balance(), ledger.time);
         if *self.states.entry(index).or_insert(state) != state {
-            let what = format!("has another state at index {index} than the others");
+            let what = format!("has another state at {index} than the others");
             return broken("state-digest", node, &what);
         }
         Ok(())
