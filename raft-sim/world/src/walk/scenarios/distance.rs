@@ -69,10 +69,12 @@ impl Cluster<'_> {
         self.move_away(&[node], ELECTION_TIMEOUT + HEARTBEAT);
         self.write()?;
         self.wait(CLAIM_BEATS)?;
+        // An earlier fault may have made it ask a successor in this term.
+        let had_asked = self.rules.has_asked_successor(leader);
         self.configure(node, |config| config.priority = 1);
         self.poll_soon(node)?;
         self.wait(3 * CLAIM_BEATS)?;
-        if self.leader().is_some_and(|present| present == leader && !self.rules.has_asked_successor(leader)) {
+        if self.leader() == Some(leader) && self.rules.has_asked_successor(leader) == had_asked {
             return Ok(());
         }
         broken("advice", leader, "hands over to a preferred voter that is too far away for an election")
