@@ -9,6 +9,7 @@ pub(super) mod limits;
 pub(super) mod logs;
 mod losses;
 mod messages;
+mod repairs;
 mod requests;
 mod status;
 mod times;
@@ -136,6 +137,8 @@ struct OfProcess {
     /// Its state has become wrong.
     has_diverged: bool,
     elections: elections::Elections,
+    /// By node.
+    replicated: [repairs::Replicated; MACHINES_MAX],
     /// It promises nothing before this time, unless a member has answered its rollback check.
     recalls_until: u64,
     has_started_abstaining: bool,

@@ -18,6 +18,7 @@ impl Rules {
     ) -> Result<bool, End> {
         let message = &envelope.message;
         self.note_sent_in_election(node, message)?;
+        self.check_repair_target(node, envelope)?;
         let is_among_members = self.members().names(envelope.from) && self.members().names(envelope.to);
         let Record { sent, process, heard_leader_at, granted_until, .. } = &mut self.records[node];
         if let Message::AppendAcknowledgement(AppendAcknowledgement { follower, .. })
@@ -80,6 +81,7 @@ impl Rules {
     ) -> Verdict {
         self.note_heard(node, envelope, raft, now);
         self.note_taken_in_election(node, envelope, (before, raft), now)?;
+        self.note_taken_in_repair(node, envelope, raft)?;
         let vote = before.vote.map(|vote| (before.term, vote));
         let is_rollback_unnoticed = self.records[place_of(envelope.from)].is_recalling;
         let (Record { process, patience, was_rolled_back, .. }, from) =
