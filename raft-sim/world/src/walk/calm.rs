@@ -10,8 +10,7 @@ use super::rules::{Verdict, broken};
 
 use crate::disk_ops::{SEGMENTS, SNAPSHOTS};
 use crate::steps::Move;
-use crate::world::Host;
-use crate::world::Server;
+use crate::world::{HEARTBEAT, Host, Server};
 
 /// The heartbeat intervals that a cluster gets to settle, and as many to serve. The longest timeout of a request is 102.
 pub(super) const BEATS_MAX: u64 = 300;
@@ -172,11 +171,19 @@ impl Cluster<'_> {
         self.end_faults()
     }
 
+    /// The heartbeat intervals that the cluster gets to recover from now on. It may first have to commit a backlog, and to wait for a
+    /// node's next attempt at a snapshot.
+    pub(super) fn recovery_beats(&self) -> u64 {
+        let retries = self.nodes.iter().flat_map(|it| &it.process).map(|it| it.retries_snapshot_at);
+        let pause = retries.fold(0, u64::max).saturating_sub(self.world.log.now);
+        BEATS_MAX + (self.flooding_time() + pause) / HEARTBEAT
+    }
+
     pub(super) fn settle(&mut self, entry: usize) -> Verdict {
-        let committed = self.rules.committed();
+        let (committed, beats_max) = (self.rules.committed(), self.recovery_beats());
         for beats in 0.. {
             let Some((node, lack)) = self.unsettled(committed) else { break };
-            if beats == self.recovery_beats() {
+            if beats == beats_max {
                 self.rules.check_survivable()?;
                 self.world.log.trace.world.known_defect = self.known_defect_at(node);
                 return broken("liveness", node, &format!("{lack}, long after the faults have ended"));

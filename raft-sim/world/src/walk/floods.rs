@@ -1,13 +1,12 @@
 //! The core has bounds that no setting lowers: rings, windows and queues of 32 to 4,096 places. A flood makes one move so often that
 //! they overflow.
 
-use super::calm::BEATS_MAX;
 use super::host::Cluster;
 use super::rules::Verdict;
 use crate::counts;
 use crate::dice::Dice;
 use crate::steps::Move::{self, *};
-use crate::world::{HEARTBEAT, Host};
+use crate::world::Host;
 
 /// Each with the octaves of its count. The more a move costs, the fewer it has.
 const MOVES: [(Move, u64); 14] = [
@@ -46,11 +45,10 @@ impl Cluster<'_> {
         INPUTS_EACH * self.flooded
     }
 
-    /// The heartbeat intervals that the cluster gets to recover. Under the timed schedule, it may first have to commit the commands of
-    /// a flood, and its limits may allow only one command in each replication cycle.
-    pub(super) fn recovery_beats(&self) -> u64 {
-        let cycle = self.settings.timing.map_or(0, |timing| timing.cycle());
-        BEATS_MAX + COMMANDS_EACH * self.flood_length * cycle / HEARTBEAT
+    /// The time that the cluster may need to commit the commands of the floods so far. Under the timed schedule, its limits may allow
+    /// only one command in each replication cycle.
+    pub(super) fn flooding_time(&self) -> u64 {
+        COMMANDS_EACH * self.flood_length * self.settings.timing.map_or(0, |timing| timing.cycle())
     }
 
     /// Whether to make a check that reads a whole disk or replica. A flood multiplies both the cost of such checks and their occasions, so

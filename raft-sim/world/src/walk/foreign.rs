@@ -4,7 +4,7 @@
 //! They are made from recent messages of our own, so that they fit the situation. A node must refuse each, without any other effect.
 
 use raft_core::message::{Envelope, Message};
-use raft_core::{ClusterId, Epoch, Incarnation, Term, Violation};
+use raft_core::{ClusterId, Epoch, Incarnation, Violation};
 
 use super::host::{Cluster, promises_in};
 use super::inputs::Input;
@@ -66,9 +66,14 @@ impl Cluster<'_> {
             .take(MESSAGES_MAX)
             .cloned()
             .collect();
-        for mut envelope in answers.into_iter().filter(|_| term > Term(1)) {
+        for mut envelope in answers {
+            // An answer promises its term, so it may name only a term in which its sender has really been.
+            let sent = self.world.inputs.kept_for(node).filter_map(Input::envelope);
+            let promised =
+                sent.filter(|it| it.from == envelope.from).filter_map(|it| it.message.promised_term());
+            let Some(earlier) = promised.filter(|promised| *promised < term).max() else { continue };
             if let Message::HeartbeatAnswer(answer) = &mut envelope.message {
-                (answer.term, answer.round) = (answer.term.min(Term(term.0 - 1)), round);
+                (answer.term, answer.round) = (answer.term.min(earlier), round);
             }
             self.handle(node, Input::Message(envelope))?;
         }

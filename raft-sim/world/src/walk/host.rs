@@ -37,6 +37,9 @@ use crate::store::Disk;
 pub(super) use crate::world::place_of;
 use crate::world::{Application, Event, Notice, World, first_machines, member_at};
 
+/// After a snapshot that found no space, a node pauses for this many times as long as that snapshot took.
+const SNAPSHOT_PAUSE_FACTOR: u64 = 4;
+
 pub(super) struct Cluster<'l> {
     pub(super) world: &'l mut World<Input>,
     pub(super) settings: Settings,
@@ -141,6 +144,9 @@ pub(super) struct Process {
     pub(super) has_restored: bool,
     /// Its last snapshot found no space.
     pub(super) has_put_off: bool,
+    /// The true time at which it began its last snapshot, and at which it must try again if that one found no space.
+    pub(super) snapshot_began: u64,
+    pub(super) retries_snapshot_at: u64,
     /// Its own disk, or those of its voters, have been short of space at some time.
     pub(super) was_short_of_space: bool,
     /// It was asked to shut down, and gets no further requests.
@@ -329,6 +335,8 @@ impl<'l> Cluster<'l> {
             }
             Input::Written(None) => {
                 (process.has_put_off, process.was_short_of_space) = (true, true);
+                let took = self.world.log.now - process.snapshot_began;
+                process.retries_snapshot_at = self.world.log.now + SNAPSHOT_PAUSE_FACTOR * took;
                 process.node.handle_snapshot_put_off(now, self.settings.ballast);
             }
             Input::Operation(writes) => return self.finish_operation(node, *writes),

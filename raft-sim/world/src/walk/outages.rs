@@ -141,7 +141,9 @@ impl Cluster<'_> {
         is_reached: &mut dyn FnMut(&mut Self) -> Result<bool, End>,
     ) -> Verdict {
         // A vote waits behind the entries that a disk has yet to write, and a batch may hold only one of them.
-        let writing = if outage.has_slow_disks { 2 * SLOW_DISK_BEATS * self.longest_log() } else { 0 };
+        // The requests of a flood may not have reached a log yet.
+        let entries = self.longest_log() + self.flood_length;
+        let writing = if outage.has_slow_disks { 2 * SLOW_DISK_BEATS * entries } else { 0 };
         let (elections, term) = (self.rules.elections() as usize, self.highest_term());
         for beat in 1..=self.recovery_beats() + writing {
             if !self.rules.has_quorum_without(outage.minority()) || is_reached(self)? {
@@ -182,7 +184,14 @@ impl Cluster<'_> {
         let leaders = self.rules.leaders().skip(elections_before);
         let lost_terms = self.highest_term().saturating_sub(term_before + leaders.len() as u64);
         let mut latest_leaders = leaders.rev().take(LATEST_LEADERS);
-        if !outage.has_slow_disks {
+        let has_hung_leader = self.leader().is_some_and(|leader| {
+            let status = self.replica(leader).map(|it| it.raft().status());
+            outage.faults[leader] == Some(Fault::DiskHung)
+                && status.is_some_and(|it| it.durable == it.last.index)
+        });
+        if has_hung_leader {
+            Some("idle-leader-with-a-hung-disk")
+        } else if !outage.has_slow_disks {
             None
         } else if self.lacks_state(outage) {
             Some("slow-disks-without-a-state")

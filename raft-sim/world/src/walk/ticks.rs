@@ -1,6 +1,8 @@
 //! The clocks of a walk move, and its nodes get their ticks.
 
 use raft_core::Instant;
+use raft_core::message::Message;
+use raft_core::replica::ReplicaAction;
 use raft_node::{Readings, Space};
 
 use super::host::{Cluster, FreeSpace, Machine};
@@ -115,9 +117,20 @@ impl Cluster<'_> {
         replica.tick(early);
         // A recorder that begins a new recording has work of its own.
         let is_recorded = self.settings.recorded == Some(node);
-        if replica.poll_action().is_some() || (!is_recorded && replica.poll_work().is_some()) {
-            return broken("early-tick", node, "acts at a tick before it is due");
-        }
-        Ok(())
+        let what = match replica.poll_action() {
+            // A leader whose disk has stalled looks for a successor at any tick, and relies on its heartbeats instead of a timer.
+            Some(ReplicaAction::Send(envelope))
+                if matches!(envelope.message, Message::TimeoutNow(_)) && !replica.is_disk_idle() =>
+            {
+                self.act_for_replica(node, ReplicaAction::Send(envelope))?;
+                return self.poll_soon(node);
+            }
+            Some(ReplicaAction::Send(envelope)) => format!("sends {}", envelope.message.name()),
+            Some(ReplicaAction::Reply(..)) => "ends a request".to_owned(),
+            Some(_) => "acts".to_owned(),
+            None if !is_recorded && replica.poll_work().is_some() => "runs its state machine".to_owned(),
+            None => return Ok(()),
+        };
+        broken("early-tick", node, &format!("{what} at a tick before it is due"))
     }
 }

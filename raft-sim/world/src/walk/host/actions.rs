@@ -168,7 +168,7 @@ impl Cluster<'_> {
         Ok(())
     }
 
-    fn act_for_replica(&mut self, node: usize, action: ActionOf<Erased>) -> Verdict {
+    pub(in crate::walk) fn act_for_replica(&mut self, node: usize, action: ActionOf<Erased>) -> Verdict {
         let elapsed = self.elapsed(node);
         let Some(process) = &mut self.nodes[node].process else { return Ok(()) };
         let input = match action {
@@ -197,7 +197,7 @@ impl Cluster<'_> {
             ReplicaAction::Receive(job) => Input::Receive(job.ops),
             ReplicaAction::Load(job) => Input::Load(Box::new(job)),
             ReplicaAction::TakeSnapshot(job) => {
-                process.has_put_off = false;
+                (process.has_put_off, process.snapshot_began) = (false, self.world.log.now);
                 self.oracles.ask(node, |oracles| oracles.froze(node, job.last(), None))?;
                 return self.encode_snapshot(node, &job);
             }

@@ -216,6 +216,8 @@ impl Cluster<'_> {
             has_met_full_disk: false,
             has_restored: false,
             has_put_off: false,
+            snapshot_began: 0,
+            retries_snapshot_at: 0,
             was_short_of_space: false,
             is_shutting_down: false,
             most_sessions: 0,
