@@ -64,7 +64,7 @@ impl Cluster<'_> {
         let (at_once, follows_leader) = (d.octaves(octaves), matches!(what, Members | Transfer | Depose));
         self.world.log.counts.hit(counts::WALK_FLOODS);
         let length = count(octaves, d);
-        self.flood_length += length;
+        self.flood_length += if matches!(what, Call | Commands | Retry | Open) { length } else { 0 };
         for made in 1..=length {
             let node = self.leader().filter(|_| follows_leader).unwrap_or(first);
             self.flooded += 1;

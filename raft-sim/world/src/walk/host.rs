@@ -54,7 +54,7 @@ pub(super) struct Cluster<'l> {
     pub(super) embedded: Option<Box<Embedded>>,
     /// The moves that floods have made, and the operations of an application.
     pub(super) flooded: u64,
-    /// Only the moves of floods.
+    /// Only the moves of floods that add entries to the log.
     pub(super) flood_length: u64,
     /// The kinds of batch whose crash points were tried, each as a hash.
     pub(super) audited_batches: Vec<u64>,

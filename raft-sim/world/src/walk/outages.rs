@@ -141,8 +141,8 @@ impl Cluster<'_> {
         is_reached: &mut dyn FnMut(&mut Self) -> Result<bool, End>,
     ) -> Verdict {
         // A vote waits behind the entries that a disk has yet to write, and a batch may hold only one of them.
-        // The requests of a flood may not have reached a log yet.
-        let entries = self.longest_log() + self.flood_length;
+        // An open request may not have reached a log yet.
+        let entries = self.longest_log() + self.rules.requests.open_count();
         let writing = if outage.has_slow_disks { 2 * SLOW_DISK_BEATS * entries } else { 0 };
         let (elections, term) = (self.rules.elections() as usize, self.highest_term());
         for beat in 1..=self.recovery_beats() + writing {

@@ -334,6 +334,11 @@ impl Requests {
         !self.nodes[node].open.is_empty()
     }
 
+    /// The number of open requests at all nodes.
+    pub(in crate::walk) fn open_count(&self) -> u64 {
+        self.nodes.iter().map(|node| node.open.len() as u64).sum()
+    }
+
     /// Records that a client was told that its attempt has no effect. Returns whether that is true so far.
     pub(super) fn deny(&mut self, attempt: usize) -> bool {
         self.attempts[attempt].is_denied = true;
