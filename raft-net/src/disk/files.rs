@@ -140,8 +140,13 @@ impl DataFiles {
                 if self.shared.closed.load(Ordering::SeqCst) {
                     return Err(io::Error::other("the node stops"));
                 }
-                // The files that this thread keeps open are its reserve of descriptors.
-                self.perform_now(op).inspect_err(|_| self.close_synced())
+                let performed = self.perform_now(op);
+                // The files that this thread keeps open are its reserve of descriptors. After any other error, the time to close
+                // them would be time in which the other threads go on.
+                if performed.as_ref().is_err_and(descriptors::is_lack) {
+                    self.close_synced();
+                }
+                performed
             })
         });
         if performed.is_err() {
