@@ -1,6 +1,7 @@
-//! Shrinks a failing walk. First the cluster gets fewer voters, and its hardware the usual speeds. Any subset of the steps is a walk, so
-//! runs of steps are deleted next, the long ones first. Then the remaining steps are repeated less often, with fewer clients. Finally,
-//! each step of a short walk tries other random numbers, and keeps those with which the run is smaller.
+//! Shrinks a failing walk. First it is cut to a beginning that still fails. Then the cluster gets fewer voters, and its hardware the usual
+//! speeds. Any subset of the steps is a walk, so runs of steps are deleted next, the long ones first. Then the remaining steps are repeated
+//! less often, with fewer clients. Finally, each step of a short walk tries other random numbers, and keeps those with which the run is
+//! smaller.
 
 use std::cell::Cell;
 
@@ -10,6 +11,8 @@ use raft_sim_world::run::{RunOptions, RunReport, WorldKind};
 use super::{Shrunk, Size, is_judged_at_end};
 use crate::simulation::Runner;
 
+/// The shortest beginning of a walk that is tried.
+const FIRST_STEPS: usize = 4;
 /// The lengths of the runs of steps that are deleted.
 const LENGTHS: [usize; 8] = [64, 32, 16, 8, 4, 3, 2, 1];
 /// Each step of a walk with at most `FEW_STEPS` steps tries this many other random numbers.
@@ -42,6 +45,10 @@ pub fn shrink_walks(
         *best = smaller;
         true
     };
+    // A history is judged only at the end, however early it went wrong. Short beginnings of the walk are quick to try.
+    let whole = best.walks[0].clone();
+    let beginnings = (FIRST_STEPS.ilog2()..).map_while(|power| whole.without(1 << power..whole.length()));
+    _ = beginnings.map(|walk| plan.with_only(walk)).any(|shorter| try_plan(&mut best, shorter, false));
     let mut before = None;
     while before.replace(best.clone()).as_ref() != Some(&best) {
         let mut try_walk = |best: &mut Walks, walk: Walk| try_plan(best, best.with_only(walk), false);
