@@ -22,17 +22,17 @@ pub(crate) fn defect(cluster: &Cluster<'_>, group: usize, wish: Wish, scope: Sco
     }
 }
 
-/// The leader has space, and the voters that it reaches are a majority only with a node that has none. The faults of the earlier stages
-/// are too short for that.
+/// The leader has space, and the voters that it reaches are a majority only with a node that has none, or whose state machine has
+/// stalled. Either takes no more entries. The faults of the earlier stages are too short for that.
 fn leader_needs_low_disk(cluster: &Cluster<'_>, group: usize) -> bool {
     let record = &cluster.judge.groups[group];
-    let is_low =
-        |node| cluster.env.faults().at(node).any(|it| matches!(it, Fault::DiskLow | Fault::DiskFull(_)));
+    let stops_entries = |it| matches!(it, Fault::DiskLow | Fault::DiskFull(_)) || it == Fault::Stuck(group);
+    let is_unfit = |node| cluster.env.faults().at(node).any(stops_entries);
     cluster.newest_leader(group).is_some_and(|leader| {
         cluster.is_resting
-            && !is_low(leader)
+            && !is_unfit(leader)
             && record.has_majority(&|node| cluster.are_connected(leader, node))
-            && !record.has_majority(&|node| cluster.are_connected(leader, node) && !is_low(node))
+            && !record.has_majority(&|node| cluster.are_connected(leader, node) && !is_unfit(node))
     })
 }
 
