@@ -138,6 +138,12 @@ pub struct Broken {
     pub what: String,
 }
 
+impl<N> From<raft_sim_oracles::invariants::Violated<N>> for Broken {
+    fn from(violated: raft_sim_oracles::invariants::Violated<N>) -> Broken {
+        Broken::new(violated.rule, violated.what)
+    }
+}
+
 impl Broken {
     fn new(oracle: &'static str, what: String) -> Broken {
         Broken { oracle, what }

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::invariants::Violated;
 use crate::oracle;
 
 /// The kinds of failure. Each has an [exit code](FailureKind::exit_code).
@@ -176,6 +177,12 @@ impl From<Failure> for Breach {
 impl From<oracle::Failure> for Breach {
     fn from(failure: oracle::Failure) -> Breach {
         Failure::from(failure).into()
+    }
+}
+
+impl<N> From<Violated<N>> for Breach {
+    fn from(violated: Violated<N>) -> Breach {
+        oracle::Failure::from(violated).into()
     }
 }
 

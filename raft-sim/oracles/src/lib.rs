@@ -3,6 +3,8 @@
 //! This crate may use `raft-core` alone: it knows no simulated world, so `raft-kv` builds none.
 
 pub mod failure;
+#[doc(hidden)]
+pub mod invariants;
 pub mod oracle;
 pub mod recording;
 pub mod settled;

@@ -3,7 +3,8 @@
 //! **The oracles never ask the core for its state.** They see only the messages that nodes send, the bytes on the
 //! *medium* (those that survive every power loss), and the commands that the state machines apply. From these they
 //! build their own history, the *ghost*, and an *image* of each member's durable state. Each source file checks one
-//! property, and begins with the sentence of the Raft paper that states that property.
+//! property, and begins with the sentence of the Raft paper that states that property. The properties that every Raft has
+//! are in the module `invariants`, and the oracles supply their evidence.
 //!
 //! `paper.rs` is the exception: it compares the state that the core shows with a model of the paper.
 //!
@@ -60,6 +61,7 @@ use self::paper::Paper;
 #[doc(hidden)]
 pub use self::quorum::{elects_with, is_quorum};
 use self::sessions::Sessions;
+use crate::invariants::Violated;
 
 pub use self::alone::Alone;
 pub use self::medium::Medium;
@@ -71,6 +73,12 @@ pub struct Failure {
     pub oracle: &'static str,
     /// What happened, and to which member.
     pub what: String,
+}
+
+impl<N> From<Violated<N>> for Failure {
+    fn from(violated: Violated<N>) -> Failure {
+        Failure { oracle: violated.rule, what: violated.what }
+    }
 }
 
 fn fail<T>(oracle: &'static str, what: String) -> Result<T, Failure> {
@@ -199,14 +207,14 @@ impl Oracles {
             Message::RequestVote(request) => {
                 let member = model.member;
                 vote_up_to_date::check_request(ghost, member, request.term, request.last)?;
-                election_safety::check_vote(ghost, request.term, member, member)
+                Ok(ghost.votes.observe(member, request.term, member)?)
             }
             Message::VoteAnswer(answer) if answer.decision.is_granted() => {
                 let (member, candidate) = (model.member, envelope.to);
                 model.granted = Some((answer.term, candidate)).max(model.granted);
                 // A copy may have forgotten a vote, and says so. The count of the votes allows for that.
                 if answer.decision != VoteDecision::GrantedByCopy {
-                    election_safety::check_vote(ghost, answer.term, member, candidate)?;
+                    ghost.votes.observe(member, answer.term, candidate)?;
                 }
                 vote_up_to_date::check_vote(ghost, model, candidate, answer)
             }

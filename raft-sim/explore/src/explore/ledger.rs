@@ -1,6 +1,9 @@
 //! What all servers did together, and the rules that hold between them (Raft figure 3).
 
-use raft_core::{Epoch, Index, ReadId, Term};
+use std::fmt;
+
+use raft_core::{Epoch, Index, NodeId, ReadId, Term};
+use raft_sim_oracles::invariants::{AppliedCommands, CommittedLog, Leaders};
 
 use super::script::PARTS_MAX;
 use super::server::Fact;
@@ -9,12 +12,10 @@ use super::{BUDGETS, Broken};
 /// What the rules remember of the past.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Ledger {
-    /// The leader of each term: (term, server).
-    pub(super) leaders: Vec<(Term, usize)>,
-    /// The entries that some server knew to be committed: the term of each, and the term in which it was committed.
-    committed: Vec<(Term, Term)>,
-    /// The hashes of the commands that some server applied, from index 1 on.
-    applied: Vec<u64>,
+    pub(super) leaders: Leaders<NodeId>,
+    /// The term of each entry that some server knew to be committed.
+    committed: CommittedLog<Term>,
+    applied: AppliedCommands<AnyServer>,
     /// Reads without an answer: the server, the read, and how much was committed when it was asked.
     pub(super) reads: Vec<(usize, ReadId, u64)>,
     /// How much of each bound is used up.
@@ -27,6 +28,16 @@ pub(super) struct Ledger {
     has_met: bool,
     /// The first command that was proposed since then.
     too_late: Option<Index>,
+}
+
+/// A server whose name is not kept, because states that differ only in that name have the same future.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct AnyServer;
+
+impl fmt::Display for AnyServer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a server")
+    }
 }
 
 impl Ledger {
@@ -44,19 +55,24 @@ impl Ledger {
 
     /// How many entries are committed.
     pub(super) fn committed(&self) -> usize {
-        self.committed.len()
+        self.committed.iter().len()
     }
 
     /// Notes what a server did. `log` has the terms of its entries.
     pub(super) fn note(&mut self, server: usize, log: &[Term], fact: &Fact) -> Result<(), Broken> {
         match *fact {
             Fact::Elected(term) => self.elected(server, log, term),
-            Fact::Committed(through, term) => self.note_committed(log, through, term),
+            Fact::Committed(through, term) => self.note_committed(server, log, through, term),
             Fact::Applied(index, digest) => self.note_applied(index, digest),
-            Fact::Restored(ref commands) => holds(self.applied.starts_with(commands), "snapshot", || {
-                let (server, entries) = (server + 1, commands.len());
-                format!("n{server} restored a state to which the first {entries} entries do not lead")
-            }),
+            Fact::Restored(ref commands) => {
+                let entries = commands.len();
+                holds(self.applied.digests().take(entries).eq(commands.iter().copied()), "snapshot", || {
+                    format!(
+                        "{} restored a state to which the first {entries} entries do not lead",
+                        id_of(server)
+                    )
+                })
+            }
             Fact::Proposed(index) => {
                 self.too_late = self.too_late.or(self.has_met.then_some(index));
                 Ok(())
@@ -66,13 +82,12 @@ impl Ledger {
                 Ok(())
             }
             Fact::Lost(entry) => {
-                let place = entry.index.0 as usize - 1;
-                let is_committed = self.committed.get(place).is_some_and(|(term, _)| *term == entry.term);
+                let is_committed = self.committed.get(entry.index) == Some(entry.term);
                 let what = || format!("a client was told that entry {entry} is lost, and it is committed");
                 holds(!is_committed, "linearizability", what)
             }
             Fact::Asked(read) => {
-                self.reads.push((server, read, self.committed.len() as u64));
+                self.reads.push((server, read, self.committed() as u64));
                 self.reads.sort_unstable();
                 Ok(())
             }
@@ -96,35 +111,24 @@ impl Ledger {
 
     /// Election Safety, and Leader Completeness.
     fn elected(&mut self, server: usize, log: &[Term], term: Term) -> Result<(), Broken> {
-        let other = self.leaders.iter().find(|(known, leader)| *known == term && *leader != server);
-        if let Some((_, other)) = other {
-            let what = format!("n{} and n{} both lead in {term}", other + 1, server + 1);
-            return Err(Broken::new("election-safety", what));
-        }
-        self.leaders.push((term, server));
-        self.leaders.sort_unstable();
-        self.leaders.dedup();
-        let mut committed = self.committed.iter().zip(1..);
-        let missing =
-            committed.find(|((entry, within), index)| *within < term && log.get(index - 1) != Some(entry));
-        let Some(((entry, within), index)) = missing else { return Ok(()) };
-        let server = server + 1;
-        let what = format!(
-            "n{server} leads in {term} without entry {index} of {entry}, which was committed in {within}"
-        );
-        Err(Broken::new("leader-completeness", what))
+        self.leaders.observe(id_of(server), term)?;
+        let has = |index: Index, entry| log.get(index.0 as usize - 1) == Some(&entry);
+        Ok(self.committed.check_leader(id_of(server), term, has)?)
     }
 
-    fn note_committed(&mut self, log: &[Term], through: Index, within: Term) -> Result<(), Broken> {
+    fn note_committed(
+        &mut self,
+        server: usize,
+        log: &[Term],
+        through: Index,
+        within: Term,
+    ) -> Result<(), Broken> {
         holds(self.too_late.is_none_or(|index| through < index), "epoch", || {
             format!("the old cluster commits entry {through}, which it took after it had met the new one")
         })?;
-        let known = &log[..log.len().min(through.0 as usize)];
-        let other = self.committed.iter().zip(known).position(|((one, _), other)| one != other);
-        holds(other.is_none(), "state-machine-safety", || {
-            format!("two different entries are committed at index {}", other.unwrap_or_default() + 1)
-        })?;
-        self.committed.extend(known.iter().skip(self.committed.len()).map(|entry| (*entry, within)));
+        for (index, entry) in (1..=through.0).map(Index).zip(log) {
+            self.committed.observe(id_of(server), within, index, *entry)?;
+        }
         Ok(())
     }
 
@@ -137,28 +141,22 @@ impl Ledger {
         let copies = |place: usize, term| logs.clone().filter(|log| log.get(place) == Some(&term)).count();
         let voters = logs.clone().count();
         let mut committed = self.committed.iter().enumerate();
-        let rare = committed.find(|(place, (term, _))| copies(*place, *term) * 2 <= voters);
-        let Some((place, (term, _))) = rare else { return Ok(()) };
-        let (index, copies) = (place + 1, copies(place, *term));
+        let rare = committed.find(|(place, (_, term))| copies(*place, *term) * 2 <= voters);
+        let Some((place, (_, term))) = rare else { return Ok(()) };
+        let (index, copies) = (place + 1, copies(place, term));
         let what = format!("entry {index} of {term} is committed, and {copies} of {voters} voters have it");
         Err(Broken::new("commit-quorum", what))
     }
 
-    /// State Machine Safety.
+    /// The state machines of the model checker skip no entry.
     fn note_applied(&mut self, index: Index, digest: u64) -> Result<(), Broken> {
-        let place = index.0 as usize - 1;
-        if let Some(known) = self.applied.get(place) {
-            let what = || format!("two servers applied different commands at index {index}");
-            return holds(*known == digest, "state-machine-safety", what);
-        }
-        let what = || format!("index {index} is applied, and {} is not", self.applied.len() + 1);
-        holds(place == self.applied.len(), "apply-order", what)?;
-        self.applied.push(digest);
-        Ok(())
+        let next = self.applied.digests().len() as u64 + 1;
+        holds(index.0 <= next, "apply-order", || format!("index {index} is applied, and {next} is not"))?;
+        Ok(self.applied.observe(AnyServer, index.previous(), index, digest)?)
     }
 }
 
-/// Log Matching: an entry with the same index and term has the same entries before it.
+/// Log Matching, as a property of one state. A history of all entries would multiply the states of a search.
 pub(super) fn check_logs(one: &[Term], other: &[Term]) -> Result<(), Broken> {
     let Some(last) = (0..one.len().min(other.len())).rev().find(|place| one[*place] == other[*place]) else {
         return Ok(());
@@ -168,6 +166,10 @@ pub(super) fn check_logs(one: &[Term], other: &[Term]) -> Result<(), Broken> {
         let (same, differs) = (last + 1, differs.unwrap_or_default() + 1);
         format!("two logs have the same entry {same}, and differ at entry {differs}")
     })
+}
+
+fn id_of(server: usize) -> NodeId {
+    NodeId(server as u64 + 1)
 }
 
 fn holds(condition: bool, oracle: &'static str, what: impl FnOnce() -> String) -> Result<(), Broken> {
@@ -224,7 +226,7 @@ mod tests {
     fn an_index_has_one_entry() {
         let other =
             [(0, &[ONE][..], Fact::Committed(Index(1), ONE)), (1, &[TWO], Fact::Committed(Index(1), TWO))];
-        assert_eq!(broken(other), Some("state-machine-safety"));
+        assert_eq!(broken(other), Some("committed-never-lost"));
         let applied = [(0, &[][..], Fact::Applied(Index(1), 7)), (1, &[], Fact::Applied(Index(1), 8))];
         assert_eq!(broken(applied), Some("state-machine-safety"));
         assert_eq!(broken([(0, &[], Fact::Applied(Index(2), 7))]), Some("apply-order"));

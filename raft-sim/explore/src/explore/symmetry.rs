@@ -3,6 +3,8 @@
 //!
 //! That is sound if the core treats all servers alike, whatever their numbers are. A test in `search.rs` shows it, step by step.
 
+use raft_core::NodeId;
+
 use super::ledger::Ledger;
 use super::{Bounds, SERVERS_MAX};
 
@@ -33,10 +35,8 @@ impl Ledger {
     /// The same past with servers that changed places.
     pub(super) fn permuted(&self, permutation: &Permutation) -> Ledger {
         let mut ledger = self.clone();
-        let place = |server: &mut usize| *server = permutation[*server].into();
-        ledger.leaders.iter_mut().for_each(|(_, server)| place(server));
-        ledger.reads.iter_mut().for_each(|(server, ..)| place(server));
-        ledger.leaders.sort_unstable();
+        ledger.leaders.rename(|leader| NodeId(u64::from(permutation[leader.0 as usize - 1]) + 1));
+        ledger.reads.iter_mut().for_each(|(server, ..)| *server = permutation[*server].into());
         ledger.reads.sort_unstable();
         ledger
     }

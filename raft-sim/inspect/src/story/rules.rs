@@ -21,7 +21,7 @@ impl Rule {
     pub(crate) fn path(&self) -> String {
         let folder = match self.file.split(['/', '.']).next() {
             Some("check" | "user") => "",
-            Some("oracle") => "oracles/",
+            Some("oracle" | "invariants") => "oracles/",
             Some("groups" | "explore" | "xtask") => {
                 return format!("raft-sim/{}", self.file.replacen('/', "/src/", 1));
             }
@@ -66,7 +66,7 @@ pub const RULES: &[Rule] = &[
         "A leader changes the voters only if the new voters that respond could elect a leader. The reported outcome of a change is correct, and a deposed leader never reports success. A reachable member learns of its removal.",
         OWN, "walk/rules/changes.rs"),
     rule("vote-once", "Two votes in one term",
-        "A server votes for at most one candidate in a term.", "Raft §5.2", "oracle/election_safety.rs"),
+        "A server votes for at most one candidate in a term.", "Raft §5.2", "invariants/votes.rs"),
     rule("vote-durable", "Vote sent before it was durable",
         "A vote is on the voter's disk before it is sent.", "Raft §5.2, figure 2", "oracle/vote_durable.rs"),
     rule("vote-up-to-date", "Vote granted to an outdated log",
@@ -74,10 +74,10 @@ pub const RULES: &[Rule] = &[
         "Raft §5.4.1", "oracle/vote_up_to_date.rs"),
     rule("leader-completeness", "Leader lacks a committed entry",
         "Every later leader has all committed entries.",
-        "Raft figure 3, §5.4", "oracle/leader_completeness.rs"),
+        "Raft figure 3, §5.4", "invariants/committed.rs"),
     rule("log-matching", "Logs diverge before a matching entry",
         "If two logs have an entry with the same index and term, they are the same up to this entry.",
-        "Raft figure 3, §5.3", "oracle/log_matching.rs"),
+        "Raft figure 3, §5.3", "invariants/entries.rs"),
     rule("commit-quorum", "Entry committed too early",
         "A leader commits an entry of its own term once a majority has it on disk; all earlier entries follow.",
         "Raft §5.4.2", "oracle/commit_quorum.rs"),
@@ -90,7 +90,7 @@ pub const RULES: &[Rule] = &[
     rule("monotonic", "Monotonic counter decreased",
         "Terms, commit indexes and boot numbers (how often a server has started from its data directory) never decrease.", "Raft figure 2", "oracle/monotonic.rs"),
     rule("state-machine-safety", "Two commands at one index",
-        "If a server applies a command at an index, no other server applies another one there.", "Raft figure 3", "oracle/apply.rs"),
+        "If a server applies a command at an index, no other server applies another one there.", "Raft figure 3", "invariants/applied.rs"),
     rule("apply-order", "Command applied out of order",
         "Servers apply committed entries only, each once and in the order of the log.",
         "Raft §5.3", "oracle/apply.rs"),

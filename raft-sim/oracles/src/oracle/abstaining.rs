@@ -53,7 +53,7 @@ pub(crate) fn replaced(
     }
     let held = |log: &Log| log.first_lost_in(&ghost.committed).map_or(log.end(), Index::previous);
     let had = model.remembered.iter().map(held).max().unwrap_or_default();
-    let lost = had.min(ghost.committed_before(new.term.next()));
+    let lost = had.min(ghost.advances.last_before(new.term.next()).unwrap_or_default().0);
     holds(held(&model.image.log) >= lost, NAME, || {
         let member = model.member;
         format!("{member} ends its abstention, and lacks committed entries through {lost} that it had")

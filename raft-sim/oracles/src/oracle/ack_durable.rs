@@ -87,5 +87,5 @@ pub(crate) fn conflicts(ghost: &Ghost, term: Term, index: Index, of: Term) -> Op
         .terms
         .range(term.next()..)
         .filter(|(_, later)| later.told.get(&index).is_some_and(|told| *told != of))
-        .find_map(|(_, later)| later.leader)
+        .find_map(|(later, _)| ghost.leaders.of(*later))
 }

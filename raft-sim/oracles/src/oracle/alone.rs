@@ -12,9 +12,10 @@ use super::ghost::{Ghost, Told};
 use super::image::{HardRecord, Held, Log};
 use super::member_model::MemberModel;
 use super::{
-    Failure, abstaining, ack_durable, check_durable, election_safety, fail, holds, log_matching, monotonic,
+    Failure, abstaining, ack_durable, check_durable, election_safety, holds, log_matching, monotonic,
     vote_up_to_date,
 };
+use crate::invariants::check_apply_order;
 
 /// The oracles that need to see only one node, as in the replay of a flight recording.
 #[derive(Clone, Debug)]
@@ -78,11 +79,11 @@ impl Alone {
             check_durable(model, envelope)?;
         }
         if let Message::RequestVote(request) = &envelope.message {
-            election_safety::check_vote(ghost, request.term, member, member)
+            Ok(ghost.votes.observe(member, request.term, member)?)
         } else if let Message::VoteAnswer(answer) = &envelope.message
             && answer.decision.is_granted()
         {
-            election_safety::check_vote(ghost, answer.term, member, envelope.to)?;
+            ghost.votes.observe(member, answer.term, envelope.to)?;
             let has_asked = ghost.term_mut(answer.term).candidates.contains_key(&envelope.to);
             if has_asked { vote_up_to_date::check_vote(ghost, model, envelope.to, answer) } else { Ok(()) }
         } else if let Message::Append(append) = &envelope.message {
@@ -99,15 +100,11 @@ impl Alone {
         }
     }
 
-    /// "At most one leader can be elected in a given term" (Raft figure 3).
     fn check_leader(&mut self, from: Member, message: &Message) -> Result<(), Failure> {
-        let term = message.term();
-        let leads = matches!(message, Message::Append(_) | Message::Heartbeat(_) | Message::SnapshotChunk(_));
-        if !leads {
-            return Ok(());
+        if matches!(message, Message::Append(_) | Message::Heartbeat(_) | Message::SnapshotChunk(_)) {
+            self.ghost.leaders.observe(from, message.term())?;
         }
-        let leader = *self.ghost.term_mut(term).leader.get_or_insert(from);
-        holds(leader == from, "election-safety", || format!("{from} leads in {term}, and so did {leader}"))
+        Ok(())
     }
 
     fn check_acknowledgement(&self, answer: &AppendAcknowledgement) -> Result<(), Failure> {
@@ -177,13 +174,10 @@ impl Alone {
     /// # Errors
     /// It is out of order, or not durable.
     pub(crate) fn applied(&mut self, index: Index) -> Result<(), Failure> {
-        const NAME: &str = "apply-order";
         let (member, last, end) = (self.model.member, self.applied, self.model.image.log.end());
-        if index <= last {
-            return fail(NAME, format!("{member} applies {index} after {last}"));
-        }
+        check_apply_order(member, last, index)?;
         self.applied = index;
-        holds(!self.is_known || index <= end, NAME, || {
+        holds(!self.is_known || index <= end, "apply-order", || {
             format!("{member} applies {index}, and its disk has a log to {end}")
         })
     }

@@ -1,12 +1,8 @@
-//! "If a server has applied a log entry at a given index to its state machine, no other server will ever apply a different log
-//! entry for the same index" (Raft figure 3); "apply in log order"; only committed entries are applied.
-//!
-//! The log alone determines which committed commands reach the state machine (duplicates of a session and configurations do not).
-//! All members therefore apply one common sequence, from its start in each boot.
+//! A state machine applies only entries that are committed and durable, and equal logs give equal states.
 
 use raft_core::Index;
 
-use super::{Failure, Oracles, fail, holds};
+use super::{Failure, Oracles, holds};
 
 impl Oracles {
     /// A state machine applied a command. `digest` is a hash of the command.
@@ -17,27 +13,15 @@ impl Oracles {
         const NAME: &str = "apply-order";
         self.takes_as_committed(self.places[node], index)?;
         let (ghost, model) = (&mut self.ghost, &mut self.models[self.places[node]]);
-        let (member, last) = (model.member, ghost.last_applied(model));
-        holds(index > last, NAME, || format!("{member} applies {index} after {last}"))?;
+        let member = model.member;
         holds(ghost.committed.get(index).is_some(), NAME, || {
             format!("{member} applies {index}, not committed")
         })?;
         holds(model.image.log.get(index) == ghost.committed.get(index), NAME, || {
             format!("{member} applies {index} before the committed entry is durable there")
         })?;
-        match ghost.applied.get(model.applied) {
-            None => ghost.applied.push((index, digest)),
-            Some((due, _)) if *due != index => {
-                let what = format!("{member} applies {index} after {last}; others applied {due} there");
-                return fail(NAME, what);
-            }
-            Some((_, due)) if *due != digest => {
-                let what = format!("{member} applies {digest:016x} at {index}; another applied {due:016x}");
-                return fail("state-machine-safety", what);
-            }
-            Some(_) => {}
-        }
-        model.applied += 1;
+        ghost.applied.observe(member, model.applied, index, digest)?;
+        model.applied = index;
         Ok(())
     }
 

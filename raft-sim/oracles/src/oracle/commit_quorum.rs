@@ -45,7 +45,7 @@ pub(crate) fn committed(
     for held in entries {
         ghost.committed.push(*held);
     }
-    ghost.advances.push((commit, of));
+    ghost.advances.observe(member, of, commit, ())?;
     ghost.committed_by = by;
     Ok(())
 }
@@ -59,8 +59,7 @@ fn counted(
     term: Term,
     commit: Index,
 ) -> Option<(Term, Arc<Configuration>)> {
-    let spoken =
-        ghost.terms.range(..=term).rev().filter(|(_, of_term)| of_term.leader == Some(speaker.member));
-    let mut led = ghost.led_silently(speaker).into_iter().chain(spoken.map(|(of, _)| *of));
+    let spoken = ghost.leaders.iter().rev().filter(|(of, leader)| *of <= term && *leader == speaker.member);
+    let mut led = ghost.led_silently(speaker).into_iter().chain(spoken.map(|(of, _)| of));
     led.find_map(|of| ghost.committing(speaker, of, commit).map(|by| (of, by.clone())))
 }

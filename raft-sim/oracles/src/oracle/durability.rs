@@ -24,8 +24,8 @@ pub(crate) fn changed(ghost: &Ghost, model: &MemberModel, before: &Log) -> Resul
     // finds the loss.
     let term = model.image.hard.map_or(Term(0), |hard| hard.state.term);
     let now = model.image.log.get(lost);
-    let is_loss = ghost.committing_term(lost).is_some_and(|committing| {
-        let has_led = ghost.terms.range(committing..).any(|(_, of)| of.leader == Some(member));
+    let is_loss = ghost.advances.term_of_commit(lost).is_some_and(|committing| {
+        let has_led = ghost.leaders.iter().any(|(of, leader)| of >= committing && leader == member);
         term >= committing && (has_led || now.is_none_or(|now| now.term >= committing))
     });
     if is_loss && before.get(lost) == ghost.committed.get(lost) {

@@ -9,19 +9,6 @@ use super::member_model::MemberModel;
 use super::quorum::{Vote, elects};
 use super::{Failure, fail, holds, words};
 
-/// A member votes for a candidate. A candidate that requests votes votes for itself.
-pub(crate) fn check_vote(
-    ghost: &mut Ghost,
-    term: Term,
-    voter: Member,
-    candidate: Member,
-) -> Result<(), Failure> {
-    let earlier = *ghost.term_mut(term).votes.entry(voter).or_insert(candidate);
-    holds(earlier == candidate, "vote-once", || {
-        format!("{voter} votes for {candidate} in {term}, and voted for {earlier} before")
-    })
-}
-
 /// A newer hard state is durable. Within a term, the vote must stay the same.
 pub(crate) fn replaced(member: Member, old: &HardState, new: &HardState) -> Result<(), Failure> {
     let kept = old.term != new.term || old.vote.is_none() || old.vote == new.vote;
@@ -51,17 +38,15 @@ pub(crate) fn note_vote(model: &mut MemberModel, voter: Member, answer: &VoteAns
 pub(crate) fn check_leader(ghost: &mut Ghost, model: &MemberModel, term: Term) -> Result<bool, Failure> {
     const NAME: &str = "election-safety";
     let member = model.member;
-    match ghost.term_mut(term).leader {
-        Some(leader) if leader == member => return Ok(false),
-        Some(leader) => return fail(NAME, format!("{member} leads in {term}, and so did {leader}")),
-        None => {}
+    if ghost.leaders.of(term).is_some() {
+        ghost.leaders.observe(member, term)?;
+        return Ok(false);
     }
     let elected_by = ghost.elects_by(model, term);
     let configuration = elected_by.and_then(|id| ghost.configurations.get(&id));
     let configuration = configuration.map(|appended| appended.configuration.clone()).unwrap_or_default();
-    let of_term = ghost.term_mut(term);
     let elected = elects(&configuration, |voter| {
-        let is_given = of_term.votes.get(&voter) == Some(&member);
+        let is_given = ghost.votes.of(voter, term) == Some(member);
         if voter == member {
             return (is_given || model.image.votes.get(&term) == Some(&member)).then_some(Vote::Checked);
         }
@@ -78,6 +63,7 @@ pub(crate) fn check_leader(ghost: &mut Ghost, model: &MemberModel, term: Term) -
         );
         return fail(NAME, what);
     }
-    (of_term.leader, of_term.elected_by) = (Some(member), elected_by);
+    ghost.leaders.observe(member, term)?;
+    ghost.term_mut(term).elected_by = elected_by;
     Ok(true)
 }

@@ -9,27 +9,15 @@ use super::image::{Held, Log};
 use super::in_force::Appended;
 use super::member_model::MemberModel;
 use super::quorum::is_quorum;
-
-/// An entry that was sent or durable, whatever its source.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Known {
-    /// A hash of all of it.
-    pub(crate) digest: u64,
-    /// The term of the entry before it.
-    pub(crate) previous: Term,
-}
+use crate::invariants::{AppliedCommands, CommittedLog, KnownEntries, Leaders, Votes};
 
 /// The messages of one term.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TermGhost {
-    /// The member that sent the first append or heartbeat.
-    pub(crate) leader: Option<Member>,
-    /// The place of the configuration whose voters elected that member.
+    /// The place of the configuration whose voters elected its leader.
     pub(crate) elected_by: Option<LogId>,
     /// The members that requested votes, with their last entries.
     pub(crate) candidates: BTreeMap<Member, LogId>,
-    /// The candidate of each voter.
-    pub(crate) votes: BTreeMap<Member, Member>,
     /// The leader's log, as far as its messages contain it.
     pub(crate) told: BTreeMap<Index, Term>,
     /// The last index of that log that each member acknowledged.
@@ -46,13 +34,16 @@ pub(crate) struct Ghost {
     /// The member from which the cluster was founded anew, and its epoch.
     pub(crate) founded_anew: Option<(Member, Epoch)>,
     /// Every entry that was ever sent or durable.
-    pub(crate) entries: BTreeMap<LogId, Known>,
+    pub(crate) entries: KnownEntries<Member>,
+    /// The members that have sent a leader's message.
+    pub(crate) leaders: Leaders<Member>,
+    pub(crate) votes: Votes<Member>,
     /// By term.
     pub(crate) terms: BTreeMap<Term, TermGhost>,
     /// The committed log.
     pub(crate) committed: Log,
     /// Each advance of the committed log: its new end, and the term whose quorum committed it.
-    pub(crate) advances: Vec<(Index, Term)>,
+    pub(crate) advances: CommittedLog<()>,
     /// The configuration whose quorum committed the end of the committed log.
     pub(crate) committed_by: Arc<Configuration>,
     /// Read-index questions: the end of the committed log when the question was first sent.
@@ -60,7 +51,7 @@ pub(crate) struct Ghost {
     /// Answers to damaged nodes, by the boot that asked: the lowest last index in a leader's answer.
     pub(crate) repairs: BTreeMap<(Member, Boot), Index>,
     /// The commands that the state machines applied, in order.
-    pub(crate) applied: Vec<(Index, u64)>,
+    pub(crate) applied: AppliedCommands<Member>,
     /// The digests of their states.
     pub(crate) states: BTreeMap<Index, u64>,
     /// The digests of state and sessions in snapshots, by the last index that they cover.
@@ -93,38 +84,12 @@ impl Ghost {
         };
         let mut id = LogId { term: of, index: at };
         while id.index > index {
-            let Some(known) = self.entries.get(&id) else { return Told::Implied };
-            id = LogId { term: known.previous, index: id.index.previous() };
+            let Some(term) = self.entries.get(id).and_then(|entry| entry.previous) else {
+                return Told::Implied;
+            };
+            id = LogId { term, index: id.index.previous() };
         }
         Told::Term(id.term)
-    }
-
-    /// The lowest known index with an entry of this term.
-    pub(crate) fn first_of(&self, term: Term) -> Option<Index> {
-        let (id, _) = self.entries.range(LogId { term, index: Index(0) }..).next()?;
-        (id.term == term).then_some(id.index)
-    }
-
-    /// The index of the last command that a member has applied in this boot; zero if there is none.
-    pub(crate) fn last_applied(&self, model: &MemberModel) -> Index {
-        let last = model.applied.checked_sub(1).and_then(|place| self.applied.get(place));
-        last.map_or(Index(0), |(index, _)| *index)
-    }
-
-    /// How many commands the state machines have applied through an index.
-    pub(crate) fn commands_through(&self, through: Index) -> usize {
-        self.applied.partition_point(|(index, _)| *index <= through)
-    }
-
-    /// The term whose quorum committed an entry.
-    pub(crate) fn committing_term(&self, index: Index) -> Option<Term> {
-        let place = self.advances.partition_point(|(through, _)| *through < index);
-        self.advances.get(place).map(|(_, term)| *term)
-    }
-
-    /// The highest index that was committed by a quorum of a term below `term`.
-    pub(crate) fn committed_before(&self, term: Term) -> Index {
-        self.advances.iter().rev().find(|(_, of)| *of < term).map_or(Index(0), |(index, _)| *index)
     }
 }
 

@@ -65,7 +65,7 @@ impl Ghost {
     pub(crate) fn led_silently(&self, model: &MemberModel) -> Option<Term> {
         let term = model.image.log.last().term;
         let is_own = model.image.votes.get(&term) == Some(&model.member);
-        let leader = self.terms.get(&term).and_then(|of_term| of_term.leader);
+        let leader = self.leaders.of(term);
         (is_own && leader.is_none_or(|leader| leader == model.member)).then_some(term)
     }
 
@@ -77,7 +77,7 @@ impl Ghost {
             return Some(*id);
         }
         match self.terms.get(&term) {
-            Some(of_term) if of_term.leader == Some(leader.member) => of_term.elected_by,
+            Some(of_term) if self.leaders.of(term) == Some(leader.member) => of_term.elected_by,
             Some(_) | None => self.elects_by(leader, term),
         }
     }
@@ -105,7 +105,7 @@ impl Ghost {
         id: LogId,
         configuration: &Configuration,
     ) -> bool {
-        let first = self.first_of(term);
+        let first = self.entries.first_of(term);
         first.is_some_and(|first| self.acknowledged(leader, term, configuration) >= first.max(id.index))
     }
 
@@ -133,7 +133,7 @@ impl Ghost {
         term: Term,
         index: Index,
     ) -> Option<&Arc<Configuration>> {
-        let due = index.max(self.first_of(term)?);
+        let due = index.max(self.entries.first_of(term)?);
         let mut now = self.in_force(leader, term);
         now.find(|configuration| self.acknowledged(leader, term, configuration) >= due).or_else(|| {
             // The leader may have committed the index before it appended its latest configuration.

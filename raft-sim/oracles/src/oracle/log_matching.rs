@@ -1,12 +1,12 @@
-//! "If two logs contain an entry with the same index and term, then the logs are identical in all entries up through the given
-//! index" (Raft figure 3). The check goes entry by entry: an index and a term determine one content and one predecessor.
+//! The evidence for log matching: the entries that leaders send, and those that become durable.
 
 use raft_core::message::Append;
 use raft_core::{LogId, Member, Term};
 
 use super::Failure;
-use super::ghost::{Ghost, Known};
+use super::ghost::Ghost;
 use super::image::Held;
+use crate::invariants::Observed;
 
 const NAME: &str = "log-matching";
 
@@ -39,13 +39,8 @@ pub(crate) fn seen(
     held: Held,
     previous: LogId,
 ) -> Result<(), Failure> {
-    let known = Known { digest: held.digest, previous: previous.term };
     super::holds(previous.index.next() == id.index && previous.term <= id.term, NAME, || {
         format!("{member} has {id} after {previous}")
     })?;
-    let earlier = *ghost.entries.entry(id).or_insert(known);
-    super::holds(earlier == known, NAME, || {
-        let term = previous.term;
-        format!("{member} has at {id}, after an entry of {term}, other content than was seen before")
-    })
+    Ok(ghost.entries.observe(member, id, Observed { digest: held.digest, previous: Some(previous.term) })?)
 }

@@ -41,8 +41,8 @@ pub(crate) struct MemberModel {
     /// Its last acknowledgement: the term of that leader, and the acknowledged index. Raft allows the member to discard these
     /// entries only if a later leader's log differs.
     pub(crate) acknowledged: LogId,
-    /// How many commands it applied in this boot.
-    pub(crate) applied: usize,
+    /// The index that its state has reached in this boot.
+    pub(crate) applied: Index,
     /// The messages on which reads depend, in this boot.
     pub(crate) reads: Reads,
 }
@@ -65,7 +65,7 @@ impl MemberModel {
             granted: None,
             vote_at_boot: None,
             acknowledged: LogId::default(),
-            applied: 0,
+            applied: Index(0),
             reads: Reads::default(),
         }
     }

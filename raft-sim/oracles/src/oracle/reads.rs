@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use raft_core::message::{Envelope, Message, ReadIndexAnswer};
 use raft_core::replica::Ticket;
-use raft_core::{ReadBasis, Term};
+use raft_core::{Index, ReadBasis, Term};
 
 use super::ghost::Ghost;
 use super::member_model::MemberModel;
@@ -115,9 +115,9 @@ fn forwarded_answered(
     })
 }
 
-/// How many commands were committed when this read arrived, if this member has applied fewer.
-fn missing(ghost: &Ghost, model: &MemberModel, read: &Read) -> Option<usize> {
-    Some(ghost.commands_through(read.due)).filter(|due| model.applied < *due)
+/// The last command that was committed when this read arrived, if this member has not applied it.
+fn missing(ghost: &Ghost, model: &MemberModel, read: &Read) -> Option<Index> {
+    Some(ghost.applied.last_through(read.due)).filter(|due| model.applied < *due)
 }
 
 impl Oracles {
@@ -141,8 +141,8 @@ impl Oracles {
         };
         if let Some(due) = missing(ghost, model, &read) {
             let what = format!(
-                "{member} answers a read from a state of {} commands; {due} were committed when it was asked, through {}",
-                model.applied, read.due
+                "{member} answers a read at {}; the command at {due} was committed when it was asked",
+                model.applied
             );
             return fail("stale-read", what);
         }

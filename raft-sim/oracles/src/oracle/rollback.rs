@@ -20,15 +20,12 @@ impl Oracles {
     /// Votes that reached nobody elect nobody: what was on its way is dropped, and so is this member's own campaign.
     fn forget_unheard_votes(&mut self, voter: Member) {
         let Oracles { ghost, models, .. } = self;
-        for (term, of) in ghost.terms.iter_mut() {
-            let Some(candidate) = of.votes.get(&voter).copied() else { continue };
+        ghost.votes.forget(|by, term, candidate| {
             let has_heard = |model: &MemberModel| {
                 model.member == candidate
-                    && model.votes_heard.iter().any(|(heard, by, _)| (heard, *by) == (term, voter))
+                    && model.votes_heard.iter().any(|(of, by, _)| (*of, *by) == (term, voter))
             };
-            if of.leader != Some(candidate) && !models.iter().any(has_heard) {
-                of.votes.remove(&voter);
-            }
-        }
+            by == voter && ghost.leaders.of(term) != Some(candidate) && !models.iter().any(has_heard)
+        });
     }
 }

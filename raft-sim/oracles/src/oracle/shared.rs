@@ -94,14 +94,15 @@ impl Oracles {
         if let Message::VoteAnswer(answer) = &envelope.message
             && answer.decision.is_granted()
         {
-            self.ghost.term_mut(answer.term).votes.entry(envelope.from).or_insert(envelope.to);
+            // A vote that contradicts a later one is what the rollback excuses.
+            let _ = self.ghost.votes.observe(envelope.from, answer.term, envelope.to);
         }
         self.delivered(node, envelope);
     }
 
     /// A store or a snapshot has given a member the state after this entry. A store may be ahead of a damaged log.
     pub fn has_state(&mut self, node: usize, applied: Index) {
-        self.models[self.places[node]].applied = self.ghost.commands_through(applied);
+        self.models[self.places[node]].applied = self.ghost.applied.last_through(applied);
     }
 
     /// The last configuration that is known to be committed, and then all that may still be.

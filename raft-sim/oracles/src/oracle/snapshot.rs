@@ -68,7 +68,7 @@ pub(crate) fn log_of(
             term = run.term;
         }
         let id = LogId { term, index: Index(index) };
-        let seen = ghost.entries.get(&id).map(|known| Held { term, digest: known.digest });
+        let seen = ghost.entries.get(id).map(|known| Held { term, digest: known.digest });
         let held = seen.or(medium.get(id.index).filter(|held| held.term == term));
         log.push(held.unwrap_or(Held { term, digest: 0 }));
     }
@@ -144,13 +144,13 @@ impl Oracles {
     /// This part of the log leads to another state, or the snapshot takes the replica back.
     pub fn restored(&mut self, node: usize, applied: Index, digests: Option<Digests>) -> Result<(), Failure> {
         let (ghost, model) = (&mut self.ghost, &mut self.models[self.places[node]]);
-        let (member, last) = (model.member, ghost.last_applied(model));
+        let (member, last) = (model.member, ghost.applied.last_through(model.applied));
         holds(applied >= last, "apply-order", || format!("{member} goes back from {last} to {applied}"))?;
         holds(model.image.log.end() >= applied, NAME, || {
             format!("{member} has the state of {applied}; its medium ends at {}", model.image.log.end())
         })?;
         agrees(ghost, member, applied, digests)?;
-        model.applied = ghost.commands_through(applied);
+        model.applied = applied;
         Ok(())
     }
 }
@@ -169,8 +169,8 @@ fn agrees(
     })?;
     let replayed = ghost.states.range(..=applied).next_back().map(|(index, state)| (*index, *state));
     // Not every command has a digest. Another command after this one may have changed the state.
-    let commands = ghost.commands_through(applied);
-    let replayed = replayed.filter(|(index, _)| ghost.commands_through(*index) == commands);
+    let command = ghost.applied.last_through(applied);
+    let replayed = replayed.filter(|(index, _)| *index >= command);
     match (digests.0, replayed) {
         (Some(state), Some((index, replayed))) => holds(state == replayed, NAME, || {
             format!(

@@ -1,7 +1,7 @@
 //! Durable data: checked at each sync while a node runs, as a whole after a recovery, and once more at the end.
 
 use raft_core::journal::RecoveryReport;
-use raft_core::{Member, Restored};
+use raft_core::{Index, Member, Restored};
 
 use super::durability::{self, Recovered};
 use super::ghost::Ghost;
@@ -206,7 +206,7 @@ impl Oracles {
         model.longest = model.image.log.end();
         model.votes_heard.clear();
         model.vote_at_boot = found.state.vote.map(|vote| (found.state.term, vote));
-        model.applied = 0;
+        model.applied = Index(0);
         durability::survey(&self.ghost, &self.models, SURVEY_STRIDE)
     }
 

@@ -25,8 +25,9 @@ pub(crate) fn check_request(
     term: Term,
     last: LogId,
 ) -> Result<(), Failure> {
+    let has_voted = ghost.votes.of(member, term).is_some();
     let of_term = ghost.term_mut(term);
-    if !of_term.votes.contains_key(&member) {
+    if !has_voted {
         // This is the first request, or the first after a disk was set back to before a campaign that elected nobody.
         of_term.candidates.insert(member, last);
         return Ok(());
@@ -52,7 +53,7 @@ pub(crate) fn check_vote(
     let Some(last) = of_term.and_then(|of_term| of_term.candidates.get(&candidate)) else {
         return fail(NAME, format!("{member} votes for {candidate} in {term}, which never asked"));
     };
-    let leader = of_term.and_then(|of_term| of_term.leader);
+    let leader = ghost.leaders.of(term);
     let comparable = leader.is_none_or(|leader| leader == candidate)
         && model.vote_at_boot != Some((term, candidate))
         && model.image.term() <= term;

@@ -14,15 +14,15 @@ mod requests;
 mod status;
 mod times;
 
-use std::collections::BTreeMap;
-
 use raft_core::message::{Envelope, Message};
 use raft_core::replica::Replica;
 use raft_core::replica::erased::Erased;
 use raft_core::{
-    Boot, Configuration, FeatureLevel, Identity, Index, Instant, Knowledge, LogId, Member, MemberSet, Raft,
-    RoleChange, Round, Status, Term, Violation,
+    Boot, Configuration, FeatureLevel, Identity, Index, Instant, Knowledge, LogId, Member, MemberSet, NodeId,
+    Raft, RoleChange, Round, Status, Term, Violation,
 };
+use raft_sim_oracles::failure::Breach;
+use raft_sim_oracles::invariants::{CommittedLog, Leaders, Violated, Votes};
 
 pub(super) use self::calls::Called;
 use self::changes::Change;
@@ -189,12 +189,11 @@ pub(super) struct Rules {
     pub(super) requests: Requests,
     records: [Record; MACHINES_MAX],
     /// The term of each committed entry, from the entry at `base` on.
-    committed: Vec<Term>,
+    committed: CommittedLog<Term>,
     /// The index after which the log of this cluster has begun.
     base: Index,
-    /// By term: the last entry that was first seen committed in it.
-    commits: BTreeMap<Term, LogId>,
-    leaders: Vec<(Term, usize)>,
+    leaders: Leaders<NodeId>,
+    votes: Votes<Member>,
     /// The committed ones, each with its entry.
     configurations: Vec<(LogId, Configuration)>,
     /// Those that leaders have appended, and that may still be committed.
@@ -217,7 +216,7 @@ impl Rules {
         let (base, level) = (founding.0, founding.1.feature_level);
         Rules {
             requests: Requests::new(settings, base.index, state),
-            committed: vec![base.term],
+            committed: CommittedLog::beginning_with(base.index, base.term),
             base: base.index,
             configurations: vec![founding],
             level,
@@ -228,7 +227,7 @@ impl Rules {
     }
 
     pub(super) fn committed(&self) -> Index {
-        Index(self.base.0 + self.committed.len() as u64 - 1)
+        self.last_committed().index
     }
 
     /// The index after which the log of this cluster has begun.
@@ -237,7 +236,7 @@ impl Rules {
     }
 
     fn last_committed(&self) -> LogId {
-        LogId { term: self.committed[self.committed.len() - 1], index: self.committed() }
+        self.committed.iter().next_back().map(|(index, term)| LogId { term, index }).unwrap_or_default()
     }
 
     /// The last committed configuration.
@@ -245,17 +244,22 @@ impl Rules {
         &self.configurations[self.configurations.len() - 1].1
     }
 
-    /// The leader of each term that has had one, in the order of their elections.
+    /// The leader of each term that has had one, in the order of the terms.
     pub(super) fn leaders(&self) -> impl DoubleEndedIterator<Item = usize> + ExactSizeIterator {
-        self.leaders.iter().map(|(_, node)| *node)
+        self.leaders.iter().map(|(_, leader)| leader.0 as usize - 1)
     }
 
     pub(super) fn has_led(&self, node: usize, term: Term) -> bool {
-        self.leaders.contains(&(term, node))
+        self.leaders.of(term) == Some(id_of(node))
+    }
+
+    /// The highest term that has had a leader.
+    fn latest_led_term(&self) -> Option<Term> {
+        self.leaders.iter().next_back().map(|(term, _)| term)
     }
 
     pub(super) fn elections(&self) -> u64 {
-        self.leaders.len() as u64
+        self.leaders.iter().len() as u64
     }
 
     /// A core was told something.
@@ -272,7 +276,9 @@ impl Rules {
         let Status { commit, last, abstaining, .. } = raft.status();
         if process.abstains_in.take_if(|_| !abstaining).is_some() {
             // A deposed leader may repair it. The node has never been in a later term, so no commit of such a term has counted on it.
-            let known = self.commits.range(..=raft.term()).map(|(_, id)| *id).max().unwrap_or_default();
+            let known =
+                self.committed.last_before(raft.term().next()).filter(|(index, _)| *index > self.base);
+            let known = known.map(|(index, term)| LogId { term, index }).unwrap_or_default();
             let due = known.min(process.committed_at_start);
             if !holds(raft, due) {
                 return broken("abstaining", node, &format!("ends its abstention without {due}"));
@@ -292,18 +298,22 @@ impl Rules {
             return broken("monotonic", node, &format!("lowers its commit index from {known} to {commit}"));
         }
         for id in (self.base.0.max(known.0 + 1)..=commit.0).filter_map(|index| raft.id_at(Index(index))) {
-            if id.index == self.committed().next() && self.has_led(node, raft.term()) {
-                self.committed.push(id.term);
-                self.commits.insert(raft.term(), id);
+            let is_new = id.index > self.committed();
+            if is_new && (id.index > self.committed().next() || !self.has_led(node, raft.term())) {
+                return broken(
+                    "committed-never-lost",
+                    node,
+                    &format!("takes {id} for committed, which it is not"),
+                );
+            }
+            blame(node, self.committed.observe(id_of(node), raft.term(), id.index, id.term))?;
+            if is_new {
                 self.configurations.extend(self.proposed.iter().find(|(of, _)| *of == id).cloned());
                 self.proposed.retain(|(of, _)| *of > id);
                 if raft.status().durable < id.index {
                     let what = format!("commits {id} before its own disk has it");
                     return broken("commit-quorum", node, &what);
                 }
-            } else if !self.is_committed(id) {
-                let what = format!("takes {id} for committed, which it is not");
-                return broken("committed-never-lost", node, &what);
             }
         }
         Ok(())
@@ -322,20 +332,16 @@ impl Rules {
                 self.proposed.push((id, configuration.clone()));
             }
         }
-        match self.leaders.iter().rfind(|(led, _)| *led == term) {
-            Some((_, leader)) if *leader == node => Ok(()),
-            Some(_) => broken("election-safety", node, &format!("is the second leader of term {}", term.0)),
-            None if self.commits.range(term..).next().is_none() && !holds(raft, last) => {
-                broken("leader-completeness", node, &format!("leads without the committed {last}"))
-            }
-            None => {
-                self.check_votes(node, raft)?;
-                self.leaders.push((term, node));
-                // Its wait for answers begins now, however old its first votes are.
-                self.records[node].process.heard.fill(u64::MAX);
-                Ok(())
-            }
+        let is_elected = self.leaders.of(term).is_none();
+        blame(node, self.leaders.observe(id_of(node), term))?;
+        if is_elected {
+            let has = |index, term| holds(raft, LogId { term, index });
+            blame(node, self.committed.check_leader(id_of(node), term, has))?;
+            self.check_votes(node, raft)?;
+            // Its wait for answers begins now, however old its first votes are.
+            self.records[node].process.heard.fill(u64::MAX);
         }
+        Ok(())
     }
 
     pub(super) fn is_committed(&self, id: LogId) -> bool {
@@ -343,7 +349,7 @@ impl Rules {
     }
 
     fn committed_term(&self, index: Index) -> Option<Term> {
-        self.committed.get(index.0.checked_sub(self.base.0)? as usize).copied()
+        self.committed.get(index)
     }
 
     /// A replica has no action left. `now` is the true time; all other methods take the time that the node's clock has counted.
@@ -425,7 +431,7 @@ impl Rules {
 
     /// Such a request may arrive at any time, so its sender has no lease for the rest of its term.
     pub(super) fn has_asked_successor(&self, leader: usize) -> bool {
-        self.records[leader].process.asked_successor_in == self.leaders.iter().map(|(term, _)| *term).max()
+        self.records[leader].process.asked_successor_in == self.latest_led_term()
     }
 
     /// Whether the present process of a node has asked a successor to campaign in any term.
@@ -489,6 +495,15 @@ impl Rules {
 pub(super) fn forged(receiver: &Raft, from: Member, from_boot: Boot, message: Message) -> Envelope {
     let Identity { cluster, epoch, member: to } = receiver.identity();
     Envelope { cluster, epoch, from, from_boot, to, to_boot: Boot(0), message }
+}
+
+fn id_of(node: usize) -> NodeId {
+    NodeId(node as u64 + 1)
+}
+
+/// Ends the walk if this node has violated a property of Raft.
+fn blame<N>(node: usize, checked: Result<(), Violated<N>>) -> Verdict {
+    checked.map_err(|violated| Breach::from(violated).at(node).into())
 }
 
 /// The members other than this node, as bits.

@@ -123,8 +123,7 @@ fn a_leader_has_every_committed_entry() {
     // Node 2 lacks the entry; a forged vote of node 1 elects it.
     silent(cluster.hard(2, state(2, Some(2))));
     silent(cluster.say(2, 1, request(2, id(0, 0))));
-    let votes = &mut cluster.oracles.ghost.term_mut(Term(2)).votes;
-    votes.insert(member(1), member(2));
+    assert_eq!(cluster.oracles.ghost.votes.observe(member(1), Term(2), member(2)), Ok(()));
     cluster.oracles.models[2].votes_heard.insert((Term(2), member(1), Vote::Checked));
     caught("leader-completeness", cluster.clone().say(2, 0, heartbeat(2, 0)));
     silent(committed().elect(1, 2, &[2]));

@@ -96,7 +96,11 @@ impl View {
             Fact::Members { voters, outgoing, learners } => {
                 own.members == Some(Members::of(voters, outgoing, learners))
             }
-            _ => false,
+            Fact::Recovered { .. }
+            | Fact::Voted { .. }
+            | Fact::Acknowledged { .. }
+            | Fact::Applied { .. }
+            | Fact::Read { .. } => false,
         }
     }
 

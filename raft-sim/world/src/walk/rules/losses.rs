@@ -204,6 +204,7 @@ impl Rules {
         record.has_unread_rot |= loss == Loss::Rot;
         if loss == Loss::Rollback {
             (record.sent, record.was_rolled_back, record.is_recalling) = (record.heard, true, true);
+            self.votes.forget(|voter, _, _| place_of(voter) == node);
             // The old disk may lack the last grant. Only a process with the same settings still waits that long.
             record.granted_until = 0;
         }

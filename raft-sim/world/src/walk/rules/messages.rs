@@ -5,7 +5,7 @@ use raft_core::message::{
 };
 use raft_core::{FeatureLevel, Raft, Status};
 
-use super::{End, Record, Rules, Verdict, broken, others, vote_in};
+use super::{End, Record, Rules, Verdict, blame, broken, others, vote_in};
 use crate::walk::host::place_of;
 
 impl Rules {
@@ -29,8 +29,8 @@ impl Rules {
         if process.has_failed {
             broken("fail-stop", node, &format!("sends {} after a failure", message.name()))?;
         }
-        if vote_in(envelope).zip(sent.vote).is_some_and(|(new, old)| new.0 == old.0 && new.1 != old.1) {
-            broken("vote-once", node, &format!("votes twice in term {}", message.term().0))?;
+        if let Some((term, candidate)) = vote_in(envelope) {
+            blame(node, self.votes.observe(envelope.from, term, candidate))?;
         }
         let is_promise = matches!(message, Message::AppendAcknowledgement(_) | Message::VoteAnswer(_));
         if is_promise && process.has_asked != 0 && process.called < process.recalls_until {

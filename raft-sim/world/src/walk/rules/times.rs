@@ -95,7 +95,7 @@ impl Rules {
         };
         let although = if self.records[node].process.has_lost_time && !needs(raft.configuration(), node) {
             "its clock has gone back"
-        } else if self.leaders.iter().any(|(term, _)| *term > raft.term()) {
+        } else if self.latest_led_term() > Some(raft.term()) {
             "a later leader was elected"
         } else if self.records[node].process.asked_successor_in == Some(raft.term()) {
             "it has asked a successor to campaign"
