@@ -5,7 +5,6 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 use std::time::{Duration, Instant as WallClock};
 
 use raft_sim_inspect::page;
@@ -52,19 +51,12 @@ pub(super) fn write(presets: &Presets, folder: &Path, report: &RunReport) -> Res
         ));
     }
     let list: String = files.iter().map(|(name, sentence, _)| format!("{name:<14} {sentence}\n")).collect();
-    let (seed, revision) = (report.seed, revision().unwrap_or_else(|| "unknown".to_owned()));
+    let (seed, version) = (report.seed, env!("CARGO_PKG_VERSION"));
     let about = format!(
-        "seed {seed}, revision {revision}\n\n{list}\n{}{}\n{story}",
+        "seed {seed}, raft-sim {version}\n\n{list}\n{}{}\n{story}",
         report.headline(),
         counters(report)
     );
     files.push(("README.txt", "", about));
     files.into_iter().try_for_each(|(name, _, text)| fs::write(folder.join(name), text)).map_err(broken)
-}
-
-/// The commit from which this program was built, if its checkout is still there.
-fn revision() -> Option<String> {
-    let describe = ["describe", "--always", "--dirty", "--abbrev=40"];
-    let output = Command::new("git").current_dir(hint::package()).args(describe).output().ok()?;
-    output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }

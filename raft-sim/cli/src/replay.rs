@@ -70,9 +70,8 @@ pub(crate) fn main(presets: &Presets, arguments: &ReplayArguments) -> Result<u8,
     let files = outputs.iter().map(|(path, _)| Output::at(path)).collect::<Result<Vec<_>, _>>()?;
     let presets = &Presets { detailed: arguments.messages.clone().unwrap_or(0..0), ..presets.clone() };
     let report = presets.trace(&arguments.what)?;
-    for (file, (path, format)) in files.iter().zip(outputs) {
-        file.write(&format(&report, path)?)?;
-    }
+    let written: Vec<_> =
+        files.iter().zip(outputs).map(|(file, (path, format))| file.write(&format(&report, path)?)).collect();
     if let Some(folder) = &arguments.bundle {
         bundle::write(presets, folder, &report)?;
     }
@@ -84,6 +83,8 @@ pub(crate) fn main(presets: &Presets, arguments: &ReplayArguments) -> Result<u8,
         records.for_each(|record| out!("{}", report.trace.line(record)));
     }
     report::print(&report, arguments);
+    // A file that can't be made must not hide the result of the run.
+    written.into_iter().collect::<Result<(), _>>()?;
     Ok(report.failure.map_or(EXIT_OK, |failure| failure.kind.exit_code()))
 }
 

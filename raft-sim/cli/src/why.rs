@@ -109,6 +109,11 @@ fn print_jump(report: &RunReport, words: &str, jump: Jump) {
     let records = &report.trace.records;
     let from = records.partition_point(|record| record.event <= before);
     let to = records.partition_point(|record| record.event <= after);
+    if from == to {
+        out!(
+            "That event has no line in the trace, which in multi-Raft shows only the group that has failed."
+        );
+    }
     out!("");
     for (place, record) in records.iter().enumerate().take(to + LINES.1).skip(from.saturating_sub(LINES.0)) {
         let sign = if (from..to).contains(&place) { ">" } else { " " };

@@ -53,7 +53,7 @@ mod words;
 
 use raft_core::message::{Append, Envelope, Heartbeat, Message, VoteDecision};
 use raft_core::snapshot::SnapshotMeta;
-use raft_core::{Configuration, Epoch, Index, Member, Term};
+use raft_core::{Configuration, Index, Member, Term};
 
 use self::ghost::Ghost;
 use self::member_model::MemberModel;
@@ -160,19 +160,6 @@ impl Oracles {
             sessions: Sessions::default(),
             papers: vec![Paper::default(); members.len()],
         }
-    }
-
-    /// Records that the operator has forced a bootstrap from this node's data. Call this before the node starts.
-    pub fn founded_anew(&mut self, node: usize, epoch: Epoch) {
-        self.take_silent_commits(node);
-        self.ghost.founded_anew = Some((self.models[self.places[node]].member, epoch));
-    }
-
-    /// An only voter commits without a message, and its state machine may not have shown that before its epoch ends.
-    fn take_silent_commits(&mut self, node: usize) {
-        let place = self.places[node];
-        let mut unseen = (self.committed().0 + 1..=self.models[place].image.log.end().0).rev();
-        let _ = unseen.any(|index| self.takes_as_committed(place, Index(index)).is_ok());
     }
 
     /// The end of the log that is known to be committed.

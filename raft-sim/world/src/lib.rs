@@ -13,7 +13,7 @@
 //! - **A counter.** Call `counts.hit("name")` or `counts.sometimes("name", condition)`; it needs no declaration. It gets a
 //!   coverage minimum at the next `cargo xtask shares`. If you rename or delete it, do the same in `cli/src/shares.txt`.
 //! - **A rule** (an invariant that the simulator checks). Add it under `walk/rules/`. A safety rule that needs only
-//!   messages, disk contents and applied commands belongs in `raft-sim/oracles/`, and a rule for any Raft in `rules/raft/`.
+//!   messages, disk contents and applied commands belongs in `raft-sim/oracles/`, and a property of any Raft in its `invariants/`.
 //!   Describe the rule in `raft-sim/inspect/src/story/rules.rs`, and plant a bug that it catches.
 //!
 //! # Words in the simulator's source and output

@@ -49,7 +49,7 @@ impl<N: Copy + Display> AppliedCommands<N> {
         } else if next.digest != digest {
             (
                 "state-machine-safety",
-                format!("{server} applies another entry at {} than {other} did", index.0),
+                format!("{server} applies another entry at {} than {other} did before", index.0),
             )
         } else {
             return Ok(());

@@ -1,4 +1,4 @@
-//! A state machine applies only entries that are committed and durable, and equal logs give equal states.
+//! A state machine applies only entries that are committed and durable.
 
 use raft_core::Index;
 
@@ -25,16 +25,9 @@ impl Oracles {
         Ok(())
     }
 
-    /// The digest of a state machine that has applied everything through `applied`.
-    ///
-    /// # Errors
-    /// Another digest was seen at this index.
-    pub fn state(&mut self, node: usize, applied: Index, digest: u64) -> Result<(), Failure> {
-        // Equal logs give equal states.
-        let known = *self.ghost.states.entry(applied).or_insert(digest);
-        holds(known == digest, "state-digest", || {
-            let member = self.models[self.places[node]].member;
-            format!("{member} has state {digest:016x} at {applied}; another had {known:016x}")
-        })
+    /// A store or a snapshot has given a member the state after this entry. A store may be ahead of a damaged log.
+    #[doc(hidden)]
+    pub fn has_state(&mut self, node: usize, applied: Index) {
+        self.models[self.places[node]].applied = self.ghost.applied.last_through(applied);
     }
 }

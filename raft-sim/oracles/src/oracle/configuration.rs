@@ -36,17 +36,9 @@ pub(crate) fn seen(ghost: &mut Ghost, leader: &MemberModel, entry: &Entry) -> Re
         return fail(NAME, format!("{member} appends a configuration at {id}, and never received one"));
     };
     let (previous, old) = (*previous, old.configuration.clone());
-    if new.epoch != old.epoch {
-        let is_lawful = ghost.founded_anew == Some((member, new.epoch))
-            && new.voters.iter().eq([member])
-            && new.members().eq([member]);
-        holds(is_lawful, NAME, || {
-            let (new, old) = (words::members(new), words::members(&old));
-            format!("{member} has {new} after {old}, without a matching forced bootstrap")
-        })?;
-        ghost.configurations.insert(id, Appended::new(new, previous, id.index.previous()));
-        return Ok(());
-    }
+    holds(new.epoch == old.epoch, NAME, || {
+        format!("{member} changes the epoch at {id}, without a forced bootstrap")
+    })?;
     holds(is_lawful(&old, new), NAME, || {
         let (new, old) = (words::members(new), words::members(&old));
         format!("{member} appends at {id} {new} after {old}, which is not joint consensus")

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use raft_core::{Boot, Configuration, Epoch, Index, LogId, Member, Round, Term};
+use raft_core::{Boot, Configuration, Index, LogId, Member, Round, Term};
 
 use super::image::{Held, Log};
 use super::in_force::Appended;
@@ -31,8 +31,6 @@ pub(crate) struct TermGhost {
 pub(crate) struct Ghost {
     /// Every configuration that was ever sent or durable. The founding configuration is at index 0.
     pub(crate) configurations: BTreeMap<LogId, Appended>,
-    /// The member from which the cluster was founded anew, and its epoch.
-    pub(crate) founded_anew: Option<(Member, Epoch)>,
     /// Every entry that was ever sent or durable.
     pub(crate) entries: KnownEntries<Member>,
     /// The members that have sent a leader's message.
@@ -52,10 +50,6 @@ pub(crate) struct Ghost {
     pub(crate) repairs: BTreeMap<(Member, Boot), Index>,
     /// The commands that the state machines applied, in order.
     pub(crate) applied: AppliedCommands<Member>,
-    /// The digests of their states.
-    pub(crate) states: BTreeMap<Index, u64>,
-    /// The digests of state and sessions in snapshots, by the last index that they cover.
-    pub(crate) frozen: BTreeMap<Index, (Option<u64>, u64)>,
 }
 
 impl Ghost {

@@ -83,11 +83,6 @@ impl LogReader {
         (None, changes)
     }
 
-    /// Whether this file has the newest batch, and was read through it.
-    pub(crate) fn has_read(&self, file: &str) -> bool {
-        self.segments.get(file).is_some_and(|reader| reader.next_batch() == self.next_batch)
-    }
-
     /// The content of all files, and the position of their reader after it.
     ///
     /// # Errors

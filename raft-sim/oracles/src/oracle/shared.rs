@@ -100,11 +100,6 @@ impl Oracles {
         self.delivered(node, envelope);
     }
 
-    /// A store or a snapshot has given a member the state after this entry. A store may be ahead of a damaged log.
-    pub fn has_state(&mut self, node: usize, applied: Index) {
-        self.models[self.places[node]].applied = self.ghost.applied.last_through(applied);
-    }
-
     /// The last configuration that is known to be committed, and then all that may still be.
     pub fn live_configurations(&self) -> impl Iterator<Item = &Configuration> {
         let last = self.ghost.committed.last();

@@ -1,5 +1,5 @@
 //! "Each server takes snapshots independently, covering just the committed entries in its log" (Raft §7). A snapshot covers
-//! committed entries only, is complete before any record depends on it, and contains the state to which its log leads.
+//! committed entries only, and is complete before any record depends on it. Each workload checks the state in a snapshot itself.
 //!
 //! In the oracles' images, a snapshot is the committed log through its last entry. All other properties are therefore checked as
 //! if no log were ever compacted.
@@ -14,9 +14,6 @@ use super::member_model::MemberModel;
 use super::{Failure, Oracles, configuration, fail, holds, words};
 
 const NAME: &str = "snapshot";
-
-/// Those of the state, if it has any, and of the sessions.
-pub(crate) type Digests = (Option<u64>, u64);
 
 /// A member has or sends a snapshot that covers everything through `last`.
 pub(crate) fn named(ghost: &Ghost, member: Member, last: LogId) -> Result<(), Failure> {
@@ -126,57 +123,12 @@ pub(crate) fn durable(model: &MemberModel, change: &LogChange, medium: &impl Med
 }
 
 impl Oracles {
-    /// A replica froze its state for a snapshot through `last`. `digests` are the digests of the state and of the sessions,
-    /// or `None` if a fault has made the state wrong.
+    /// A replica froze its state for a snapshot through `last`.
     ///
     /// # Errors
-    /// This part of the log leads to another state.
-    pub fn froze(&mut self, node: usize, last: LogId, digests: Option<Digests>) -> Result<(), Failure> {
-        let member = self.models[self.places[node]].member;
+    /// That entry is not committed.
+    pub fn froze(&mut self, node: usize, last: LogId) -> Result<(), Failure> {
         self.takes_as_committed(self.places[node], last.index)?;
-        named(&self.ghost, member, last)?;
-        agrees(&mut self.ghost, member, last.index, digests)
-    }
-
-    /// A snapshot through `applied` became a replica's state. `digests` are as in [`froze`](Oracles::froze).
-    ///
-    /// # Errors
-    /// This part of the log leads to another state, or the snapshot takes the replica back.
-    pub fn restored(&mut self, node: usize, applied: Index, digests: Option<Digests>) -> Result<(), Failure> {
-        let (ghost, model) = (&mut self.ghost, &mut self.models[self.places[node]]);
-        let (member, last) = (model.member, ghost.applied.last_through(model.applied));
-        holds(applied >= last, "apply-order", || format!("{member} goes back from {last} to {applied}"))?;
-        holds(model.image.log.end() >= applied, NAME, || {
-            format!("{member} has the state of {applied}; its medium ends at {}", model.image.log.end())
-        })?;
-        agrees(ghost, member, applied, digests)?;
-        model.applied = applied;
-        Ok(())
-    }
-}
-
-/// One part of the log always leads to the same state.
-fn agrees(
-    ghost: &mut Ghost,
-    member: Member,
-    applied: Index,
-    digests: Option<Digests>,
-) -> Result<(), Failure> {
-    let Some(digests) = digests else { return Ok(()) };
-    let known = *ghost.frozen.entry(applied).or_insert(digests);
-    holds(known == digests, NAME, || {
-        format!("{member} has at {applied} the state and sessions {digests:016x?}; another had {known:016x?}")
-    })?;
-    let replayed = ghost.states.range(..=applied).next_back().map(|(index, state)| (*index, *state));
-    // Not every command has a digest. Another command after this one may have changed the state.
-    let command = ghost.applied.last_through(applied);
-    let replayed = replayed.filter(|(index, _)| *index >= command);
-    match (digests.0, replayed) {
-        (Some(state), Some((index, replayed))) => holds(state == replayed, NAME, || {
-            format!(
-                "{member} has state {state:016x} at {applied}; the log through {index} leads to {replayed:016x}"
-            )
-        }),
-        (None, _) | (_, None) => Ok(()),
+        named(&self.ghost, self.models[self.places[node]].member, last)
     }
 }

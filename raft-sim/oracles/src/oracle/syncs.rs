@@ -72,12 +72,6 @@ impl Oracles {
         self.models[self.places[node]].rotted = true;
     }
 
-    /// Whether the oracles have read all that is durable of a node's last segment. They would take rot in the rest for its end.
-    #[doc(hidden)]
-    pub fn has_read(&self, node: usize, file: &str) -> bool {
-        self.models[self.places[node]].reader.has_read(file)
-    }
-
     /// A recovery is complete, and the node runs with `restored`.
     ///
     /// # Errors

@@ -3,7 +3,7 @@
 //! Healing hides many defects, because the node that returns has the log or casts the vote that was missing. So an outage begins in the
 //! middle of the random faults, and ends all of those, but not its own. Some outages strike an idle cluster instead.
 
-use raft_core::Raft;
+use raft_core::{Raft, Term};
 
 use super::host::Cluster;
 use super::inputs::Aimed;
@@ -144,7 +144,7 @@ impl Cluster<'_> {
         // An open request may not have reached a log yet.
         let entries = self.longest_log() + self.rules.requests.open_count();
         let writing = if outage.has_slow_disks { 2 * SLOW_DISK_BEATS * entries } else { 0 };
-        let (elections, term) = (self.rules.elections() as usize, self.highest_term());
+        let term = self.highest_term();
         for beat in 1..=self.recovery_beats() + writing {
             if !self.rules.has_quorum_without(outage.minority()) || is_reached(self)? {
                 return Ok(());
@@ -160,7 +160,7 @@ impl Cluster<'_> {
         {
             return Ok(());
         }
-        self.world.log.trace.world.known_defect = self.known_defect(outage, elections, term);
+        self.world.log.trace.world.known_defect = self.known_defect(outage, term);
         fails_in(outage, lack)
     }
 
@@ -174,16 +174,11 @@ impl Cluster<'_> {
 
     /// The defect of `docs/reference/known-issues.md` that keeps this majority from serving. In two of them, each leader must leave an
     /// election timeout after its election, and slow disks let it finish nothing in that time.
-    fn known_defect(
-        &self,
-        outage: Outage,
-        elections_before: usize,
-        term_before: u64,
-    ) -> Option<&'static str> {
+    fn known_defect(&self, outage: Outage, term_before: u64) -> Option<&'static str> {
         let is_demoted = |node: usize| !self.rules.members().is_voter(self.nodes[node].member);
-        let leaders = self.rules.leaders().skip(elections_before);
+        let leaders: Vec<usize> = self.rules.leaders_after(Term(term_before)).collect();
         let lost_terms = self.highest_term().saturating_sub(term_before + leaders.len() as u64);
-        let mut latest_leaders = leaders.rev().take(LATEST_LEADERS);
+        let mut latest_leaders = leaders.into_iter().rev().take(LATEST_LEADERS);
         let has_hung_leader = self.leader().is_some_and(|leader| {
             let status = self.replica(leader).map(|it| it.raft().status());
             outage.faults[leader] == Some(Fault::DiskHung)

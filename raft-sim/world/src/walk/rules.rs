@@ -244,9 +244,9 @@ impl Rules {
         &self.configurations[self.configurations.len() - 1].1
     }
 
-    /// The leader of each term that has had one, in the order of the terms.
-    pub(super) fn leaders(&self) -> impl DoubleEndedIterator<Item = usize> + ExactSizeIterator {
-        self.leaders.iter().map(|(_, leader)| leader.0 as usize - 1)
+    /// The leader of each later term that has had one, in the order of the terms.
+    pub(super) fn leaders_after(&self, term: Term) -> impl Iterator<Item = usize> {
+        self.leaders.iter().filter(move |(led, _)| *led > term).map(|(_, leader)| leader.0 as usize - 1)
     }
 
     pub(super) fn has_led(&self, node: usize, term: Term) -> bool {

@@ -67,12 +67,3 @@ fn a_restart_replays_from_the_start() {
     caught("apply-order", cluster.clone().oracles.applied(0, Index(3), 7));
     silent(cluster.oracles.applied(0, Index(1), 5));
 }
-
-#[test]
-fn equal_logs_give_equal_states() {
-    let mut cluster = committed();
-    silent(cluster.oracles.state(0, Index(1), 11));
-    caught("state-digest", cluster.clone().oracles.state(1, Index(1), 12));
-    silent(cluster.oracles.state(1, Index(1), 11));
-    silent(cluster.oracles.state(1, Index(2), 12));
-}

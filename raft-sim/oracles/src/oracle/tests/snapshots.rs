@@ -8,11 +8,6 @@ use super::bytes::{Node, configuration, perform, recover};
 use super::*;
 use crate::oracle::snapshot;
 
-/// Digests of a state and of its sessions.
-type Digests = (Option<u64>, u64);
-
-const FROZEN: Digests = (Some(50), 60);
-
 fn meta(last: LogId) -> SnapshotMeta {
     SnapshotMeta { last, configuration: Configuration::of_voters((0..3).map(member)), length: 4, digest: 9 }
 }
@@ -111,62 +106,9 @@ fn only_what_is_committed_is_discarded() {
 fn only_what_is_committed_is_frozen() {
     let mut cluster = three();
     silent(cluster.write(0, &[entry(1, 4)]));
-    silent(cluster.clone().oracles.froze(0, id(1, 3), Some(FROZEN)));
-    caught("commit-quorum", cluster.clone().oracles.froze(0, id(1, 4), Some(FROZEN)));
-    caught("snapshot", cluster.oracles.froze(0, id(2, 3), Some(FROZEN)));
-}
-
-#[test]
-fn equal_logs_are_frozen_equal() {
-    let mut cluster = three();
-    silent(cluster.oracles.froze(0, id(1, 3), Some(FROZEN)));
-    silent(cluster.clone().oracles.froze(1, id(1, 3), Some(FROZEN)));
-    caught("snapshot", cluster.clone().oracles.froze(1, id(1, 3), Some((Some(51), 60))));
-    caught("snapshot", cluster.clone().oracles.froze(1, id(1, 3), Some((Some(50), 61))));
-    caught("snapshot", cluster.clone().oracles.froze(1, id(1, 3), Some((None, 60))));
-    silent(cluster.oracles.froze(1, id(1, 2), Some((Some(51), 61)))); // Another part of the log.
-}
-
-#[test]
-fn a_frozen_state_is_what_the_log_leads_to() {
-    let mut cluster = three();
-    silent(cluster.oracles.state(0, Index(2), 50));
-    // Entry 3 may be none of the state machine's business.
-    silent(cluster.clone().oracles.froze(1, id(1, 3), Some(FROZEN)));
-    silent(cluster.clone().oracles.froze(1, id(1, 1), Some((Some(49), 60)))); // Nobody looked there.
-    silent(cluster.clone().oracles.froze(1, id(1, 3), Some((None, 60)))); // It has no digest.
-    caught("snapshot", cluster.oracles.froze(1, id(1, 3), Some((Some(49), 60))));
-}
-
-#[test]
-fn a_restored_state_is_what_was_frozen() {
-    let mut cluster = three();
-    silent(cluster.oracles.froze(0, id(1, 3), Some(FROZEN)));
-    silent(install(&mut cluster, 2, id(1, 3)));
-    silent(cluster.clone().oracles.restored(2, Index(3), Some(FROZEN)));
-    caught("snapshot", cluster.clone().oracles.restored(2, Index(3), Some((Some(51), 60))));
-    caught("snapshot", cluster.oracles.restored(2, Index(3), Some((Some(50), 61))));
-}
-
-#[test]
-fn a_restored_state_rests_on_what_is_durable() {
-    let mut cluster = three();
-    silent(cluster.oracles.froze(0, id(1, 3), Some(FROZEN)));
-    caught("snapshot", cluster.clone().oracles.restored(2, Index(3), Some(FROZEN)));
-    silent(install(&mut cluster, 2, id(1, 3)));
-    silent(cluster.oracles.restored(2, Index(3), Some(FROZEN)));
-}
-
-#[test]
-fn a_restored_state_never_takes_a_replica_back() {
-    let mut cluster = three();
-    for index in 1..=2 {
-        silent(cluster.oracles.applied(0, Index(index), 5));
-        silent(cluster.oracles.applied(1, Index(index), 5));
-    }
-    silent(cluster.clone().oracles.restored(1, Index(2), Some(FROZEN)));
-    silent(cluster.clone().oracles.restored(1, Index(3), Some(FROZEN)));
-    caught("apply-order", cluster.oracles.restored(1, Index(1), Some(FROZEN)));
+    silent(cluster.clone().oracles.froze(0, id(1, 3)));
+    caught("commit-quorum", cluster.clone().oracles.froze(0, id(1, 4)));
+    caught("snapshot", cluster.oracles.froze(0, id(2, 3)));
 }
 
 #[test]
@@ -178,7 +120,7 @@ fn a_restored_replica_goes_on_where_the_snapshot_ends() {
     silent(install(&mut cluster, 2, id(1, 3)));
     // A state from nowhere has applied nothing,
     caught("apply-order", cluster.clone().oracles.applied(2, Index(3), 5));
-    silent(cluster.oracles.restored(2, Index(2), Some(FROZEN)));
+    cluster.oracles.has_state(2, Index(2));
     // and a restored one neither repeats nor leaves out.
     caught("apply-order", cluster.clone().oracles.applied(2, Index(2), 5));
     silent(cluster.oracles.applied(2, Index(3), 5));

@@ -198,7 +198,7 @@ impl Cluster<'_> {
             ReplicaAction::Load(job) => Input::Load(Box::new(job)),
             ReplicaAction::TakeSnapshot(job) => {
                 (process.has_put_off, process.snapshot_began) = (false, self.world.log.now);
-                self.oracles.ask(node, |oracles| oracles.froze(node, job.last(), None))?;
+                self.oracles.ask(node, |oracles| oracles.froze(node, job.last()))?;
                 return self.encode_snapshot(node, &job);
             }
             ReplicaAction::Reply(ticket, outcome) if let Some(id) = process.tickets.remove(&ticket) => {
