@@ -2,11 +2,14 @@
 //!
 //! The table depends on the log alone. Its limits, and the order in which sessions expire, use indexes and never clocks. So
 //! every member discards the same session at the same entry.
+//!
+//! A node of multi-Raft has thousands of tables, most of them with one session and one response. The table therefore consists of
+//! sorted queues instead of trees, and a command allocates nothing in it.
 
 mod notes;
 mod response;
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -42,12 +45,14 @@ pub enum Claim {
 
 /// The open sessions.
 ///
-/// Invariant: `by_use` contains each open session exactly once, under its `last_use`. `bytes` is the size of all stored
-/// responses.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+/// Invariant: `bytes` is the size of all stored responses.
+#[derive(Clone, Debug, Default)]
 pub struct Sessions {
-    open: BTreeMap<SessionId, Session>,
-    by_use: BTreeMap<Index, SessionId>,
+    /// Sorted by id.
+    open: VecDeque<Session>,
+    /// The order of expiry, sorted by index. It has the last use of each open session, and at most as many outdated uses, none of
+    /// which is at the front.
+    uses: VecDeque<(Index, SessionId)>,
     bytes: u64,
     digest: u64,
     /// What the store of a state on disk does not have yet.
@@ -71,22 +76,32 @@ struct Additions {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Session {
+    id: SessionId,
     /// The last entry that used the session.
     last_use: Index,
     /// The client has all answers below this number; no response below it is stored.
     unanswered: u64,
-    /// The stored responses, by sequence.
-    responses: BTreeMap<u64, StoredResponse>,
+    /// The stored responses, sorted by sequence.
+    responses: VecDeque<(u64, StoredResponse)>,
 }
+
+/// Equal tables may differ in their outdated uses.
+impl PartialEq for Sessions {
+    fn eq(&self, other: &Sessions) -> bool {
+        (&self.open, &self.types, &self.lost) == (&other.open, &other.types, &other.lost)
+    }
+}
+
+impl Eq for Sessions {}
 
 impl Sessions {
     /// Opens the session of the entry at `index`. Above `limit` sessions, the least recently used one expires.
     pub(super) fn open(&mut self, index: Index, limit: u64) -> SessionId {
         let id = SessionId(index.0);
-        let session = Session { last_use: index, unanswered: 0, responses: BTreeMap::new() };
-        self.digest = self.digest.wrapping_add(session.digest(id));
-        self.open.insert(id, session);
-        self.enqueue(id, index);
+        let session = Session { id, last_use: index, unanswered: 0, responses: VecDeque::new() };
+        self.digest = self.digest.wrapping_add(session.digest());
+        push_sparingly(&mut self.open, session);
+        self.note_use(id, index);
         while self.open.len() as u64 > limit {
             self.expire_oldest();
         }
@@ -111,27 +126,24 @@ impl Sessions {
     ) -> Claim {
         // An unknown session is never opened again here: its record of applied commands is gone, so a retry
         // could be applied twice.
-        let Some(session) = self.open.get_mut(&request.session) else {
-            return Claim::Expired;
-        };
-        self.digest = self.digest.wrapping_sub(session.digest(request.session));
-        self.by_use.remove(&session.last_use);
-        session.last_use = index;
-        let answered = session.responses.get(&request.sequence).cloned();
-        if request.unanswered > session.unanswered {
-            session.unanswered = request.unanswered;
-            let kept = session.responses.split_off(&request.unanswered);
-            for (sequence, response) in core::mem::replace(&mut session.responses, kept) {
-                self.changed
-                    .iter_mut()
-                    .for_each(|changed| _ = changed.insert(response.place(request.session, sequence)));
-                self.bytes -= response.size();
-                self.digest = self.digest.wrapping_sub(response.digest(request.session, sequence));
-            }
+        let Some(place) = self.place_of(request.session) else { return Claim::Expired };
+        let session = &mut self.open[place];
+        self.digest = self.digest.wrapping_sub(session.digest());
+        (session.last_use, session.unanswered) = (index, session.unanswered.max(request.unanswered));
+        let answered = session.response(request.sequence).cloned();
+        while let Some((sequence, response)) =
+            session.responses.pop_front_if(|(it, _)| *it < session.unanswered)
+        {
+            self.changed
+                .iter_mut()
+                .for_each(|changed| _ = changed.insert(response.place(session.id, sequence)));
+            self.bytes -= response.size();
+            self.digest = self.digest.wrapping_sub(response.digest(session.id, sequence));
         }
+        shrink_if_sparse(&mut session.responses);
         let forgotten = request.sequence < session.unanswered;
-        self.digest = self.digest.wrapping_add(session.digest(request.session));
-        self.enqueue(request.session, index);
+        self.digest = self.digest.wrapping_add(session.digest());
+        self.note_use(request.session, index);
         match answered {
             Some(response) if response.is_for_another(command) => Claim::Reused,
             Some(response) => Claim::Duplicate(response.bytes),
@@ -147,11 +159,16 @@ impl Sessions {
     /// If the request was not claimed just before.
     pub(super) fn record(&mut self, request: SessionRequest, response: StoredResponse, bytes_max: u64) {
         self.note_change(response.place(request.session, request.sequence));
-        let session = self.open.get_mut(&request.session).expect("its claim found the session");
+        let place = self.place_of(request.session).expect("its claim found the session");
+        let session = &mut self.open[place];
         self.bytes += response.size();
         self.digest = self.digest.wrapping_add(response.digest(request.session, request.sequence));
-        let before = session.responses.insert(request.sequence, response);
-        assert!(before.is_none(), "a request is recorded once");
+        let place = session.search(request.sequence).expect_err("a request is recorded once");
+        if place == session.responses.len() {
+            push_sparingly(&mut session.responses, (request.sequence, response));
+        } else {
+            session.responses.insert(place, (request.sequence, response));
+        }
         while self.bytes > bytes_max {
             self.expire_oldest();
         }
@@ -160,12 +177,12 @@ impl Sessions {
     /// The sessions that must expire so that the responses fit. The least recently used one is the last.
     pub(super) fn excess(&self, bytes_max: u64) -> Vec<SessionId> {
         let (mut excess, mut bytes) = (Vec::new(), self.bytes);
-        let mut oldest = self.by_use.values();
+        let mut oldest = self.by_use();
         while bytes > bytes_max
-            && let Some(id) = oldest.next()
+            && let Some(session) = oldest.next()
         {
-            bytes -= self.open[id].responses.values().map(StoredResponse::size).sum::<u64>();
-            excess.push(*id);
+            bytes -= session.responses.iter().map(|(_, response)| response.size()).sum::<u64>();
+            excess.push(session.id);
         }
         excess.reverse();
         excess
@@ -214,13 +231,13 @@ impl Sessions {
     }
 
     fn stored(&self) -> impl Iterator<Item = &StoredResponse> {
-        self.open.values().flat_map(|session| session.responses.values())
+        self.open.iter().flat_map(|session| &session.responses).map(|(_, response)| response)
     }
 
     /// Replaces each stored response for which `recode` has other bytes.
     pub(super) fn recode(&mut self, recode: &dyn Fn(&[u8]) -> Option<Vec<u8>>) {
-        for (id, session) in &mut self.open {
-            for (sequence, response) in &mut session.responses {
+        for Session { id, responses, .. } in &mut self.open {
+            for (sequence, response) in responses {
                 let Some(new) = recode(&response.bytes).filter(|new| *new != response.bytes) else {
                     continue;
                 };
@@ -237,54 +254,88 @@ impl Sessions {
 
     /// Encodes the table in version 2, for a snapshot.
     pub(super) fn encode(&self) -> Vec<u8> {
-        let table: Vec<_> = self.open.iter().map(|(id, session)| (*id, session)).collect();
         let fingerprints = self.stored().map(|response| response.fingerprint).collect();
         let additions = Additions { types: self.types.clone(), lost: self.lost.clone(), fingerprints };
-        crate::encode::to_vec(&(table, additions))
+        crate::encode::to_vec(&(&self.open, additions))
             .expect("a vector grows, and the types have only shapes that postcard knows")
     }
 
     /// Decodes the bytes of [`encode`](Sessions::encode). None if they are not a table, or break its invariant: two sessions
     /// with the same last use, or one that was used before it was opened.
     pub(super) fn decode(bytes: &[u8], version: u8) -> Option<Sessions> {
-        let (mut table, rest): (Vec<(SessionId, Session)>, _) = postcard::take_from_bytes(bytes).ok()?;
+        let (mut table, rest): (Vec<Session>, _) = postcard::take_from_bytes(bytes).ok()?;
         let Additions { types, lost, fingerprints } = match (version, rest) {
             (1, []) => Additions::default(),
             (2, _) => crate::encode::decode_all(rest).ok()?,
             _ => return None,
         };
-        let responses = table.iter_mut().flat_map(|(_, session)| session.responses.values_mut());
-        responses.zip(fingerprints).for_each(|(response, fingerprint)| response.fingerprint = fingerprint);
+        let responses = table.iter_mut().flat_map(|session| &mut session.responses);
+        responses
+            .zip(fingerprints)
+            .for_each(|((_, response), fingerprint)| response.fingerprint = fingerprint);
         Some(Sessions { types, lost, ..Sessions::from_table(table)? })
     }
 
-    fn from_table(table: impl IntoIterator<Item = (SessionId, Session)>) -> Option<Sessions> {
-        let mut sessions = Sessions::default();
-        for (id, session) in table {
-            sessions.digest = sessions.digest.wrapping_add(session.digest(id));
+    fn from_table(open: Vec<Session>) -> Option<Sessions> {
+        let mut uses: Vec<_> = open.iter().map(|session| (session.last_use, session.id)).collect();
+        uses.sort_unstable();
+        let mut sessions = Sessions { open: open.into(), uses: uses.into(), ..Sessions::default() };
+        (sessions.bytes, sessions.digest) = sessions.sums();
+        sessions.check_order().is_ok().then_some(sessions)
+    }
+
+    /// The size of all responses and the digest, computed from the table.
+    fn sums(&self) -> (u64, u64) {
+        let (mut bytes, mut digest) = (0, 0_u64);
+        for session in &self.open {
+            digest = digest.wrapping_add(session.digest());
             for (sequence, response) in &session.responses {
-                sessions.bytes += response.size();
-                sessions.digest = sessions.digest.wrapping_add(response.digest(id, *sequence));
-            }
-            let is_first = sessions.by_use.insert(session.last_use, id).is_none();
-            // A session has the index of the entry that has opened it.
-            if !is_first || id.0 > session.last_use.0 || sessions.open.insert(id, session).is_some() {
-                return None;
+                bytes += response.size();
+                digest = digest.wrapping_add(response.digest(session.id, *sequence));
             }
         }
-        Some(sessions)
+        (bytes, digest)
     }
 
     /// The last entry that has used any session.
     pub(super) fn last_use(&self) -> Index {
-        self.by_use.last_key_value().map_or(Index(0), |(index, _)| *index)
+        self.by_use().next_back().map_or(Index(0), |session| session.last_use)
     }
 
-    fn enqueue(&mut self, session: SessionId, index: Index) {
-        let last = self.by_use.last_key_value();
-        assert!(last.is_none_or(|(last, _)| *last < index), "entries are applied in order");
-        self.by_use.insert(index, session);
+    fn place_of(&self, id: SessionId) -> Option<usize> {
+        self.open.binary_search_by_key(&id, |session| session.id).ok()
+    }
+
+    fn get(&self, id: SessionId) -> Option<&Session> {
+        self.place_of(id).map(|place| &self.open[place])
+    }
+
+    /// The session of a use, unless that use is outdated.
+    fn user(&self, (index, id): (Index, SessionId)) -> Option<&Session> {
+        self.get(id).filter(|session| session.last_use == index)
+    }
+
+    /// The open sessions, the least recently used one first.
+    fn by_use(&self) -> impl DoubleEndedIterator<Item = &Session> {
+        self.uses.iter().filter_map(|used| self.user(*used))
+    }
+
+    fn note_use(&mut self, session: SessionId, index: Index) {
+        self.uses.pop_back_if(|(_, last)| *last == session);
+        assert!(self.uses.back().is_none_or(|(last, _)| *last < index), "entries are applied in order");
+        push_sparingly(&mut self.uses, (index, session));
+        self.drop_outdated_uses();
         self.note_change(notes::Place::Session(session));
+    }
+
+    /// A search of the whole queue frees half of it, so the cost for each use is constant on average.
+    fn drop_outdated_uses(&mut self) {
+        while self.uses.len() > self.open.len() && self.user(self.uses[0]).is_none() {
+            self.uses.pop_front();
+        }
+        if self.uses.len() > 2 * self.open.len() {
+            self.uses = self.by_use().map(|session| (session.last_use, session.id)).collect();
+        }
     }
 
     fn note_change(&mut self, place: notes::Place) {
@@ -294,15 +345,17 @@ impl Sessions {
     }
 
     fn expire_oldest(&mut self) {
-        let (_, id) = self.by_use.first_key_value().expect("only called while there are sessions");
+        let (_, id) = self.uses.front().expect("only called while there are sessions");
         self.close(*id);
     }
 
     /// Removes a session, if it is open.
     pub(crate) fn close(&mut self, id: SessionId) {
-        let Some(session) = self.open.remove(&id) else { return };
-        self.by_use.remove(&session.last_use);
-        self.digest = self.digest.wrapping_sub(session.digest(id));
+        let Some(session) = self.place_of(id).and_then(|place| self.open.remove(place)) else { return };
+        shrink_if_sparse(&mut self.open);
+        self.drop_outdated_uses();
+        shrink_if_sparse(&mut self.uses);
+        self.digest = self.digest.wrapping_sub(session.digest());
         self.note_change(notes::Place::Session(id));
         for (sequence, response) in &session.responses {
             self.note_change(response.place(id, *sequence));
@@ -313,29 +366,54 @@ impl Sessions {
 
     /// For a table that has the entries through this index.
     pub(super) fn check_invariants(&self, applied: Index) -> Checked {
-        check(self.by_use.len() == self.open.len(), "no session that is closed can expire")?;
-        let (mut bytes, mut digest) = (0, 0_u64);
-        for (id, session) in &self.open {
-            check(self.by_use.get(&session.last_use) == Some(id), "each session expires by its last use")?;
-            check(session.last_use <= applied, "a session was last used by an applied entry")?;
-            digest = digest.wrapping_add(session.digest(*id));
-            for (sequence, response) in &session.responses {
-                check(*sequence >= session.unanswered, "no response stays that its client has")?;
-                bytes += response.size();
-                digest = digest.wrapping_add(response.digest(*id, *sequence));
-            }
-        }
+        self.check_order()?;
+        check(self.by_use().count() == self.open.len(), "each session expires by its last use")?;
+        check(self.last_use() <= applied, "a session was last used by an applied entry")?;
+        let is_needed = |it: &Session| it.responses.front().is_none_or(|(first, _)| *first >= it.unanswered);
+        check(self.open.iter().all(is_needed), "no response stays that its client has")?;
         check(
-            bytes == self.bytes && digest == self.digest,
+            self.sums() == (self.bytes, self.digest),
             "the size and the digest of the sessions are those of the table",
         )
+    }
+
+    fn check_order(&self) -> Checked {
+        check(self.open.iter().is_sorted_by(|a, b| a.id < b.id), "the sessions are sorted by id")?;
+        check(self.uses.iter().is_sorted_by(|a, b| a.0 < b.0), "an entry uses one session")?;
+        self.open.iter().try_for_each(|session| {
+            check(session.id.0 <= session.last_use.0, "a session has the index of the entry that opened it")?;
+            check(session.responses.iter().is_sorted_by(|a, b| a.0 < b.0), "responses are sorted by sequence")
+        })
     }
 }
 
 impl Session {
+    fn search(&self, sequence: u64) -> Result<usize, usize> {
+        self.responses.binary_search_by_key(&sequence, |(sequence, _)| *sequence)
+    }
+
+    fn response(&self, sequence: u64) -> Option<&StoredResponse> {
+        self.search(sequence).ok().map(|place| &self.responses[place].1)
+    }
+
     /// The digest of everything but the responses, each of which has its own digest.
-    fn digest(&self, id: SessionId) -> u64 {
-        digest_of([id.0, self.last_use.0, self.unanswered])
+    fn digest(&self) -> u64 {
+        digest_of([self.id.0, self.last_use.0, self.unanswered])
+    }
+}
+
+/// Most queues never hold a second item, so the first one gets no spare capacity.
+fn push_sparingly<T>(queue: &mut VecDeque<T>, item: T) {
+    if queue.capacity() == 0 {
+        queue.reserve_exact(1);
+    }
+    queue.push_back(item);
+}
+
+/// Frees the capacity that a burst has left behind, which the limit on bytes does not count.
+fn shrink_if_sparse<T>(queue: &mut VecDeque<T>) {
+    if queue.capacity() > 4 * (queue.len() + 1) {
+        queue.shrink_to(2 * queue.len());
     }
 }
 
@@ -345,6 +423,10 @@ fn digest_of<const N: usize>(words: [u64; N]) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use alloc::collections::BTreeMap;
+
+    use proptest::prelude::*;
+
     use super::*;
 
     fn request(session: SessionId, sequence: u64, unanswered: u64) -> SessionRequest {
@@ -435,16 +517,12 @@ mod tests {
         assert_eq!(sessions.claim(Index(3), request(a, 1, 1)), Claim::Fresh);
         sessions.record(request(a, 1, 1), bytes("x").into(), 1_000);
         let c = sessions.open(Index(4), 2);
-        assert!(
-            sessions.open.contains_key(&a)
-                && !sessions.open.contains_key(&b)
-                && sessions.open.contains_key(&c)
-        );
+        assert!(sessions.get(a).is_some() && sessions.get(b).is_none() && sessions.get(c).is_some());
         assert_eq!(sessions.claim(Index(5), request(b, 1, 1)), Claim::Expired);
         // A duplicate is a use as well.
         assert_eq!(sessions.claim(Index(6), request(a, 1, 1)), Claim::Duplicate(bytes("x")));
         sessions.open(Index(7), 2);
-        assert!(sessions.open.contains_key(&a) && !sessions.open.contains_key(&c));
+        assert!(sessions.get(a).is_some() && sessions.get(c).is_none());
     }
 
     #[test]
@@ -457,8 +535,8 @@ mod tests {
             assert_eq!(sessions.claim(Index(index), request(session, sequence, 1)), Claim::Fresh);
             sessions.record(request(session, sequence, 1), bytes("x").into(), bytes_max);
         }
-        assert!(!sessions.open.contains_key(&a), "the oldest gave way");
-        assert!(sessions.open.contains_key(&b));
+        assert!(sessions.get(a).is_none(), "the oldest gave way");
+        assert!(sessions.get(b).is_some());
         assert_eq!(sessions.claim(Index(6), request(b, 3, 1)), Claim::Fresh);
         sessions.record(request(b, 3, 1), bytes("a response that fits nowhere").into(), bytes_max);
         assert_eq!((sessions.count(), sessions.bytes(), sessions.digest()), (0, 0, 0));
@@ -482,5 +560,32 @@ mod tests {
         let before = used.digest();
         assert_eq!(used.claim(Index(3), request(SessionId(1), 1, 1)), Claim::Duplicate(bytes("x")));
         assert_ne!(used.digest(), before, "the order of expiry is part of the table");
+    }
+
+    proptest! {
+        /// The model is a list of the open sessions, the least recently used one first.
+        #[test]
+        fn sessions_expire_in_the_order_of_their_last_use(steps in prop::collection::vec((0..8_u8, any::<usize>()), 0..200)) {
+            const LIMIT: usize = 6;
+            let (mut sessions, mut model) = (Sessions::default(), Vec::new());
+            for (index, (kind, choice)) in (1..).map(Index).zip(steps) {
+                if kind == 0 || model.is_empty() {
+                    model.push(sessions.open(index, LIMIT as u64));
+                    model.drain(..model.len().saturating_sub(LIMIT));
+                } else if kind == 1 {
+                    sessions.close(model.remove(choice % model.len()));
+                } else {
+                    let id = model.remove(choice % model.len());
+                    let command = request(id, index.0, index.0.saturating_sub(choice as u64 % 20));
+                    prop_assert_eq!(sessions.claim(index, command), Claim::Fresh);
+                    sessions.record(command, bytes("x").into(), u64::MAX);
+                    model.push(id);
+                }
+                prop_assert_eq!(&Vec::from_iter(sessions.by_use().map(|session| session.id)), &model);
+                prop_assert!(sessions.uses.len() <= 2 * model.len());
+                prop_assert_eq!(sessions.check_invariants(index), Ok(()));
+            }
+            prop_assert_eq!(Sessions::decode(&sessions.encode(), 2), Some(sessions));
+        }
     }
 }

@@ -8,7 +8,7 @@
 //! key "t"                       the record of the user's types (postcard)
 //! ```
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -57,9 +57,8 @@ impl Sessions {
     /// From now on, changes are remembered. With `is_all_new`, the whole table counts as changed.
     pub(in crate::replica) fn follow_changes(&mut self, is_all_new: bool) {
         let sessions = self.open.iter().filter(|_| is_all_new);
-        let places = sessions.flat_map(|(id, session)| {
-            let responses =
-                session.responses.iter().map(|(sequence, response)| response.place(*id, *sequence));
+        let places = sessions.flat_map(|Session { id, responses, .. }| {
+            let responses = responses.iter().map(|(sequence, response)| response.place(*id, *sequence));
             responses.chain([Place::Session(*id)])
         });
         self.changed = Some(inserted(places));
@@ -83,11 +82,11 @@ impl Sessions {
                 let encode =
                     |session: &Session| postcard::to_allocvec(&(session.last_use, session.unanswered));
                 let value =
-                    self.open.get(&id).map(|session| encode(session).expect("numbers can be encoded").into());
+                    self.get(id).map(|session| encode(session).expect("numbers can be encoded").into());
                 ([b"s".as_slice(), &id.0.to_be_bytes()].concat(), value)
             }
             Place::Response { session, sequence, kind } => {
-                let response = self.open.get(&session).and_then(|session| session.responses.get(&sequence));
+                let response = self.get(session).and_then(|session| session.response(sequence));
                 let key = [[kind].as_slice(), &session.0.to_be_bytes(), &sequence.to_be_bytes()].concat();
                 (key, response.map(StoredResponse::note))
             }
@@ -106,20 +105,25 @@ impl Sessions {
             match key.split_first()? {
                 (b's', id) => {
                     let (last_use, unanswered) = decode_all(value).ok()?;
-                    table.insert(
-                        SessionId(number(id)?),
-                        Session { last_use, unanswered, responses: BTreeMap::new() },
-                    );
+                    let id = SessionId(number(id)?);
+                    table.insert(id, Session { id, last_use, unanswered, responses: VecDeque::new() });
                 }
                 (kind @ (b'q' | b'r'), numbers) => {
                     let (id, sequence) = numbers.split_at_checked(8)?;
                     let session = table.get_mut(&SessionId(number(id)?))?;
-                    session.responses.insert(number(sequence)?, StoredResponse::from_note(*kind, value)?);
+                    session
+                        .responses
+                        .push_front((number(sequence)?, StoredResponse::from_note(*kind, value)?));
                 }
                 (b'l', []) => lost = decode_all(value).ok()?,
                 (b't', []) => types = decode_all(value).ok()?,
                 _ => return None,
             }
+        }
+        let mut table: Vec<Session> = table.into_values().collect();
+        for session in &mut table {
+            // The two kinds of keys are sorted separately.
+            session.responses.make_contiguous().sort_by_key(|(sequence, _)| *sequence);
         }
         let mut sessions = Sessions { types, lost, ..Sessions::from_table(table)? };
         sessions.follow_changes(false);
